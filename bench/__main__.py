@@ -10,8 +10,8 @@ import traceback
 
 from bench.figures import NotHere
 from bench.measures import LONG, MEASURES
-from quorate.lab import LaboratoryError, needs
-from quorate.lab.stacks import QuorateStack, Stack, StackError
+from quorate.lab import LaboratoryError, missing_prerequisite
+from quorate.lab.stacks import ClusterStack, QuorateStack, StackError
 from tests.machines.peer_stack import EqualTimersPeerStack
 
 
@@ -23,8 +23,8 @@ def main() -> int:
         "--only", default=",".join(name for name in MEASURES if name not in LONG), help=f"some of {', '.join(MEASURES)}"
     )
     chosen = parser.parse_args()
-    stack: Stack = QuorateStack() if chosen.stack == "quorate" else EqualTimersPeerStack()
-    problem = needs() or stack.missing()
+    stack: ClusterStack = QuorateStack() if chosen.stack == "quorate" else EqualTimersPeerStack()
+    problem = missing_prerequisite() or stack.missing_prerequisite()
     if problem:
         print(problem, file=sys.stderr)
         return 1

@@ -18,11 +18,11 @@ import time
 
 from bench.nodes import THREE, cluster
 from bench.outages import serving
-from quorate.lab import Laboratory, needs
+from quorate.lab import Laboratory, missing_prerequisite
 from quorate.lab.demonstration import STACKS
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, Stack
-from quorate.lab.stacks.configuration import web
+from quorate.lab.stacks import VIRTUAL_IP, ClusterStack
+from quorate.lab.stacks.configuration import web_group_configuration
 
 LOSSES = ("; lost:", "Members left:", "manager-gone", "fencing-requested")
 INTERRUPTIONS = (
@@ -60,7 +60,7 @@ def lost_packets(lab: Laboratory) -> int:
     return sum(int(found) for text in rules for found in re.findall(r"packets (\d+)", text))
 
 
-def lines_of(stack: Stack, lab: Laboratory) -> dict[str, list[str]]:
+def lines_of(stack: ClusterStack, lab: Laboratory) -> dict[str, list[str]]:
     return {node: stack.logs(lab, node).splitlines() for node in THREE}
 
 
@@ -76,12 +76,12 @@ def main() -> int:
     parser.add_argument("--loss", type=int, choices=range(100), default=0, metavar="PERCENT", help="of the heartbeats")
     chosen = parser.parse_args()
     stack = STACKS[chosen.engine]()
-    problem = needs() or stack.missing()
+    problem = missing_prerequisite() or stack.missing_prerequisite()
     if problem:
         print(problem, file=sys.stderr)
         return 1
-    with cluster(stack, THREE, web(THREE), token_ms=chosen.token) as lab:
-        lab.client_start(FLOATING, every_ms=5)
+    with cluster(stack, THREE, web_group_configuration(THREE), token_ms=chosen.token) as lab:
+        lab.start_client(VIRTUAL_IP, every_ms=5)
         serving(stack, lab)
         if chosen.token_min:
             lab.run("n1", ["quorate", "set", "--yes", f"token_min_ms={chosen.token_min}"])
@@ -106,9 +106,9 @@ def main() -> int:
         interruptions = [line for line in new if line not in losses and any(word in line for word in INTERRUPTIONS)]
         tokens = [f"{node}: {line}" for node in THREE for line in logs[node] if "ms of silence" in line]
         dropped = f"; {lost_packets(lab)} heartbeats lost" if chosen.loss else ""
-        asked = [request for request in lab.requests() if request.began >= since]
+        asked = [request for request in lab.client_requests() if request.started_at >= since]
         failed = sum(request.answer is None for request in asked)
-        doubles = lab.double_holders(FLOATING)
+        doubles = lab.overlapping_holdings(VIRTUAL_IP)
     print("\n".join((*tokens, *losses, *interruptions)))
     print(
         f"{chosen.engine}, token {chosen.token} ms, {chosen.minutes:g} minutes{dropped}, {len(hogs)} busy processes on {os.cpu_count()} "

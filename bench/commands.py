@@ -22,10 +22,10 @@ import msgspec
 from bench.figures import Figure
 from bench.measures import INSIDE, dummies_running
 from bench.nodes import THREE, cluster
-from quorate.lab import LaboratoryError, needs
+from quorate.lab import LaboratoryError, missing_prerequisite
 from quorate.lab.lab import PATH
-from quorate.lab.stacks import QuorateStack, Stack, StackError
-from quorate.lab.stacks.configuration import dummies
+from quorate.lab.stacks import ClusterStack, QuorateStack, StackError
+from quorate.lab.stacks.configuration import dummy_configuration
 from tests.machines.peer_stack import PeerStack
 
 RESOURCES = 100
@@ -67,14 +67,16 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
     processor: float
 
 
-def measured(stack: Stack, repeat: int) -> dict[str, Cost]:
+def measured(stack: ClusterStack, repeat: int) -> dict[str, Cost]:
     asked = {**HELPERS, **OTHERS}
     if isinstance(stack, PeerStack) and shutil.which("crm", path=PATH) is None:
         asked = {name: call for name, call in asked.items() if not name.startswith("crm ")}
-    configuration = dummies(THREE, RESOURCES, "120s")
+    configuration = dummy_configuration(THREE, RESOURCES, "120s")
     with cluster(stack, THREE, configuration) as lab:
-        stack.until(f"{RESOURCES} resources running", lambda: dummies_running(lab) == RESOURCES, timeout=180, step=0.5)
-        stack.runs(lab, "n1", [f"d{number}" for number in range(1, RESOURCES + 1)])
+        stack.wait_until(
+            f"{RESOURCES} resources running", lambda: dummies_running(lab) == RESOURCES, timeout=180, interval_s=0.5
+        )
+        stack.wait_until_running(lab, "n1", [f"d{number}" for number in range(1, RESOURCES + 1)])
         done = lab.run(
             "n1", [sys.executable, "-IS", INSIDE, "calls", str(repeat)], input=json.dumps(asked), timeout=600
         )
@@ -109,7 +111,7 @@ def main() -> int:
     parser.add_argument("--only", choices=("both", "ours"), default="both")
     chosen = parser.parse_args()
     stack, peer = QuorateStack(), PeerStack()
-    if problem := needs() or stack.missing():
+    if problem := missing_prerequisite() or stack.missing_prerequisite():
         print(problem, file=sys.stderr)
         return 1
     print(f"{os.cpu_count()} cores, Linux {platform.release()}, Python {platform.python_version()}", flush=True)
@@ -117,7 +119,7 @@ def main() -> int:
         ours = measured(stack, chosen.repeat)
         theirs: dict[str, Cost] = {}
         if chosen.only == "both":
-            if missing := peer.missing():
+            if missing := peer.missing_prerequisite():
                 print(f"without the peers: {missing}")
             else:
                 theirs = measured(peer, chosen.repeat)

@@ -11,9 +11,9 @@ import time
 from bench.figures import Figure, NotHere
 from bench.nodes import THREE, cluster, usage
 from quorate.lab import Laboratory
-from quorate.lab.stacks import Stack
-from quorate.lab.stacks.configuration import dummies
-from quorate.lab.stacks.quorate import BIN, QuorateStack
+from quorate.lab.stacks import ClusterStack
+from quorate.lab.stacks.configuration import dummy_configuration
+from quorate.lab.stacks.quorate import BIN_DIR, QuorateStack
 from tests.machines import ROOT
 
 ADDRESS = "10.77.0.1:7480"
@@ -23,11 +23,11 @@ SECONDS = 20
 _SETTINGS = "/etc/quorate/quorate.toml"
 
 
-def console(stack: Stack, repeat: int) -> list[Figure]:
+def console(stack: ClusterStack, repeat: int) -> list[Figure]:
     if not isinstance(stack, QuorateStack):
         raise NotHere("the peer has no console of its own")
-    with cluster(stack, THREE, dummies(THREE, 3)) as lab:
-        stack.runs(lab, "n1", ["d1", "d2", "d3"])
+    with cluster(stack, THREE, dummy_configuration(THREE, 3)) as lab:
+        stack.wait_until_running(lab, "n1", ["d1", "d2", "d3"])
         tokens = _opened(stack, lab)
         pages = [statistics.median(_asked(lab, tokens, "pages", 20)) / 1e6 for _ in range(repeat)]
         changes = [statistics.median(_asked(lab, tokens, "change", 10)) / 1e6 for _ in range(repeat)]
@@ -74,9 +74,9 @@ def console(stack: Stack, repeat: int) -> list[Figure]:
 def _opened(stack: QuorateStack, lab: Laboratory) -> list[str]:
     """The console of n1 listens; tokens for it."""
     lab.run("n1", ["sh", "-c", f"printf '\\n[console]\\nlisten = \"0.0.0.0:7480\"\\n' >> {_SETTINGS}"])
-    opens = [f"{BIN}/quorate", "console", "open"]
-    stack.until("the console is open", lambda: lab.run("n1", opens, check=False).returncode == 0)
-    create = [f"{BIN}/quorate", "token", "create", "--user", "root"]
+    opens = [f"{BIN_DIR}/quorate", "console", "open"]
+    stack.wait_until("the console is open", lambda: lab.run("n1", opens, check=False).returncode == 0)
+    create = [f"{BIN_DIR}/quorate", "token", "create", "--user", "root"]
     return [lab.run("n1", [*create, f"bench{number}"]).stdout.strip() for number in range(TOKENS)]
 
 

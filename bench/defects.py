@@ -21,9 +21,15 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from bench.nodes import TWO
-from quorate.lab import Laboratory, needs
-from quorate.lab.stacks import FLOATING, Configuration, QuorateStack
-from quorate.lab.stacks.configuration import address, power, primitive, properties, server
+from quorate.lab import Laboratory, missing_prerequisite
+from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack
+from quorate.lab.stacks.configuration import (
+    cluster_properties,
+    fence_device_primitive,
+    nginx_primitive,
+    primitive,
+    virtual_ip_primitive,
+)
 
 HOME, STANDBY = TWO
 PARTS = ("pages", "address", "server")
@@ -260,14 +266,18 @@ def set_up(stack: QuorateStack, lab: Laboratory) -> None:
     lab.power_on()
     for node in TWO:
         lab.run(node, ["sh", "-c", PREPARE])
-    stack.all_online(lab)
+    stack.wait_until_online(lab)
     given = {"device": "/var/lib/shop/disk", "directory": "/var/lib/shop/mounted", "fstype": "none", "options": "bind"}
-    group = f'<group id="web">{primitive("pages", "ocf:heartbeat:Filesystem", given)}{address()}{server()}</group>'
+    group = f'<group id="web">{primitive("pages", "ocf:heartbeat:Filesystem", given)}{virtual_ip_primitive()}{nginx_primitive()}</group>'
     home = f'<rsc_location id="home" rsc="web" node="{HOME}" score="100"/>'
     stack.configure(
-        lab, HOME, Configuration(properties=properties(TWO), resources=(power(TWO), group), constraints=(home,))
+        lab,
+        HOME,
+        Configuration(
+            properties=cluster_properties(TWO), resources=(fence_device_primitive(TWO), group), constraints=(home,)
+        ),
     )
-    stack.runs(lab, HOME, PARTS, timeout=300)
+    stack.wait_until_running(lab, HOME, PARTS, timeout=300)
 
 
 def findings(lab: Laboratory) -> list[str]:
@@ -304,8 +314,8 @@ def main() -> int:
     count = sum(map(len, rounds))
     stack = QuorateStack()
     if (
-        problem := needs()
-        or stack.missing()
+        problem := missing_prerequisite()
+        or stack.missing_prerequisite()
         or ("" if os.path.exists(STATUS) else "The defects of packages are those of dpkg")
     ):
         print(problem, file=sys.stderr)
@@ -316,15 +326,15 @@ def main() -> int:
     }
     with Laboratory(stack.plan(TWO, two_node=True, files=files | certificates())) as lab:
         set_up(stack, lab)
-        lab.client_start(FLOATING, every_ms=500)
+        lab.start_client(VIRTUAL_IP, every_ms=500)
         first, false_alarms = lab.await_answer(0, 60), findings(lab)
         found = sum(named(lab, defects) for defects in rounds if defects)
         false_alarms += findings(lab)
         server_was = lab.run(HOME, ["crm_failcount", "--query", "--resource", "server", "--quiet"]).stdout.strip()
-        has_run = server_was == "0" and all(stack.running(lab, HOME)[each] == {HOME} for each in PARTS)
-        outage = lab.outage(first.ended)
+        has_run = server_was == "0" and all(stack.running_resources(lab, HOME)[each] == {HOME} for each in PARTS)
+        outage = lab.outage(first.ended_at)
     print(
-        f"{found} of {count} defects were named. Said of the sound nodes, before and afterwards: {false_alarms or 'nothing'}"
+        f"{found} of {count} defects were named. LocalizedText of the sound nodes, before and afterwards: {false_alarms or 'nothing'}"
     )
     print(
         f"The service {'ran' if has_run else 'DID NOT RUN'} on {HOME} all the time; longest time between two answers to a client that "

@@ -20,7 +20,7 @@ from bench.disturbances import DISTURBANCES, SERVICES, Disturbance, group_into_r
 from bench.judge import format_outcome, violations
 from bench.stock_services import Service
 from bench.trial import Settings, Trial
-from quorate.lab import needs
+from quorate.lab import missing_prerequisite
 from quorate.lab.stacks import QuorateStack
 from tests.machines import ROOT
 
@@ -105,7 +105,11 @@ def main() -> int:
         parser.error(str(error))
     rounds = group_into_rounds(disturbances, [service.name for service in services])
     absent = sorted({program for service in services for program in service.missing})
-    problems = (needs(), QuorateStack().missing(), absent and f"These programs are not installed: {' '.join(absent)}")
+    problems = (
+        missing_prerequisite(),
+        QuorateStack().missing_prerequisite(),
+        absent and f"These programs are not installed: {' '.join(absent)}",
+    )
     if problem := next(
         filter(None, problems), "" if rounds else "None of these disturbances applies to these services."
     ):

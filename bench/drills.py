@@ -16,10 +16,10 @@ import time
 from collections.abc import Iterator
 
 from bench.nodes import TWO, cluster
-from quorate.lab import Laboratory, needs
+from quorate.lab import Laboratory, missing_prerequisite
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack
-from quorate.lab.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 from quorate.model.state import drills
 
 HEAD = ("Drill", "There: predicted", "measured", "Back: predicted", "measured", "Longest from outside", "Load")
@@ -40,9 +40,9 @@ class Site:
     def __init__(self, stack: QuorateStack, lab: Laboratory) -> None:
         self.stack, self.lab = stack, lab
         self.settle()
-        (self.home,) = stack.running(lab, TWO[0])["server"]
+        (self.home,) = stack.running_resources(lab, TWO[0])["server"]
         (self.other,) = set(TWO) - {self.home}
-        lab.client_start(FLOATING)
+        lab.start_client(VIRTUAL_IP)
         lab.run(
             self.other, ["stonith_admin", "--reboot", self.home]
         )  # a hard drill wants a fence device that has worked
@@ -51,7 +51,7 @@ class Site:
         self.clear()
 
     def settle(self) -> None:
-        self.stack.settled(self.lab, TWO, ["power", *WEB_RESOURCES], timeout=300)
+        self.stack.wait_until_settled(self.lab, TWO, ["power", *WEB_RESOURCES], timeout=300)
         self.lab.run(TWO[0], ["crm_resource", "--wait"], timeout=300)
 
     def clear(self) -> None:
@@ -60,7 +60,7 @@ class Site:
 
     def is_home(self) -> bool:
         """Without any help: nobody switches a node on, or types anything."""
-        running = self.stack.running(self.lab, self.other)
+        running = self.stack.running_resources(self.lab, self.other)
         last = self.lab.last_request()
         return (
             all(running.get(each) == {self.home} for each in WEB_RESOURCES)
@@ -73,7 +73,7 @@ class Site:
         return outage.duration_ns / 1e9 if outage else 0.0
 
     def last_drill(self) -> drills.Drill:
-        record = drills.parse(self.lab.read(self.other, f"/var/lib/quorate/{drills.FILE_NAME}").encode())
+        record = drills.parse_record(self.lab.read(self.other, f"/var/lib/quorate/{drills.FILE_NAME}").encode())
         assert record is not None
         return record.drills[-1]
 
@@ -127,8 +127,10 @@ def stopped(site: Site) -> Iterator[bool]:
             process.communicate()
             if is_hard:
                 time.sleep(ORDER_S)
-            site.stack.until("the way there has ended", lambda: not _is_on_way_there(site), timeout=300, step=2)
-            site.stack.until("the service is at home", site.is_home, timeout=300, step=1)
+            site.stack.wait_until(
+                "the way there has ended", lambda: not _is_on_way_there(site), timeout=300, interval_s=2
+            )
+            site.stack.wait_until("the service is at home", site.is_home, timeout=300, interval_s=1)
             told = (
                 f"runs on {site.home}, longest outage {site.outside_s(began):.1f} s"
                 if is_reached
@@ -153,13 +155,13 @@ def main() -> int:
     parser.add_argument("--stopped", action="store_true")
     chosen = parser.parse_args()
     stack = QuorateStack()
-    if problem := needs() or stack.missing():
+    if problem := missing_prerequisite() or stack.missing_prerequisite():
         print(problem, file=sys.stderr)
         return 1
-    with cluster(stack, TWO, web(TWO), two_node=True) as lab:
+    with cluster(stack, TWO, web_group_configuration(TWO), two_node=True) as lab:
         site = Site(stack, lab)
         results = list(stopped(site) if chosen.stopped else carried_out(site, chosen.count))
-        twice = lab.double_holders(FLOATING)
+        twice = lab.overlapping_holdings(VIRTUAL_IP)
     print(f"{sum(results)} of {len(results)} went well; the address was on two nodes {len(twice)} times")
     return 0 if all(results) and not twice else 1
 

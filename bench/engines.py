@@ -25,7 +25,7 @@ from bench.nodes import THREE, usage
 from bench.outages import killed_node
 from quorate.lab import Laboratory
 from quorate.lab.lab import PATH
-from quorate.lab.stacks import QuorateCorosyncStack, QuorateStack, Stack, StackError
+from quorate.lab.stacks import ClusterStack, QuorateCorosyncStack, QuorateStack, StackError
 from tests.machines import ROOT
 from tests.machines.peer_stack import PeerStack
 
@@ -38,7 +38,7 @@ class GroupLayer(msgspec.Struct, frozen=True, kw_only=True):
     """`program` is what speaks to it; `words` mark its lasting processes."""
 
     name: str
-    stack: Stack
+    stack: ClusterStack
     boot: str
     program: str
     words: tuple[str, ...]
@@ -128,7 +128,7 @@ def idle(lab: Laboratory, layer: GroupLayer, seconds: int = 20) -> tuple[float, 
     return 100 * (after - before) / seconds, memory
 
 
-def messages(stack: Stack, repeat: int) -> list[Figure]:
+def messages(stack: ClusterStack, repeat: int) -> list[Figure]:
     """One line for the table of both stacks."""
     layer = EMBEDDED if isinstance(stack, QuorateStack) else BARE
     with running(layer) as lab:
@@ -146,7 +146,7 @@ def messages(stack: Stack, repeat: int) -> list[Figure]:
     ]
 
 
-def compared(stack: Stack, repeat: int) -> list[Figure]:
+def compared(stack: ClusterStack, repeat: int) -> list[Figure]:
     """Both engines in one run; nothing for another stack. NotHere without Corosync."""
     if not isinstance(stack, QuorateStack):
         return []

@@ -62,7 +62,7 @@ class Flood:
         requests = []
         for _ in range(count):
             self._token += 1
-            requests.append(group.Submit(token=self._token, payload=self._payload))
+            requests.append(group.SubmitRequest(token=self._token, payload=self._payload))
         self.under_way += count
         self._sent_at = now()
         if requests:
@@ -85,7 +85,7 @@ class Flood:
     def took(self, event: group.EngineEvent) -> None:
         if isinstance(event, group.ViewChanged):
             self.members = event.view.members
-        elif isinstance(event, group.Delivered):
+        elif isinstance(event, group.MessageDelivered):
             self.delivered += 1
             if event.token is not None:
                 self.under_way -= 1
@@ -98,7 +98,7 @@ class Flood:
 def main() -> None:
     nodes, seconds, size, mode = int(sys.argv[1]), float(sys.argv[2]), int(sys.argv[3]), sys.argv[4]
     flood = Flood(size, mode)
-    flood.send(group.Join(incarnation=int.from_bytes(os.urandom(7), "big")))
+    flood.send(group.JoinRequest(incarnation=int.from_bytes(os.urandom(7), "big")))
     while len(flood.members) < nodes:
         flood.receive(0.1)
     begin = now() + int(0.5e9)

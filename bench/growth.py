@@ -19,7 +19,7 @@ from pathlib import Path
 
 from bench.figures import Figure
 from quorate.core.access import changes
-from quorate.core.replication.apply import operation_of
+from quorate.core.replication.apply import cib_operation_for
 from quorate.core.replication.guard import apply_guarded
 from quorate.model.cib import Cib
 from quorate.model.entries import Change
@@ -76,7 +76,7 @@ def change_s(present: str, kind: str, xml: str) -> float:
     began = time.process_time()
     settled = changes.prepare_for_log(cib, entry)
     if isinstance(settled, Change):
-        outcome = apply_guarded(cib, operation_of(settled))
+        outcome = apply_guarded(cib, cib_operation_for(settled))
         assert outcome.rc == 0, outcome.message
     return time.process_time() - began
 

@@ -17,10 +17,10 @@ from pathlib import Path
 import msgspec
 
 from bench.nodes import THREE, usage
-from quorate.lab import Laboratory, Plan, needs
+from quorate.lab import Laboratory, LabPlan, missing_prerequisite
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.configuration import dummies
+from quorate.lab.stacks.configuration import dummy_configuration
 
 RESOURCES = 30
 SETTLED_S = 30
@@ -29,9 +29,9 @@ GOAL = 1.05
 PLAN = f"from quorate.laboratory.stacks import QuorateStack; print(QuorateStack().plan({THREE!r}).to_json())"
 
 
-def plan_of(python: str) -> Plan:
+def plan_of(python: str) -> LabPlan:
     """Nodes that run the installation of this Python."""
-    return Plan.from_json(subprocess.run([python, "-Pc", PLAN], capture_output=True, text=True, check=True).stdout)
+    return LabPlan.from_json(subprocess.run([python, "-Pc", PLAN], capture_output=True, text=True, check=True).stdout)
 
 
 def used(lab: Laboratory) -> tuple[float, float]:
@@ -54,7 +54,7 @@ def main() -> int:
     parser.add_argument("--seconds", type=int, default=600)
     chosen = parser.parse_args()
     other = chosen.other.absolute() / ".venv/bin/python"
-    if problem := needs() or (
+    if problem := missing_prerequisite() or (
         "" if other.exists() else f"There is no {other}: call `make .venv/.ready` in that checkout"
     ):
         print(problem, file=sys.stderr)
@@ -64,9 +64,9 @@ def main() -> int:
     with Laboratory(plan_of(sys.executable)) as own, Laboratory(plan_of(str(other))) as former:
         for lab in (own, former):
             lab.power_on()
-            stack.all_online(lab)
-            stack.configure(lab, "n1", msgspec.structs.replace(dummies(THREE, RESOURCES), constraints=here))
-            stack.runs(lab, "n1", names, timeout=300)
+            stack.wait_until_online(lab)
+            stack.configure(lab, "n1", msgspec.structs.replace(dummy_configuration(THREE, RESOURCES), constraints=here))
+            stack.wait_until_running(lab, "n1", names, timeout=300)
         time.sleep(SETTLED_S)
         before, began = [used(lab) for lab in (own, former)], boottime_ns()
         time.sleep(chosen.seconds)

@@ -124,7 +124,7 @@ def run(count: int, seconds: float, is_tls: bool) -> None:
         path = configure(directory, token, is_tls)
         from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 
-        SqliteStore(directory / "state", is_first=True).close()
+        SqliteStore(directory / "state", is_first_use=True).close()
         argv = python.module("quorate.cli.quorate_arbiter", "run", "--config", str(path))
         service = subprocess.Popen(argv, stderr=subprocess.DEVNULL, env={**os.environ, "RUNTIME_DIRECTORY": beside})
         try:

@@ -19,20 +19,20 @@ from bench.outages import cut_links, killed_node, killed_steady, planned_move
 from bench.store import busy_store
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import Configuration, QuorateStack, Stack, StackError
-from quorate.lab.stacks.configuration import dummies
+from quorate.lab.stacks import ClusterStack, Configuration, QuorateStack, StackError
+from quorate.lab.stacks.configuration import dummy_configuration
 from tests.machines import ROOT
 
 INSIDE = f"{ROOT}/bench/inside.py"
 IDLE_SECONDS = 60
 
-Measure = Callable[[Stack, int], list[Figure]]
+Measure = Callable[[ClusterStack, int], list[Figure]]
 
 
-def cib_writes(stack: Stack, repeat: int) -> list[Figure]:
+def cib_writes(stack: ClusterStack, repeat: int) -> list[Figure]:
     latencies, rates, library = [], [], []
-    with cluster(stack, THREE, dummies(THREE, 3)) as lab:
-        stack.runs(lab, "n1", ["d1", "d2", "d3"])
+    with cluster(stack, THREE, dummy_configuration(THREE, 3)) as lab:
+        stack.wait_until_running(lab, "n1", ["d1", "d2", "d3"])
         count = 30
         for _ in range(repeat):
             done = lab.run("n1", [sys.executable, "-IS", INSIDE, "writes", str(count)])
@@ -86,10 +86,10 @@ def cib_writes(stack: Stack, repeat: int) -> list[Figure]:
     return figures
 
 
-def attribute(stack: Stack, repeat: int) -> list[Figure]:
+def attribute(stack: ClusterStack, repeat: int) -> list[Figure]:
     samples = []
-    with cluster(stack, THREE, dummies(THREE, 1)) as lab:
-        stack.runs(lab, "n1", ["d1"])
+    with cluster(stack, THREE, dummy_configuration(THREE, 1)) as lab:
+        stack.wait_until_running(lab, "n1", ["d1"])
         for number in range(5 * repeat):
             reader = lab.popen(
                 "n2",
@@ -118,8 +118,8 @@ def attribute(stack: Stack, repeat: int) -> list[Figure]:
     ]
 
 
-def idle(stack: Stack, repeat: int) -> list[Figure]:
-    configuration = dummies(THREE, 30)
+def idle(stack: ClusterStack, repeat: int) -> list[Figure]:
+    configuration = dummy_configuration(THREE, 30)
     here = tuple(f'<rsc_location id="here-d{n}" rsc="d{n}" node="n1" score="INFINITY"/>' for n in range(1, 31))
     configuration = Configuration(
         properties=configuration.properties,
@@ -128,7 +128,7 @@ def idle(stack: Stack, repeat: int) -> list[Figure]:
         defaults=configuration.defaults,
     )
     with cluster(stack, THREE, configuration) as lab:
-        stack.runs(lab, "n1", [f"d{n}" for n in range(1, 31)])
+        stack.wait_until_running(lab, "n1", [f"d{n}" for n in range(1, 31)])
         time.sleep(15)
         before, began = usage(lab, "n1"), boottime_ns()
         time.sleep(IDLE_SECONDS)
@@ -170,20 +170,26 @@ def dummies_running(lab: Laboratory) -> int:
     return len(found)
 
 
-def cold_start(stack: Stack, repeat: int) -> list[Figure]:
+def cold_start(stack: ClusterStack, repeat: int) -> list[Figure]:
     samples = []
-    with cluster(stack, THREE, dummies(THREE, 32)) as lab:
-        stack.runs(lab, "n1", [f"d{n}" for n in range(1, 33)])
+    with cluster(stack, THREE, dummy_configuration(THREE, 32)) as lab:
+        stack.wait_until_running(lab, "n1", [f"d{n}" for n in range(1, 33)])
         for _ in range(repeat):
             time.sleep(2)
             for node in THREE:
                 lab.power_off(node)
             began = boottime_ns()
             lab.power_on()
-            stack.until("32 resources running", lambda: dummies_running(lab) == 32, timeout=120, step=0.02, grows=False)
+            stack.wait_until(
+                "32 resources running",
+                lambda: dummies_running(lab) == 32,
+                timeout=120,
+                interval_s=0.02,
+                backs_off=False,
+            )
             samples.append((boottime_ns() - began) / 1e9)
-            stack.all_online(lab)
-            stack.runs(lab, "n1", [f"d{n}" for n in range(1, 33)])
+            stack.wait_until_online(lab)
+            stack.wait_until_running(lab, "n1", [f"d{n}" for n in range(1, 33)])
     return [
         Figure(
             name="cold start, three nodes until 32 resources run",

@@ -8,7 +8,7 @@ import os
 from collections.abc import Iterator, Sequence
 
 from quorate.lab import Laboratory
-from quorate.lab.stacks import FLOATING, Configuration, Stack, web_server_files
+from quorate.lab.stacks import VIRTUAL_IP, ClusterStack, Configuration, web_server_files
 
 THREE = ("n1", "n2", "n3")
 TWO = ("n1", "n2")
@@ -16,7 +16,7 @@ TWO = ("n1", "n2")
 
 @contextlib.contextmanager
 def cluster(
-    stack: Stack,
+    stack: ClusterStack,
     nodes: Sequence[str],
     configuration: Configuration | None,
     *,
@@ -25,10 +25,10 @@ def cluster(
     token_ms: int = 1000,
 ) -> Iterator[Laboratory]:
     """`direct`: networks that are a cable from one node to the other."""
-    plan = stack.plan(nodes, observe=[FLOATING], files=web_server_files(), two_node=two_node, token_ms=token_ms)
+    plan = stack.plan(nodes, observe=[VIRTUAL_IP], files=web_server_files(), two_node=two_node, token_ms=token_ms)
     with Laboratory(dataclasses.replace(plan, direct=direct)) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         if configuration is not None:
             stack.configure(lab, nodes[0], configuration)
         yield lab

@@ -15,7 +15,7 @@ from bench.nodes import cluster, usage
 from bench.stock_services import NODE, PROPERTIES, SERVICES, Service
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import Configuration, Stack, StackError
+from quorate.lab.stacks import ClusterStack, Configuration, StackError
 from quorate.lab.stacks.configuration import primitive
 
 SECONDS = int(os.environ.get("QUORATE_SECONDS", "3600"))
@@ -48,7 +48,7 @@ while True:
 """
 
 
-def ordinary_work(stack: Stack, repeat: int) -> list[Figure]:
+def ordinary_work(stack: ClusterStack, repeat: int) -> list[Figure]:
     there = [each for each in SERVICES if each.port and each.standard != "systemd" and not each.missing]
     operations = [("monitor", "10s", "60s"), ("start", "0s", "120s"), ("stop", "0s", "120s")]
     resources = tuple(
@@ -59,7 +59,7 @@ def ordinary_work(stack: Stack, repeat: int) -> list[Figure]:
         for each in there:
             lab.run("n1", ["sh", "-c", each.prepare], timeout=LIMIT_S)
         stack.configure(lab, "n1", Configuration(properties=PROPERTIES, resources=resources))
-        stack.runs(lab, "n1", [each.name for each in there], timeout=LIMIT_S)
+        stack.wait_until_running(lab, "n1", [each.name for each in there], timeout=LIMIT_S)
         before, used, began = _lives(lab, there), usage(lab, "n1"), boottime_ns()
         load = lab.popen(
             "n1",

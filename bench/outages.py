@@ -12,15 +12,15 @@ from bench.figures import Figure, NotHere
 from bench.nodes import THREE, TWO, cluster
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, Stack, StackError
-from quorate.lab.stacks.configuration import WEB_RESOURCES, address_on_servers, web
+from quorate.lab.stacks import VIRTUAL_IP, ClusterStack, StackError
+from quorate.lab.stacks.configuration import WEB_RESOURCES, cloned_server_configuration, web_group_configuration
 
 SHORTEST_MS = 200  # the least that `token_min_ms` takes
 
 
-def serving(stack: Stack, lab: Laboratory) -> str:
+def serving(stack: ClusterStack, lab: Laboratory) -> str:
     """The node whose page the client reads, once all runs and the client has been served for a second."""
-    stack.runs(lab, next(node for node in lab.plan.nodes if lab.is_on(node)), ["power", *WEB_RESOURCES])
+    stack.wait_until_running(lab, next(node for node in lab.plan.nodes if lab.is_on(node)), ["power", *WEB_RESOURCES])
     answer = lab.await_answer(boottime_ns(), 30).answer
     time.sleep(1)
     assert answer is not None
@@ -31,15 +31,15 @@ def outage_seconds(lab: Laboratory, since: int) -> float:
     outage = lab.outage(since)
     if outage is None:
         raise StackError("the client's records show no outage")
-    if doubles := lab.double_holders(FLOATING):
+    if doubles := lab.overlapping_holdings(VIRTUAL_IP):
         raise StackError(f"the address had two holders: {doubles}")
     return outage.duration_ns / 1e9
 
 
-def killed_node(stack: Stack, repeat: int) -> list[Figure]:
+def killed_node(stack: ClusterStack, repeat: int) -> list[Figure]:
     outages, detections = [], []
-    with cluster(stack, THREE, web(THREE)) as lab:
-        lab.client_start(FLOATING, every_ms=5)
+    with cluster(stack, THREE, web_group_configuration(THREE)) as lab:
+        lab.start_client(VIRTUAL_IP, every_ms=5)
         for _ in range(repeat):
             victim = serving(stack, lab)
             struck = boottime_ns()
@@ -50,7 +50,7 @@ def killed_node(stack: Stack, repeat: int) -> list[Figure]:
             orders = [each["t"] for each in lab.events() if each["event"] == "switch-order" and each["t"] > struck]
             detections.append((min(orders) - struck) / 1e9)
             lab.power_on(victim)
-            stack.all_online(lab)
+            stack.wait_until_online(lab)
     return [
         Figure(
             name="outage, active node killed (3 nodes, fencing, token 1000 ms)",
@@ -68,7 +68,7 @@ def killed_node(stack: Stack, repeat: int) -> list[Figure]:
     ]
 
 
-def killed_steady(stack: Stack, repeat: int) -> list[Figure]:
+def killed_steady(stack: ClusterStack, repeat: int) -> list[Figure]:
     """As `killed_node`, with a token that adapts. Each kill has a cluster of its own: links are measured anew after a restart."""
     if stack.name != "quorate":
         raise NotHere("only quorate's own engine has a token that adapts")
@@ -87,12 +87,12 @@ def killed_steady(stack: Stack, repeat: int) -> list[Figure]:
     ]
 
 
-def _steady(stack: Stack, nodes: Sequence[str], direct: tuple[str, ...]) -> float:
-    with cluster(stack, nodes, web(nodes), two_node=len(nodes) == 2, direct=direct) as lab:
-        lab.client_start(FLOATING, every_ms=5)
+def _steady(stack: ClusterStack, nodes: Sequence[str], direct: tuple[str, ...]) -> float:
+    with cluster(stack, nodes, web_group_configuration(nodes), two_node=len(nodes) == 2, direct=direct) as lab:
+        lab.start_client(VIRTUAL_IP, every_ms=5)
         victim = serving(stack, lab)
         lab.run("n1", ["quorate", "set", "--yes", f"token_min_ms={SHORTEST_MS}"])
-        stack.until("a short token", functools.partial(has_short_token, stack, lab), timeout=1000, step=2)
+        stack.wait_until("a short token", functools.partial(has_short_token, stack, lab), timeout=1000, interval_s=2)
         struck = boottime_ns()
         lab.power_off(victim)
         lab.await_answer(struck, 60, [node for node in nodes if node != victim])
@@ -100,13 +100,13 @@ def _steady(stack: Stack, nodes: Sequence[str], direct: tuple[str, ...]) -> floa
         return outage_seconds(lab, struck)
 
 
-def has_short_token(stack: Stack, lab: Laboratory) -> bool:
+def has_short_token(stack: ClusterStack, lab: Laboratory) -> bool:
     """By the last word of each node's engine on it."""
     said = [[line for line in stack.logs(lab, node).splitlines() if "ms of silence" in line] for node in lab.plan.nodes]
     return all(lines and f"after {SHORTEST_MS} ms" in lines[-1] for lines in said)
 
 
-def cut_links(stack: Stack, repeat: int) -> list[Figure]:
+def cut_links(stack: ClusterStack, repeat: int) -> list[Figure]:
     """The peer has no head start unless it is configured, so both are measured without; ours with its own as well."""
     name = "outage, all links of the active node cut (2 nodes, fencing, token 1000 ms)"
     method = "every cable of the serving node pulled, the one to the power switch too; client as above"
@@ -123,31 +123,31 @@ def cut_links(stack: Stack, repeat: int) -> list[Figure]:
     return [without, Figure(name=name, unit="s", samples=tuple(_cut(stack, repeat, {})), method=method)]
 
 
-def _cut(stack: Stack, repeat: int, options: dict[str, str]) -> Iterator[float]:
-    configuration = web(TWO)
+def _cut(stack: ClusterStack, repeat: int, options: dict[str, str]) -> Iterator[float]:
+    configuration = web_group_configuration(TWO)
     configuration = msgspec.structs.replace(configuration, properties={**configuration.properties, **options})
     with cluster(stack, TWO, configuration, two_node=True) as lab:
-        lab.client_start(FLOATING, every_ms=5)
+        lab.start_client(VIRTUAL_IP, every_ms=5)
         for _ in range(repeat):
             victim = serving(stack, lab)
             (other,) = [node for node in TWO if node != victim]
             struck = boottime_ns()
-            lab.switch_reachable(victim, False)
-            lab.cut(victim)
+            lab.set_fence_device_reachable(victim, False)
+            lab.cut_network(victim)
             lab.await_answer(struck, 60, [other])
             time.sleep(0.2)
             yield outage_seconds(lab, struck)
             lab.power_off(victim)
-            lab.heal(victim)
-            lab.switch_reachable(victim, True)
+            lab.restore_network(victim)
+            lab.set_fence_device_reachable(victim, True)
             lab.power_on(victim)
-            stack.all_online(lab)
+            stack.wait_until_online(lab)
 
 
-def planned_move(stack: Stack, repeat: int) -> list[Figure]:
+def planned_move(stack: ClusterStack, repeat: int) -> list[Figure]:
     outages = []
-    with cluster(stack, THREE, address_on_servers(THREE)) as lab:
-        lab.client_start(FLOATING, every_ms=5)
+    with cluster(stack, THREE, cloned_server_configuration(THREE)) as lab:
+        lab.start_client(VIRTUAL_IP, every_ms=5)
         for _ in range(repeat):
             source = serving(stack, lab)
             target = THREE[(THREE.index(source) + 1) % 3]

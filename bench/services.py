@@ -21,8 +21,8 @@ import msgspec
 
 from bench.nodes import cluster
 from bench.stock_services import NODE, PROPERTIES, SERVICES, Service
-from quorate.lab import Laboratory, LaboratoryError, needs
-from quorate.lab.stacks import Configuration, QuorateStack, Stack, StackError
+from quorate.lab import Laboratory, LaboratoryError, missing_prerequisite
+from quorate.lab.stacks import ClusterStack, Configuration, QuorateStack, StackError
 from quorate.lab.stacks.configuration import primitive
 from tests.machines import ROOT
 from tests.machines.peer_stack import PeerStack
@@ -71,7 +71,7 @@ class Death(msgspec.Struct, frozen=True):
 Deaths = dict[tuple[str, str], list[Death]]  # by service, and what was ended
 
 
-def measured(stack: Stack, services: Sequence[Service], interval_s: int, repeat: int) -> Deaths:
+def measured(stack: ClusterStack, services: Sequence[Service], interval_s: int, repeat: int) -> Deaths:
     """One service after the other, each alone on the node."""
     found: Deaths = {}
     operations = [("monitor", f"{interval_s}s", "60s"), ("start", "0s", "120s"), ("stop", "0s", "120s")]
@@ -100,16 +100,18 @@ def measured(stack: Stack, services: Sequence[Service], interval_s: int, repeat:
                 "Stopped",
             ]
             lab.run("n1", stop, check=False)
-            stack.until(
+            stack.wait_until(
                 f"{each.name} is stopped",
-                lambda name=each.name: not stack.running(lab, "n1").get(name),  # type: ignore[misc]
+                lambda name=each.name: not stack.running_resources(lab, "n1").get(name),  # type: ignore[misc]
                 200,
                 1,
             )
     return found
 
 
-def side_by_side(stacks: Sequence[Stack], services: Sequence[Service], repeat: int) -> dict[tuple[bool, int], Deaths]:
+def side_by_side(
+    stacks: Sequence[ClusterStack], services: Sequence[Service], repeat: int
+) -> dict[tuple[bool, int], Deaths]:
     """By whether it is the peer, and the interval. With the long one the peer mostly waits, so several of its nodes share the services."""
     found: dict[tuple[bool, int], Deaths] = {}
     with ThreadPoolExecutor(len(stacks) * len(INTERVALS_S) * WAITING_NODES) as pool:
@@ -127,12 +129,12 @@ def side_by_side(stacks: Sequence[Stack], services: Sequence[Service], repeat: i
 
 
 def _deaths(
-    stack: Stack, lab: Laboratory, service: Service, kind: str, interval_s: int, repeat: int
+    stack: ClusterStack, lab: Laboratory, service: Service, kind: str, interval_s: int, repeat: int
 ) -> Iterator[Death]:
     """For one that polls, the moment decides: any between two monitors. This stack gets an early one, far from its next poll."""
     is_polling = isinstance(stack, PeerStack)
     for _ in range(max(1, repeat * min(INTERVALS_S) // interval_s) if is_polling else repeat):
-        stack.runs(lab, "n1", [service.name], timeout=200)
+        stack.wait_until_running(lab, "n1", [service.name], timeout=200)
         time.sleep(SETTLED_S + random.uniform(0, interval_s if is_polling and kind != "worker" else 3))
         asked = (str(service.port), service.question.sent.hex(), service.question.answer.hex(), str(interval_s + 120))
         told = lab.run(
@@ -210,8 +212,8 @@ def main() -> int:
     stacks = (QuorateStack(),) if chosen.alone else (QuorateStack(), PeerStack())
     absent = sorted({program for each in services for program in each.missing})
     problems = (
-        needs(),
-        *(each.missing() for each in stacks),
+        missing_prerequisite(),
+        *(each.missing_prerequisite() for each in stacks),
         absent and f"These programs are not installed: {' '.join(absent)}",
     )
     if problem := next(filter(None, problems), "" if services else f"There is no service {chosen.only}"):

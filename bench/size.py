@@ -39,12 +39,14 @@ class Cluster:
     """Three simulated nodes with one configuration. Every step gives its virtual and its processor seconds."""
 
     def __init__(self, primitives: int, size: int) -> None:
-        plan = SeedPlan(size=len(NODES), fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop")
+        plan = SeedPlan(
+            node_count=len(NODES), fault_phase_ns=0, fault_kinds=(), two_node=False, no_quorum_policy="stop"
+        )
         self._cluster = PlannedCluster(1, plan)
         self._names = size_cibs.primitives(primitives)
         xml = size_cibs.configuration(NODES, primitives, size, POWER, AGENT)
         self._cluster.configuration = SimulatedConfiguration(
-            xml=xml.encode(), exclusive=frozenset(self._names), expected_counts=dict.fromkeys(self._names, 1)
+            xml=xml.encode(), exclusive_resources=frozenset(self._names), expected_counts=dict.fromkeys(self._names, 1)
         )
 
     def start(self) -> tuple[float, float]:

@@ -16,9 +16,9 @@ import time
 from bench import pages, size_cibs
 from bench.figures import Figure
 from bench.nodes import THREE, usage
-from quorate.lab import Laboratory, needs
+from quorate.lab import Laboratory, missing_prerequisite
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.configuration import power
+from quorate.lab.stacks.configuration import fence_device_primitive
 
 LOST = "n2"
 STANDSTILL_S = 300  # without another resource that runs
@@ -41,7 +41,7 @@ class Cluster:
 
     def load(self, size: int) -> float:
         """Seconds until everything runs."""
-        xml = size_cibs.configuration(THREE, self._count, size, power(THREE), AGENT)
+        xml = size_cibs.configuration(THREE, self._count, size, fence_device_primitive(THREE), AGENT)
         for short, long in PATIENT.items():
             xml = xml.replace(short, long)
         began = _now()
@@ -91,7 +91,7 @@ def figures(primitives: int, megabytes: float) -> list[Figure]:
     stack = QuorateStack()
     with Laboratory(stack.plan(THREE)) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         cluster = Cluster(lab, stack, primitives)
         loaded = cluster.load(max(0, int(megabytes * 1e6) - primitives * size_cibs.STATUS_BYTES))
         after_load = cluster.memory()
@@ -130,7 +130,7 @@ def main() -> int:
     parser.add_argument("--primitives", type=int, default=300)
     parser.add_argument("--megabytes", type=float, default=5, help="of the CIB, the status included")
     chosen = parser.parse_args()
-    if missing := needs():
+    if missing := missing_prerequisite():
         print(f"NOT MEASURED: {missing}")
         return 1
     found = figures(chosen.primitives, chosen.megabytes)

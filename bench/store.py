@@ -14,8 +14,8 @@ import time
 from bench.figures import Figure, NotHere
 from bench.nodes import TWO
 from quorate.lab import Laboratory
-from quorate.lab.stacks import QuorateStack, Stack, StackError
-from quorate.lab.stacks.configuration import dummies
+from quorate.lab.stacks import ClusterStack, QuorateStack, StackError
+from quorate.lab.stacks.configuration import dummy_configuration
 from tests.machines import ROOT
 
 SETTINGS = "/etc/quorate/quorate.toml"
@@ -24,7 +24,7 @@ RATE = 50  # on each node
 SECONDS = 3  # over which the changes are counted
 
 
-def busy_store(stack: Stack, repeat: int) -> list[Figure]:
+def busy_store(stack: ClusterStack, repeat: int) -> list[Figure]:
     """Both cases in turn, in one laboratory: what else the machine does then weighs on both."""
     if not isinstance(stack, QuorateStack):
         raise NotHere("only quorate has a store of two nodes")
@@ -33,9 +33,9 @@ def busy_store(stack: Stack, repeat: int) -> list[Figure]:
     found: dict[bool, list[tuple[float, float]]] = {False: [], True: []}
     with Laboratory(dataclasses.replace(plan, files={**plan.files, SETTINGS: (text + TABLE, mode)})) as lab:
         lab.power_on()
-        stack.all_online(lab)
-        stack.configure(lab, "n1", dummies(TWO, 1))
-        stack.runs(lab, "n1", ["d1"])
+        stack.wait_until_online(lab)
+        stack.configure(lab, "n1", dummy_configuration(TWO, 1))
+        stack.wait_until_running(lab, "n1", ["d1"])
         for number in range(2 * repeat):
             is_busy = number % 4 in (1, 2)  # so that neither is always the first
             found[is_busy].append(_detection(stack, lab, is_busy))
@@ -62,9 +62,9 @@ def busy_store(stack: Stack, repeat: int) -> list[Figure]:
     ]
 
 
-def _detection(stack: Stack, lab: Laboratory, is_busy: bool) -> tuple[float, float]:
+def _detection(stack: ClusterStack, lab: Laboratory, is_busy: bool) -> tuple[float, float]:
     """Seconds to the fencing order, and changes a second before the power cut."""
-    stack.until(
+    stack.wait_until(
         "the store works",
         lambda: all(lab.run(node, ["quorate", "store", "status"], check=False).returncode == 0 for node in TWO),
     )
@@ -81,9 +81,9 @@ def _detection(stack: Stack, lab: Laboratory, is_busy: bool) -> tuple[float, flo
     def order() -> int:
         return next((each["t"] for each in lab.events() if each["event"] == "switch-order" and each["t"] > struck), 0)
 
-    stack.until("a fencing order", order, timeout=60, step=0.1)
+    stack.wait_until("a fencing order", order, timeout=60, interval_s=0.1)
     done = [int(line) for writer in writers for line in writer.communicate()[0].split()]
     detection = (order() - struck) / 1e9
     lab.power_on("n2")
-    stack.all_online(lab)
+    stack.wait_until_online(lab)
     return detection, sum(struck - SECONDS * 10**9 <= at < struck for at in done) / SECONDS

@@ -25,7 +25,7 @@ def main(rate: int) -> None:
         began = clock.now()
         for count in itertools.count(1):
             key = b"bench/%s/%d" % (os.uname().nodename.encode(), count % 100)
-            change = requests.Do(Transaction((), (Put(key, b"x" * 300),)))
+            change = requests.TransactionRequest(Transaction((), (Put(key, b"x" * 300),)))
             store.sendall(frames.frame(requests.encode(requests.NumberedRequest(count, change))))
             while ready := select.select(
                 [store, sys.stdin], [], [], max(0.0, count / rate - (clock.now() - began) / SECOND)
@@ -33,7 +33,7 @@ def main(rate: int) -> None:
                 if sys.stdin in ready:
                     return
                 if isinstance(
-                    requests.decode_answer(frames.receive(store, requests.FRAME_BYTES_MAX)).answer,
+                    requests.decode_reply(frames.receive(store, requests.FRAME_BYTES_MAX)).reply,
                     requests.TransactionDone,
                 ):
                     print(clock.now(), flush=True)

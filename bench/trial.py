@@ -21,7 +21,7 @@ from bench.services import SETTLED_S
 from bench.stock_services import Service
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.stacks import Configuration, QuorateStack, StackError
-from quorate.lab.stacks.configuration import power, primitive
+from quorate.lab.stacks.configuration import fence_device_primitive, primitive
 
 ACTIVE, STANDBY = TWO
 TOKEN_MS = 5000  # many clusters share the processors, and none may lose a node for that
@@ -77,7 +77,7 @@ class Trial:
     def run(self) -> dict[str, Outcome]:
         """Return the outcome of each service."""
         self._logs.mkdir(parents=True)
-        plan = self._stack.plan(TWO, two_node=True, token_ms=TOKEN_MS, as_real=True)
+        plan = self._stack.plan(TWO, two_node=True, token_ms=TOKEN_MS, like_production=True)
         stack, system_log = plan.boot
         boot = (("sh", "-ec", f"{VAR_ON_TMPFS}; {shlex.join(system_log)} & exec {shlex.join(stack)}"),)
         try:
@@ -110,7 +110,7 @@ class Trial:
         return {name: self._script_problem(name, earliest) or state for name, state in states.items()}
 
     def _start_services(self, lab: Laboratory) -> None:
-        self._stack.all_online(lab)
+        self._stack.wait_until_online(lab)
         self._note("both nodes are online")
         for node in TWO:
             for service in self._services:
@@ -147,7 +147,7 @@ class Trial:
             ACTIVE,
             Configuration(
                 properties={"stonith-action": "off"},
-                resources=(power(TWO), *resources),
+                resources=(fence_device_primitive(TWO), *resources),
                 constraints=tuple(homes),
                 defaults=defaults,
             ),
@@ -162,7 +162,7 @@ class Trial:
                 raise LaboratoryError(f"no good monitor of {' '.join(waiting)}")
             return True
 
-        self._stack.until("the services run", is_monitored, timeout=240, step=1)
+        self._stack.wait_until("the services run", is_monitored, timeout=240, interval_s=1)
         self._note(f"each service has passed a monitor with an interval of {interval_s} s")
 
     def _check_start(self, lab: Laboratory) -> None:

@@ -11,7 +11,7 @@ import sys
 import time
 
 from quorate.model.messages import protocol
-from quorate.tools.client import Connection, request_id, run_dir
+from quorate.tools.client import Connection, new_request_id, run_dir
 
 
 def main() -> None:
@@ -24,7 +24,7 @@ def main() -> None:
                 f'<nvpair id="bench-{os.getpid()}" name="bench-{os.getpid()}" value="{count}"/>'
                 "</cluster_property_set></crm_config>"
             )
-            key = request_id()
+            key = new_request_id()
             change = protocol.CibChange(
                 serial=connection.next_serial(),
                 request=key,

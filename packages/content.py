@@ -28,9 +28,9 @@ from quorate.tools.installation.layout import (
     PACKAGE_UNIT_DIRS,
     SBIN,
     Symlink,
-    links,
+    required_symlinks,
 )
-from quorate.tools.invocation import COMMANDS
+from quorate.tools.invocation import COMPAT_COMMANDS
 
 TOP = Path(__file__).resolve().parents[1]
 PYTHONS = ("3.11", "3.12", "3.13", "3.14")  # Debian 12, Ubuntu 24.04, Debian 13, Ubuntu 26.04 and the next Debian
@@ -152,7 +152,7 @@ def environment(prefix: Path, again: str) -> None:
         (prefix / "bin" / name).write_text(text)
         (prefix / "bin" / name).chmod(0o755)
     (prefix / "sbin").mkdir()  # for agents: the commands without the interpreter, which would stand before the system's
-    for name in COMMANDS:
+    for name in COMPAT_COMMANDS:
         (prefix / "bin" / name).symlink_to("quorate-command")
         (prefix / "sbin" / name).symlink_to(f"../bin/{name}")
 
@@ -181,12 +181,12 @@ def programs(root: Path, architecture: str, again: str) -> list[Symlink]:
     compress(prefix / "share/man/man8")
     put_units(root, ("quorate", "quorate-remote", "quorate-updater"))
     put_firewall(root, "quorate")
-    return links(PREFIX, root)
+    return required_symlinks(PREFIX, root)
 
 
 def place(root: Path, found: list[Symlink]) -> None:
     Installer(root=root).install(
-        [link for link in found if not link.is_contested and link.command not in OWN_COMMANDS[1:]], []
+        [link for link in found if not link.may_belong_to_other_package and link.command not in OWN_COMMANDS[1:]], []
     )
 
 
@@ -196,7 +196,7 @@ def contested(found: list[Symlink]) -> list[str]:
     return [
         str(link.path)
         for link in found
-        if link.is_contested and any(link.path.is_relative_to(each) for each in watched)
+        if link.may_belong_to_other_package and any(link.path.is_relative_to(each) for each in watched)
     ]
 
 

@@ -12,7 +12,7 @@ from typing import Any
 import hypothesis
 import pytest
 
-from quorate.lab import needs
+from quorate.lab import missing_prerequisite
 from quorate.tools.monitor import output_schema
 from tests import REPO_ROOT
 from tests.long import has_quick_tests, is_long
@@ -85,7 +85,7 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 @pytest.hookimpl(tryfirst=True)  # before markers choose
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Who may not make namespaces is told so by each test that needs them."""
-    problem = needs()
+    problem = missing_prerequisite()
     for item in items:
         if is_long(item.nodeid):
             item.add_marker("long")

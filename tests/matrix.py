@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from lxml import html
 
 from quorate.console.reading.snapshot import build_snapshot
-from quorate.console.reading.status import status as console_status
-from quorate.core.doctor import MachineFacts, Running, examine
+from quorate.console.reading.status import build_console_status as console_status
+from quorate.core.doctor import MachineFacts, RunningClusterFacts, examine_cluster
 from quorate.model.cib import Cib
 from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.messages.protocol import StatusReply
@@ -124,16 +124,16 @@ def told(found: StatusReply) -> Iterator[tuple[str, str]]:
 def _doctor(found: StatusReply, cib: Cib) -> str:
     """Its first two findings and its last line, on a machine where nothing else is wrong."""
     silent = [
-        MachineProblem(fatal=False, place=f"arbiter {each.name}", said="it does not answer", code="arbiter-faulty")
+        MachineProblem(is_fatal=False, place=f"arbiter {each.name}", said="it does not answer", code="arbiter-faulty")
         for each in found.arbiters
-        if each.last == "silent"
+        if each.last_verdict == "silent"
     ]
     tried = {node.name: FencingAttempts(succeeded_at=NOW - 3600, device="power") for node in found.nodes}
     machine, settings = MachineFacts(problems=tuple(silent)), clusters.sized(len(found.nodes))
     facts = clusters.facts(
-        settings, cib, now=NOW, fencing_attempts=tried, machine=machine, running=Running(status=found)
+        settings, cib, now=NOW, fencing_attempts=tried, machine=machine, running=RunningClusterFacts(status=found)
     )
-    diagnosis = examine(facts)
+    diagnosis = examine_cluster(facts)
     gathered = GatheredFacts(facts=facts, sources="quorate.toml, this machine and the running cluster")
     paragraphs = doctor_text.format_report(diagnosis, gathered).split("\n\n")[1:]
     return "\n".join([*paragraphs[:-1][:2], "...", paragraphs[-1].splitlines()[-1]])

@@ -17,18 +17,20 @@ def __getattr__(name: str) -> object:
 
 
 def arguments(words: list[str], up: list[str]) -> list[str]:
-    from quorate.cli.lab import NAME_DEFAULT
+    from quorate.cli.lab import DEFAULT_LAB_NAME
 
     return (
-        words if not words or words[0] == "list" else [words[0], "--name", up[-1] if up else NAME_DEFAULT, *words[1:]]
+        words
+        if not words or words[0] == "list"
+        else [words[0], "--name", up[-1] if up else DEFAULT_LAB_NAME, *words[1:]]
     )
 
 
 if __name__ == "__main__":
     from quorate.cli.lab import lab
     from quorate.cli.wrapper import run_and_exit
-    from quorate.lab.lab import left_up
+    from quorate.lab.lab import running_lab_names
 
-    run_and_exit(lab, arguments(sys.argv[1:], left_up()))
+    run_and_exit(lab, arguments(sys.argv[1:], running_lab_names()))
 else:
     __path__: list[str] = []  # so Python looks for modules below this one

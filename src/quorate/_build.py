@@ -12,9 +12,9 @@ import os
 
 import quorate
 
-COPIES = ".quorate-builds"  # in site-packages
-ORIGIN = "origin"
-LOCK = "lock"
+COPIES_DIRECTORY = ".quorate-builds"  # in site-packages
+ORIGIN_FILE = "origin"
+LOCK_FILE = "lock"
 
 
 def package_directory() -> str:
@@ -25,19 +25,19 @@ def package_directory() -> str:
 def pinned_copy() -> str | None:
     """Return the directory of the copy that this process runs from, or None if it runs from the installed package."""
     copy = os.path.dirname(package_directory())
-    return copy if os.path.basename(os.path.dirname(copy)) == COPIES else None
+    return copy if os.path.basename(os.path.dirname(copy)) == COPIES_DIRECTORY else None
 
 
 def installed_directory() -> str:
     """Return the directory of the installed package. After an upgrade it holds another build than this process runs."""
-    return _installed
+    return _installed_directory
 
 
 def lock_copy(copy: str) -> None:
     """Keep a copy from being deleted while this process or a fork of it lives. Raises OSError."""
     import fcntl
 
-    path = os.path.join(copy, LOCK)
+    path = os.path.join(copy, LOCK_FILE)
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -48,12 +48,12 @@ def lock_copy(copy: str) -> None:
         raise
 
 
-def _find_installed() -> str:
+def _find_installed_directory() -> str:
     copy = pinned_copy()
     if copy is None:
         return package_directory()
-    with open(os.path.join(copy, ORIGIN), "rb") as file:
+    with open(os.path.join(copy, ORIGIN_FILE), "rb") as file:
         return os.fsdecode(file.read())
 
 
-_installed = _find_installed()
+_installed_directory = _find_installed_directory()

@@ -48,14 +48,14 @@ def claim(name: str, *, wait_seconds: float = 0.0) -> Generator[bool]:
         try:
             connection = stack.enter_context(StoreConnection(os.environ))
             guarded = stack.enter_context(closing(GuardedClaim(connection, name)))
-            is_held = guarded.acquire(wait_seconds=wait_seconds).is_mine
+            is_held = guarded.acquire(wait_seconds=wait_seconds).is_held_by_requester
         except CommandFailed as error:
             raise ClaimError(error.message) from None
         if not is_held:
             stack.close()
             yield False
             return
-        guarded.begin()
+        guarded.start_job()
         try:
             yield True
         except BaseException:  # this exception matters more than a failure to release the claim

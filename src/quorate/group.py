@@ -129,7 +129,7 @@ class Group:
         self._event_arrived = asyncio.Event()
         self._may_read = asyncio.Event()
         self._may_read.set()
-        self._end_error: Ended | None = None
+        self._membership_end_error: Ended | None = None
         # The outcome of each message in flight, by token.
         self._pending_sends: dict[int, asyncio.Future[None]] = {}
         self._last_token = 0
@@ -150,13 +150,13 @@ class Group:
         """
         if len(payload) > MESSAGE_BYTES_MAX:
             raise MessageLost(f"{len(payload)} bytes exceed the limit of {MESSAGE_BYTES_MAX} for one message: split it")
-        if self._end_error is not None or self._writer is None:
-            raise self._end_error or Ended(f"group {self.name} has been left")
+        if self._membership_end_error is not None or self._writer is None:
+            raise self._membership_end_error or Ended(f"group {self.name} has been left")
         self._last_token += 1
         token = self._last_token
         outcome = self._pending_sends[token] = asyncio.get_running_loop().create_future()
         self._may_read.set()  # Its outcome arrives behind the events not yet read, so reading must resume.
-        request = applications.GroupSend(token=token, payload=bytes(payload))
+        request = applications.GroupSendRequest(token=token, payload=bytes(payload))
         self._writer.write(frames.frame(applications.encode(request)))
         try:
             await self._writer.drain()
@@ -170,8 +170,8 @@ class Group:
     async def receive(self) -> Event:
         """Return the next view or message, in order. Raises Ended after the last one."""
         while not self._events:
-            if self._end_error is not None:
-                raise self._end_error
+            if self._membership_end_error is not None:
+                raise self._membership_end_error
             self._event_arrived.clear()
             await self._event_arrived.wait()
         event = self._events.popleft()
@@ -193,7 +193,7 @@ class Group:
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait([self._task])
-        self._end("it was left")
+        self._end_membership("it was left")
         if self._writer is not None:
             writer, self._writer = self._writer, None
             writer.close()
@@ -217,11 +217,11 @@ class Group:
             raise Ended(f"{path}: permission denied; run as root or as a member of the group haclient") from None
         except OSError as error:
             raise Ended(f"{path}: no engine answers ({error.strerror}); is the node running (`quorate run`)?") from None
-        self._writer.write(frames.frame(applications.encode(applications.GroupJoin(name=self.name))))
+        self._writer.write(frames.frame(applications.encode(applications.GroupJoinRequest(name=self.name))))
         self._task = asyncio.create_task(self._read_events(reader))
         while self._view is None:
-            if self._end_error is not None:
-                raise self._end_error
+            if self._membership_end_error is not None:
+                raise self._membership_end_error
             self._event_arrived.clear()
             await self._event_arrived.wait()
 
@@ -247,7 +247,7 @@ class Group:
             cause = f"the connection to the engine broke: {error.strerror}"
         except ValueError as error:
             cause = f"the engine sent a message that this version does not understand: {error}"
-        self._end(cause)
+        self._end_membership(cause)
         if self._writer is not None:
             self._writer.close()  # This shows the engine that the member has left.
 
@@ -255,7 +255,7 @@ class Group:
         match event:
             case applications.GroupView():
                 self.node = event.node
-                self._view = View(id=event.id, members=event.members, together=event.together)
+                self._view = View(id=event.id, members=event.members, together=event.transitional_members)
                 self._enqueue(self._view)
             case applications.GroupMessage(token=token):
                 is_own = token is not None
@@ -263,25 +263,25 @@ class Group:
                 outcome = self._pending_sends.get(token) if token is not None else None
                 if outcome is not None and not outcome.done():
                     outcome.set_result(None)
-            case applications.GroupLost(token=token, cause=cause):
+            case applications.GroupMessageLost(token=token, cause=cause):
                 outcome = self._pending_sends.get(token)
                 if outcome is not None and not outcome.done():
                     outcome.set_exception(MessageLost(f"a message to group {self.name}: {cause}"))
-            case applications.GroupEnded(cause=cause):
-                self._end(cause)
+            case applications.GroupMembershipEnded(cause=cause):
+                self._end_membership(cause)
         self._event_arrived.set()
 
     def _enqueue(self, event: Event) -> None:
         self._events.append(event)
         self._waiting_bytes += _size(event)
 
-    def _end(self, cause: str) -> None:
+    def _end_membership(self, cause: str) -> None:
         """End the membership. Only the first cause is kept. Events that arrived earlier can still be received."""
-        if self._end_error is None:
-            self._end_error = Ended(f"group {self.name}: {cause}")
+        if self._membership_end_error is None:
+            self._membership_end_error = Ended(f"group {self.name}: {cause}")
         for outcome in self._pending_sends.values():
             if not outcome.done():
-                outcome.set_exception(self._end_error)
+                outcome.set_exception(self._membership_end_error)
         self._may_read.set()
         self._event_arrived.set()
 

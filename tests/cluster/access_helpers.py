@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from quorate.model.messages import protocol
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 
 from .people import SECRET, PeopleCluster
 
@@ -28,7 +28,7 @@ def option(name: str, value: str) -> dict[str, Any]:
     return {"kind": "modify", "section": "crm_config", "xml": xml.encode()}
 
 
-def samples(key: str, agreed: Agreed) -> list[Sample]:
+def samples(key: str, agreed: AgreedSettings) -> list[Sample]:
     """`key`: makes the ids of the requests unique, and what is written new. What would stop or fence a node is asked for one that does not
     exist: who may not ask is told so all the same."""
     common: dict[str, Any] = {"serial": 1}
@@ -50,18 +50,18 @@ def samples(key: str, agreed: Agreed) -> list[Sample]:
         Sample(protocol.AnswerQuery(**common, token="none")),
         Sample(protocol.AttributeSet(**named, name="size", value="1")),
         Sample(protocol.ResourceFail(**named, resource="none", node="n1")),
-        Sample(protocol.FenceAsked(**named, target="n9", action="off")),
-        Sample(protocol.FenceConfirmed(**named, target="n9")),
+        Sample(protocol.FenceNodeRequest(**named, target="n9", action="off")),
+        Sample(protocol.ConfirmFencingRequest(**named, target="n9")),
         Sample(protocol.FenceDevices(**common)),
-        Sample(protocol.FenceHistory(**common), protocol.FenceHistory(**other, clear=True)),
-        Sample(protocol.NodeRemove(**named, node="n9")),
-        Sample(protocol.Shutdown(**named, node="n9")),
-        Sample(protocol.TakeoverAsked(**named, node="n9", decision="no")),
+        Sample(protocol.FenceHistoryRequest(**common), protocol.FenceHistoryRequest(**other, clear=True)),
+        Sample(protocol.NodeRemovalRequest(**named, node="n9")),
+        Sample(protocol.ShutdownRequest(**named, node="n9")),
+        Sample(protocol.FailoverDecisionRequest(**named, node="n9", decision="no")),
         Sample(protocol.ArbitersQuery(**common)),
-        Sample(protocol.TroublesQuery(**common)),
-        Sample(protocol.AlertRaised(**common)),
-        Sample(protocol.Agents(**common)),
-        Sample(protocol.Subscribe(**common)),
+        Sample(protocol.NetworkProblemsQuery(**common)),
+        Sample(protocol.RaiseAlertRequest(**common)),
+        Sample(protocol.AgentListQuery(**common)),
+        Sample(protocol.SubscribeRequest(**common)),
         Sample(protocol.SettingsQuery(**common)),
         Sample(protocol.SettingsChange(**named, next=agreed)),
         Sample(protocol.UpdateChange(**named, verb="resume")),
@@ -69,7 +69,7 @@ def samples(key: str, agreed: Agreed) -> list[Sample]:
 
 
 @pytest.fixture(scope="module")
-def agreed(cluster: PeopleCluster) -> Agreed:
+def agreed(cluster: PeopleCluster) -> AgreedSettings:
     (told,) = cluster.ask("root", [protocol.SettingsQuery(serial=1)])
     assert isinstance(told, protocol.SettingsReply) and told.agreed is not None
     return told.agreed

@@ -11,8 +11,8 @@ from xml.etree import ElementTree
 import pytest
 
 from quorate.lab import Laboratory
-from quorate.lab.stacks import FLOATING, QuorateStack
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.lab.stacks.quorate import BIN_DIR
 from quorate.model import python
 from tests.machines import podman
 
@@ -44,22 +44,22 @@ class BundleCluster:
 
     def __init__(self, far: str = "") -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
         stand_in = f'#!/bin/sh\nexec {shlex.join(python.script_argv(podman.__file__))} "$@"\n'
         plan = self.stack.plan(
-            MEMBERS, two_node=True, observe=[FLOATING], files=_OF_PODMAN if ARCHIVE else {STAND_IN: (stand_in, 0o755)}
+            MEMBERS, two_node=True, observe=[VIRTUAL_IP], files=_OF_PODMAN if ARCHIVE else {STAND_IN: (stand_in, 0o755)}
         )
         if ARCHIVE:
             plan = dataclasses.replace(plan, keep_paths=(*plan.keep_paths, os.path.dirname(ARCHIVE)))
         else:
-            plan = dataclasses.replace(plan, sbin={**plan.sbin, "podman": STAND_IN, "quorate": f"{BIN}/quorate"})
+            plan = dataclasses.replace(plan, sbin={**plan.sbin, "podman": STAND_IN, "quorate": f"{BIN_DIR}/quorate"})
         self.lab = Laboratory(with_remote(plan, far) if far else plan)
         try:
             self.lab.power_on()
             for node in self.lab.plan.nodes if ARCHIVE else ():
                 self.lab.run(node, ["podman", "import", "--quiet", ARCHIVE, podman.IMAGE], timeout=900)
-            self.stack.all_online(self.lab, MEMBERS)
+            self.stack.wait_until_online(self.lab, MEMBERS)
         except BaseException:
             self.lab.close()
             raise
@@ -75,7 +75,7 @@ class BundleCluster:
         self.run("crm", "configure", "load", "update", "-", stdin=BASE + text)
 
     def until(self, what: str, ask: Callable[[], object]) -> None:
-        self.stack.until(what, ask, timeout=300, step=0.3)
+        self.stack.wait_until(what, ask, timeout=300, interval_s=0.3)
 
     def replicas(self, bundle: str) -> dict[str, tuple[str, str]]:
         """Machine -> (container, role of the service in it), of those that serve."""

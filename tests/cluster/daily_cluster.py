@@ -14,8 +14,8 @@ import pytest
 
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateCorosyncStack, QuorateStack, StackError
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks import VIRTUAL_IP, QuorateCorosyncStack, QuorateStack, StackError
+from quorate.lab.stacks.quorate import BIN_DIR
 
 NODES = ("n1", "n2", "n3")
 SETTINGS = "/etc/quorate/quorate.toml"
@@ -26,7 +26,7 @@ rsc_defaults resource-stickiness=100
 primitive power stonith:fence_laboratory params pcmk_host_list="n1 n2 n3" op monitor interval=60s timeout=20s
 """
 ADDRESS = f"""\
-primitive address ocf:heartbeat:IPaddr2 params ip={FLOATING} cidr_netmask=24 op monitor interval=10s
+primitive address ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=10s
 location home address 200: n2
 """
 
@@ -35,9 +35,9 @@ class Daily:
     def __init__(self, engine: str = "heartbeat", nodes: tuple[str, ...] = NODES) -> None:
         self.nodes = nodes
         self.stack = QuorateCorosyncStack() if engine == "corosync" else QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
-        plan = self.stack.plan(nodes, observe=[FLOATING], two_node=len(nodes) == 2)
+        plan = self.stack.plan(nodes, observe=[VIRTUAL_IP], two_node=len(nodes) == 2)
         if len(nodes) == 2:  # with the defaults of two nodes
             text, mode = plan.files[SETTINGS]
             plan = dataclasses.replace(
@@ -48,7 +48,7 @@ class Daily:
         self.began = 0
         try:
             self.lab.power_on()
-            self.stack.all_online(self.lab)
+            self.stack.wait_until_online(self.lab)
         except BaseException:
             self.lab.close()
             raise
@@ -61,7 +61,7 @@ class Daily:
                 self.lab.power_on(node)
             elif not self.lab.pids(node, "quorate", "run"):
                 self.start(node)
-        self.stack.all_online(self.lab, timeout=PATIENCE)
+        self.stack.wait_until_online(self.lab, timeout=PATIENCE)
         for node in self.nodes:
             self.crm("node", "ready", node)
         self.crm("-F", "-w", "configure", "load", "replace", "-", stdin=BASE + text)
@@ -79,15 +79,15 @@ class Daily:
         self.until(f"nothing of it on {node}", lambda: not self.lab.pids(node, "quorate", "run"))
 
     def start(self, node: str) -> None:
-        command = f"exec {BIN}/quorate run --config /etc/quorate/quorate.toml >>/var/log/boot-0.log 2>&1"
+        command = f"exec {BIN_DIR}/quorate run --config /etc/quorate/quorate.toml >>/var/log/boot-0.log 2>&1"
         self.lab.run(node, ["sh", "-c", f"setsid sh -c '{command}' </dev/null >/dev/null 2>&1 &"])
 
     def until(self, what: str, ask: object, timeout: float = PATIENCE) -> None:
         assert callable(ask)
-        self.stack.until(what, ask, timeout=timeout)
+        self.stack.wait_until(what, ask, timeout=timeout)
 
     def on(self, resource: str) -> list[str]:
-        return sorted(self.stack.running(self.lab, self.viewer).get(resource, ()))
+        return sorted(self.stack.running_resources(self.lab, self.viewer).get(resource, ()))
 
     def idle(self) -> None:
         """Nothing is left to do, and nothing has been begun by it."""
@@ -97,7 +97,7 @@ class Daily:
         """The nodes whose interfaces have the address."""
         found = []
         for node in self.nodes:
-            if self.lab.is_on(node) and FLOATING in self.lab.run(node, ["ip", "-4", "address"]).stdout:
+            if self.lab.is_on(node) and VIRTUAL_IP in self.lab.run(node, ["ip", "-4", "address"]).stdout:
                 found.append(node)
         return found
 
@@ -122,6 +122,6 @@ def told(daily: Daily) -> Iterator[None]:
     """A failure shows what the nodes said. Whatever the case, the address was never on two nodes."""
     try:
         yield
-        assert [pair for pair in daily.lab.double_holders(FLOATING) if pair[1].begin >= daily.began] == []
+        assert [pair for pair in daily.lab.overlapping_holdings(VIRTUAL_IP) if pair[1].begin >= daily.began] == []
     except (AssertionError, LaboratoryError, StackError, subprocess.TimeoutExpired) as error:
         raise AssertionError(f"{error}\nevents: {daily.lab.events()[-12:]}\n{daily.story()}") from error

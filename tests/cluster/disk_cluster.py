@@ -24,9 +24,9 @@ from quorate.core.arbitration import disk_format as form
 from quorate.host.disk import setup as disk_setup
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, Configuration, QuorateStack, StackError, web_server_files
-from quorate.lab.stacks.configuration import address, primitive, server
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks.configuration import nginx_primitive, primitive, virtual_ip_primitive
+from quorate.lab.stacks.quorate import BIN_DIR
 from quorate.model.files import authkey
 from tests.machines import ROOT
 
@@ -36,7 +36,9 @@ DEVICE, WATCHDOG = "/var/lib/quorum-disk", "/var/lib/watchdog"
 DISK_BYTES = 1024 * 1024
 LEASE_MS = 4_000
 WATCHDOG_MS = 5_000
-SERVER = server().replace('timeout="60s"', 'timeout="20s"')  # the longest stop is part of what a takeover waits for
+SERVER = nginx_primitive().replace(
+    'timeout="60s"', 'timeout="20s"'
+)  # the longest stop is part of what a takeover waits for
 AGENT = f"{ROOT}/agents/fence/fence_quorate_disk"
 
 
@@ -46,7 +48,7 @@ class NodeWatchdog:
     def __init__(self, directory: str, node: str) -> None:
         self.node = node
         self.strikes: list[int] = []
-        self._lab = Laboratory.existing(directory)
+        self._lab = Laboratory.connect_to_directory(directory)
         self._listener = socket.socket(socket.AF_UNIX)
         self._listener.bind(f"{directory}/{node}/lib/{os.path.basename(WATCHDOG)}")
         self._listener.listen()
@@ -54,7 +56,7 @@ class NodeWatchdog:
 
     def close(self) -> None:
         self._listener.close()
-        self._lab.leave()
+        self._lab.disconnect()
 
     def _serve(self) -> None:
         while True:
@@ -129,7 +131,7 @@ def configuration(*, is_fenced: bool) -> Configuration:
     )
     return Configuration(
         properties={"stonith-enabled": str(is_fenced).lower(), "stonith-action": "off", "no-quorum-policy": "stop"},
-        resources=(*((device,) if is_fenced else ()), f'<group id="web">{address()}{SERVER}</group>'),
+        resources=(*((device,) if is_fenced else ()), f'<group id="web">{virtual_ip_primitive()}{SERVER}</group>'),
         defaults={"resource-stickiness": "200"},
     )
 
@@ -137,9 +139,9 @@ def configuration(*, is_fenced: bool) -> Configuration:
 class DiskCluster:
     def __init__(self, configuration: Configuration, *, hold: bool = False) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
-        plan = self.stack.plan(NODES, heartbeat_networks=("net1",), observe=[FLOATING], files=web_server_files())
+        plan = self.stack.plan(NODES, heartbeat_networks=("net1",), observe=[VIRTUAL_IP], files=web_server_files())
         text, mode = plan.files["/etc/quorate/quorate.toml"]
         top, nodes = text.split("[quorum]", 1)
         text = f"{top}manager_stall_ms = 5000\nmanager_grace_ms = 3000\n[quorum]{nodes}{arbiter(hold=hold)}"
@@ -151,10 +153,10 @@ class DiskCluster:
             self._make_disk(plan.files["/etc/quorate/authkey"][0])
             self.watchdogs = {node: NodeWatchdog(self.lab.directory, node) for node in NODES}
             self.start()
-            self.stack.all_online(self.lab, NODES)
+            self.stack.wait_until_online(self.lab, NODES)
             self.stack.configure(self.lab, "n1", configuration)
-            self.lab.client_start(FLOATING)
-            self.stack.runs(self.lab, "n1", WEB)
+            self.lab.start_client(VIRTUAL_IP)
+            self.stack.wait_until_running(self.lab, "n1", WEB)
         except BaseException as error:
             said = self.logs()
             self.close()
@@ -168,7 +170,7 @@ class DiskCluster:
             file.truncate(DISK_BYTES)
         for node in NODES:
             os.link(self.disk, f"{self.lab.directory}/{node}/lib/{os.path.basename(DEVICE)}")
-        keys = tuple(form.derive_key(key.secret) for key in authkey.parse(key_file, "authkey"))
+        keys = tuple(form.derive_key(key.secret) for key in authkey.parse_key_file(key_file, "authkey"))
         disk_setup.create_disk(Path(self.disk), "laboratory", (1, 2), keys)
 
     def close(self) -> None:
@@ -192,15 +194,15 @@ class DiskCluster:
     def settle(self) -> tuple[str, str]:
         """Everything whole and served: (who serves, the other)."""
         for node in NODES:
-            self.lab.heal(node)
+            self.lab.restore_network(node)
 
         def whole() -> bool:
             self.start()
-            return self.stack.online(self.lab, "n1") >= set(NODES)
+            return self.stack.online_nodes(self.lab, "n1") >= set(NODES)
 
-        self.stack.until("both online", whole, timeout=90, step=0.5)
-        self.stack.until("both write to the disk", self._both_write, timeout=30)
-        self.stack.runs(self.lab, "n1", WEB)
+        self.stack.wait_until("both online", whole, timeout=90, interval_s=0.5)
+        self.stack.wait_until("both write to the disk", self._both_write, timeout=30)
+        self.stack.wait_until_running(self.lab, "n1", WEB)
         serving = self.lab.await_answer(boottime_ns(), 30).answer
         assert serving in NODES
         return serving, next(node for node in NODES if node != serving)
@@ -213,13 +215,15 @@ class DiskCluster:
 
     def move(self, resource: str, node: str) -> None:
         """It is started there, and nothing binds it to the node."""
-        self.lab.run("n1", [f"{BIN}/crm_resource", "--move", "--resource", resource, "--node", node])
-        self.stack.until("it serves there", lambda: self.lab.await_answer(boottime_ns(), 30).answer == node, timeout=60)
-        self.stack.runs(self.lab, "n1", WEB)
-        self.lab.run("n1", [f"{BIN}/crm_resource", "--clear", "--resource", resource])
+        self.lab.run("n1", [f"{BIN_DIR}/crm_resource", "--move", "--resource", resource, "--node", node])
+        self.stack.wait_until(
+            "it serves there", lambda: self.lab.await_answer(boottime_ns(), 30).answer == node, timeout=60
+        )
+        self.stack.wait_until_running(self.lab, "n1", WEB)
+        self.lab.run("n1", [f"{BIN_DIR}/crm_resource", "--clear", "--resource", resource])
 
     def _both_write(self) -> bool:
-        shown = self.lab.run("n1", [f"{BIN}/quorate", "disk", "show"], check=False).stdout
+        shown = self.lab.run("n1", [f"{BIN_DIR}/quorate", "disk", "show"], check=False).stdout
         return len(re.findall(r", lives, .*watchdog \d+ ms", shown)) == len(NODES)
 
     def spoil_disk(self) -> None:
@@ -234,7 +238,7 @@ class DiskCluster:
         """Who has the lock, as the disk says."""
         for node in NODES:
             if self.lives(node):
-                shown = self.lab.run(node, [f"{BIN}/quorate", "disk", "show"], check=False).stdout
+                shown = self.lab.run(node, [f"{BIN_DIR}/quorate", "disk", "show"], check=False).stdout
                 if found := re.search(r"lock: (\w+), held \(", shown):
                     return found[1]
         return ""
@@ -257,12 +261,16 @@ class DiskCluster:
 
     def released_at(self, node: str, since: int) -> int:
         """When the node gave the address up, or ended, after `since`."""
-        ends = [each.end for each in self.lab.holdings(FLOATING)[node] if each.end is not None and each.end > since]
+        ends = [
+            each.end
+            for each in self.lab.address_holdings(VIRTUAL_IP)[node]
+            if each.end is not None and each.end > since
+        ]
         assert ends, f"{node} still has the address"
         return max(ends)
 
     def taken_at(self, node: str, since: int) -> int:
-        begins = [each.begin for each in self.lab.holdings(FLOATING)[node] if each.begin > since]
+        begins = [each.begin for each in self.lab.address_holdings(VIRTUAL_IP)[node] if each.begin > since]
         assert begins, f"{node} never had the address"
         return min(begins)
 

@@ -17,9 +17,9 @@ import pytest
 from quorate.arbiter_servers.lock_service.access import new_token, token_hash
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, Configuration, QuorateStack, StackError, web_server_files
-from quorate.lab.stacks.configuration import address, power, primitive, server
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks.configuration import fence_device_primitive, nginx_primitive, primitive, virtual_ip_primitive
+from quorate.lab.stacks.quorate import BIN_DIR
 from tests.contract.lock_service import write_certificate
 
 NODES = ("n1", "n2")
@@ -32,7 +32,9 @@ LEASE_MS = 6_000
 TIMES = {"lease_ms": LEASE_MS, "interval_ms": 500, "timeout_ms": 1_200, "notice_ms": 1_000, "stop_ms": 2_000}
 WEB = ("address", "server")
 ARBITER_LEASE_MS = 4_000
-SERVER = server().replace('timeout="60s"', 'timeout="20s"')  # the longest stop is part of what a takeover waits for
+SERVER = nginx_primitive().replace(
+    'timeout="60s"', 'timeout="20s"'
+)  # the longest stop is part of what a takeover waits for
 
 
 Files = dict[str, tuple[str, int]]
@@ -78,21 +80,21 @@ class LockCluster:
         boot_s: float = 0.0,
     ) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
         plan = self.stack.plan(
-            NODES, two_node=not arbiters, heartbeat_networks=("net1",), observe=[FLOATING], files=web_server_files()
+            NODES, two_node=not arbiters, heartbeat_networks=("net1",), observe=[VIRTUAL_IP], files=web_server_files()
         )
         plan = dataclasses.replace(plan, nodes=(*NODES, ARBITER))
         text, mode = plan.files["/etc/quorate/quorate.toml"]
         shared, own = service_files(plan.address(ARBITER), store, longest_ms)
         files = {**plan.files, **shared, "/etc/quorate/quorate.toml": (text + arbiters, mode)}
-        serve = f"{BIN}/python -m quorate.cli.quorate_arbiter run"
+        serve = f"{BIN_DIR}/python -m quorate.cli.quorate_arbiter run"
         # etcd may not listen yet when the service starts, which then ends with a sentence; a service manager starts it again
         serve = f"{ETCD} & while :; do {serve}; sleep 0.3; done" if store == "etcd" else f"exec {serve}"
         start = (
             f"if [ $(uname -n) = {ARBITER} ]; then {serve}; "
-            f"else exec {BIN}/quorate run --config /etc/quorate/quorate.toml; fi"
+            f"else exec {BIN_DIR}/quorate run --config /etc/quorate/quorate.toml; fi"
         )
         hosts = ["127.0.0.1 localhost", f"{plan.address(ARBITER)} {HOST}"]
         hosts += [f"{plan.address(node)} {node}" for node in plan.nodes]
@@ -111,10 +113,10 @@ class LockCluster:
         )
         try:
             self.lab.power_on()
-            self.stack.all_online(self.lab, NODES)
+            self.stack.wait_until_online(self.lab, NODES)
             self.stack.configure(self.lab, "n1", configuration)
-            self.lab.client_start(FLOATING)
-            self.stack.runs(self.lab, "n1", runs)
+            self.lab.start_client(VIRTUAL_IP)
+            self.stack.wait_until_running(self.lab, "n1", runs)
         except BaseException as error:
             said = self.logs()
             self.lab.close()
@@ -125,8 +127,8 @@ class LockCluster:
     def settle(self) -> tuple[str, str]:
         """Everything whole and served: (who serves, the other)."""
         for node in NODES:
-            self.lab.heal(node)
-        self.stack.settled(self.lab, NODES, WEB)
+            self.lab.restore_network(node)
+        self.stack.wait_until_settled(self.lab, NODES, WEB)
         serving = self.lab.await_answer(boottime_ns(), 30).answer
         assert serving in NODES
         return serving, next(node for node in NODES if node != serving)
@@ -144,21 +146,25 @@ class LockCluster:
         def orders() -> list[tuple[str, str]]:
             return [(e["by"], e["plug"]) for e in self.lab.events() if e["event"] == "switch-order" and e["t"] >= since]
 
-        self.stack.until("a fencing", orders, timeout)
+        self.stack.wait_until("a fencing", orders, timeout)
         time.sleep(2)  # a second one would come soon after
         return orders()
 
     def has_address(self, node: str) -> bool:
-        return any(each.end is None for each in self.lab.holdings(FLOATING)[node])
+        return any(each.end is None for each in self.lab.address_holdings(VIRTUAL_IP)[node])
 
     def released_at(self, node: str, since: int) -> int:
         """When the node gave the address up after `since`."""
-        ends = [each.end for each in self.lab.holdings(FLOATING)[node] if each.end is not None and each.end > since]
+        ends = [
+            each.end
+            for each in self.lab.address_holdings(VIRTUAL_IP)[node]
+            if each.end is not None and each.end > since
+        ]
         assert ends, f"{node} still has the address"
         return max(ends)
 
     def taken_at(self, node: str, since: int) -> int:
-        begins = [each.begin for each in self.lab.holdings(FLOATING)[node] if each.begin > since]
+        begins = [each.begin for each in self.lab.address_holdings(VIRTUAL_IP)[node] if each.begin > since]
         assert begins, f"{node} never had the address"
         return min(begins)
 
@@ -186,7 +192,7 @@ def with_agent(place: str) -> Configuration:
     )
     return Configuration(
         properties={"stonith-enabled": "false", "no-quorum-policy": "ignore", "start-failure-is-fatal": "false"},
-        resources=(f'<group id="web">{lock}{address()}{server()}</group>',),
+        resources=(f'<group id="web">{lock}{virtual_ip_primitive()}{nginx_primitive()}</group>',),
         defaults={"resource-stickiness": "200"},
     )
 
@@ -211,6 +217,9 @@ def with_arbiter(*, is_fenced: bool) -> Configuration:
     """The web server and its address; with the power switch, or with nothing but the lapse of the other's right."""
     return Configuration(
         properties={"stonith-enabled": str(is_fenced).lower(), "stonith-action": "off", "no-quorum-policy": "stop"},
-        resources=(*((power(NODES),) if is_fenced else ()), f'<group id="web">{address()}{SERVER}</group>'),
+        resources=(
+            *((fence_device_primitive(NODES),) if is_fenced else ()),
+            f'<group id="web">{virtual_ip_primitive()}{SERVER}</group>',
+        ),
         defaults={"resource-stickiness": "200"},
     )

@@ -17,10 +17,10 @@ from pathlib import Path
 import pytest
 
 from quorate.lab import Laboratory
-from quorate.lab.lab import PATIENCE_SECONDS
+from quorate.lab.lab import MIN_TIMEOUT_SECONDS
 from quorate.lab.stacks import QuorateStack
 from quorate.lab.stacks.configuration import primitive
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN_DIR
 from quorate.model.messages import protocol
 from tests.machines import ROOT
 
@@ -47,16 +47,16 @@ class PeopleCluster:
     def __init__(self, nodes: tuple[str, ...]) -> None:
         self.nodes = nodes
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
         plan = self.stack.plan(nodes)
         self.lab = Laboratory(dataclasses.replace(plan, files={**plan.files, **accounts()}))
         try:
             self.lab.power_on()
-            self.stack.all_online(self.lab)
+            self.stack.wait_until_online(self.lab)
             change = ["cibadmin", "--modify", "--allow-create", "--force", "--xml-text", CONFIGURATION]
-            self.stack.until("the configuration is accepted", lambda: self.lab.run("n1", change))
-            self.stack.runs(self.lab, "n1", ["web", "db"])
+            self.stack.wait_until("the configuration is accepted", lambda: self.lab.run("n1", change))
+            self.stack.wait_until_running(self.lab, "n1", ["web", "db"])
         except BaseException:
             self.lab.close()
             raise
@@ -69,19 +69,19 @@ class PeopleCluster:
         found: list[str] = []
 
         def is_open() -> bool:
-            done = self.lab.run("n1", [f"{BIN}/quorate", "console", "open"], check=False)
+            done = self.lab.run("n1", [f"{BIN_DIR}/quorate", "console", "open"], check=False)
             found.append(done.stdout.strip())
             return done.returncode == 0
 
-        self.stack.until("the console is open", is_open, timeout=60, step=0.5)
+        self.stack.wait_until("the console is open", is_open, timeout=60, interval_s=0.5)
         return found[-1]
 
     def ask(self, user: str, requests: Sequence[protocol.Request]) -> list[protocol.Answer | None]:
         """Each on a connection of its own, by a process of the user; None: not even connected."""
         asked = b"".join(struct.pack(">I", len(data)) + data for data in map(protocol.encode, requests))
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-        process = self.lab.popen("n1", [f"{BIN}/python", ASKING, user], **pipes)
-        told, said = process.communicate(asked, timeout=PATIENCE_SECONDS * 2)
+        process = self.lab.popen("n1", [f"{BIN_DIR}/python", ASKING, user], **pipes)
+        told, said = process.communicate(asked, timeout=MIN_TIMEOUT_SECONDS * 2)
         assert process.returncode == 0, said.decode()
         answers: list[protocol.Answer | None] = []
         while told:

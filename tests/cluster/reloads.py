@@ -25,7 +25,7 @@ class Noticed(NamedTuple):
 
 def noticed(lab: Laboratory, since: int) -> Noticed:
     lab.await_answer(boottime_ns(), 30)
-    requests, outage = [each for each in lab.requests() if each.began >= since], lab.outage(since)
+    requests, outage = [each for each in lab.client_requests() if each.started_at >= since], lab.outage(since)
     assert outage is not None
     return Noticed(len(requests), sum(each.answer is None for each in requests), outage.duration_ns // 10**6)
 

@@ -9,9 +9,9 @@ import pytest
 
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.plan import Plan
-from quorate.lab.stacks import FLOATING, QuorateStack
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.plan import LabPlan
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.lab.stacks.quorate import BIN_DIR
 from quorate.model.files import authkey, remote_key
 
 MEMBERS = ("n1", "n2")
@@ -27,28 +27,28 @@ primitive {FAR} ocf:pacemaker:remote params server={{address}} op monitor interv
 """
 
 
-def with_remote(plan: Plan, name: str = FAR) -> Plan:
+def with_remote(plan: LabPlan, name: str = FAR) -> LabPlan:
     """One more machine."""
     grown = dataclasses.replace(plan, nodes=(*plan.nodes, name))
-    cluster = authkey.parse(plan.files["/etc/quorate/authkey"][0], "the laboratory's key")
+    cluster = authkey.parse_key_file(plan.files["/etc/quorate/authkey"][0], "the laboratory's key")
     own = remote_key.render(remote_key.derive_remote_key(cluster, "laboratory", name))
     nothing = {path: ("", 0o600) for path in ("/etc/quorate/quorate.toml", "/etc/quorate/authkey")}
     return dataclasses.replace(
         grown,
         node_files={**plan.node_files, name: {**nothing, KEY: (own, 0o600)}},
-        node_boot={name: ((f"{BIN}/quorate", "remote"),)},
+        node_boot={name: ((f"{BIN_DIR}/quorate", "remote"),)},
     )
 
 
 class RemoteCluster:
     def __init__(self) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
-        self.lab = Laboratory(with_remote(self.stack.plan(MEMBERS, two_node=True, observe=[FLOATING])))
+        self.lab = Laboratory(with_remote(self.stack.plan(MEMBERS, two_node=True, observe=[VIRTUAL_IP])))
         try:
             self.lab.power_on()
-            self.stack.all_online(self.lab, MEMBERS)
+            self.stack.wait_until_online(self.lab, MEMBERS)
         except BaseException:
             self.lab.close()
             raise
@@ -57,7 +57,7 @@ class RemoteCluster:
     def begin(self) -> None:
         """All machines on."""
         self.lab.power_on()
-        self.stack.all_online(self.lab, MEMBERS)
+        self.stack.wait_until_online(self.lab, MEMBERS)
         self.began = boottime_ns()
 
     def configure(self, text: str) -> None:
@@ -68,10 +68,10 @@ class RemoteCluster:
         return self.lab.run(node, ["crm", *words], input=stdin, timeout=120).stdout
 
     def on(self, resource: str, viewer: str = "n1") -> set[str]:
-        return self.stack.running(self.lab, viewer).get(resource, set())
+        return self.stack.running_resources(self.lab, viewer).get(resource, set())
 
     def until(self, what: str, ask: Callable[[], object]) -> None:
-        self.stack.until(what, ask, timeout=120, step=0.3)
+        self.stack.wait_until(what, ask, timeout=120, interval_s=0.3)
 
     def runs_there(self, *words: str) -> list[int]:
         """Processes of the remote machine."""

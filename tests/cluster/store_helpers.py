@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab import needs
+from quorate.lab import missing_prerequisite
 from tests.waiting import until
 
 TABLE = 'printf \'\\n[store]\\nnodes = ["n1", "n2"]\\n\' >> /etc/quorate/quorate.toml'
@@ -40,7 +40,7 @@ class Nodes:
 
 def two_nodes() -> Iterator[Nodes]:
     """With a store that works."""
-    if problem := needs():
+    if problem := missing_prerequisite():
         pytest.skip(problem)
     made = Nodes(f"claims-{os.getpid()}")  # another run of the tests has laboratories, too
     try:

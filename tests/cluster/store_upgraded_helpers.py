@@ -9,8 +9,8 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.lab.stacks.quorate import BIN_DIR
 
 from .daily_cluster import ADDRESS, BASE, SETTINGS, Daily
 
@@ -18,17 +18,17 @@ TOP = Path(__file__).parents[2]
 NODES = ("n1", "n2")
 START = "/etc/quorate/start"
 
-OLD_START = f'PYTHONPATH={{old}}/src exec {BIN}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'
+OLD_START = f'PYTHONPATH={{old}}/src exec {BIN_DIR}/python -Pm quorate.command run --config {SETTINGS} "$@"\n'
 
 
 class Pair(Daily):
     def __init__(self, old: Path) -> None:
         self.nodes, self.viewer = NODES, "n1"
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
         self.old_start = OLD_START.format(old=old)
-        plan = self.stack.plan(NODES, observe=[FLOATING], two_node=True)
+        plan = self.stack.plan(NODES, observe=[VIRTUAL_IP], two_node=True)
         files = {**plan.files, START: (self.old_start, 0o644)}
         plan = dataclasses.replace(
             plan, boot=(("/bin/sh", START),), files=files, keep_paths=(*plan.keep_paths, str(old))
@@ -37,7 +37,7 @@ class Pair(Daily):
         self.began = boottime_ns()
         try:
             self.lab.power_on()
-            self.stack.all_online(self.lab)
+            self.stack.wait_until_online(self.lab)
             self.crm(
                 "-F",
                 "-w",
@@ -59,7 +59,7 @@ class Pair(Daily):
         self.stop(node)
         self.lab.run(node, ["sh", "-c", f"cat > {START}"], input=start)
         self.start(node)
-        self.stack.all_online(self.lab)
+        self.stack.wait_until_online(self.lab)
         self.idle()
 
     def sh(self, command: str) -> None:

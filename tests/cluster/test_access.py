@@ -9,7 +9,7 @@ import pytest
 
 from quorate.model.messages import protocol
 from quorate.model.messages.permissions import REQUEST_RIGHTS, RequestRights, Share, format_grants
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 
 from .access_helpers import agreed, as_user, is_refused, samples  # noqa: F401 - fixtures
 from .people import MEMBERS, SECRET, PeopleCluster
@@ -50,14 +50,14 @@ def is_as_said(
     return not has_beyond or not is_refused(beyond)
 
 
-def test_every_request_has_a_sample(agreed: Agreed) -> None:  # noqa: F811
+def test_every_request_has_a_sample(agreed: AgreedSettings) -> None:  # noqa: F811
     asked = [type(sample.within) for sample in samples("k", agreed)]
     assert len(asked) == len(set(asked)) and set(asked) == set(get_args(protocol.Request)) == {
         row.request for row in REQUEST_RIGHTS
     }
 
 
-def test_each_role_gets_what_the_table_says(cluster: PeopleCluster, agreed: Agreed) -> None:  # noqa: F811
+def test_each_role_gets_what_the_table_says(cluster: PeopleCluster, agreed: AgreedSettings) -> None:  # noqa: F811
     wrong = []
     for column, users in sorted(enumerate(ROLES), key=lambda each: each[1] != ("maria",)):
         cluster.restrict(on=users != ("maria",))

@@ -16,8 +16,8 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.configuration import Configuration, power, primitive, properties
-from quorate.lab.stacks.stack import Stack
+from quorate.lab.stacks.configuration import Configuration, cluster_properties, fence_device_primitive, primitive
+from quorate.lab.stacks.stack import ClusterStack
 from tests.machines.peer_stack import PeerStack
 
 pytestmark = pytest.mark.namespaces
@@ -30,7 +30,7 @@ umask 0
 printf '%s\\n' "$(env | grep -E '^(CRM_alert_|QUORATE_alert_|mine=)' | tr '\\n' '\\037')" >> {OUT}/calls
 """
 SLOW = SCRIPT.replace("umask 0\n", "umask 0\nsleep 0.4\n")
-STACKS: list[type[Stack]] = [QuorateStack, *([PeerStack] if os.environ.get("QUORATE_PEER_FACTS") else [])]
+STACKS: list[type[ClusterStack]] = [QuorateStack, *([PeerStack] if os.environ.get("QUORATE_PEER_FACTS") else [])]
 
 
 def alerts(path: str, more: str = "") -> str:
@@ -49,15 +49,15 @@ ATTRIBUTES = (
 class Told:
     """A cluster whose nodes write down what their alert agents are called with."""
 
-    def __init__(self, stack: Stack) -> None:
-        if problem := stack.missing():
+    def __init__(self, stack: ClusterStack) -> None:
+        if problem := stack.missing_prerequisite():
             pytest.skip(problem)
         self.stack = stack
         files = {AGENT: (SCRIPT, 0o755), f"{AGENT}-slow": (SLOW, 0o755)}
         self.lab = Laboratory(stack.plan(NODES, files=files))
         try:
             self.lab.power_on()
-            stack.all_online(self.lab)
+            stack.wait_until_online(self.lab)
             for node in NODES:
                 self.lab.run(node, ["sh", "-c", f"mkdir -p {OUT} && touch {OUT}/calls && chmod 777 {OUT} {OUT}/calls"])
             dummy = primitive("d", "ocf:heartbeat:Dummy", {"state": "/run/d.state"}, [("monitor", "1s", "20s")])
@@ -65,12 +65,12 @@ class Told:
                 self.lab,
                 "n1",
                 Configuration(
-                    properties=properties(NODES) | {"stonith-action": "reboot"},
-                    resources=(power(NODES), dummy),
+                    properties=cluster_properties(NODES) | {"stonith-action": "reboot"},
+                    resources=(fence_device_primitive(NODES), dummy),
                     constraints=('<rsc_location id="l" rsc="d" node="n3" score="100"/>',),
                 ),
             )
-            stack.runs(self.lab, "n1", ["power", "d"])
+            stack.wait_until_running(self.lab, "n1", ["power", "d"])
             self.use(AGENT)
         except BaseException:
             self.lab.close()
@@ -102,7 +102,7 @@ class Told:
         ]
 
     def until(self, teller: str, kind: str, /, **wanted: str) -> dict[str, str]:
-        return self.stack.until(
+        return self.stack.wait_until(
             f"{teller} is told of {kind} {wanted}", lambda: self.of(teller, kind, **wanted), timeout=60
         )[-1]
 
@@ -133,7 +133,9 @@ def test_each_event_is_told_by_the_nodes_that_pacemaker_lets_tell_it(told: Told)
     assert abs(int(failure["CRM_alert_timestamp_epoch"]) - time.time()) < 60
     told.until("n3", "resource", task="start", rsc="d")
     lab.run("n2", ["attrd_updater", "-n", "marked", "-U", "7"])
-    told.stack.until("it is told", lambda: any(told.of(node, "attribute", attribute_name="marked") for node in NODES))
+    told.stack.wait_until(
+        "it is told", lambda: any(told.of(node, "attribute", attribute_name="marked") for node in NODES)
+    )
     time.sleep(2)  # nobody else tells it too
     marked = [call for node in NODES for call in told.of(node, "attribute", attribute_name="marked")]
     assert [(c["CRM_alert_node"], c["CRM_alert_attribute_value"]) for c in marked] == [("n2", "7")], (
@@ -149,13 +151,13 @@ def test_each_event_is_told_by_the_nodes_that_pacemaker_lets_tell_it(told: Told)
             fenced["CRM_alert_desc"].startswith("Operation reboot of n3 by n")
             and ": OK (ref=" in fenced["CRM_alert_desc"]
         )
-    told.stack.until(
+    told.stack.wait_until(
         "d is taken over", lambda: any(told.of(node, "resource", task="start", rsc="d") for node in ("n1", "n2"))
     )
     starts = [node for node in ("n1", "n2") if told.of(node, "resource", task="start", rsc="d")]
     assert len(starts) == 1, "the executing node tells"
     lab.power_on("n3")
-    told.stack.all_online(lab)
+    told.stack.wait_until_online(lab)
     for node in ("n1", "n2"):
         told.until(node, "node", node="n3", desc="member")
 
@@ -165,7 +167,7 @@ def test_a_reload_alarms_nobody(told: Told) -> None:
     if not isinstance(told.stack, QuorateStack):
         pytest.skip("only the project's own stack can be reloaded")
     lab = told.lab
-    told.stack.until("d is at home", lambda: told.stack.running(lab, "n1").get("d") == {"n3"})
+    told.stack.wait_until("d is at home", lambda: told.stack.running_resources(lab, "n1").get("d") == {"n3"})
     lab.run("n3", ["crm_resource", "--wait", "--timeout", "60"], timeout=70)
     before = {node: len(told.calls(node)) for node in NODES}
     with ThreadPoolExecutor() as pool:
@@ -192,23 +194,23 @@ def test_a_manager_killed_in_the_middle_loses_no_alert(told: Told) -> None:
     lab = told.lab
     told.use(f"{AGENT}-slow")
     victim, others = "n3", ["n1", "n2"]
-    told.stack.until("d is at home", lambda: told.stack.running(lab, "n1").get("d") == {victim})
+    told.stack.wait_until("d is at home", lambda: told.stack.running_resources(lab, "n1").get("d") == {victim})
     members = len(told.of(others[0], "node"))
     for _ in range(3):
         before = len(told.of(victim, "resource", desc="not running"))
         lab.run(victim, ["rm", "/run/d.state"])
-        told.stack.until(
+        told.stack.wait_until(
             "it has failed", lambda before=before: len(told.of(victim, "resource", desc="not running")) > before
         )
-        lab.signal(victim, signal.SIGKILL, *told.stack.manager)  # the next one tells what is left to tell
-        told.stack.all_online(lab)
+        lab.signal(victim, signal.SIGKILL, *told.stack.manager_patterns)  # the next one tells what is left to tell
+        told.stack.wait_until_online(lab)
         lab.run(victim, ["crm_resource", "--wait", "--timeout", "60"], timeout=70)
-        told.stack.until("d runs", lambda: told.stack.running(lab, others[0]).get("d") == {victim})
-    lab.cut(others[0], "net1")
+        told.stack.wait_until("d runs", lambda: told.stack.running_resources(lab, others[0]).get("d") == {victim})
+    lab.cut_network(others[0], "net1")
     link = told.until(others[0], "link", task="down")
     assert link["QUORATE_alert_link"] == "net1"
-    lab.heal(others[0], "net1")
+    lab.restore_network(others[0], "net1")
     told.until(others[0], "link", task="up")
     for node in NODES:
-        told.stack.until(f"{node} has told each one", lambda node=node: has_no_gap(told, node))  # type: ignore[misc]
+        told.stack.wait_until(f"{node} has told each one", lambda node=node: has_no_gap(told, node))  # type: ignore[misc]
     assert len(told.of(others[0], "node")) == members, "the node itself was never away"

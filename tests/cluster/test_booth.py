@@ -14,9 +14,9 @@ import pytest
 
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.plan import Plan
-from quorate.lab.stacks import FLOATING, QuorateStack, StackError
-from quorate.lab.stacks.quorate import BIN, new_key
+from quorate.lab.plan import LabPlan
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
+from quorate.lab.stacks.quorate import BIN_DIR, new_key
 
 BOOTH = os.environ.get("QUORATE_BOOTH", "")  # where its packages are unpacked
 pytestmark = [pytest.mark.namespaces, pytest.mark.skipif(not BOOTH, reason="needs booth: make booth")]
@@ -44,7 +44,7 @@ primitive power stonith:fence_laboratory params pcmk_host_list="{{nodes}}"
 primitive booth-address ocf:heartbeat:IPaddr2 params ip={{site}} cidr_netmask=24
 primitive booth ocf:pacemaker:booth-site op monitor interval=10s
 group booth-site booth-address booth meta resource-stickiness=INFINITY
-primitive address ocf:heartbeat:IPaddr2 params ip={FLOATING} cidr_netmask=24
+primitive address ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24
 rsc_ticket address-needs-web web: address loss-policy={{policy}}
 """
 AGENTS = "/usr/lib/ocf/resource.d/pacemaker"
@@ -54,9 +54,9 @@ NO_IPV6 = (
 WITH_AGENT = f'{NO_IPV6}; mount -t overlay overlay -o "lowerdir=$0{AGENTS}:{AGENTS}" {AGENTS} && exec "$@"'
 
 
-def two_sites(stack: QuorateStack) -> Plan:
+def two_sites(stack: QuorateStack) -> LabPlan:
     """The members of each site hear each other on the second network. The first one joins the sites."""
-    whole = stack.plan(NODES, observe=[FLOATING], files={"/etc/booth/booth.conf": (CONF, 0o644)})
+    whole = stack.plan(NODES, observe=[VIRTUAL_IP], files={"/etc/booth/booth.conf": (CONF, 0o644)})
     own = {}
     for members in SITES.values():
         pair = stack.plan(members, two_node=True, heartbeat_networks=("net1",), token_ms=5000)
@@ -70,7 +70,7 @@ def two_sites(stack: QuorateStack) -> Plan:
         whole,
         node_files=own,
         keep_paths=(*whole.keep_paths, BOOTH),
-        boot=(("sh", "-c", WITH_AGENT, BOOTH, f"{BIN}/quorate", "run"),),
+        boot=(("sh", "-c", WITH_AGENT, BOOTH, f"{BIN_DIR}/quorate", "run"),),
         sbin={**whole.sbin, "booth": f"{BOOTH}/usr/sbin/boothd", "boothd": f"{BOOTH}/usr/sbin/boothd"},
         node_boot={ARBITRATOR: (("sh", "-c", f"{NO_IPV6}; exec boothd daemon -S"),)},
     )
@@ -82,14 +82,14 @@ class Sites:
 
     def configure(self, policy: str) -> None:
         for site, members in SITES.items():
-            self.stack.all_online(self.lab, members)
+            self.stack.wait_until_online(self.lab, members)
             text = CONFIGURATION.format(nodes=" ".join(members), site=site, policy=policy)
             self.lab.run(members[0], ["crm", "configure", "load", "update", "-"], input=text, timeout=300)
             self.until(f"booth answers at {site}", lambda site=site: "ticket: web" in self.booth("list", "-s", site))
 
     def until(self, what: str, ask: object) -> None:
         began = boottime_ns()
-        self.stack.until(what, ask, timeout=300, step=0.5)  # type: ignore[arg-type]
+        self.stack.wait_until(what, ask, timeout=300, interval_s=0.5)  # type: ignore[arg-type]
         print(f"{(boottime_ns() - began) / 1e9:6.1f} s until {what}")
 
     def booth(self, *words: str) -> str:
@@ -97,7 +97,7 @@ class Sites:
 
     def holders(self) -> set[str]:
         """Of the address, by the kernels."""
-        return {node for node, held in self.lab.holdings(FLOATING).items() if held and held[-1].end is None}
+        return {node for node, held in self.lab.address_holdings(VIRTUAL_IP).items() if held and held[-1].end is None}
 
     def serves(self, site: str) -> str:
         self.until(
@@ -127,7 +127,7 @@ def sites(policy: str) -> Iterator[Sites]:
             assert not found.holders()
             found.booth("grant", "-s", EAST, "web")
             yield found
-            assert lab.double_holders(FLOATING) == []
+            assert lab.overlapping_holdings(VIRTUAL_IP) == []
         except (AssertionError, LaboratoryError, StackError) as error:
             logs = (f"--- {node}\n" + "\n".join(stack.logs(lab, node).splitlines()[-40:]) for node in NODES)
             raise AssertionError("\n".join((str(error), *logs))) from error
@@ -139,13 +139,13 @@ def test_a_site_is_cut_off_and_gets_the_service_back_by_hand(policy: str) -> Non
         first = both.serves(EAST)
         assert both.is_granted(EAST) and not both.is_granted(WEST)
         for node in SITES[EAST]:
-            both.lab.cut(node, "net0")
+            both.lab.cut_network(node, "net0")
         second = both.serves(WEST)
         assert both.switched_off() == ([first] if policy == "fence" else [])
 
         for node in SITES[EAST]:
-            both.lab.heal(node, "net0")
-        both.stack.all_online(both.lab, SITES[EAST])
+            both.lab.restore_network(node, "net0")
+        both.stack.wait_until_online(both.lab, SITES[EAST])
         both.until(
             "the first site knows who has the ticket", lambda: f"leader: {WEST}" in both.booth("list", "-s", EAST)
         )

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab import LaboratoryError
-from quorate.lab.stacks import FLOATING, StackError
+from quorate.lab.stacks import VIRTUAL_IP, StackError
 from tests.machines.podman import IMAGE
 
 from .bundle_cluster import MEMBERS, BundleCluster
@@ -23,7 +23,7 @@ CONFIGURATION = f"""\
 primitive db ocf:pacemaker:Stateful params state={STATE} op monitor interval=2s role=Promoted op monitor interval=3s role=Unpromoted
 bundle box podman image={IMAGE} replicas=2 promoted-max=1 network=host network control-port=3124 primitive db \
 meta container-attribute-target=host
-primitive address ocf:heartbeat:IPaddr2 params ip={FLOATING} cidr_netmask=24
+primitive address ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24
 colocation address-with-db inf: address box:Promoted
 order db-before-address Mandatory: box:promote address:start
 """
@@ -42,7 +42,7 @@ def judged(cluster: BundleCluster) -> Iterator[tuple[str, str]]:
     """Begins when all serves. Gives the machine and the container of the promoted instance."""
     try:
         yield promoted(cluster, 2)
-        assert cluster.lab.double_holders(FLOATING) == []
+        assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
     except (AssertionError, LaboratoryError, StackError) as error:
         raise AssertionError(f"{error}\n{cluster.run('crm_mon', '-1rR')}\n{cluster.story()}") from error
 
@@ -58,7 +58,7 @@ def promoted(cluster: BundleCluster, replicas: int) -> tuple[str, str]:
         return (
             len(seen) == replicas
             and len(found) == 1
-            and cluster.stack.running(cluster.lab, cluster.viewer)["address"] == {found[0][0]}
+            and cluster.stack.running_resources(cluster.lab, cluster.viewer)["address"] == {found[0][0]}
         )
 
     cluster.until("one instance is promoted, and has the address", serves)

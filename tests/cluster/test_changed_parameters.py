@@ -8,7 +8,13 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack, web_server_files
-from quorate.lab.stacks.configuration import Configuration, power, primitive, properties, server
+from quorate.lab.stacks.configuration import (
+    Configuration,
+    cluster_properties,
+    fence_device_primitive,
+    nginx_primitive,
+    primitive,
+)
 
 pytestmark = pytest.mark.namespaces
 
@@ -50,7 +56,7 @@ KINDS = {
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Laboratory]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     files = {**web_server_files()}
     for name, (api, has, answer, _) in KINDS.items():
@@ -62,19 +68,19 @@ def lab() -> Iterator[Laboratory]:
             f"cp -a {AGENTS} /run/agents && cp -a /etc/agents /run/agents/test && mount --bind /run/agents {AGENTS}"
         )
         lab.run(NODE, ["sh", "-c", with_ours])
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         own = [primitive(name, f"ocf:test:{name}", {"value": "a"}, MONITOR) for name in KINDS]
         dummy = primitive("dummy", "ocf:heartbeat:Dummy", {"fake": "a"}, MONITOR)
-        resources = (power([NODE]), dummy, server(), *own)
-        stack.configure(lab, NODE, Configuration(properties=properties([NODE]), resources=resources))
-        stack.runs(lab, NODE, ["dummy", "server", *KINDS])
+        resources = (fence_device_primitive([NODE]), dummy, nginx_primitive(), *own)
+        stack.configure(lab, NODE, Configuration(properties=cluster_properties([NODE]), resources=resources))
+        stack.wait_until_running(lab, NODE, ["dummy", "server", *KINDS])
         yield lab
 
 
 def settled(lab: Laboratory, *resources: str) -> None:
     """The cluster has nothing left to do, and they run."""
     lab.run(NODE, ["crm_resource", "--wait", "--timeout", "120"], timeout=150)
-    running = QuorateStack().running(lab, NODE)
+    running = QuorateStack().running_resources(lab, NODE)
     story = lab.run(NODE, ["crm_mon", "-1frA"]).stdout
     assert all(running.get(name) == {NODE} for name in resources), story
 

@@ -17,14 +17,14 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN_DIR
 from tests.waiting import PATIENCE_SECONDS
 
 pytestmark = pytest.mark.namespaces
 
 NODES = ("n1", "n2")
 TABLE = '\n[console]\nlisten = "0.0.0.0:7480"\nmetrics_listen = "0.0.0.0:9664"\n'
-QUORATE = f"{BIN}/quorate"
+QUORATE = f"{BIN_DIR}/quorate"
 COOKIES, AUTHORITY = "/tmp/cookies", "/tmp/authority.pem"
 
 
@@ -71,24 +71,27 @@ class Live:
             found.append((out.strip(), err))
             return code == 0
 
-        self.stack.until(f"the console of {node} is open", asked, timeout=60, step=0.5)
+        self.stack.wait_until(f"the console of {node} is open", asked, timeout=60, interval_s=0.5)
         return found[-1]
 
     def until_let_in(self, node: str, address: str, *options: str, is_in: bool = True) -> None:
         """Or out."""
-        self.stack.until(
-            f"{address}: {is_in}", lambda: (self.web(node, address, *options)[0] != 401) == is_in, timeout=30, step=0.2
+        self.stack.wait_until(
+            f"{address}: {is_in}",
+            lambda: (self.web(node, address, *options)[0] != 401) == is_in,
+            timeout=30,
+            interval_s=0.2,
         )
 
 
 @pytest.fixture(scope="module")
 def live() -> Iterator[Live]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     with Laboratory(stack.plan(NODES, two_node=True)) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         found = Live(lab, stack)
         for node in NODES:  # while the cluster runs
             found.ok(node, "sh", "-c", f"cat >> /etc/quorate/quorate.toml <<'E'{TABLE}E")
@@ -185,11 +188,13 @@ def test_the_console_has_no_rights_of_root_and_nothing_waits_for_it(live: Live) 
 
     live.lab.signal("n1", signal.SIGKILL, "quorate-console")
     time.sleep(0.1)
-    live.stack.until("the console is back", lambda: bool(live.lab.pids("n1", "quorate-console")), timeout=30, step=0.1)
+    live.stack.wait_until(
+        "the console is back", lambda: bool(live.lab.pids("n1", "quorate-console")), timeout=30, interval_s=0.1
+    )
     live.opened("n1")
     live.until_let_in("n1", f"{base(url)}/")  # by the same session
     assert live.lab.pids("n1", "quorated") == managers
-    assert live.stack.online(live.lab, "n1") == set(NODES)
+    assert live.stack.online_nodes(live.lab, "n1") == set(NODES)
 
 
 def test_the_link_of_an_alert_opens_its_incident(live: Live) -> None:
@@ -198,8 +203,8 @@ def test_the_link_of_an_alert_opens_its_incident(live: Live) -> None:
     xml = '<configuration><alerts><alert id="t" path="/etc/tell"><recipient id="r" value="/tmp/links"/></alert></alerts></configuration>'
     live.ok("n1", "cibadmin", "--modify", "--allow-create", "--xml-text", xml)
     live.lab.power_off("n2")
-    live.stack.until(
-        "the alert has come", lambda: live.run("n1", "test", "-s", "/tmp/links")[0] == 0, timeout=60, step=0.2
+    live.stack.wait_until(
+        "the alert has come", lambda: live.run("n1", "test", "-s", "/tmp/links")[0] == 0, timeout=60, interval_s=0.2
     )
     link = live.ok("n1", "cat", "/tmp/links").splitlines()[0]
     live.ok("n1", "rm", "-f", COOKIES)

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN_DIR
 
 from .web_cluster import NODES, Cluster, explained
 
@@ -27,7 +27,7 @@ class Api:
             node, ["sh", "-c", "grep -q '^\\[console\\]' $0 || cat >> $0", "/etc/quorate/quorate.toml"], input=TABLE
         )
         create = [
-            f"{BIN}/quorate",
+            f"{BIN_DIR}/quorate",
             "token",
             "create",
             f"test-{node}",
@@ -38,10 +38,10 @@ class Api:
             "--days",
             "1",
         ]
-        self._token = cluster.stack.until(
-            "a token is made", lambda: self._lab.run(node, create).stdout.strip(), step=STEP_S
+        self._token = cluster.stack.wait_until(
+            "a token is made", lambda: self._lab.run(node, create).stdout.strip(), interval_s=STEP_S
         )
-        cluster.stack.until("the console answers", lambda: self("GET", "/status"), step=STEP_S)
+        cluster.stack.wait_until("the console answers", lambda: self("GET", "/status"), interval_s=STEP_S)
 
     def __call__(self, method: str, path: str, body: Any = None, **headers: str) -> Any:
         given = {
@@ -85,7 +85,7 @@ def test_a_lost_node_is_an_incident_with_all_that_followed(cluster: Cluster) -> 
             found = [each for each in status["incidents"] if each["nodes"] == [victim] and each["ended_at"]]
             return bool(found) and bool(places(status, group) - {victim})
 
-        cluster.stack.until("the takeover is over", is_over, timeout=120, step=STEP_S)
+        cluster.stack.wait_until("the takeover is over", is_over, timeout=120, interval_s=STEP_S)
         incidents = api("GET", "/incidents")
         incident = next(each for each in incidents if each["nodes"] == [victim])
         line = api("GET", f"/incidents/{incident['id']}")

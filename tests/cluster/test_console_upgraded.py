@@ -13,12 +13,12 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN_DIR
 
 pytestmark = pytest.mark.namespaces
 OLD = "8512d10f"
 TOP = Path(__file__).parents[2]
-CONSOLE, COOKIES, QUORATE = "http://127.0.0.1:7480", "/tmp/cookies", f"{BIN}/quorate"
+CONSOLE, COOKIES, QUORATE = "http://127.0.0.1:7480", "/tmp/cookies", f"{BIN_DIR}/quorate"
 SETTINGS = "/etc/quorate/quorate.toml"
 
 
@@ -37,7 +37,7 @@ class Node:
         ).stdout
 
     def until(self, status: str, *words: str) -> None:
-        self.stack.until(f"{words}: {status}", lambda: self.status(*words) == status, timeout=90, step=0.5)
+        self.stack.wait_until(f"{words}: {status}", lambda: self.status(*words) == status, timeout=90, interval_s=0.5)
 
 
 @pytest.fixture(scope="module")
@@ -53,14 +53,14 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
     (packages,) = (place / "venv/lib").glob("python*/site-packages")
     (packages / "old.pth").write_text(f"{place}/src\n{sysconfig.get_path('purelib')}\n")
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     old = f"{place}/venv/bin/python"
     plan = stack.plan(("n1",))
     boot = ((old, "-Pm", "quorate.command", "run", "--config", SETTINGS),)
     with Laboratory(dataclasses.replace(plan, boot=boot, keep_paths=(*plan.keep_paths, str(place)))) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         found = Node(lab, stack, old)
         found.ok("sh", "-c", f"printf '[console]\\nlisten = \"127.0.0.1:7480\"\\n' >>{SETTINGS}")
         found.until("401", f"{CONSOLE}/")

@@ -92,7 +92,7 @@ def _brief(answers: Answers) -> str:
 
 def test_the_same_lines_as_the_real_commands() -> None:
     ours, theirs = QuorateStack(), PeerStack()
-    if problem := ours.missing() or theirs.missing():
+    if problem := ours.missing_prerequisite() or theirs.missing_prerequisite():
         pytest.skip(problem)
     for mine, real in zip(shown(ours), shown(theirs), strict=True):
         for argv, answer in real.items():

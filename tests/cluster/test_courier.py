@@ -42,17 +42,17 @@ class Live:
             self.run("rm", "-rf", "/tmp/probe")
             return code == 0 and not missing.strip()
 
-        self.stack.until("all couriers are in the group", all_there, timeout=60, step=0.5)
+        self.stack.wait_until("all couriers are in the group", all_there, timeout=60, interval_s=0.5)
 
 
 @pytest.fixture(scope="module")
 def live() -> Iterator[Live]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     with Laboratory(stack.plan(NODES)) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         live = Live(lab, stack)
         live.until_everybody_carries()
         live.ok(
@@ -77,19 +77,19 @@ def test_a_secret_is_on_every_node_and_not_in_the_cib(live: Live) -> None:
 def test_a_node_that_was_away_gets_what_was_set_meanwhile(live: Live) -> None:
     live.ok("cibsecret", "set", "d", "password", "first")
     live.ok("crm", "cluster", "stop", "n3")
-    live.stack.until("n3 has left", lambda: live.stack.online(live.lab, "n1") == {"n1", "n2"}, timeout=60)
+    live.stack.wait_until("n3 has left", lambda: live.stack.online_nodes(live.lab, "n1") == {"n1", "n2"}, timeout=60)
     live.lab.power_off("n3")
     code, _, said = live.run("cibsecret", "set", "d", "password", "second")
     assert code == 0 and "n3 is not up" in said
     live.ok("cibsecret", "set", "d", "other", "third")
     live.lab.power_on("n3")
-    live.stack.all_online(live.lab)
+    live.stack.wait_until_online(live.lab)
 
     def knows() -> bool:
         found = live.run("cat", f"{SECRETS}/d/password", f"{SECRETS}/d/other", node="n3")
         return found[0] == 0 and found[1] == "secondthird"
 
-    live.stack.until("n3 has the new values", knows, timeout=30)
+    live.stack.wait_until("n3 has the new values", knows, timeout=30)
     live.ok("cibsecret", "delete", "d", "other", node="n2")
     assert [live.run("ls", f"{SECRETS}/d/other", node=node)[0] for node in NODES] == [2, 2, 2]
 

@@ -11,7 +11,7 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack, web_server_files
-from quorate.lab.stacks.configuration import web
+from quorate.lab.stacks.configuration import web_group_configuration
 from tests.waiting import PATIENCE_SECONDS
 
 pytestmark = pytest.mark.namespaces
@@ -37,15 +37,17 @@ class Live:
     def whole(self) -> None:
         """Both nodes up, whatever the test before has left; nobody is fenced from here on."""
         self.lab.power_on()
-        self.lab.heal("n2")
+        self.lab.restore_network("n2")
         self.lab.run("n1", ["crm_attribute", "-t", "crm_config", "-n", "stonith-enabled", "-v", "false"])
-        self.stack.all_online(self.lab)
+        self.stack.wait_until_online(self.lab)
 
     def until(self, code: int, *findings: str) -> None:
         """Links, couriers and histories take a moment to tell."""
         wanted = (code, set(findings))
         try:
-            self.stack.until(f"the doctor says {wanted}", lambda: self.doctor() == wanted, timeout=90, step=1)
+            self.stack.wait_until(
+                f"the doctor says {wanted}", lambda: self.doctor() == wanted, timeout=90, interval_s=1
+            )
         except Exception as error:
             raise AssertionError(f"{error}\n{self.said}\n{self.stack.logs(self.lab, 'n1')[-3000:]}") from error
 
@@ -53,14 +55,14 @@ class Live:
 @pytest.fixture(scope="module")
 def live() -> Iterator[Live]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     plan = stack.plan(NODES, two_node=True, files=web_server_files())
     text, mode = plan.files[CONFIG]
     files = {**plan.files, CONFIG: (text.replace("wait_for_all = false", "wait_for_all = true"), mode)}
     with Laboratory(dataclasses.replace(plan, files=files)) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         yield Live(lab, stack)
 
 
@@ -71,26 +73,28 @@ def test_a_sound_cluster_is_told_so_and_what_is_taken_away_is_found(live: Live) 
     health = lab.run("n1", ["crm", "cluster", "health"], check=False, timeout=PATIENCE_SECONDS)
     assert health.returncode == 1 and "BAD  safety" in health.stdout and "No fence device" in health.stdout
 
-    configuration = web(NODES)  # a busy machine's switch may take seconds: the lead of the one that serves is longer
+    configuration = web_group_configuration(
+        NODES
+    )  # a busy machine's switch may take seconds: the lead of the one that serves is longer
     properties = configuration.properties | {"priority-fencing-delay": "60s"}
     live.stack.configure(lab, "n1", msgspec.structs.replace(configuration, properties=properties))
-    live.stack.runs(lab, "n1", ["power", "address", "server"])
+    live.stack.wait_until_running(lab, "n1", ["power", "address", "server"])
     live.until(1, "fencing-untested")
     for target, other in (("n1", "n2"), ("n2", "n1")):  # as the doctor says
         lab.run(other, ["stonith_admin", "--reboot", target], timeout=90)
         lab.power_on()
-        live.stack.all_online(lab)
-    live.stack.runs(lab, "n1", ["power", "address", "server"])
+        live.stack.wait_until_online(lab)
+    live.stack.wait_until_running(lab, "n1", ["power", "address", "server"])
     live.until(0)
     health = lab.run("n1", ["crm", "cluster", "health"], check=False, timeout=PATIENCE_SECONDS)
     assert "ok   safety" in health.stdout, health.stdout
 
-    lab.cut("n2", "net1")
-    live.stack.until(
-        "the cut path is told", lambda: live.doctor()[1] & {"path-down", "cause-no-answer"}, timeout=60, step=1
+    lab.cut_network("n2", "net1")
+    live.stack.wait_until(
+        "the cut path is told", lambda: live.doctor()[1] & {"path-down", "cause-no-answer"}, timeout=60, interval_s=1
     )
     assert live.doctor()[0] == 1
-    lab.heal("n2")
+    lab.restore_network("n2")
     live.until(0)
 
     lab.run("n1", ["crm_attribute", "-t", "crm_config", "-n", "stonith-enabled", "-v", "false"])
@@ -106,20 +110,20 @@ def test_a_node_with_another_key_is_told_with_the_remedy(live: Live) -> None:
     lab.run("n2", ["quorate", "keygen"])
     lab.power_off("n2")
     lab.power_on("n2")
-    live.stack.until("the key is told", lambda: "wire-wrong-key" in live.doctor()[1], timeout=90, step=1)
+    live.stack.wait_until("the key is told", lambda: "wire-wrong-key" in live.doctor()[1], timeout=90, interval_s=1)
     (found,) = {each["remedy"] for each in json.loads(live.said)["findings"] if each["code"] == "wire-wrong-key"}
     assert found.startswith("Copy the key file") and "`quorate key reload`" in found
     lab.run("n2", ["sh", "-c", "cat > /etc/quorate/authkey"], input=key)
     lab.power_off("n2")
     lab.power_on("n2")
-    live.stack.all_online(lab)
-    live.stack.until("it is over", lambda: "wire-wrong-key" not in live.doctor()[1], timeout=150, step=2)
+    live.stack.wait_until_online(lab)
+    live.stack.wait_until("it is over", lambda: "wire-wrong-key" not in live.doctor()[1], timeout=150, interval_s=2)
 
 
 def test_a_node_that_is_off_judges_what_it_has_stored(live: Live) -> None:
     lab = live.lab
     live.whole()
     lab.run("n2", ["quorate", "stop"], check=False, timeout=90)
-    live.stack.until("n2 has left", lambda: not lab.pids("n2", "quorated"), timeout=60, step=0.5)
+    live.stack.wait_until("n2 has left", lambda: not lab.pids("n2", "quorated"), timeout=60, interval_s=0.5)
     code, found = live.doctor("n2")
     assert code == 2 and "fencing-disabled" in found and '"running": false' in live.said, live.said

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab import Laboratory
-from quorate.lab.stacks import FLOATING, QuorateStack, web_server_files
-from quorate.lab.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 from tests.waiting import until
 
 pytestmark = pytest.mark.namespaces
@@ -30,19 +30,19 @@ DEFECTS = (  # what is typed on the standby, and the code that names it
 class Site:
     def __init__(self) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
-        self.lab = Laboratory(self.stack.plan(NODES, observe=[FLOATING], files=web_server_files()))
+        self.lab = Laboratory(self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files()))
         self.lab.power_on()
         for name in NODES:  # the package has enabled it, as on each Debian machine
             self.lab.run(name, ["rm", "-f", "/etc/systemd/system/multi-user.target.wants/nginx.service"])
-        self.stack.all_online(self.lab)
-        self.stack.configure(self.lab, "n1", web(NODES))
+        self.stack.wait_until_online(self.lab)
+        self.stack.configure(self.lab, "n1", web_group_configuration(NODES))
         self.settle()
 
     def settle(self) -> tuple[str, str]:
         """(where the service runs, the other node)."""
-        self.stack.settled(self.lab, NODES, ["power", *WEB_RESOURCES])
+        self.stack.wait_until_settled(self.lab, NODES, ["power", *WEB_RESOURCES])
         home = self.place()
         return home, next(name for name in NODES if name != home)
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateCorosyncStack, QuorateStack
+from quorate.lab.stacks import VIRTUAL_IP, QuorateCorosyncStack, QuorateStack
 
 from .daily_cluster import ADDRESS, Daily, told
 from .web_cluster import NODES, Cluster, explained, interruptions, movements
@@ -16,7 +16,7 @@ from .web_cluster import NODES, Cluster, explained, interruptions, movements
 pytestmark = pytest.mark.namespaces
 CONF, KEY = "/etc/corosync/corosync.conf", "/etc/corosync/authkey"
 STATE, FILE = "/var/lib/quorate", "/etc/quorate/quorate.toml"
-GROUP_LAYER = {"heartbeat": QuorateStack.engine, "corosync": QuorateCorosyncStack.engine}
+GROUP_LAYER = {"heartbeat": QuorateStack.engine_patterns, "corosync": QuorateCorosyncStack.engine_patterns}
 
 
 @pytest.fixture(scope="module")
@@ -43,7 +43,7 @@ def runs(cluster: Cluster, engine: str) -> bool:
 def on_heartbeat(cluster: Cluster) -> str:
     """The node that serves."""
     assert change(cluster, "heartbeat").returncode == 0
-    cluster.stack.engine = GROUP_LAYER["heartbeat"]
+    cluster.stack.engine_patterns = GROUP_LAYER["heartbeat"]
     return cluster.settle()
 
 
@@ -51,18 +51,20 @@ def test_there_and_back_while_a_client_is_served(cluster: Cluster) -> None:
     with explained(cluster):
         if not runs(cluster, "corosync"):
             assert change(cluster, "corosync").returncode == 0
-            cluster.stack.engine = GROUP_LAYER["corosync"]
+            cluster.stack.engine_patterns = GROUP_LAYER["corosync"]
         serving = cluster.settle()
         for engine in ("heartbeat", "corosync", "heartbeat"):
             since = boottime_ns()
             done = change(cluster, engine)
             assert done.returncode == 0 and "Active on n1 and n2 and n3." in done.stdout, done
             assert runs(cluster, engine)
-            cluster.stack.engine = GROUP_LAYER[engine]
+            cluster.stack.engine_patterns = GROUP_LAYER[engine]
             assert cluster.settle() == serving
             assert movements(cluster, serving, since) == []
             line = f'engine = "{engine}"'  # each node writes its file when it has the settings
-            cluster.stack.until(line, lambda line=line: line in cluster.lab.read("n3", "/etc/quorate/quorate.toml"))
+            cluster.stack.wait_until(
+                line, lambda line=line: line in cluster.lab.read("n3", "/etc/quorate/quorate.toml")
+            )
 
 
 def test_where_corosync_fails_after_all_the_former_engine_is_back(cluster: Cluster) -> None:
@@ -100,16 +102,16 @@ def test_a_node_that_loses_power_before_it_hears_of_the_agreement_finds_the_othe
         lost = next(node for node in NODES if node != serving)
         cluster.lab.run(lost, ["sh", "-c", f"cp -a {STATE} {STATE}.before; cp {FILE} {FILE}.before"])
         assert change(cluster, "corosync").returncode == 0
-        cluster.stack.engine = GROUP_LAYER["corosync"]
+        cluster.stack.engine_patterns = GROUP_LAYER["corosync"]
         cluster.settle()
-        cluster.stack.until(
+        cluster.stack.wait_until(
             "all know that the change is over", lambda: not any(is_open(cluster, node) for node in NODES)
         )
         back = f"rm -r {STATE}; mv {STATE}.before {STATE}; mv {FILE}.before {FILE}; echo heartbeat corosync >{STATE}/engines"
         cluster.lab.run(lost, ["sh", "-c", back])
         since = boottime_ns()
         cluster.lab.power_off(lost)
-        cluster.stack.until("the others know that it is off", lambda: is_fenced(cluster, lost, since))
+        cluster.stack.wait_until("the others know that it is off", lambda: is_fenced(cluster, lost, since))
         cluster.lab.power_on(lost)
         assert cluster.settle() == serving and interruptions(cluster.lab, serving, since) == []
         assert runs(cluster, "corosync")
@@ -137,9 +139,9 @@ def test_two_nodes_that_are_alone_for_a_moment_stop_nothing() -> None:
             for engine in ("heartbeat", "corosync"):
                 pair.until(engine, lambda engine=engine: "Active on" in pair.run("quorate", "engine", engine, "--yes"))
             pair.idle()
-            assert any(each.begin < since and each.end is None for each in pair.lab.holdings(FLOATING)["n2"]), (
-                "it served on"
-            )
+            assert any(
+                each.begin < since and each.end is None for each in pair.lab.address_holdings(VIRTUAL_IP)["n2"]
+            ), "it served on"
             assert pair.fenced() == []
     finally:
         pair.lab.close()

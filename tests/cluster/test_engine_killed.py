@@ -12,7 +12,7 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING
+from quorate.lab.stacks import VIRTUAL_IP
 
 from .web_cluster import ENGINES, NODES, Cluster, explained
 
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.namespaces
 def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     cluster = Cluster(request.param)
     yield cluster
-    holders = cluster.lab.double_holders(FLOATING)
+    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
     cluster.lab.close()
     assert holders == []
 
@@ -35,13 +35,13 @@ def test_nobody_is_fenced_for_it_and_nothing_moves(cluster: Cluster, who: str) -
         another = next(node for node in NODES if node != serving)
         struck = boottime_ns()
         for node in {"serving": [serving], "another": [another], "all": NODES}[who]:
-            assert cluster.lab.signal(node, signal.SIGKILL, *cluster.stack.engine)
+            assert cluster.lab.signal(node, signal.SIGKILL, *cluster.stack.engine_patterns)
         time.sleep(3)
         assert cluster.settle() == serving
         assert cluster.orders_since(struck) == []
-        assert any(each.begin < struck and each.end is None for each in cluster.lab.holdings(FLOATING)[serving]), (
-            "it served on"
-        )
+        assert any(
+            each.begin < struck and each.end is None for each in cluster.lab.address_holdings(VIRTUAL_IP)[serving]
+        ), "it served on"
 
 
 def test_one_that_ends_again_and_again_costs_its_node_the_power(cluster: Cluster) -> None:
@@ -50,10 +50,15 @@ def test_one_that_ends_again_and_again_costs_its_node_the_power(cluster: Cluster
         others = [node for node in NODES if node != victim]
         struck = boottime_ns()
         while not cluster.orders_since(struck) and boottime_ns() < struck + 90 * 10**9:
-            for pid in cluster.lab.pids(victim, *cluster.stack.engine):
+            for pid in cluster.lab.pids(victim, *cluster.stack.engine_patterns):
                 os.kill(pid, signal.SIGKILL)
             time.sleep(0.2)
         assert {plug for _, plug in cluster.orders_since(struck)} == {victim}
         cluster.lab.await_answer(boottime_ns(), 60, others)
-        taken = [each.begin for node in others for each in cluster.lab.holdings(FLOATING)[node] if each.begin >= struck]
+        taken = [
+            each.begin
+            for node in others
+            for each in cluster.lab.address_holdings(VIRTUAL_IP)[node]
+            if each.begin >= struck
+        ]
         assert min(taken) > cluster.confirmed_at(victim, struck)

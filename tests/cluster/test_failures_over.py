@@ -30,20 +30,20 @@ clone copies copy
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Laboratory]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     with Laboratory(stack.plan([NODE])) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         lab.run(NODE, ["crm", "-w", "configure", "load", "replace", "-"], input=CONFIGURATION)
-        stack.runs(lab, NODE, ["expires", "blocked", "member1", "member2", "copy"])
+        stack.wait_until_running(lab, NODE, ["expires", "blocked", "member1", "member2", "copy"])
         yield lab
 
 
 def break_down(lab: Laboratory, name: str) -> None:
     """The service ends by itself; returns when the cluster knows."""
     lab.run(NODE, ["rm", STATE.format(name)])
-    QuorateStack().until(
+    QuorateStack().wait_until(
         f"a failure of {name}", lambda: f"fail-count-{name}" in lab.run(NODE, ["cibadmin", "-Q"]).stdout, timeout=60
     )
 
@@ -76,7 +76,7 @@ def test_what_on_fail_block_holds_back_is_freed_by_hand(lab: Laboratory, name: s
     settled(lab)
     assert not runs(lab, name)
     lab.run(NODE, ["crm", "resource", how, asked])
-    QuorateStack().until(f"{name} running again", lambda: runs(lab, name), timeout=60)
+    QuorateStack().wait_until(f"{name} running again", lambda: runs(lab, name), timeout=60)
     settled(lab)
     assert runs(lab, name) and "(blocked)" not in lab.run(NODE, ["crm_mon", "-1"]).stdout
 
@@ -85,15 +85,15 @@ def test_a_service_is_back_when_its_failure_expires(lab: Laboratory) -> None:
     break_down(lab, "expires")
     status = etree.fromstring(lab.run(NODE, ["cibadmin", "-Q", "-o", "status"]).stdout.encode())
     (failed,) = status.xpath(".//nvpair[starts-with(@name, 'last-failure-expires')]/@value")
-    QuorateStack().until("the service running again", lambda: runs(lab, "expires"), timeout=90)
+    QuorateStack().wait_until("the service running again", lambda: runs(lab, "expires"), timeout=90)
     settled(lab)
     assert started_at(lab, "expires") > int(failed) + 12
 
 
 def test_a_service_is_back_when_its_ban_is_over(lab: Laboratory) -> None:
     lab.run(NODE, ["crm_resource", "--ban", "-r", "expires", "-N", NODE, "--lifetime", "PT12S"])
-    QuorateStack().until("the service stopped", lambda: not runs(lab, "expires"), timeout=60)
-    QuorateStack().until("the service running again", lambda: runs(lab, "expires"), timeout=90)
+    QuorateStack().wait_until("the service stopped", lambda: not runs(lab, "expires"), timeout=60)
+    QuorateStack().wait_until("the service running again", lambda: runs(lab, "expires"), timeout=90)
 
 
 def test_a_group_is_stopped_whole_whatever_its_members_were_told(lab: Laboratory) -> None:

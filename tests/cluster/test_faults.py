@@ -13,7 +13,7 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING
+from quorate.lab.stacks import VIRTUAL_IP
 from quorate.lab.stacks.configuration import WEB_RESOURCES
 
 from .web_cluster import ENGINES, NODES, Cluster, explained, faults_of_takeover, movements
@@ -42,7 +42,7 @@ def cluster(engine: str) -> Iterator[Cluster]:
         _current.append(Cluster(engine))
     cluster = _current[0]
     yield cluster
-    holders = cluster.lab.double_holders(FLOATING)
+    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
     if cluster.has_failed or holders:
         _current.clear()
         cluster.lab.close()
@@ -64,13 +64,13 @@ def test_the_manager_is_killed_and_services_are_adopted(cluster: Cluster, number
         serving = cluster.settle()
         server = cluster.lab.pids(serving, "nginx: master")
         struck = boottime_ns()
-        killed = cluster.lab.signal(serving, signal.SIGKILL, *cluster.stack.manager)
-        cluster.stack.until(
-            "a new manager", lambda: set(cluster.lab.pids(serving, *cluster.stack.manager)) - set(killed)
+        killed = cluster.lab.signal(serving, signal.SIGKILL, *cluster.stack.manager_patterns)
+        cluster.stack.wait_until(
+            "a new manager", lambda: set(cluster.lab.pids(serving, *cluster.stack.manager_patterns)) - set(killed)
         )
         time.sleep(2)
-        cluster.stack.all_online(cluster.lab)
-        cluster.stack.runs(cluster.lab, serving, ["power", *WEB_RESOURCES])
+        cluster.stack.wait_until_online(cluster.lab)
+        cluster.stack.wait_until_running(cluster.lab, serving, ["power", *WEB_RESOURCES])
         assert movements(cluster, serving, struck) == []
         assert cluster.lab.pids(serving, "nginx: master") == server
         if (
@@ -85,7 +85,7 @@ def test_every_link_of_the_active_node_is_cut_and_healed(cluster: Cluster, numbe
         victim = cluster.settle()
         struck = boottime_ns()
         cluster.cut_cables()
-        cluster.lab.cut(victim)
+        cluster.lab.cut_network(victim)
         assert faults_of_takeover(cluster, victim, struck) == []
         assert not cluster.lab.is_on(victim)
         served_by = cluster.lab.await_answer(boottime_ns(), 10).answer
@@ -99,12 +99,12 @@ def test_one_of_two_links_and_then_the_serial_line_are_cut(cluster: Cluster, num
     with explained(cluster):
         serving = cluster.settle()
         struck = boottime_ns()
-        cluster.lab.cut(serving, "net1")
+        cluster.lab.cut_network(serving, "net1")
         time.sleep(2)
         cluster.cut_cables()
         time.sleep(2)
         assert movements(cluster, serving, struck) == []
-        assert cluster.stack.online(cluster.lab, serving) == set(NODES)
+        assert cluster.stack.online_nodes(cluster.lab, serving) == set(NODES)
         cluster.settle()
         assert movements(cluster, serving, struck) == []
 
@@ -114,12 +114,12 @@ def test_the_manager_is_stopped_for_a_while_within_its_grace(cluster: Cluster, n
     with explained(cluster):
         serving = cluster.settle()
         struck = boottime_ns()
-        stopped = cluster.lab.signal(serving, signal.SIGSTOP, *cluster.stack.manager)
+        stopped = cluster.lab.signal(serving, signal.SIGSTOP, *cluster.stack.manager_patterns)
         time.sleep(5)
         for pid in stopped:
             os.kill(pid, signal.SIGCONT)
         time.sleep(1.5)
-        cluster.stack.all_online(cluster.lab)
+        cluster.stack.wait_until_online(cluster.lab)
         assert movements(cluster, serving, struck) == []
 
 
@@ -128,7 +128,7 @@ def test_a_stopped_engine_costs_the_node_its_power(cluster: Cluster, number: int
     with explained(cluster):
         victim = cluster.settle()
         struck = boottime_ns()
-        cluster.lab.signal(victim, signal.SIGSTOP, *cluster.stack.engine)
+        cluster.lab.signal(victim, signal.SIGSTOP, *cluster.stack.engine_patterns)
         assert faults_of_takeover(cluster, victim, struck) == []
 
 
@@ -138,11 +138,15 @@ def test_an_engine_that_wakes_accuses_no_one(cluster: Cluster, number: int) -> N
     with explained(cluster):
         sleeper = cluster.settle()
         struck = boottime_ns()
-        cluster.lab.switch_mode("fail", sleeper)
-        stopped = cluster.lab.signal(sleeper, signal.SIGSTOP, *cluster.stack.engine)
+        cluster.lab.set_fence_device_mode("fail", sleeper)
+        stopped = cluster.lab.signal(sleeper, signal.SIGSTOP, *cluster.stack.engine_patterns)
         time.sleep(5)
         assert [
-            h for node in NODES if node != sleeper for h in cluster.lab.holdings(FLOATING)[node] if h.end is None
+            h
+            for node in NODES
+            if node != sleeper
+            for h in cluster.lab.address_holdings(VIRTUAL_IP)[node]
+            if h.end is None
         ] == []
         for pid in stopped:
             os.kill(pid, signal.SIGCONT)
@@ -167,7 +171,7 @@ def test_the_group_layer_is_killed(cluster: Cluster, where: str, number: int) ->
         killed = {"dc": [dc], "other": [other], "all": [*NODES]}[where]
         struck = boottime_ns()
         for node in killed:
-            assert cluster.lab.signal(node, signal.SIGKILL, *cluster.stack.engine)
+            assert cluster.lab.signal(node, signal.SIGKILL, *cluster.stack.engine_patterns)
         time.sleep(2)
         cluster.settle()
         assert {plug for _, plug in cluster.orders_since(struck)} <= set(killed)

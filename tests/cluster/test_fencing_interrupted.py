@@ -13,8 +13,14 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack, web_server_files
-from quorate.lab.stacks.configuration import Configuration, address, power, properties, server
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import (
+    Configuration,
+    cluster_properties,
+    fence_device_primitive,
+    nginx_primitive,
+    virtual_ip_primitive,
+)
 
 pytestmark = pytest.mark.namespaces
 
@@ -26,29 +32,34 @@ SWITCH_S = 2.0
 @pytest.fixture
 def lab() -> Iterator[Laboratory]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
-    plan = dataclasses.replace(stack.plan(NODES, observe=[FLOATING], files=web_server_files()), switch_delay_s=SWITCH_S)
+    plan = dataclasses.replace(
+        stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files()), switch_delay_s=SWITCH_S
+    )
     with Laboratory(plan) as lab:
         lab.power_on(DC)  # alone at first, so that it is the DC when the others come
-        stack.until("the first is up", lambda: lab.run(DC, ["crmadmin", "-S", DC], check=False).returncode == 0)
+        stack.wait_until("the first is up", lambda: lab.run(DC, ["crmadmin", "-S", DC], check=False).returncode == 0)
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         places = "".join(
             f'<rsc_location id="place-{resource}" rsc="{resource}" node="{node}" score="100"/>'
             for resource, node in (("power", EXECUTOR), ("web", VICTIM))
         )
         configuration = Configuration(
-            properties=properties(NODES),
-            resources=(power(NODES), f'<group id="web">{address()}{server()}</group>'),
+            properties=cluster_properties(NODES),
+            resources=(
+                fence_device_primitive(NODES),
+                f'<group id="web">{virtual_ip_primitive()}{nginx_primitive()}</group>',
+            ),
             constraints=(places,),
         )
         stack.configure(lab, DC, configuration)
-        stack.until("all is in its place", lambda: stack.running(lab, DC).get("power") == {EXECUTOR})
-        lab.client_start(FLOATING)
+        stack.wait_until("all is in its place", lambda: stack.running_resources(lab, DC).get("power") == {EXECUTOR})
+        lab.start_client(VIRTUAL_IP)
         lab.await_answer(boottime_ns(), 30, [VICTIM])
         yield lab
-        assert lab.double_holders(FLOATING) == []
+        assert lab.overlapping_holdings(VIRTUAL_IP) == []
 
 
 def orders(lab: Laboratory, since: int) -> list[dict[str, object]]:
@@ -59,19 +70,21 @@ def orders(lab: Laboratory, since: int) -> list[dict[str, object]]:
 def test_who_dies_in_the_middle_of_a_fencing_leaves_a_debt_that_is_paid(lab: Laboratory, who: str) -> None:
     stack = QuorateStack()
     struck = boottime_ns()
-    lab.cut(VICTIM)
-    stack.until("the switch has its order", lambda: orders(lab, struck), timeout=15, step=0.02, grows=False)
+    lab.cut_network(VICTIM)
+    stack.wait_until(
+        "the switch has its order", lambda: orders(lab, struck), timeout=15, interval_s=0.02, backs_off=False
+    )
     assert lab.is_on(VICTIM)
-    lab.signal(who, signal.SIGKILL, *stack.manager)
+    lab.signal(who, signal.SIGKILL, *stack.manager_patterns)
     answer = lab.await_answer(struck, 40, [node for node in NODES if node != VICTIM])
     off = min(e["t"] for e in lab.events() if e["event"] == "power" and e["node"] == VICTIM and not e["on"])
-    taken = min(h.begin for node in (DC, EXECUTOR) for h in lab.holdings(FLOATING)[node] if h.begin > struck)
-    assert off < taken < answer.began + 10**9
+    taken = min(h.begin for node in (DC, EXECUTOR) for h in lab.address_holdings(VIRTUAL_IP)[node] if h.begin > struck)
+    assert off < taken < answer.started_at + 10**9
     assert {order["plug"] for order in orders(lab, struck)} == {VICTIM}
-    stack.all_online(lab, [DC, EXECUTOR])
-    lab.heal(VICTIM)
+    stack.wait_until_online(lab, [DC, EXECUTOR])
+    lab.restore_network(VICTIM)
     lab.power_on(VICTIM)
-    stack.all_online(lab)
+    stack.wait_until_online(lab)
     back = boottime_ns()
     time.sleep(5)
     assert orders(lab, back) == [], "what was owed was of its former boot"

@@ -12,14 +12,14 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN_DIR
 from quorate.model.alerts import answers
 
 from .people import PeopleCluster
 
 pytestmark = pytest.mark.namespaces
 
-CONSOLE, COOKIES, QUORATE = "http://127.0.0.1:7480", "/tmp/cookies", f"{BIN}/quorate"
+CONSOLE, COOKIES, QUORATE = "http://127.0.0.1:7480", "/tmp/cookies", f"{BIN_DIR}/quorate"
 PAUL = ("setpriv", "--reuid", "paul", "--regid", "paul", "--clear-groups")
 MANY_QUESTIONS = """
 import http.client
@@ -124,11 +124,11 @@ def test_a_large_document_of_a_reader_holds_up_nobody_else(live: Live) -> None:
         return "Authorization: Bearer " + live.ok(QUORATE, "token", "create", user, "--user", user, "--scope", scope)
 
     reader, root = token("rita", "configure"), token("root", "operate")
-    live.stack.until(
+    live.stack.wait_until(
         "the tokens are known",
         lambda: live.status("-H", root, f"{CONSOLE}/api/v1/status") == "200",
         timeout=30,
-        step=0.2,
+        interval_s=0.2,
     )
     live.ok("python3", "-c", LARGE)
     stage = [
@@ -155,8 +155,8 @@ def test_a_large_document_of_a_reader_holds_up_nobody_else(live: Live) -> None:
                 os.kill(pid, signal.SIGKILL)
         for each in staging:
             each.wait()
-    live.stack.until(
-        "its work is given up", lambda: len(live.lab.pids("n1", "quorate-console")) == 2, timeout=15, step=0.2
+    live.stack.wait_until(
+        "its work is given up", lambda: len(live.lab.pids("n1", "quorate-console")) == 2, timeout=15, interval_s=0.2
     )
 
 
@@ -170,9 +170,9 @@ def test_parts_without_the_key_fill_no_memory_and_keep_no_large_message_out(live
         for number in range(5):
             text = f"{number}" + "x" * 100_000  # as much as a command line may hold
             assert live.changes(text)
-            live.stack.until("n2 has it", partial(live.knows, "n2", text), timeout=30, step=0.2)
+            live.stack.wait_until("n2 has it", partial(live.knows, "n2", text), timeout=30, interval_s=0.2)
         assert locked() < before + 12
-    assert live.stack.online(live.lab, "n1") == {"n1", "n2"}
+    assert live.stack.online_nodes(live.lab, "n1") == {"n1", "n2"}
 
 
 def test_strangers_on_the_node_do_not_lock_root_out_of_the_console(live: Live) -> None:
@@ -181,8 +181,11 @@ def test_strangers_on_the_node_do_not_lock_root_out_of_the_console(live: Live) -
     stream = ["curl", "-sN", "-m", "15", "-b", COOKIES, "-o", "/dev/null", f"{CONSOLE}/api/v1/events"]
     with live.stranger(MANY_QUESTIONS, MANY_CONNECTIONS):
         followed = live.lab.popen("n1", stream)
-        live.stack.until(
-            "strangers are sent away", lambda: live.status(f"{CONSOLE}/enter?code=x") == "429", timeout=30, step=0.1
+        live.stack.wait_until(
+            "strangers are sent away",
+            lambda: live.status(f"{CONSOLE}/enter?code=x") == "429",
+            timeout=30,
+            interval_s=0.1,
         )
         assert live.status(second) == "200", "a fresh link"
         assert live.status("-b", COOKIES, f"{CONSOLE}/") == "200", "a session"

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN_DIR
 
 from .daily_cluster import PATIENCE, SETTINGS, Daily, told
 
@@ -35,7 +35,7 @@ def test_two_of_four_are_not_stopped_without_a_word(four: Daily) -> None:
         four.begin()
         refused = four.lab.run("n1", ["crm", "cluster", "stop", "n3", "n4"], check=False)
         assert refused.returncode and "quorum" in refused.stderr and "--force" in refused.stderr, refused
-        assert four.stack.online(four.lab, "n1") == set(NODES)
+        assert four.stack.online_nodes(four.lab, "n1") == set(NODES)
 
 
 def test_a_node_whose_clock_is_years_behind_costs_nobody_the_power(four: Daily) -> None:
@@ -44,13 +44,11 @@ def test_a_node_whose_clock_is_years_behind_costs_nobody_the_power(four: Daily) 
         four.until("n2 serves", lambda: four.holders() == ["n2"])
         four.stop("n4")
         four.run("sh", "-e", "-c", "rm -rf /var/lib/quorate; cat >/etc/sitecustomize.py", node="n4", stdin=BEHIND)
-        run = (
-            f"PYTHONPATH=/etc exec {BIN}/python -Pm quorate.command run --config {SETTINGS} >>/var/log/boot-0.log 2>&1"
-        )
+        run = f"PYTHONPATH=/etc exec {BIN_DIR}/python -Pm quorate.command run --config {SETTINGS} >>/var/log/boot-0.log 2>&1"
         four.lab.run("n4", ["sh", "-c", f"setsid sh -c '{run}' </dev/null >/dev/null 2>&1 &"])
         four.until("n4 is up", lambda: four.lab.run("n4", ["crm_mon", "-1"]).stdout, timeout=PATIENCE)
         time.sleep(PATIENT_S)
         assert four.holders() == ["n2"] and four.fenced() == []
-        assert four.stack.online(four.lab, "n1") == set(NODES)
+        assert four.stack.online_nodes(four.lab, "n1") == set(NODES)
         years = [int(four.stack.logs(four.lab, node).splitlines()[-1][:4]) for node in ("n1", "n4")]
         assert years[0] - years[1] >= 4, years  # its clock is what it should be

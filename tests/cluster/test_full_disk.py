@@ -13,9 +13,9 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack, web_server_files
-from quorate.lab.stacks.configuration import WEB_RESOURCES, web
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
+from quorate.lab.stacks.quorate import BIN_DIR
 
 from .web_cluster import OUTAGE_NS_MAX, interruptions
 
@@ -25,24 +25,24 @@ NODES = ("n1", "n2", "n3")
 STATE = "/var/lib/quorate"
 START = (
     f"mkdir -p {STATE} && mount -t tmpfs -o size=24m,mode=700 tmpfs {STATE} && "
-    f"exec {BIN}/quorate run --config /etc/quorate/quorate.toml"
+    f"exec {BIN_DIR}/quorate run --config /etc/quorate/quorate.toml"
 )
 
 
 @pytest.fixture
 def lab() -> Iterator[Laboratory]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
-    plan = stack.plan(NODES, observe=[FLOATING], files=web_server_files())
+    plan = stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())
     with Laboratory(dataclasses.replace(plan, boot=(("sh", "-c", START),))) as made:
         made.power_on()
-        stack.all_online(made)
-        stack.configure(made, "n1", web(NODES))
-        made.client_start(FLOATING)
-        stack.runs(made, "n1", ["power", *WEB_RESOURCES])
+        stack.wait_until_online(made)
+        stack.configure(made, "n1", web_group_configuration(NODES))
+        made.start_client(VIRTUAL_IP)
+        stack.wait_until_running(made, "n1", ["power", *WEB_RESOURCES])
         yield made
-        assert made.double_holders(FLOATING) == []
+        assert made.overlapping_holdings(VIRTUAL_IP) == []
 
 
 def fill(lab: Laboratory, node: str) -> None:
@@ -59,7 +59,7 @@ def test_full_disks_cost_nobody_the_service(lab: Laboratory) -> None:
     for number in range(20):
         lab.run("n1", ["crm_attribute", "--type", "crm_config", "--name", "batch-limit", "--update", str(10 + number)])
     for node in NODES:
-        stack.until(f"{node} says what to do", lambda node=node: "free some space" in stack.logs(lab, node))  # type: ignore[misc]
+        stack.wait_until(f"{node} says what to do", lambda node=node: "free some space" in stack.logs(lab, node))  # type: ignore[misc]
     assert interruptions(lab, serving, struck) == [], stack.logs(lab, serving)[-3000:]
     assert [event for event in lab.events() if event["event"] == "switch-order"] == []
     for node in NODES:

@@ -28,7 +28,7 @@ FLOOD = f"n=0; while [ ! -e /tmp/enough ]; do n=$((n + 1)); {FILL}; sleep 0.05; 
 
 def test_a_full_run_directory_fails_no_action() -> None:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     with Laboratory(stack.plan(("n1", "n2"))) as lab:
 
@@ -37,7 +37,7 @@ def test_a_full_run_directory_fails_no_action() -> None:
 
         def await_actions(action: str, more: int) -> None:
             wanted = shell("cat /tmp/actions").split().count(action) + more
-            stack.until(
+            stack.wait_until(
                 f"{more} more of {action}",
                 lambda: is_healthy() and shell("cat /tmp/actions").split().count(action) >= wanted,
             )
@@ -48,14 +48,14 @@ def test_a_full_run_directory_fails_no_action() -> None:
             return True
 
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         for node in ("n1", "n2"):
             shell(f"mount -t tmpfs tmpfs /usr/lib/ocf/resource.d && mkdir {PROGRAM.rpartition('/')[0]}", node)
             lab.run(node, ["sh", "-c", f'printf %s "$0" >{PROGRAM}; chmod 755 {PROGRAM}', AGENT])
         shell("crm configure property stonith-enabled=false")
         lines = "primitive job ocf:test:logger op monitor interval=1s\nlocation home job inf: n1"
         shell(f"echo '{lines}' | crm -F configure load update -")
-        stack.runs(lab, "n1", ["job"])
+        stack.wait_until_running(lab, "n1", ["job"])
 
         shell(
             f"mount -o remount,size=8m,nr_inodes=500 /run && {{ n=0; {FILL}; }} 2>/dev/null; setsid sh -c '{FLOOD}' >/dev/null 2>&1 &"
@@ -63,7 +63,9 @@ def test_a_full_run_directory_fails_no_action() -> None:
         await_actions("monitor", 3)
         shell("crm resource stop job && crm_resource --wait && test ! -e /tmp/started")
         shell("crm resource start job && crm_resource --wait && test -e /tmp/started")
-        stack.until("the other node warns", lambda: "run directory /run/quorate of n1" in shell("crm status", "n2"))
+        stack.wait_until(
+            "the other node warns", lambda: "run directory /run/quorate of n1" in shell("crm status", "n2")
+        )
         assert "run-directory-full" in stack.logs(lab, "n1")
         assert "run directory /run/quorate" in " ".join(
             lab.run("n1", ["quorate", "doctor"], check=False).stdout.split()
@@ -71,7 +73,7 @@ def test_a_full_run_directory_fails_no_action() -> None:
 
         starts = shell("cat /tmp/actions").split().count("start")
         shell("kill -9 $(od -An -tu4 -j16 -N4 /run/quorate/manager.stamp)")
-        stack.until("a new manager runs", lambda: stack.logs(lab, "n1").count("manager notice started") == 2)
+        stack.wait_until("a new manager runs", lambda: stack.logs(lab, "n1").count("manager notice started") == 2)
         await_actions("monitor", 3)
         assert shell("cat /tmp/actions").split().count("start") == starts
         assert "internal-error" not in stack.logs(lab, "n1") and "storage-failed" not in stack.logs(lab, "n1")

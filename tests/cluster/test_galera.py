@@ -96,7 +96,7 @@ class Galera:
     def until(self, what: str, ask: Callable[[], T]) -> T:
         """A failure shows what the cluster, the agents and the servers say."""
         try:
-            return self.stack.until(what, ask, timeout=PATIENCE)
+            return self.stack.wait_until(what, ask, timeout=PATIENCE)
         except StackError as error:
             said = [str(error)]
             for node in filter(self.lab.is_on, NODES):
@@ -113,7 +113,7 @@ class Galera:
 @pytest.fixture(scope="module")
 def galera() -> Iterator[Galera]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     if missing := [path for path in NEEDED if not os.path.exists(path)]:
         pytest.skip(f"Galera needs {', '.join(missing)} (apt-get install {PACKAGES})")
@@ -123,7 +123,7 @@ def galera() -> Iterator[Galera]:
     }
     with Laboratory(dataclasses.replace(plan, node_files=own)) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         for node in NODES:
             lab.run(node, ["install", "-d", "-o", "mysql", "-g", "mysql", DATA, "/var/log/mysql"])
         lab.run("n1", ["crm", "configure"], input=CONFIGURATION)

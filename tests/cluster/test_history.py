@@ -39,7 +39,7 @@ def test_a_lost_change_is_told_until_somebody_has_looked_and_comes_back(cluster:
         cluster.run("stonith_admin", "--confirm", "n1", "--force")  # its machine is on, and runs nothing
         alone(cluster, "n2", "second")
         cluster.start("n1")
-        cluster.stack.all_online(cluster.lab)
+        cluster.stack.wait_until_online(cluster.lab)
         for node in ("n1", "n2"):
             cluster.until(f"{node} tells of it", lambda node=node: LOST in cluster.run("crm_mon", "-1", node=node))
         assert f"<!-- {LOST}" in cluster.run("crm_mon", "-1", "--output-as=xml")

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN_DIR
 from quorate.model.messages import protocol, visits
 from tests.waiting import PATIENCE_SECONDS
 
@@ -17,7 +17,7 @@ from .people import PeopleCluster
 
 pytestmark = pytest.mark.namespaces
 
-CONSOLE, COOKIES, QUORATE = "http://127.0.0.1:7480", "/tmp/cookies", f"{BIN}/quorate"
+CONSOLE, COOKIES, QUORATE = "http://127.0.0.1:7480", "/tmp/cookies", f"{BIN_DIR}/quorate"
 NEIGHBOUR = """
 import errno, os, socket
 print("begins", flush=True)
@@ -131,7 +131,7 @@ def test_a_console_that_was_taken_over_cannot_say_who_asks(live: Live) -> None:
         user="root",
         client="console",
     )
-    forged = visits.For(proof="session x.y", request=change)
+    forged = visits.ForwardedRequest(proof="session x.y", request=change)
     questions = [
         protocol.encode(change),
         visits.encode(forged),
@@ -152,7 +152,11 @@ def test_a_reader_does_not_keep_root_from_a_link(live: Live) -> None:
 def test_a_token_ends_with_its_user(live: Live) -> None:
     token = "Authorization: Bearer " + live.ok(QUORATE, "token", "create", "left", "--user", "rita")
     address = f"{CONSOLE}/api/v1/status"
-    live.stack.until("the token is known", lambda: live.status("-H", token, address) == "200", timeout=30, step=0.2)
+    live.stack.wait_until(
+        "the token is known", lambda: live.status("-H", token, address) == "200", timeout=30, interval_s=0.2
+    )
     live.ok("sed", "-i", "/^rita:/d", "/etc/passwd")
-    live.stack.until("it counts no more", lambda: live.status("-H", token, address) == "401", timeout=30, step=0.2)
+    live.stack.wait_until(
+        "it counts no more", lambda: live.status("-H", token, address) == "401", timeout=30, interval_s=0.2
+    )
     assert "This node has no user rita" in live.ok("curl", "-sS", "-H", token, address)

@@ -9,9 +9,9 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack, web_server_files
-from quorate.lab.stacks.configuration import WEB_RESOURCES, web
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
+from quorate.lab.stacks.quorate import BIN_DIR
 from tests.machines.peer_stack import PeerStack
 
 from .web_cluster import interruptions
@@ -24,35 +24,35 @@ def change_software(peer: PeerStack, lab: Laboratory, node: str, engine: str) ->
     """What `quorate import switch` has systemd do, where it runs."""
     for program in ("pacemakerd",) if engine == "corosync" else ("pacemakerd", "corosync"):
         lab.signal(node, signal.SIGTERM, program)
-        peer.until(f"{program} has ended on {node}", lambda name=program: not lab.pids(node, name))  # type: ignore[misc]
-    command = f"exec {BIN}/quorate run --config /etc/quorate/quorate.toml >>/var/log/boot-0.log 2>&1"
+        peer.wait_until(f"{program} has ended on {node}", lambda name=program: not lab.pids(node, name))  # type: ignore[misc]
+    command = f"exec {BIN_DIR}/quorate run --config /etc/quorate/quorate.toml >>/var/log/boot-0.log 2>&1"
     lab.run(node, ["sh", "-c", f"setsid sh -c '{command}' </dev/null >/dev/null 2>&1 &"])
 
 
 @pytest.mark.parametrize("engine", ["heartbeat", "corosync"])
 def test_a_service_runs_on_while_its_cluster_is_taken_over(engine: str) -> None:
     peer, own = PeerStack(), QuorateStack()
-    if problem := peer.missing() or own.missing():
+    if problem := peer.missing_prerequisite() or own.missing_prerequisite():
         pytest.skip(problem)
-    with Laboratory(peer.plan(NODES, observe=[FLOATING], files=web_server_files())) as lab:
+    with Laboratory(peer.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())) as lab:
         lab.power_on()
-        peer.all_online(lab)
-        peer.configure(lab, "n1", web(NODES))
+        peer.wait_until_online(lab)
+        peer.configure(lab, "n1", web_group_configuration(NODES))
         lab.run(
             "n1", ["crm_attribute", "-n", "dc-deadtime", "-v", "2s"]
         )  # who is not heard of for so long would be fenced
-        peer.runs(lab, "n1", ["power", *WEB_RESOURCES])
-        lab.client_start(FLOATING)
+        peer.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
+        lab.start_client(VIRTUAL_IP)
         began = boottime_ns()
         serving = lab.await_answer(began, 30).answer
         assert serving is not None
 
         def step(node: str, *words: str) -> str:
-            return lab.run(node, [f"{BIN}/quorate", "import", *words]).stdout
+            return lab.run(node, [f"{BIN_DIR}/quorate", "import", *words]).stdout
 
         for node in NODES:
             assert "Written: /etc/quorate/quorate.toml" in step(node, "--engine", engine)
-        refused = lab.run("n1", [f"{BIN}/quorate", "import", "switch"], check=False)
+        refused = lab.run("n1", [f"{BIN_DIR}/quorate", "import", "switch"], check=False)
         assert refused.returncode == 107 and "`quorate import hold` first" in refused.stderr
         step("n2", "hold")
         lab.plan = dataclasses.replace(lab.plan, environment=own.plan(NODES).environment)  # from here on our commands
@@ -60,14 +60,14 @@ def test_a_service_runs_on_while_its_cluster_is_taken_over(engine: str) -> None:
             step(node, "switch")
             change_software(peer, lab, node, engine)
             if node == "n2":  # a majority that has not heard of the third
-                own.all_online(lab, ("n1", "n2"))
+                own.wait_until_online(lab, ("n1", "n2"))
                 lab.run("n1", ["crm_resource", "--wait"])
                 assert "UNCLEAN" not in lab.run("n1", ["crm_mon", "-1"]).stdout
-        own.all_online(lab)
-        own.until("what runs is found", lambda: step("n1", "manage"))
-        own.runs(lab, "n1", ["power", *WEB_RESOURCES])
+        own.wait_until_online(lab)
+        own.wait_until("what runs is found", lambda: step("n1", "manage"))
+        own.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
         assert interruptions(lab, serving, began) == []
         assert [each for each in lab.events() if each["event"] == "switch-order"] == []
         lab.run("n1", ["crm", "node", "standby", serving])  # it is managed: it moves when it is told to
         lab.await_answer(boottime_ns(), 60, [node for node in NODES if node != serving])
-        assert lab.double_holders(FLOATING) == []
+        assert lab.overlapping_holdings(VIRTUAL_IP) == []

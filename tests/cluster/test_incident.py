@@ -8,7 +8,7 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.configuration import Configuration, power, primitive, properties
+from quorate.lab.stacks.configuration import Configuration, cluster_properties, fence_device_primitive, primitive
 
 pytestmark = pytest.mark.namespaces
 
@@ -27,14 +27,18 @@ esac
 @pytest.fixture
 def lab() -> Iterator[Laboratory]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     with Laboratory(stack.plan(NODES, files={"/etc/init.d/stubborn": (SCRIPT, 0o755)})) as made:
         made.power_on()
-        stack.all_online(made)
+        stack.wait_until_online(made)
         service = primitive("service", "lsb:stubborn", {}, [("monitor", "10s", "20s")])
-        stack.configure(made, "n1", Configuration(properties=properties(NODES), resources=(power(NODES), service)))
-        stack.runs(made, "n1", ["service"])
+        stack.configure(
+            made,
+            "n1",
+            Configuration(properties=cluster_properties(NODES), resources=(fence_device_primitive(NODES), service)),
+        )
+        stack.wait_until_running(made, "n1", ["service"])
         yield made
 
 
@@ -44,7 +48,7 @@ def test_a_stop_that_fails_is_told_with_the_words_of_the_agent(lab: Laboratory) 
     other = next(node for node in NODES if node != where)
     lab.run(where, ["touch", "/run/stuck"])
     lab.run(other, ["crm", "resource", "move", "service", other, "force"], check=False)
-    stack.until("the service runs elsewhere", lambda: stack_runs(lab, other, where), timeout=120)
+    stack.wait_until("the service runs elsewhere", lambda: stack_runs(lab, other, where), timeout=120)
     lab.run(other, ["sleep", "2"])  # what was heard is written within a second
     told = lab.run(other, ["quorate", "explain", "--incident"]).stdout
     steps = [

@@ -9,7 +9,7 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.configuration import Configuration, power, primitive, properties
+from quorate.lab.stacks.configuration import Configuration, cluster_properties, fence_device_primitive, primitive
 
 pytestmark = [pytest.mark.namespaces, pytest.mark.soak]  # `make soak`
 
@@ -28,14 +28,18 @@ esac
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Laboratory]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     with Laboratory(stack.plan(NODES, files={"/etc/init.d/sleeper": (SCRIPT, 0o755)})) as made:
         made.power_on()
-        stack.all_online(made)
+        stack.wait_until_online(made)
         service = primitive("service", "lsb:sleeper", {}, [("monitor", "600s", "20s")])
-        stack.configure(made, "n1", Configuration(properties=properties(NODES), resources=(power(NODES), service)))
-        stack.runs(made, "n1", ["service"])
+        stack.configure(
+            made,
+            "n1",
+            Configuration(properties=cluster_properties(NODES), resources=(fence_device_primitive(NODES), service)),
+        )
+        stack.wait_until_running(made, "n1", ["service"])
         yield made
 
 
@@ -48,7 +52,7 @@ def incident_with(lab: Laboratory, node: str, words: str) -> str:
     def account() -> str:
         return lab.run(node, ["quorate", "explain", "--incident"], check=False).stdout
 
-    QuorateStack().until(f"{node} reports {words!r}", lambda: words in account(), timeout=120)
+    QuorateStack().wait_until(f"{node} reports {words!r}", lambda: words in account(), timeout=120)
     return account()
 
 

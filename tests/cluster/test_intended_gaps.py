@@ -28,11 +28,11 @@ STARTUP_S = 5  # events within three seconds after a start are ignored, and the 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Laboratory]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     with Laboratory(stack.plan(NODES, two_node=True, token_ms=5000)) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         load(
             lab,
             'primitive power stonith:fence_laboratory params pcmk_host_list="n1 n2"\nrsc_defaults resource-stickiness=100\n',
@@ -47,7 +47,7 @@ def load(lab: Laboratory, configuration: str) -> None:
 def start_on_first_node(lab: Laboratory, name: str, definition: str) -> None:
     load(lab, f"primitive {name} {definition}\nlocation {name}-home {name} 50: n1\n")
     stack = QuorateStack()
-    stack.until(f"{name} running on n1", lambda: stack.running(lab, "n1").get(name) == {"n1"})
+    stack.wait_until(f"{name} running on n1", lambda: stack.running_resources(lab, "n1").get(name) == {"n1"})
     time.sleep(STARTUP_S)
 
 
@@ -64,9 +64,11 @@ def test_a_virtual_ip_comes_back_after_its_interface_was_deleted_and_created_aga
     )
     lab.run("n1", ["sh", "-ec", f"ip link delete svc0; sleep 3; {CREATE_INTERFACE}"])
     stack = QuorateStack()
-    holders = stack.until("the address on a node", lambda: nodes_where(lab, f"ip -o address | grep -F ' {ADDRESS}/'"))
+    holders = stack.wait_until(
+        "the address on a node", lambda: nodes_where(lab, f"ip -o address | grep -F ' {ADDRESS}/'")
+    )
     assert len(holders) == 1
-    stack.until("the status agrees", lambda: stack.running(lab, "n1").get("vip") == holders)
+    stack.wait_until("the status agrees", lambda: stack.running_resources(lab, "n1").get("vip") == holders)
     for node in NODES:
         assert "INFINITY" not in lab.run("n1", ["crm_failcount", "--query", "--resource", "vip", "--node", node]).stdout
 
@@ -84,4 +86,4 @@ def test_a_restart_by_the_script_of_a_package_leaves_one_instance(lab: Laborator
     time.sleep(25)  # nothing signals that the cluster will not react any more
     lab.run("n1", ["crm_resource", "--wait"])
     assert nodes_where(lab, "curl --silent --output /dev/null 127.0.0.1") == {"n1"}
-    assert QuorateStack().running(lab, "n1")["web"] == {"n1"}
+    assert QuorateStack().running_resources(lab, "n1")["web"] == {"n1"}

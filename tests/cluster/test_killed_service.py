@@ -33,21 +33,21 @@ HAS_MOUNT = shutil.which("modprobe") is not None  # without it the agent does no
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Laboratory]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     if shutil.which("nginx") is None:
         pytest.skip("nginx is not installed")
     with Laboratory(stack.plan([NODE])) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         lab.run(
             NODE,
             ["sh", "-c", "mkdir -p /run/tried /var/lib/nginx /var/log/nginx; cat >/etc/nginx/tried.conf"],
             input=NGINX,
         )
         lab.run(NODE, ["crm", "-w", "configure", "load", "replace", "-"], input=CONFIGURATION + MOUNT * HAS_MOUNT)
-        stack.runs(lab, NODE, ["web", "address", *["data"] * HAS_MOUNT])
-        stack.until("the end of the time in which a start settles", lambda: is_watched(lab), timeout=60)
+        stack.wait_until_running(lab, NODE, ["web", "address", *["data"] * HAS_MOUNT])
+        stack.wait_until("the end of the time in which a start settles", lambda: is_watched(lab), timeout=60)
         yield lab
 
 
@@ -67,8 +67,8 @@ def test_a_killed_server_starts_again_though_its_workers_live_on(lab: Laboratory
     first = server(lab)
     lab.run(NODE, ["kill", "-9", first])
     stack = QuorateStack()
-    stack.until("another nginx", lambda: server(lab) not in ("", first))
-    stack.runs(lab, NODE, ["web"])
+    stack.wait_until("another nginx", lambda: server(lab) not in ("", first))
+    stack.wait_until_running(lab, NODE, ["web"])
     assert "fail-count-web" in lab.run(NODE, ["cibadmin", "-Q"]).stdout
     assert "INFINITY" not in lab.run(NODE, ["crm_failcount", "-G", "-r", "web"]).stdout  # the start did not fail
 
@@ -88,6 +88,6 @@ def test_a_killed_server_starts_again_though_its_workers_live_on(lab: Laboratory
 def test_what_is_taken_away_by_hand_is_back(lab: Laboratory, name: str, end: str, runs: str) -> None:
     lab.run(NODE, ["sh", "-c", end])
     stack = QuorateStack()
-    stack.until(f"a failure of {name}", lambda: f"fail-count-{name}" in lab.run(NODE, ["cibadmin", "-Q"]).stdout)
-    stack.until(f"{name} running again", lambda: lab.run(NODE, ["sh", "-c", runs], check=False).returncode == 0)
+    stack.wait_until(f"a failure of {name}", lambda: f"fail-count-{name}" in lab.run(NODE, ["cibadmin", "-Q"]).stdout)
+    stack.wait_until(f"{name} running again", lambda: lab.run(NODE, ["sh", "-c", runs], check=False).returncode == 0)
     assert "INFINITY" not in lab.run(NODE, ["crm_failcount", "-G", "-r", name]).stdout  # the start did not fail

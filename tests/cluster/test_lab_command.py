@@ -49,7 +49,7 @@ def test_laboratories_have_names_and_leave_each_other_alone(tmp_path: Path) -> N
             )
 
 
-@pytest.mark.skipif(bool(QuorateCorosyncStack().missing()), reason="Corosync is not installed")
+@pytest.mark.skipif(bool(QuorateCorosyncStack().missing_prerequisite()), reason="Corosync is not installed")
 def test_a_laboratory_can_have_corosync() -> None:
     name = f"--name=ring-{os.getpid()}"
     try:

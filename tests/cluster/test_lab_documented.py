@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab import needs
+from quorate.lab import missing_prerequisite
 from tests.waiting import PATIENCE_SECONDS, until
 
 pytestmark = pytest.mark.namespaces
@@ -61,7 +61,7 @@ class Reader:
 
 @pytest.fixture
 def reader(tmp_path: Path) -> Iterator[Reader]:
-    if problem := needs():
+    if problem := missing_prerequisite():
         pytest.skip(problem)
     made = Reader(tmp_path)
     yield made

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from quorate.lab import Laboratory, Plan
+from quorate.lab import Laboratory, LabPlan
 
 pytestmark = pytest.mark.namespaces
 
@@ -14,7 +14,7 @@ WORK = "cat /etc/hostname && echo kept >/var/lib/service/file && touch /tmp/file
 
 
 def test_a_lab_is_closed_to_other_users_and_works_for_those_of_its_nodes() -> None:
-    with Laboratory(Plan(nodes=("n1",))) as lab:
+    with Laboratory(LabPlan(nodes=("n1",))) as lab:
         lab.power_on()
         lab.run("n1", ["install", "-d", "-o", "nobody", "/var/lib/service"])
         assert lab.run("n1", ["su", "-s", "/bin/sh", "nobody", "-c", WORK]).stdout.split() == ["n1", "nobody"]

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab import Cable, Laboratory, LaboratoryError, Plan
+from quorate.lab import Laboratory, LaboratoryError, LabPlan, SerialCable
 from quorate.lab.kernel import boottime_ns
 from tests.machines import ROOT
 from tests.waiting import PATIENCE_SECONDS, until
@@ -34,9 +34,9 @@ FENCE = f"{ROOT}/agents/fence/fence_laboratory"
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Laboratory]:
-    plan = Plan(
+    plan = LabPlan(
         nodes=("n1", "n2", "n3"),
-        cables=(Cable(name="ser0", ends={"n1": "/dev/ttyS0", "n2": "/dev/ttyS0"}),),
+        cables=(SerialCable(name="ser0", ends={"n1": "/dev/ttyS0", "n2": "/dev/ttyS0"}),),
         observe=(FLOATING,),
         keep_paths=(ROOT,),
         files={"/etc/quorate-test/name": ("{node}\n", 0o600)},
@@ -68,7 +68,7 @@ def test_an_installation_below_tmp_is_seen_by_the_nodes(tmp_path: Path) -> None:
     inner = tmp_path / "environment/lib/packages"
     inner.mkdir(parents=True)
     (tmp_path / "environment/python").touch()
-    with Laboratory(Plan(nodes=("t1",), keep_paths=(ROOT, str(inner), str(tmp_path / "environment")))) as lab:
+    with Laboratory(LabPlan(nodes=("t1",), keep_paths=(ROOT, str(inner), str(tmp_path / "environment")))) as lab:
         lab.power_on()
         assert lab.run("t1", ["ls", f"{tmp_path}/environment"]).stdout.split() == ["lib", "python"]
 
@@ -109,22 +109,22 @@ def test_a_node_that_ends_itself_holds_nothing_from_then_on_and_boots_again(lab:
     os.kill(lab.state("n3")["pid"], signal.SIGKILL)
     until(lambda: [event for event in lab.events() if event["event"] == "ended"])
     assert lab.is_on("n3")
-    held = lab.holdings(FLOATING)["n3"][-1]
+    held = lab.address_holdings(FLOATING)["n3"][-1]
     assert held.end is not None and held.end > killed
-    lab.heal("n3")
+    lab.restore_network("n3")
     lab.power_on()
     assert lab.run("n3", ["uname", "-n"]).stdout == "n3\n"
 
 
 def test_links_are_cut_and_healed_one_by_one(lab: Laboratory) -> None:
-    lab.cut("n1", "net0")
+    lab.cut_network("n1", "net0")
     assert not reaches(lab, "n1", lab.plan.address("n2", "net0"))
     assert reaches(lab, "n1", lab.plan.address("n2", "net1"))
     assert "DOWN" in lab.run("n1", ["ip", "-br", "link", "show", "eth0"]).stdout
     lab.power_off("n1")
     lab.power_on("n1")  # a cable that was pulled stays pulled
     assert not reaches(lab, "n1", lab.plan.address("n2", "net0"))
-    lab.heal("n1")
+    lab.restore_network("n1")
     until(lambda: reaches(lab, "n1", lab.plan.address("n2", "net0")))  # a link that comes up needs its moment
 
 
@@ -145,7 +145,7 @@ def test_a_one_way_cut_lets_the_other_way_through(lab: Laboratory) -> None:
     lab.cut_one_way("n1", "net0")
     assert not heard("n1", "n2")
     assert heard("n2", "n1")
-    lab.heal_one_way("n1", "net0")
+    lab.restore_one_way("n1", "net0")
     assert heard("n1", "n2")
 
 
@@ -161,7 +161,7 @@ def test_the_serial_cable(lab: Laboratory) -> None:
         sent("lost")
         time.sleep(0.1)
         lab.state("n1")  # the keeper has answered, so it has carried, or lost, what was there before
-        lab.heal_cable("ser0")
+        lab.restore_cable("ser0")
         sent("again")
         assert reader.stdout.read(5) == b"again"
         reader.kill()
@@ -201,23 +201,23 @@ def test_the_fence_agent_keeps_the_contract(lab: Laboratory) -> None:
 
 def test_the_switch_can_fail_hang_and_lie(lab: Laboratory) -> None:
     try:
-        lab.switch_mode("fail", "n3")
+        lab.set_fence_device_mode("fail", "n3")
         assert fence(lab, "n1", "action=off", "port=n3").returncode == 1
-        lab.switch_mode("lie", "n3")
+        lab.set_fence_device_mode("lie", "n3")
         assert fence(lab, "n1", "action=off", "port=n3").returncode == 0
         assert lab.is_on("n3")
-        lab.switch_mode("ok")
-        lab.switch_reachable("n1", False)
+        lab.set_fence_device_mode("ok")
+        lab.set_fence_device_reachable("n1", False)
         hung = lab.popen("n1", ["sh", "-c", "echo 'action=monitor' | timeout 0.5 /usr/sbin/fence_laboratory"])
         assert hung.wait(PATIENCE_SECONDS) == 124
     finally:
-        lab.switch_mode("ok")
-        lab.switch_reachable("n1", True)
+        lab.set_fence_device_mode("ok")
+        lab.set_fence_device_reachable("n1", True)
 
 
 def held_by(lab: Laboratory, node: str) -> bool:
     """As its observer has written down."""
-    return any(each.end is None for each in lab.holdings(FLOATING)[node])
+    return any(each.end is None for each in lab.address_holdings(FLOATING)[node])
 
 
 def test_the_client_measures_an_outage_and_the_observers_see_the_holders(lab: Laboratory) -> None:
@@ -225,7 +225,7 @@ def test_the_client_measures_an_outage_and_the_observers_see_the_holders(lab: La
         lab.popen(node, [sys.executable, "-c", SERVER], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     lab.run("n1", ["ip", "addr", "add", f"{FLOATING}/24", "dev", "eth0"])
     began = boottime_ns()
-    lab.client_start(FLOATING)
+    lab.start_client(FLOATING)
     assert lab.await_answer(began, 5).answer == "n1"
     until(lambda: held_by(lab, "n1"))
 
@@ -240,17 +240,17 @@ def test_the_client_measures_an_outage_and_the_observers_see_the_holders(lab: La
     assert outage is not None
     assert (outage.last_good.answer, outage.first_good.answer) == ("n1", "n2")
     assert outage.duration_ns > 0.45e9
-    assert outage.last_good.began < off
-    assert lab.double_holders(FLOATING) == []
+    assert outage.last_good.started_at < off
+    assert lab.overlapping_holdings(FLOATING) == []
 
     lab.power_on("n1")
     lab.run("n1", ["ip", "addr", "add", f"{FLOATING}/24", "dev", "eth0"])
     until(lambda: held_by(lab, "n1"))
     lab.run("n1", ["ip", "addr", "del", f"{FLOATING}/24", "dev", "eth0"])
     until(lambda: not held_by(lab, "n1"))
-    ((first, second),) = lab.double_holders(FLOATING)
+    ((first, second),) = lab.overlapping_holdings(FLOATING)
     assert {first.node, second.node} == {"n1", "n2"}
-    lab.client_stop()
+    lab.stop_client()
 
 
 def test_nothing_is_left_when_the_run_is_killed(tmp_path: Path) -> None:
@@ -279,7 +279,7 @@ def test_a_direct_cable_has_a_carrier_only_with_both_machines() -> None:
     def carriers() -> list[str]:
         return lab.run("n1", ["cat", "/sys/class/net/eth0/carrier", "/sys/class/net/eth1/carrier"]).stdout.split()
 
-    with Laboratory(Plan(nodes=("n1", "n2"), direct=("net1",), keep_paths=(ROOT,))) as lab:
+    with Laboratory(LabPlan(nodes=("n1", "n2"), direct=("net1",), keep_paths=(ROOT,))) as lab:
         lab.power_on()
         assert carriers() == ["1", "1"]
         lab.power_off("n2")
@@ -290,7 +290,7 @@ def test_a_direct_cable_has_a_carrier_only_with_both_machines() -> None:
 
 def test_a_node_that_its_watchdog_has_reset_has_no_processes() -> None:
     arm = "import socket; watchdog = socket.socket(socket.AF_UNIX); watchdog.connect('/dev/watchdog'); watchdog.sendall(b'T100\\n')"
-    with Laboratory(Plan(nodes=("n1",), watchdog="/dev/watchdog")) as lab:
+    with Laboratory(LabPlan(nodes=("n1",), watchdog="/dev/watchdog")) as lab:
         lab.power_on()
         lab.run("n1", ["python3", "-c", arm], check=False)
         until(lambda: not lab.state("n1")["runs"], "the watchdog resets the node")

@@ -12,7 +12,7 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks.quorate import BIN_DIR
 
 from .mixed_versions_helpers import NEW_START, OLD_START, TOP
 from .mixed_versions_helpers import START as BOOT
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.namespaces, pytest.mark.soak]  # `make soak-links`
 
 NODES = ("n1", "n2", "n3")
 CONFIG = "/etc/quorate/quorate.toml"
-START = f"setsid {BIN}/quorate run --config {CONFIG} </dev/null >/var/log/start.log 2>&1 &"
+START = f"setsid {BIN_DIR}/quorate run --config {CONFIG} </dev/null >/var/log/start.log 2>&1 &"
 ADDRESSES = {"eth0": "10.77.0.2/24", "eth1": "10.78.0.2/24"}  # of n2
 LAST_RELEASE = "f90bde2e"
 STACK = QuorateStack()
@@ -29,11 +29,11 @@ STACK = QuorateStack()
 
 @pytest.fixture
 def lab() -> Iterator[Laboratory]:
-    if problem := STACK.missing():
+    if problem := STACK.missing_prerequisite():
         pytest.skip(problem)
     with Laboratory(STACK.plan(NODES)) as made:
         made.power_on()
-        STACK.all_online(made)
+        STACK.wait_until_online(made)
         yield made
 
 
@@ -47,7 +47,7 @@ def findings(lab: Laboratory, node: str) -> dict[str, str]:
 
 def await_status(lab: Laboratory, node: str, text: str, *, is_shown: bool = True) -> None:
     what = f"the status on {node} {'shows' if is_shown else 'no longer shows'} {text!r}"
-    STACK.until(what, lambda: (text in shell(lab, node, "crm_mon -1")) == is_shown, timeout=45, step=0.5)
+    STACK.wait_until(what, lambda: (text in shell(lab, node, "crm_mon -1")) == is_shown, timeout=45, interval_s=0.5)
 
 
 def set_mtu_of_n2(lab: Laboratory, mtu: int) -> None:
@@ -66,18 +66,18 @@ def make_large_change(lab: Laboratory) -> None:
 
 
 def await_large_change(lab: Laboratory) -> None:
-    STACK.until(
+    STACK.wait_until(
         "n2 has the change",
         lambda: len(shell(lab, "n2", "crm_attribute --name large --query")) > 6000,
         timeout=20,
-        step=0.5,
+        interval_s=0.5,
     )
     assert "messages do not get through" not in STACK.logs(lab, "n1")
 
 
 def stop_n2(lab: Laboratory) -> None:
     shell(lab, "n2", "quorate stop")
-    STACK.until("n2 has left", lambda: not lab.pids("n2", "quorated"), timeout=60, step=0.5)
+    STACK.wait_until("n2 has left", lambda: not lab.pids("n2", "quorated"), timeout=60, interval_s=0.5)
 
 
 def test_a_small_mtu_costs_no_node_and_all_nodes_report_it_until_it_heals(lab: Laboratory) -> None:
@@ -92,7 +92,7 @@ def test_a_small_mtu_costs_no_node_and_all_nodes_report_it_until_it_heals(lab: L
 
 
 def test_an_upgraded_node_adapts_to_a_peer_of_the_last_release(tmp_path: Path) -> None:
-    if problem := STACK.missing():
+    if problem := STACK.missing_prerequisite():
         pytest.skip(problem)
     archive = subprocess.run(["git", "-C", str(TOP), "archive", LAST_RELEASE, "src"], capture_output=True, check=False)
     if archive.returncode:
@@ -108,7 +108,7 @@ def test_an_upgraded_node_adapts_to_a_peer_of_the_last_release(tmp_path: Path) -
     )
     with Laboratory(plan) as lab:
         lab.power_on()
-        STACK.all_online(lab)
+        STACK.wait_until_online(lab)
         set_mtu_of_n2(lab, 1300)
         make_large_change(lab)
         await_large_change(lab)
@@ -121,10 +121,10 @@ def test_the_incident_of_a_lost_node_names_the_small_mtu(lab: Laboratory) -> Non
     await_status(lab, "n3", "has a small MTU")
     lab.power_off("n2")
     for node in ("n1", "n3"):
-        STACK.until(
+        STACK.wait_until(
             "the incident is there",
             lambda node=node: "n2 IS LOST" in shell(lab, node, "quorate explain --incident"),
-            step=1,
+            interval_s=1,
         )
         assert "has a small MTU" in " ".join(shell(lab, node, "quorate explain --incident").split())
 
@@ -139,7 +139,9 @@ def test_a_node_starts_without_one_address_and_opens_the_link_when_it_comes(lab:
         assert "wire-not-open" in found and "cannot-run" not in found
     shell(lab, "n2", f"ip addr add {ADDRESSES['eth1']} dev eth1")
     await_status(lab, "n1", "runs without link", is_shown=False)
-    STACK.until("all links are up", lambda: lab.run("n2", ["quorate", "links"], check=False).returncode == 0, step=0.5)
+    STACK.wait_until(
+        "all links are up", lambda: lab.run("n2", ["quorate", "links"], check=False).returncode == 0, interval_s=0.5
+    )
 
 
 def test_a_member_without_any_address_waits_and_a_typo_fails_the_start(lab: Laboratory) -> None:
@@ -150,24 +152,26 @@ def test_a_member_without_any_address_waits_and_a_typo_fails_the_start(lab: Labo
     assert "10.77.0.222" in findings(lab, "n2").get("last-start", "")
 
     shell(lab, "n2", f"ip addr flush eth0; ip addr flush eth1; {START}")
-    STACK.until(
+    STACK.wait_until(
         "the doctor says that it waits",
         lambda: "waits for a heartbeat link" in findings(lab, "n2").get("last-start", ""),
-        step=1,
+        interval_s=1,
     )
     assert not lab.pids("n2", "quorated"), "a node without a link must not act on its own"
     assert lab.run("n2", ["quorate", "stop"], check=False, timeout=60).returncode == 0
     assert "last-start" not in findings(lab, "n2")
 
     shell(lab, "n2", START)
-    STACK.until("it waits again", lambda: "no-link-yet" in shell(lab, "n2", "cat /var/log/start.log"), step=0.5)
+    STACK.wait_until(
+        "it waits again", lambda: "no-link-yet" in shell(lab, "n2", "cat /var/log/start.log"), interval_s=0.5
+    )
     shell(lab, "n2", f"sleep 11; ip addr add {ADDRESSES['eth0']} dev eth0")  # longer than the wait for a typo
     await_status(lab, "n1", "Online: [ n1 n2 n3 ]")
 
 
 def test_tentative_addresses_and_the_late_address_of_the_metrics_are_waited_for() -> None:
     """The node starts for the first time while its only address is still checked for duplicates."""
-    if problem := STACK.missing():
+    if problem := STACK.missing_prerequisite():
         pytest.skip(problem)
     with Laboratory(dataclasses.replace(STACK.plan(NODES[:2], heartbeat_networks=("net0",)), boot=())) as lab:
         lab.power_on()
@@ -180,14 +184,16 @@ def test_tentative_addresses_and_the_late_address_of_the_metrics_are_waited_for(
         shell(lab, "n1", f"sysctl -w net.ipv6.conf.eth0.dad_transmits=6; ip addr add fd77::1/64 dev eth0; {START}")
         await_status(lab, "n1", "Cluster Summary")
         assert "no-link-yet" in shell(lab, "n1", "cat /var/log/start.log")
-        STACK.until(
-            "the metrics wait", lambda: "what serves metrics" in shell(lab, "n1", "cat /var/log/start.log"), step=0.5
+        STACK.wait_until(
+            "the metrics wait",
+            lambda: "what serves metrics" in shell(lab, "n1", "cat /var/log/start.log"),
+            interval_s=0.5,
         )
         lab.run("n1", ["ip", "addr", "add", "10.79.0.1/24", "dev", "eth0"])
-        fetch = f"{BIN}/python -c \"import urllib.request as u; print(u.urlopen('http://10.79.0.1:9664/metrics', timeout=5).read())\""
-        STACK.until(
+        fetch = f"{BIN_DIR}/python -c \"import urllib.request as u; print(u.urlopen('http://10.79.0.1:9664/metrics', timeout=5).read())\""
+        STACK.wait_until(
             "the metrics are served",
             lambda: "quorate_" in shell(lab, "n1", f"no_proxy='*' {fetch}"),
             timeout=60,
-            step=1,
+            interval_s=1,
         )

@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING
-from quorate.lab.stacks.configuration import Configuration, address, server
+from quorate.lab.stacks import VIRTUAL_IP
+from quorate.lab.stacks.configuration import Configuration, nginx_primitive, virtual_ip_primitive
 
 from .lock_cluster import ARBITER, NODES, LockCluster, explained
 
@@ -37,7 +37,8 @@ def example() -> str:
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[LockCluster]:
     loose = Configuration(
-        properties={"stonith-enabled": "false", "no-quorum-policy": "ignore"}, resources=(address(), server())
+        properties={"stonith-enabled": "false", "no-quorum-policy": "ignore"},
+        resources=(virtual_ip_primitive(), nginx_primitive()),
     )
     made = LockCluster(loose, longest_ms=LONGEST_MS, runs=())
     try:
@@ -47,7 +48,7 @@ def cluster() -> Iterator[LockCluster]:
         made.lab.close()
         raise
     yield made
-    holders = made.lab.double_holders(FLOATING)
+    holders = made.lab.overlapping_holdings(VIRTUAL_IP)
     made.lab.close()
     assert holders == []
 
@@ -80,9 +81,9 @@ def test_a_power_switch_and_an_interface_that_come_later_are_found(cluster: Lock
     lab, stack = cluster.lab, cluster.stack
     with explained(cluster):
         lab.await_answer(boottime_ns(), SERVED_SECONDS, NODES)
-        stack.all_online(lab, NODES)
+        stack.wait_until_online(lab, NODES)
         for node in NODES:
-            lab.switch_reachable(node, False)
+            lab.set_fence_device_reachable(node, False)
         lab.run("n1", ["crm", "configure"], input=LATE)
 
         missing = {(resource, node) for resource in ("power", "shared") for node in NODES}
@@ -93,8 +94,8 @@ def test_a_power_switch_and_an_interface_that_come_later_are_found(cluster: Lock
                 missing.discard((resource, each.get("node", "")))
             return not missing
 
-        stack.until("every start has failed", each_has_failed, timeout=SERVED_SECONDS)
+        stack.wait_until("every start has failed", each_has_failed, timeout=SERVED_SECONDS)
         for node in NODES:
-            lab.switch_reachable(node, True)
+            lab.set_fence_device_reachable(node, True)
             lab.run(node, ["sh", "-e", "-c", "ip link add late0 type veth peer name late1; ip link set late0 up"])
-        stack.runs(lab, "n1", ["power", "shared:0", "shared:1"], timeout=SERVED_SECONDS)
+        stack.wait_until_running(lab, "n1", ["power", "shared:0", "shared:1"], timeout=SERVED_SECONDS)

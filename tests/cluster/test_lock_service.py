@@ -15,7 +15,7 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING
+from quorate.lab.stacks import VIRTUAL_IP
 
 from .lock_cluster import (
     ARBITER,
@@ -40,7 +40,7 @@ PLACE = "10.77.0.3"  # of the lock service, on net0
 
 def _closed(cluster: LockCluster) -> Iterator[LockCluster]:
     yield cluster
-    holders = cluster.lab.double_holders(FLOATING)
+    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
     cluster.lab.close()
     assert holders == []
 
@@ -60,15 +60,15 @@ def test_the_agents_lock_decides_who_serves_when_the_heartbeats_are_cut(
     with explained(cluster):
         serving, other = cluster.settle()
         struck = boottime_ns()
-        cluster.lab.cut(serving, "net1")
+        cluster.lab.cut_network(serving, "net1")
         time.sleep(4)
         assert interruptions(cluster.lab, serving, struck) == []
         cut = boottime_ns()
-        cluster.lab.cut(serving, "net0")
+        cluster.lab.cut_network(serving, "net0")
         cluster.lab.await_answer(cut, 3 * LEASE_MS / 1000, [other])
         released, taken = cluster.released_at(serving, cut), cluster.taken_at(other, cut)
         assert released < taken
-        assert cluster.lab.double_holders(FLOATING) == []
+        assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
         note("S5, the agent's lock", cluster.lab, struck)
         print(f"released {(released - cut) / 1e9:.2f} s, taken {(taken - cut) / 1e9:.2f} s after the cut")
 
@@ -117,7 +117,7 @@ def test_an_arbiter_takes_the_place_of_two_node_in_a_running_cluster_and_goes_ag
 
             cut = boottime_ns()
             cluster.lab.run(serving, ["ip", "route", "add", "unreachable", PLACE])
-            cluster.lab.cut(other, "net1")
+            cluster.lab.cut_network(other, "net1")
             assert set(cluster.orders_since(cut, timeout=60)) == {(other, serving)}
             cluster.lab.await_answer(cut, 60, [other])
 
@@ -133,11 +133,11 @@ def shots_after_a_cut(cluster: LockCluster) -> list[tuple[str, str]]:
     with explained(cluster):
         serving, _ = cluster.settle()
         struck = boottime_ns()
-        cluster.lab.cut(serving, "net1")
+        cluster.lab.cut_network(serving, "net1")
         orders = cluster.orders_since(struck, timeout=20)
         winner, loser = orders[0]
         cluster.lab.await_answer(boottime_ns(), 30, [winner])
-        assert cluster.lab.double_holders(FLOATING) == []
+        assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
         assert not cluster.lab.is_on(loser)
         note("S5, the lock service as arbiter, with fencing", cluster.lab, struck)
     return orders
@@ -153,11 +153,11 @@ def test_the_arbiters_grant_ends_the_other_sides_service_before_the_takeover(
     with explained(cluster):
         serving, other = cluster.settle()
         cut = boottime_ns()
-        cluster.lab.cut(serving)
+        cluster.lab.cut_network(serving)
         cluster.lab.await_answer(cut, 90, [other])
         released, taken = cluster.released_at(serving, cut), cluster.taken_at(other, cut)
         assert released < taken
-        assert cluster.lab.double_holders(FLOATING) == []
+        assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
         print(f"released {(released - cut) / 1e9:.2f} s, taken {(taken - cut) / 1e9:.2f} s after the cut")
 
 
@@ -167,14 +167,16 @@ def test_without_the_arbiter_and_the_heartbeats_nobody_takes_over(lapsing_cluste
         serving, other = cluster.settle()
         cut = boottime_ns()
         cluster.lab.power_off(ARBITER)
-        cluster.lab.cut(serving, "net1")
-        cluster.stack.until("who served stops", lambda: not cluster.has_address(serving))
+        cluster.lab.cut_network(serving, "net1")
+        cluster.stack.wait_until("who served stops", lambda: not cluster.has_address(serving))
         time.sleep(5)
-        assert [each for each in cluster.lab.holdings(FLOATING)[other] if each.end is None or each.end > cut] == []
+        assert [
+            each for each in cluster.lab.address_holdings(VIRTUAL_IP)[other] if each.end is None or each.end > cut
+        ] == []
         cluster.lab.power_on(ARBITER)
-        cluster.lab.heal(serving, "net1")
+        cluster.lab.restore_network(serving, "net1")
         cluster.lab.await_answer(boottime_ns(), 60)
-        assert cluster.lab.double_holders(FLOATING) == []
+        assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
 
 
 def test_a_node_whose_manager_hangs_takes_itself_down_before_the_lease_has_run_out(agents_cluster: LockCluster) -> None:
@@ -182,11 +184,11 @@ def test_a_node_whose_manager_hangs_takes_itself_down_before_the_lease_has_run_o
     cluster = agents_cluster
     with explained(cluster):
         serving, other = cluster.settle()
-        for words in (("quorate", " run"), cluster.stack.manager, cluster.stack.engine):
+        for words in (("quorate", " run"), cluster.stack.manager_patterns, cluster.stack.engine_patterns):
             cluster.lab.signal(serving, signal.SIGSTOP, *words)
         cut = boottime_ns()
         init = cluster.lab.state(serving)["pid"]
-        cluster.lab.cut(serving)
+        cluster.lab.cut_network(serving)
         while os.path.exists(f"/proc/{init}/exe") and boottime_ns() < cut + LEASE_MS * 1_000_000:
             time.sleep(0.02)
         ended = boottime_ns()
@@ -206,10 +208,12 @@ def test_without_the_lock_service_nobody_takes_over(agents_cluster: LockCluster)
         serving, other = cluster.settle()
         cut = boottime_ns()
         cluster.lab.power_off(ARBITER)
-        cluster.lab.cut(serving, "net1")
-        cluster.stack.until("who served stops", lambda: not cluster.has_address(serving))
+        cluster.lab.cut_network(serving, "net1")
+        cluster.stack.wait_until("who served stops", lambda: not cluster.has_address(serving))
         time.sleep(LEASE_MS / 1000)
-        assert [each for each in cluster.lab.holdings(FLOATING)[other] if each.end is None or each.end > cut] == []
+        assert [
+            each for each in cluster.lab.address_holdings(VIRTUAL_IP)[other] if each.end is None or each.end > cut
+        ] == []
         cluster.lab.power_on(ARBITER)
         cluster.lab.await_answer(cut, 60)
-        assert cluster.lab.double_holders(FLOATING) == []
+        assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []

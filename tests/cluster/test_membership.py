@@ -11,8 +11,8 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateCorosyncStack, QuorateStack, web_server_files
-from quorate.lab.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab.stacks import VIRTUAL_IP, QuorateCorosyncStack, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 
 from .web_cluster import ENGINES, interruptions
 
@@ -29,9 +29,9 @@ class Growing:
 
     def __init__(self, engine: str) -> None:
         self.stack = QuorateCorosyncStack() if engine == "corosync" else QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
-        whole = self.stack.plan(NODES, observe=[FLOATING], files=web_server_files())
+        whole = self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())
         alone = self.stack.plan(NODES[:1])
         own = {path: alone.files[path] for path in OWN if path in alone.files}
         common = {path: content for path, content in whole.files.items() if path not in own}
@@ -39,10 +39,10 @@ class Growing:
         self.lab = Laboratory(plan)
         try:
             self.lab.power_on()
-            self.stack.all_online(self.lab, ["n1"])
-            self.stack.configure(self.lab, "n1", web(NODES))
-            self.stack.runs(self.lab, "n1", WEB_RESOURCES)
-            self.lab.client_start(FLOATING)
+            self.stack.wait_until_online(self.lab, ["n1"])
+            self.stack.configure(self.lab, "n1", web_group_configuration(NODES))
+            self.stack.wait_until_running(self.lab, "n1", WEB_RESOURCES)
+            self.lab.start_client(VIRTUAL_IP)
             self.lab.await_answer(boottime_ns(), 60, ["n1"])
         except BaseException:
             self.lab.close()
@@ -81,7 +81,7 @@ class Growing:
 def cluster(request: pytest.FixtureRequest) -> Iterator[Growing]:
     made = Growing(request.param)
     yield made
-    holders = made.lab.double_holders(FLOATING)
+    holders = made.lab.overlapping_holdings(VIRTUAL_IP)
     made.lab.close()
     assert holders == []
 
@@ -92,7 +92,7 @@ def test_from_one_node_to_five_and_back_while_a_client_is_served(cluster: Growin
     for node in NODES[1:]:
         cluster.add(node)
         present.append(node)
-        cluster.stack.all_online(cluster.lab, present)
+        cluster.stack.wait_until_online(cluster.lab, present)
     for node in reversed(NODES[1:]):
         cluster.run("n1", f"quorate node remove {node} --stop --yes")
     assert "n2" not in cluster.run("n1", "quorate node list")

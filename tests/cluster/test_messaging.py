@@ -18,7 +18,7 @@ NODES = ("n1", "n2")
 def test_two_nodes_find_each_other_by_multicast_and_by_broadcast() -> None:
     """Each of the two paths carries the cluster alone while the other is cut, so each of them works."""
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     plan = stack.plan(NODES, two_node=True)
     text, mode = plan.files["/etc/quorate/quorate.toml"]
@@ -28,16 +28,16 @@ def test_two_nodes_find_each_other_by_multicast_and_by_broadcast() -> None:
     plan = dataclasses.replace(plan, files={**plan.files, "/etc/quorate/quorate.toml": (text, mode)})
     with Laboratory(plan) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         shown = [lab.run(node, ["crm_mon", "-1"]).stdout for node in NODES]
         assert all("Online: [ n1 n2 ]" in each for each in shown), shown
         assert len({re.findall(r"Current DC: (\w+)", each)[0] for each in shown}) == 1, shown
         for network in ("net0", "net1"):
             marks = {node: len(stack.logs(lab, node)) for node in NODES}
-            lab.cut("n2", network)
+            lab.cut_network("n2", network)
             _both_say(stack, lab, marks, f"link-down: {{peer}} is not heard on link {network} any more")
-            assert stack.online(lab, "n1") == stack.online(lab, "n2") == set(NODES)
-            lab.heal("n2", network)
+            assert stack.online_nodes(lab, "n1") == stack.online_nodes(lab, "n2") == set(NODES)
+            lab.restore_network("n2", network)
             _both_say(stack, lab, marks, f"link-up: {{peer}} is heard on link {network}")
             assert all("view-changed" not in stack.logs(lab, node)[mark:] for node, mark in marks.items())
 
@@ -48,4 +48,4 @@ def _both_say(stack: QuorateStack, lab: Laboratory, marks: dict[str, int], words
             words.format(peer=peer) in stack.logs(lab, node)[marks[node] :] for node, peer in (NODES, NODES[::-1])
         )
 
-    stack.until(words, said)
+    stack.wait_until(words, said)

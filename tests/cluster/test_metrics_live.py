@@ -11,8 +11,8 @@ from contextlib import ExitStack
 import pytest
 
 from quorate.lab import Laboratory
-from quorate.lab.stacks import FLOATING, QuorateStack, StackError, web_server_files
-from quorate.lab.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 from tests.contract import prometheus
 from tests.contract.prometheus import Prometheus
 
@@ -47,7 +47,7 @@ class Watched:
             return seen[-1] == expected
 
         try:
-            self.stack.until(query, asked, timeout=120, step=0.5)
+            self.stack.wait_until(query, asked, timeout=120, interval_s=0.5)
         except StackError as error:
             shown = self.lab.run("n1", ["crm_mon", "-1r"], check=False).stdout
             raise AssertionError(f"{query}: {seen[-1:]}, not {expected}: {error}\n{shown}") from error
@@ -56,16 +56,16 @@ class Watched:
 @pytest.fixture(scope="module")
 def watched() -> Iterator[Watched]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     with ExitStack() as ending:
-        lab = ending.enter_context(Laboratory(stack.plan(NODES, observe=[FLOATING], files=web_server_files())))
+        lab = ending.enter_context(Laboratory(stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())))
         lab.power_on()
-        stack.all_online(lab)
-        stack.configure(lab, "n1", web(NODES))
+        stack.wait_until_online(lab)
+        stack.configure(lab, "n1", web_group_configuration(NODES))
         for node in NODES:
             lab.run(node, ["sh", "-c", f"cat >> /etc/quorate/quorate.toml <<'E'{TABLE}E"])
-        stack.settled(lab, NODES, ["power", *WEB_RESOURCES])
+        stack.wait_until_settled(lab, NODES, ["power", *WEB_RESOURCES])
         targets = [f"{lab.plan.address(node, 'net0')}:9664" for node in NODES]
         jobs = {"scrape_configs": [{"job_name": "shop", "static_configs": [{"targets": targets}]}]}
         lab.run("n1", ["sh", "-c", "cat > /tmp/prometheus.yml"], input=json.dumps(prometheus.CONFIGURATION | jobs))
@@ -94,7 +94,7 @@ def test_the_dashboards_follow_a_node_that_loses_its_power(watched: Watched) -> 
     watched.until(SERVICE, services)  # they are there again
     watched.until(QUORATE, {"": 1})
 
-    watched.stack.settled(watched.lab, NODES, ["power", *WEB_RESOURCES])
+    watched.stack.wait_until_settled(watched.lab, NODES, ["power", *WEB_RESOURCES])
     watched.until(ONLINE, {"": 1})
     watched.until("sum(up)", {"": 3})
 
@@ -105,5 +105,5 @@ def test_a_manager_that_hangs_is_seen_by_its_own_node(watched: Watched) -> None:
     watched.lab.signal("n2", signal.SIGSTOP, "quorated")
     assert manager
     watched.until("sum(quorate_up)", {"": 2})
-    watched.stack.settled(watched.lab, NODES, ["power", *WEB_RESOURCES])
+    watched.stack.wait_until_settled(watched.lab, NODES, ["power", *WEB_RESOURCES])
     watched.until("sum(quorate_up)", {"": 3})

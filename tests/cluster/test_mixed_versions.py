@@ -11,7 +11,7 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 
 from .daily_cluster import ADDRESS, BASE, NODES, Daily, told
 from .mixed_versions_helpers import NEW_START, OLD_START, START, TOP
@@ -27,9 +27,9 @@ class Mixed(Daily):
         self.nodes = NODES
         self.viewer = "n2"
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
-        plan = self.stack.plan(NODES, observe=[FLOATING])
+        plan = self.stack.plan(NODES, observe=[VIRTUAL_IP])
         plan = dataclasses.replace(
             plan,
             boot=(("/bin/sh", START),),
@@ -41,7 +41,7 @@ class Mixed(Daily):
         self.began = boottime_ns()
         try:
             self.lab.power_on()
-            self.stack.all_online(self.lab)
+            self.stack.wait_until_online(self.lab)
             self.crm("-F", "-w", "configure", "load", "replace", "-", stdin=BASE + ADDRESS.partition("location")[0])
         except BaseException:
             self.lab.close()
@@ -83,7 +83,7 @@ def test_services_move_between_the_versions_and_the_old_one_decides(cluster: Mix
         if (deciding := cluster.dc()) != "n1":  # of the others it has the lowest id
             cluster.stop(deciding)
             cluster.start(deciding)
-            cluster.stack.all_online(cluster.lab)
+            cluster.stack.wait_until_online(cluster.lab)
         assert cluster.dc() == "n1"
         for node in ("n3", "n1", "n2"):
             cluster.move_to(node)
@@ -101,12 +101,12 @@ def test_the_old_node_is_upgraded_while_it_serves(cluster: Mixed) -> None:
         cluster.stop("n1")
         cluster.lab.run("n1", ["sh", "-c", f"cat > {START}"], input=NEW_START)
         cluster.start("n1")
-        cluster.stack.all_online(cluster.lab)
+        cluster.stack.wait_until_online(cluster.lab)
         cluster.idle()
         cluster.crm("-w", "node", "ready", "n1")
         cluster.idle()
         assert cluster.run("quorate", "reload", node="n1").startswith("n1 runs version")
         assert cluster.on("address") == cluster.holders() == ["n1"] and cluster.fenced() == []
-        assert any(each.begin < since and each.end is None for each in cluster.lab.holdings(FLOATING)["n1"]), (
-            "it served on"
-        )
+        assert any(
+            each.begin < since and each.end is None for each in cluster.lab.address_holdings(VIRTUAL_IP)["n1"]
+        ), "it served on"

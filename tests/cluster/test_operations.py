@@ -22,8 +22,8 @@ import pytest
 
 from quorate.arbiter_servers.lock_service.access import new_token, token_hash
 from quorate.lab import Laboratory, LaboratoryError
-from quorate.lab.stacks import FLOATING, QuorateStack, StackError
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
+from quorate.lab.stacks.quorate import BIN_DIR
 from tests.contract.lock_service import write_certificate
 
 pytestmark = pytest.mark.namespaces
@@ -52,7 +52,9 @@ case "$*" in
 esac
 """
 TIMEDATECTL = f"#!/bin/sh\nrm -f {OWN}/behind\n"  # set-ntp true
-QUORATE = f'#!/bin/sh\nexec {BIN}/python -Pm quorate.command "$@"\n'  # the installed one does not look at PYTHONPATH
+QUORATE = (
+    f'#!/bin/sh\nexec {BIN_DIR}/python -Pm quorate.command "$@"\n'  # the installed one does not look at PYTHONPATH
+)
 CLOCK = f"""\
 import os, time
 _time = time.time
@@ -60,7 +62,7 @@ time.time = lambda: _time() - 300 * os.path.exists("{OWN}/behind")
 """
 BOOT = f"""\
 mount -t tmpfs tmpfs /root
-case $(uname -n) in {LOCKS}) exec {BIN}/python -m quorate.cli.quorate_arbiter run;; esac
+case $(uname -n) in {LOCKS}) exec {BIN_DIR}/python -m quorate.cli.quorate_arbiter run;; esac
 i=$(uname -n | tr -d n)
 for k in 0 1; do ip address add 10.$k.0.$i/24 dev eth$k; done
 mkdir -p {DISKS}
@@ -70,7 +72,7 @@ for k in old new; do ln -s /var/lib/disk-$k {DISKS}/scsi-$k-part1; done
 RESOURCES = f"""\
 property stonith-enabled=true stonith-action=off
 primitive power stonith:fence_laboratory params pcmk_host_list="n1 n2 n3" op monitor interval=60s timeout=20s
-primitive address ocf:heartbeat:IPaddr2 params ip={FLOATING} cidr_netmask=24 op monitor interval=10s
+primitive address ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=10s
 """
 
 
@@ -109,9 +111,9 @@ class Site:
     def __init__(self) -> None:
         self.stack = QuorateStack()
         self.history_entry = ""  # the number that the reader types instead of the page's example
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
-        plan = self.stack.plan(NODES[:2], two_node=True, observe=[FLOATING])
+        plan = self.stack.plan(NODES[:2], two_node=True, observe=[VIRTUAL_IP])
         text, _ = plan.files[FILE]
         for old, new in (
             ("10.77.", "10.0."),
@@ -153,7 +155,7 @@ class Site:
             raise
 
     def online(self, *nodes: str) -> None:
-        self.stack.until(f"{nodes} online", lambda: self.stack.online(self.lab, nodes[0]) == set(nodes))
+        self.stack.wait_until(f"{nodes} online", lambda: self.stack.online_nodes(self.lab, nodes[0]) == set(nodes))
 
     def sh(self, node: str, line: str) -> str:
         return self.lab.run(node, ["sh", "-e", "-c", line], timeout=300).stdout
@@ -166,7 +168,7 @@ class Site:
         for node in NODES[:2]:
             if not self.lab.pids(node, "quorate", "run"):
                 self.sh(node, "systemctl start quorate")
-        self.stack.all_online(self.lab, NODES[:2])
+        self.stack.wait_until_online(self.lab, NODES[:2])
         for node in set(self.members()) - set(NODES[:2]):
             self.type_on("n1", f"quorate node remove {node} --stop")
         self.renew("n3")
@@ -209,7 +211,7 @@ class Site:
         return said
 
     def until_said(self, node: str, line: str, awaited: str) -> None:
-        self.stack.until(awaited, lambda: awaited in self.type_on(node, line, awaited))
+        self.stack.wait_until(awaited, lambda: awaited in self.type_on(node, line, awaited))
 
     def join(self, node: str, line: str) -> None:
         if not self.lab.is_on(node):
@@ -259,7 +261,7 @@ def again_n3(site: Site) -> None:
 
 def replaced(site: Site) -> None:
     site.renew("n2")
-    site.stack.until("n2 is known to be off", lambda: "n2" in site.sh("n1", "stonith_admin --history n2"))
+    site.stack.wait_until("n2 is known to be off", lambda: "n2" in site.sh("n1", "stonith_admin --history n2"))
 
 
 def renamed_back(site: Site) -> None:
@@ -304,7 +306,7 @@ def regretted_change(site: Site) -> None:
     site.sh("n1", f"{change} 21; {change} 20")
     site.history_entry = re.findall(r' epoch="(\d+)"', site.sh("n1", "cibadmin --query"))[0]
     site.sh("n1", f"{change} 21")
-    site.stack.until(
+    site.stack.wait_until(
         "the history has the change",
         lambda: re.search(rf"^ *{int(site.history_entry) + 1} ", site.sh("n1", "quorate history"), re.MULTILINE),
     )
@@ -314,7 +316,7 @@ def two_lost(site: Site) -> None:
     site.add_n3()
     for node in NODES[1:]:
         site.lab.power_off(node)
-    site.stack.until("n1 has no quorum", lambda: "WITHOUT quorum" in site.sh("n1", "crm_mon -1"))
+    site.stack.wait_until("n1 has no quorum", lambda: "WITHOUT quorum" in site.sh("n1", "crm_mon -1"))
 
 
 def put_back(site: Site) -> None:
@@ -343,7 +345,7 @@ def served_by_n2(site: Site) -> None:
     site.sh("n1", "stonith_admin --reboot n2")
     site.online(*NODES[:2])
     site.sh("n1", "crm configure location home web 100: n2")
-    site.stack.until(
+    site.stack.wait_until(
         "n2 has web", lambda: "n2" in site.sh("n1", "crm_resource --wait; crm_resource --resource web --locate")
     )
 
@@ -408,7 +410,7 @@ CODES = {
 def site() -> Iterator[Site]:
     made = Site()
     yield made
-    holders = made.lab.double_holders(FLOATING)
+    holders = made.lab.overlapping_holdings(VIRTUAL_IP)
     made.lab.close()
     assert holders == []
 
@@ -423,7 +425,7 @@ def test_the_section_works_as_it_stands(site: Site, title: str) -> None:
             for node in command.nodes:
                 site.until_said(node, command.line, UNTIL.get(bare(command.line), ""))
         AFTER.get(title, nothing)(site)
-        assert site.lab.double_holders(FLOATING) == []
+        assert site.lab.overlapping_holdings(VIRTUAL_IP) == []
     except (AssertionError, LaboratoryError, StackError) as error:
         logs = "\n".join(f"--- {node}\n{site.stack.logs(site.lab, node)[-2500:]}" for node in NODES)
         raise AssertionError(f"{error}\n{logs}") from error

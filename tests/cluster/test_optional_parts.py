@@ -49,7 +49,7 @@ alert log /var/lib/alerts/agent
 @pytest.mark.parametrize("part", ["updates", "usage", "recording", "events", "alerts"])
 def test_a_fault_disables_only_its_part(part: str) -> None:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     with Laboratory(stack.plan(NODES, two_node=True, token_ms=3000)) as lab:
 
@@ -63,7 +63,7 @@ def test_a_fault_disables_only_its_part(part: str) -> None:
             )
 
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         for node in NODES:
             shell(
                 node,
@@ -75,22 +75,24 @@ def test_a_fault_disables_only_its_part(part: str) -> None:
         mounts = f"mount --bind /run/daemon.py {source}; test ! -d {cache} || mount -t tmpfs cache {cache}"
         shell("n1", f"cat >/run/daemon.py; {mounts}; quorate reload", source.read_text() + INJECTION)
         shell("n1", "crm -F configure load update -; crm_resource --wait", CONFIGURATION)
-        service, managers = shell("n1", "cat /run/app.pid"), lab.pids("n1", *stack.manager)
+        service, managers = shell("n1", "cat /run/app.pid"), lab.pids("n1", *stack.manager_patterns)
 
         shell("n1", f"touch /run/break-{part}")
-        stack.until("the part in the status of both nodes", is_named)
+        stack.wait_until("the part in the status of both nodes", is_named)
         sender = "n2" if part == "alerts" else "n1"
-        stack.until(
+        stack.wait_until(
             "the alert",
             lambda: f'part-disabled n1 The part "{part}"' in shell(sender, "cat /var/lib/alerts/seen || true"),
         )
 
         lab.pause("n2")
-        stack.until("the fencing of n2", lambda: " fenced " in stack.logs(lab, "n1"))
+        stack.wait_until("the fencing of n2", lambda: " fenced " in stack.logs(lab, "n1"))
         assert shell("n1", "cat /run/app.pid; kill -0 $(cat /run/app.pid)") == service
-        assert lab.pids("n1", *stack.manager) == managers
+        assert lab.pids("n1", *stack.manager_patterns) == managers
 
         shell("n1", "kill -9 $(cat /run/app.pid)")
-        stack.until("the restart of the service", lambda: shell("n1", "cat /run/app.pid || true") not in ("", service))
+        stack.wait_until(
+            "the restart of the service", lambda: shell("n1", "cat /run/app.pid || true") not in ("", service)
+        )
         shell("n1", f"rm /run/break-{part}; quorate reload")
-        stack.until("a status without the part", lambda: "is disabled" not in shell("n1", "crm_mon -1"))
+        stack.wait_until("a status without the part", lambda: "is disabled" not in shell("n1", "crm_mon -1"))

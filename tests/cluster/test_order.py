@@ -14,7 +14,7 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.configuration import Configuration, power, primitive
+from quorate.lab.stacks.configuration import Configuration, fence_device_primitive, primitive
 
 pytestmark = pytest.mark.namespaces
 
@@ -53,7 +53,7 @@ mount --bind /run/agents /usr/lib/ocf/resource.d
 LONG = [(name, "0", "300s") for name in ("start", "stop", "promote", "demote")]
 
 
-class Said(msgspec.Struct, frozen=True, order=True):
+class LocalizedText(msgspec.Struct, frozen=True, order=True):
     at: int
     node: str
     text: str
@@ -64,12 +64,12 @@ class Ordered:
 
     def __init__(self) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
         self.lab = Laboratory(self.stack.plan(NODES, files={"/etc/Gate": (AGENT, 0o755)}))
         try:
             self.settle()
-            self.configure([power(NODES)])
+            self.configure([fence_device_primitive(NODES)])
         except BaseException:
             self.lab.close()
             raise
@@ -79,7 +79,7 @@ class Ordered:
         self.lab.power_on()
         for node in NODES:
             self.lab.run(node, ["sh", "-c", INSTALL])
-        self.stack.all_online(self.lab)
+        self.stack.wait_until_online(self.lab)
         current = self.stack.status(self.lab, "n1").find("./summary/current_dc")
         assert current is not None
         return current.get("name", "")
@@ -97,7 +97,7 @@ class Ordered:
             found = self.stack.status(self.lab, viewer).find(f"./nodes/node[@name='{node}']")
             return found is not None and found.get("online") == "false" and found.get("unclean") == "false"
 
-        self.stack.until(f"{node} is fenced", is_off, timeout=90)
+        self.stack.wait_until(f"{node} is fenced", is_off, timeout=90)
 
     def shut(self, node: str, name: str, action: str) -> None:
         self.lab.run(node, ["touch", f"/run/shut-{name}-{action}"])
@@ -105,23 +105,23 @@ class Ordered:
     def open(self, node: str, name: str, action: str) -> None:
         self.lab.run(node, ["rm", f"/run/shut-{name}-{action}"])
 
-    def said(self, nodes: tuple[str, ...] = NODES) -> list[Said]:
+    def said(self, nodes: tuple[str, ...] = NODES) -> list[LocalizedText]:
         """In the order of time: all nodes have one clock."""
         found = []
         for node in nodes:
             for line in self.lab.run(node, ["cat", "/var/log/order"], check=False).stdout.splitlines():
                 at, _, text = line.partition(" ")
-                found.append(Said(int(at), node, text))
+                found.append(LocalizedText(int(at), node, text))
         return sorted(found)
 
-    def hears(self, text: str, node: str = "") -> Said:
+    def hears(self, text: str, node: str = "") -> LocalizedText:
         """The first time that it was said, waited for."""
         nodes = (node,) if node else tuple(name for name in NODES if self.lab.is_on(name))
 
-        def look() -> Said | None:
+        def look() -> LocalizedText | None:
             return next((said for said in self.said(nodes) if said.text == text), None)
 
-        found = self.stack.until(f"somebody says {text!r}", look, timeout=120)
+        found = self.stack.wait_until(f"somebody says {text!r}", look, timeout=120)
         assert found is not None
         return found
 
@@ -184,10 +184,10 @@ def test_who_joins_and_what_is_changed_while_a_promotion_runs(cluster: Ordered) 
     cluster.configure(resources, constraints, node=dc)
     cluster.hears("db promote begins", best)
     cluster.lab.power_on(joins)
-    cluster.stack.all_online(cluster.lab)
+    cluster.stack.wait_until_online(cluster.lab)
     there = primitive("there", "ocf:heartbeat:Dummy")
     cluster.configure([there], [only("there", joins)], node=dc)
-    cluster.stack.runs(cluster.lab, dc, ["there"], timeout=120)  # a whole transition since
+    cluster.stack.wait_until_running(cluster.lab, dc, ["there"], timeout=120)  # a whole transition since
     assert not cluster.has_said("db-after start begins")
     cluster.open(best, "db", "promote")
     assert_followed(cluster, "db", best, dc)
@@ -203,7 +203,7 @@ def test_the_dc_dies_while_a_promotion_runs(cluster: Ordered) -> None:
     cluster.lab.power_off(dc)
     there = primitive("later", "ocf:heartbeat:Dummy")
     cluster.configure([there], [only("later", other)], node=other)
-    cluster.stack.runs(cluster.lab, other, ["later"], timeout=120)
+    cluster.stack.wait_until_running(cluster.lab, other, ["later"], timeout=120)
     assert not cluster.has_said("mail-after start begins")
     cluster.open(best, "mail", "promote")
     assert_followed(cluster, "mail", best, other)
@@ -222,12 +222,14 @@ def test_a_replica_that_starts_while_another_is_promoted_is_told(cluster: Ordere
     cluster.lab.run(dc, ["crm", "node", "online", joins])
     there = primitive("since", "ocf:heartbeat:Dummy")
     cluster.configure([*resources, there], [*constraints, only("since", dc)], node=dc)
-    cluster.stack.runs(cluster.lab, dc, ["since"], timeout=120)  # a plan in which the promotion is under way
+    cluster.stack.wait_until_running(
+        cluster.lab, dc, ["since"], timeout=120
+    )  # a plan in which the promotion is under way
     cluster.open(best, "shop", "promote")
     cluster.hears("shop start begins", joins)
     there = primitive("then", "ocf:heartbeat:Dummy")
     cluster.configure([*resources, there], [*constraints, only("then", dc)], node=dc)
-    cluster.stack.runs(cluster.lab, dc, ["then"], timeout=120)
+    cluster.stack.wait_until_running(cluster.lab, dc, ["then"], timeout=120)
     cluster.open(joins, "shop", "start")
     assert cluster.hears("shop start ends", joins) < cluster.hears(f"shop post-promote {best}", joins)
 
@@ -238,7 +240,7 @@ def test_a_slow_start_keeps_nothing_else_down(cluster: Ordered) -> None:
     quick = primitive("quick", "ocf:order:Gate", operations=[("monitor", "1s", "60s"), *LONG])
     cluster.configure([quick], [only("quick", two)])
     cluster.hears("quick start ends", two)
-    cluster.stack.runs(cluster.lab, dc, ["quick"])
+    cluster.stack.wait_until_running(cluster.lab, dc, ["quick"])
     cluster.shut(one, "slow", "start")
     cluster.configure(
         [gate("slow"), gate("behind")], [only("slow", one), '<rsc_order id="b" first="slow" then="behind"/>']
@@ -249,7 +251,7 @@ def test_a_slow_start_keeps_nothing_else_down(cluster: Ordered) -> None:
     def starts() -> bool:
         return sum(said.text == "quick start ends" for said in cluster.said((two,))) == 2
 
-    cluster.stack.until("it is started again", starts, timeout=120)
+    cluster.stack.wait_until("it is started again", starts, timeout=120)
     assert not cluster.has_said("slow start ends") and not cluster.has_said("behind start begins")
     cluster.open(one, "slow", "start")
     assert cluster.hears("slow start ends") < cluster.hears("behind start begins")
@@ -258,7 +260,7 @@ def test_a_slow_start_keeps_nothing_else_down(cluster: Ordered) -> None:
 def test_a_service_inside_a_bundle_of_rkt_is_refused_and_one_that_is_stored_disturbs_nobody(cluster: Ordered) -> None:
     dc = cluster.settle()
     cluster.configure([primitive("calm", "ocf:heartbeat:Dummy")])
-    cluster.stack.runs(cluster.lab, dc, ["calm"])
+    cluster.stack.wait_until_running(cluster.lab, dc, ["calm"])
     inside = '<primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/>'
     bundle = f'<bundle id="box"><rkt image="x"/><network ip-range-start="10.0.0.9"/>{inside}</bundle>'
     create = ["cibadmin", "--create", "--scope", "resources", "--xml-text", bundle]
@@ -266,10 +268,10 @@ def test_a_service_inside_a_bundle_of_rkt_is_refused_and_one_that_is_stored_dist
     assert refused.returncode and "not supported" in refused.stderr
     cluster.lab.run(dc, [*create, "--force"])
     cluster.lab.run(dc, ["crm_resource", "--wait", "--timeout", "120s"], timeout=150)  # it comes to rest
-    assert cluster.stack.running(cluster.lab, dc)["calm"]
+    assert cluster.stack.running_resources(cluster.lab, dc)["calm"]
     cluster.lab.run(dc, ["cibadmin", "--delete", "--scope", "resources", "--xml-text", bundle])
     cluster.lab.run(dc, ["crm_resource", "--wait", "--timeout", "120s"], timeout=150)
-    assert cluster.stack.running(cluster.lab, dc)["calm"]
+    assert cluster.stack.running_resources(cluster.lab, dc)["calm"]
 
 
 def test_a_power_switch_that_hangs_keeps_nothing_else_down(cluster: Ordered) -> None:
@@ -280,7 +282,7 @@ def test_a_power_switch_that_hangs_keeps_nothing_else_down(cluster: Ordered) -> 
         [primitive("near", "ocf:order:Gate", operations=[("monitor", "1s", "60s"), *LONG])], [only("near", healthy)]
     )
     cluster.hears("near start ends", healthy)
-    cluster.stack.runs(cluster.lab, dc, ["near"])
+    cluster.stack.wait_until_running(cluster.lab, dc, ["near"])
 
     def is_unclean() -> bool:
         return cluster.stack.status(cluster.lab, dc).find(f"./nodes/node[@name='{lost}'][@unclean='true']") is not None
@@ -288,12 +290,12 @@ def test_a_power_switch_that_hangs_keeps_nothing_else_down(cluster: Ordered) -> 
     def starts() -> bool:
         return sum(said.text == "near start ends" for said in cluster.said((healthy,))) == 2
 
-    cluster.lab.switch_mode("hang", lost)
+    cluster.lab.set_fence_device_mode("hang", lost)
     try:
         cluster.lab.power_off(lost)
-        cluster.stack.until(f"{lost} is to be fenced", is_unclean, timeout=90)
+        cluster.stack.wait_until(f"{lost} is to be fenced", is_unclean, timeout=90)
         cluster.lab.run(healthy, ["rm", "/run/order-near"])
-        cluster.stack.until("it is started again", starts, timeout=120)
+        cluster.stack.wait_until("it is started again", starts, timeout=120)
         assert is_unclean()
     finally:
-        cluster.lab.switch_mode("ok", lost)
+        cluster.lab.set_fence_device_mode("ok", lost)

@@ -34,7 +34,7 @@ def version_of_program(pid: int) -> str:
 
 def test_children_restart_from_the_old_build_until_the_reload(tmp_path: Path) -> None:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(tmp_path)], check=True)
     (site_packages,) = tmp_path.glob("lib/python*/site-packages")
@@ -49,8 +49,8 @@ def test_children_restart_from_the_old_build_until_the_reload(tmp_path: Path) ->
         def restart(name: str) -> int:
             """Kill a process, and return the PID of the next one when the node is back."""
             killed = set(lab.signal("n1", signal.SIGKILL, name))
-            started = stack.until(f"another {name}", lambda: set(lab.pids("n1", name)) - killed)
-            stack.all_online(lab)
+            started = stack.wait_until(f"another {name}", lambda: set(lab.pids("n1", name)) - killed)
+            stack.wait_until_online(lab)
             return min(started)
 
         def logged_versions() -> list[str]:
@@ -58,7 +58,7 @@ def test_children_restart_from_the_old_build_until_the_reload(tmp_path: Path) ->
             return re.findall(r"\b(?:1\.1\.1|2\.2\.2)\b", stack.logs(lab, "n1"))
 
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         shutil.rmtree(site_packages / "quorate")
         restart(MANAGER)
         install(site_packages / "quorate", "2.2.2")
@@ -66,7 +66,7 @@ def test_children_restart_from_the_old_build_until_the_reload(tmp_path: Path) ->
         assert set(logged_versions()) == {"1.1.1"}
 
         lab.run("n1", [*quorate, "reload", "--force"], timeout=300)
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         (engine,) = lab.pids("n1", ENGINE)
         assert version_of_program(engine) == "2.2.2"
         shutil.rmtree(site_packages / "quorate")

@@ -42,7 +42,7 @@ class Past:
         self.lab = lab
         stack = QuorateStack()
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         self.began = time.strftime("%F %T")
         for line in (
             "crm configure primitive power stonith:fence_laboratory pcmk_host_list='n1 n2' op monitor interval=60s",
@@ -50,7 +50,7 @@ class Past:
             "crm configure location home pgsql 50: n2",
         ):
             self.types(line)
-        stack.runs(lab, "n1", ["pgsql"])
+        stack.wait_until_running(lab, "n1", ["pgsql"])
         until(lambda: "n2" in self.types("crm_resource --resource pgsql --locate"))
         until(
             lambda: "Started n2" in lab.run("n2", ["quorate", "replay", "--command", "crm_mon -1"], check=False).stdout
@@ -59,7 +59,7 @@ class Past:
         until(lambda: "n1" in self.types("crm_resource --resource pgsql --locate"))
         self.incident = time.strftime("%T")
         lab.power_on("n2")
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         report = f"rm -f report.tar.bz2; crm_report --from '{self.began}' report >/dev/null; tar -tf report.tar.bz2"
         # n2 is online before it answers for a report, and before it has written the recording of its second boot.
         until(lambda: len(re.findall(r"/n2/.*\.rec$", self.types(report), re.MULTILINE)) >= 2)
@@ -88,9 +88,9 @@ class Past:
 @pytest.fixture(scope="module")
 def past() -> Iterator[Past]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
-    with Laboratory(stack.plan(("n1", "n2"), two_node=True, as_real=True)) as lab:
+    with Laboratory(stack.plan(("n1", "n2"), two_node=True, like_production=True)) as lab:
         yield Past(lab)
 
 

@@ -14,8 +14,8 @@ import pytest
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.quorate import BIN
-from quorate.tools.invocation import DAEMONS
+from quorate.lab.stacks.quorate import BIN_DIR
+from quorate.tools.invocation import PACEMAKER_DAEMONS
 
 pytestmark = pytest.mark.namespaces
 
@@ -52,10 +52,10 @@ class Pcs:
     def whole(self) -> None:
         """All nodes on and members."""
         self.lab.power_on()
-        self.stack.all_online(self.lab)
+        self.stack.wait_until_online(self.lab)
 
     def runs_on(self, resource: str) -> set[str]:
-        return self.stack.running(self.lab, "n1").get(resource, set())
+        return self.stack.running_resources(self.lab, "n1").get(resource, set())
 
     def confirmed(self, node: str, since: int) -> bool:
         return any(
@@ -66,7 +66,7 @@ class Pcs:
 @pytest.fixture(scope="module")
 def pcs() -> Iterator[Pcs]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     program = shutil.which("pcs")
     if program is None:
@@ -74,8 +74,8 @@ def pcs() -> Iterator[Pcs]:
     plan = stack.plan(NODES)
     with Laboratory(dataclasses.replace(plan, sbin={**plan.sbin, "pcs": program})) as lab:
         lab.power_on()
-        stack.all_online(lab)
-        lab.run("n1", ["sh", "-c", LAYER.format(names=" ".join(DAEMONS), program=f"{BIN}/crm_attribute")])
+        stack.wait_until_online(lab)
+        lab.run("n1", ["sh", "-c", LAYER.format(names=" ".join(PACEMAKER_DAEMONS), program=f"{BIN_DIR}/crm_attribute")])
         yield Pcs(lab, stack)
 
 
@@ -94,7 +94,7 @@ def power(pcs: Pcs) -> Iterator[None]:
         "--agent-validation",
     )
     assert said == "", "the agent has nothing to say about parameters that are the cluster's"
-    pcs.stack.runs(pcs.lab, "n1", ["power"])
+    pcs.stack.wait_until_running(pcs.lab, "n1", ["power"])
     yield
     pcs("stonith", "delete", "power")
 
@@ -124,10 +124,10 @@ def test_a_device_is_changed_and_has_levels(pcs: Pcs, power: None) -> None:
     pcs("stonith", "level", "clear")
     assert "Level" not in pcs("stonith", "level", "config")
     pcs("stonith", "disable", "power")
-    pcs.stack.until("it is stopped", lambda: not pcs.runs_on("power"))
+    pcs.stack.wait_until("it is stopped", lambda: not pcs.runs_on("power"))
     pcs("stonith", "enable", "power")
     pcs("stonith", "refresh", "power")
-    pcs.stack.runs(pcs.lab, "n1", ["power"])
+    pcs.stack.wait_until_running(pcs.lab, "n1", ["power"])
 
 
 def test_a_node_is_fenced_and_confirmed(pcs: Pcs, power: None) -> None:
@@ -143,7 +143,7 @@ def test_a_node_is_fenced_and_confirmed(pcs: Pcs, power: None) -> None:
     assert "Node: n2 confirmed fenced" in pcs("stonith", "confirm", "n2", "--force")
     assert "gather fencing-history from all nodes" in pcs("stonith", "history", "update")
     pcs("stonith", "history", "cleanup")
-    pcs.stack.until("the history is empty", lambda: "0 events found" in pcs("stonith", "history"))
+    pcs.stack.wait_until("the history is empty", lambda: "0 events found" in pcs("stonith", "history"))
     pcs.whole()
 
 
@@ -169,10 +169,10 @@ def test_properties_resources_and_constraints(pcs: Pcs, power: None) -> None:
     pcs("constraint", "colocation", "add", "d", "with", "many-clone")
     shown = pcs("constraint", "config")
     assert "#uname eq n1" in shown and "many-clone" in shown
-    home = pcs.stack.until("d runs where the rule lets it", lambda: pcs.runs_on("d") & {"n2", "n3"})
+    home = pcs.stack.wait_until("d runs where the rule lets it", lambda: pcs.runs_on("d") & {"n2", "n3"})
     (other,) = {"n2", "n3"} - home
     pcs("resource", "move", "d", other)
-    pcs.stack.until("it has moved", lambda: pcs.runs_on("d") == {other})
+    pcs.stack.wait_until("it has moved", lambda: pcs.runs_on("d") == {other})
     pcs("resource", "delete", "d")
     pcs("resource", "delete", "many")
     assert "many" not in pcs("resource")

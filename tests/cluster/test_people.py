@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks import VIRTUAL_IP
+from quorate.lab.stacks.quorate import BIN_DIR
 
 from .third_party import NODES, THIRD, ThirdPartyCluster, explained, with_switch
 
@@ -61,7 +61,11 @@ class Duty(ThirdPartyCluster):
     def __init__(self, arbiters: str) -> None:
         desk = {"/etc/desk.py": (HOOK, 0o644), "/etc/press.py": (PRESS, 0o644), "/var/log/desk": ("", 0o644)}
         super().__init__(
-            RECEIVER + arbiters, with_switch(), f"{BIN}/python /etc/desk.py", two_node=True, node_files={THIRD: desk}
+            RECEIVER + arbiters,
+            with_switch(),
+            f"{BIN_DIR}/python /etc/desk.py",
+            two_node=True,
+            node_files={THIRD: desk},
         )
         people = "".join(
             f'<recipient id="{name}" value="http://{THIRD}:{HOOK_PORT}/{name}"/>' for name in ("anna", "bob")
@@ -96,15 +100,15 @@ class Duty(ThirdPartyCluster):
 
     def press(self, link: str) -> int:
         """As a person who opens the link and presses the button."""
-        return int(self.lab.run(THIRD, [f"{BIN}/python", "/etc/press.py", link]).stdout)
+        return int(self.lab.run(THIRD, [f"{BIN_DIR}/python", "/etc/press.py", link]).stdout)
 
     def say(self, node: str, word: str, about: str) -> None:
-        self.lab.run(node, [f"{BIN}/quorate", "takeover", word, about])
+        self.lab.run(node, [f"{BIN_DIR}/quorate", "takeover", word, about])
 
 
 def _closed(cluster: Duty) -> Iterator[Duty]:
     yield cluster
-    holders = cluster.lab.double_holders(FLOATING)
+    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
     cluster.lab.close()
     assert holders == []
 
@@ -144,12 +148,12 @@ def test_s10_the_heartbeats_are_cut_and_a_command_decides(manual: Duty) -> None:
     with explained(cluster):
         serving, other = cluster.settle()
         mark, struck = cluster.mark(), boottime_ns()
-        cluster.lab.cut(serving, "net1")
+        cluster.lab.cut_network(serving, "net1")
         cluster.until("somebody is asked", lambda: bool(cluster.asked(mark, serving)))
         time.sleep(3)
         assert cluster.orders_since(struck) == []
         assert cluster.has_address(serving) and not cluster.has_address(other)
-        answers = {r.answer for r in cluster.lab.requests() if r.answer is not None and r.began >= struck}
+        answers = {r.answer for r in cluster.lab.client_requests() if r.answer is not None and r.started_at >= struck}
         assert answers == {serving}
         cluster.say(other, "now", serving)
         cluster.lab.await_answer(boottime_ns(), 60, [other])

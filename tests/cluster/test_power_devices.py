@@ -15,10 +15,10 @@ from contextlib import contextmanager
 
 import pytest
 
-from quorate.lab import Cable, Laboratory, LaboratoryError
+from quorate.lab import Laboratory, LaboratoryError, SerialCable
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack, StackError, web_server_files
-from quorate.lab.stacks.configuration import Configuration, address, primitive, server
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks.configuration import Configuration, nginx_primitive, primitive, virtual_ip_primitive
 from tests.machines import ROOT
 from tests.machines.bmc import COMMANDS, LAN
 
@@ -30,7 +30,7 @@ NODES = ("n1", "n2")
 BOX = "box"  # the machine with the power devices
 SOCKET = "/run/laboratory/power"
 CABLES = tuple(
-    Cable(name=f"power{n}", ends={node: "/dev/ttyS1", BOX: f"/dev/ttyS{n}"}) for n, node in enumerate(NODES, 1)
+    SerialCable(name=f"power{n}", ends={node: "/dev/ttyS1", BOX: f"/dev/ttyS{n}"}) for n, node in enumerate(NODES, 1)
 )
 IPMI_NEEDS = ("ipmi_sim", "ipmitool", "fence_ipmilan")
 
@@ -80,17 +80,17 @@ class Pair:
 
     def __init__(self) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
-        plan = self.stack.plan(NODES, observe=[FLOATING], files=web_server_files(), two_node=True)
+        plan = self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files(), two_node=True)
         sbin = {**plan.sbin, "fence_serial": f"{ROOT}/agents/fence/fence_serial"}
         with_box = dataclasses.replace(plan, nodes=(*NODES, BOX), cables=CABLES, sbin=sbin)
         self.lab = Laboratory(dataclasses.replace(with_box, node_files={BOX: self._bmc_files(with_box)}))
         try:
             self.lab.power_on()
             self._start_devices()
-            self.stack.all_online(self.lab, NODES)
-            self.lab.client_start(FLOATING)
+            self.stack.wait_until_online(self.lab, NODES)
+            self.lab.start_client(VIRTUAL_IP)
         except BaseException:
             self.lab.close()
             raise
@@ -142,11 +142,11 @@ class Pair:
             "n1",
             Configuration(
                 properties=options,
-                resources=(*devices, f'<group id="web">{address()}{server()}</group>'),
+                resources=(*devices, f'<group id="web">{virtual_ip_primitive()}{nginx_primitive()}</group>'),
                 constraints=('<rsc_location id="first" rsc="web" node="n2" score="10"/>',),
             ),
         )
-        self.stack.runs(
+        self.stack.wait_until_running(
             self.lab, "n1", ["address", "server", *re.findall(r'<primitive id="([^"]+)"', "".join(devices))]
         )
         self.lab.await_answer(boottime_ns(), 30, ["n2"])
@@ -164,7 +164,7 @@ class Pair:
         )
 
     def taken_at(self, node: str, since: int) -> int:
-        return min(each.begin for each in self.lab.holdings(FLOATING)[node] if each.begin >= since)
+        return min(each.begin for each in self.lab.address_holdings(VIRTUAL_IP)[node] if each.begin >= since)
 
     def said(self, node: str, words: str) -> list[str]:
         return [line for line in self.stack.logs(self.lab, node).splitlines() if words in line]
@@ -188,7 +188,7 @@ def explained(pair: Pair) -> Iterator[None]:
 def pair() -> Iterator[Pair]:
     pair = Pair()
     yield pair
-    holders = pair.lab.double_holders(FLOATING)
+    holders = pair.lab.overlapping_holdings(VIRTUAL_IP)
     pair.lab.close()
     assert holders == []
 
@@ -202,12 +202,12 @@ def test_s2_the_lost_node_is_switched_off_before_anything_is_taken_over(pair: Pa
         struck = boottime_ns()
         if way == "serial":
             pair.lab.cut_cable("power2")  # the lost node's own way to the switch: it cannot shoot back
-        pair.lab.cut("n2")
+        pair.lab.cut_network("n2")
         pair.lab.await_answer(struck, 25, ["n1"])
         assert not pair.lab.is_on("n2") and pair.lab.is_on("n1")
         assert {(by, plug) for by, action, plug in pair.orders(struck) if action != "status"} == {(BOX, "n2")}
         assert pair.taken_at("n1", struck) > pair.confirmed_at("n2", struck)
-        pair.stack.until("the story is told", lambda: pair.said("n1", "Failover from n2"), timeout=10)
+        pair.stack.wait_until("the story is told", lambda: pair.said("n1", "Failover from n2"), timeout=10)
         story = pair.said("n1", "Failover from n2")[0]
         steps = [float(text) for text in re.findall(r"\+([0-9.]+) s", story)]
         assert "heartbeats lost on every path (" in story and "net0" in story and "net1" in story
@@ -228,7 +228,7 @@ def standing() -> Iterator[Pair]:
     with explained(pair):
         pair.configure(serial(pair.lab.plan))
     yield pair
-    holders = pair.lab.double_holders(FLOATING)
+    holders = pair.lab.overlapping_holdings(VIRTUAL_IP)
     pair.lab.close()
     assert holders == []
 
@@ -240,19 +240,19 @@ def test_s2_cut_and_healed_again_and_again(standing: Pair, number: int) -> None:
     with explained(pair):
         pair.lab.power_on()
         for node in NODES:
-            pair.lab.heal(node)
-            pair.lab.heal_cable(CABLES[NODES.index(node)].name)
-        pair.stack.all_online(pair.lab, NODES)
-        pair.stack.runs(pair.lab, "n1", ["address", "server", "switch"])
+            pair.lab.restore_network(node)
+            pair.lab.restore_cable(CABLES[NODES.index(node)].name)
+        pair.stack.wait_until_online(pair.lab, NODES)
+        pair.stack.wait_until_running(pair.lab, "n1", ["address", "server", "switch"])
         serving = str(pair.lab.await_answer(boottime_ns(), 30).answer)
         other = next(node for node in NODES if node != serving)
         struck = boottime_ns()
         pair.lab.cut_cable(CABLES[NODES.index(serving)].name)
-        pair.lab.cut(serving)
+        pair.lab.cut_network(serving)
         pair.lab.await_answer(struck, 25, [other])
         assert {plug for _, action, plug in pair.orders(struck) if action != "status"} == {serving}
         assert pair.taken_at(other, struck) > pair.confirmed_at(serving, struck)
-        assert pair.lab.double_holders(FLOATING) == []
+        assert pair.lab.overlapping_holdings(VIRTUAL_IP) == []
         note("S2, a power switch on a serial line", pair.lab, struck)
 
 
@@ -265,12 +265,12 @@ def test_s3_both_shoot_at_once_and_the_one_that_serves_is_left(pair: Pair) -> No
         for network in ("net0", "net1"):
             for node in NODES:
                 pair.lab.cut_one_way(node, network)
-        pair.stack.until("one is off", lambda: not all(pair.lab.is_on(node) for node in NODES), timeout=20)
+        pair.stack.wait_until("one is off", lambda: not all(pair.lab.is_on(node) for node in NODES), timeout=20)
         assert [node for node in NODES if pair.lab.is_on(node)] == [serving]
         for network in ("net0", "net1"):
-            pair.lab.heal_one_way(serving, network)
+            pair.lab.restore_one_way(serving, network)
         assert pair.lab.await_answer(boottime_ns(), 10).answer == serving
-        pair.stack.until("it is settled", lambda: pair.said(serving, "is fenced (off"), timeout=20)
+        pair.stack.wait_until("it is settled", lambda: pair.said(serving, "is fenced (off"), timeout=20)
         assert pair.lab.is_on(serving)
         assert [plug for _, action, plug in pair.orders(struck) if action == "off"] == ["n1"]
 
@@ -280,7 +280,7 @@ def test_s3_the_one_whose_cables_are_out_does_not_win_though_it_serves(pair: Pai
     with explained(pair):
         pair.configure(serial(pair.lab.plan))
         struck = boottime_ns()
-        pair.lab.cut("n2")
+        pair.lab.cut_network("n2")
         pair.lab.await_answer(struck, 25, ["n1"])
         assert [plug for _, action, plug in pair.orders(struck) if action == "off"] == ["n2"]
         assert pair.lab.is_on("n1") and not pair.lab.is_on("n2")
@@ -291,14 +291,14 @@ def test_s3_the_one_whose_cables_are_out_does_not_win_though_it_serves(pair: Pai
 def test_s4_a_device_that_fails_takes_nothing_over_until_a_person_confirms(pair: Pair) -> None:
     with explained(pair):
         pair.configure(serial(pair.lab.plan))
-        pair.lab.switch_mode("fail", "n2")
+        pair.lab.set_fence_device_mode("fail", "n2")
         struck = boottime_ns()
         pair.lab.cut_cable("power2")
-        pair.lab.cut("n2")
-        pair.stack.until(
+        pair.lab.cut_network("n2")
+        pair.stack.wait_until(
             "it is told", lambda: pair.said("n1", "Fencing n2 (off") and pair.said("n1", ") failed:"), timeout=40
         )
-        assert [each for each in pair.lab.holdings(FLOATING)["n1"] if each.end is None] == []
+        assert [each for each in pair.lab.address_holdings(VIRTUAL_IP)["n1"] if each.end is None] == []
         status = pair.lab.run("n1", ["crm_mon", "-1"]).stdout
         assert "n2 was lost and is not fenced" in status
         pair.lab.power_off("n2")  # the person pulls the plug

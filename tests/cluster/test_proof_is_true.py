@@ -17,11 +17,11 @@ import pytest
 
 from quorate.analysis.proof.cases import all_cases
 from quorate.analysis.proof.proof import form_cluster, prove
-from quorate.analysis.proof.times import recorded_times
-from quorate.analysis.proof.verdicts import FaultOutcome, Verdict
+from quorate.analysis.proof.times import read_recorded_durations
+from quorate.analysis.proof.verdicts import FaultOutcome, FaultVerdict
 from quorate.lab import LaboratoryError
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, StackError
+from quorate.lab.stacks import VIRTUAL_IP, StackError
 from quorate.lab.stacks.configuration import WEB_RESOURCES
 from quorate.model.cib import Cib
 from quorate.model.settings import Settings
@@ -52,22 +52,22 @@ class Told:
         settings = Settings.parse(cluster.lab.read("n1", "/etc/quorate/quorate.toml"), "quorate.toml")
         measured: dict[tuple[str, str], int] = {}
         for node in NODES:
-            for key, ms in recorded_times(str(Path(cluster.lab.directory, node, "lib/quorate")), node).items():
+            for key, ms in read_recorded_durations(str(Path(cluster.lab.directory, node, "lib/quorate")), node).items():
                 measured[key] = max(ms, measured.get(key, 0))
         proved, _ = form_cluster(settings, cib, measured)
         self.all_rows = [fault.text for fault in all_cases(proved)]
-        (self.serving,) = proved.watch.serving_nodes("address")
+        (self.serving,) = proved.outage_tracker.serving_nodes("address")
         self.other = next(node for node in NODES if node != self.serving)
         texts = [self.text(row) for row in rows]
         self._proof = prove(
-            settings, cib, select=lambda fault: fault.text in texts, seeds=1, recorded_durations=measured
+            settings, cib, is_selected=lambda fault: fault.text in texts, seeds_max=1, recorded_durations=measured
         )
 
     def text(self, row: str) -> str:
         return row.format(active=self.serving, other=self.other)
 
-    def verdict(self, row: str) -> Verdict:
-        found = self._proof.find(self.text(row))
+    def verdict(self, row: str) -> FaultVerdict:
+        found = self._proof.find_verdict(self.text(row))
         assert found is not None and found.is_simulated, f"the proof does not play {self.text(row)!r}: {found}"
         return found
 
@@ -95,7 +95,7 @@ class Played:
         """Who has the address now; a client may be cut off with the nodes."""
         return {
             node
-            for node, holdings in self.cluster.lab.holdings(FLOATING).items()
+            for node, holdings in self.cluster.lab.address_holdings(VIRTUAL_IP).items()
             if any(each.end is None for each in holdings)
         }
 
@@ -138,7 +138,7 @@ def _play(played: Played, row: str, after: contextlib.ExitStack) -> tuple[Ending
     names = {told.serving: active, told.other: other}  # of the proof -> here
     ends = {names[node] for node in verdict.worst_run.placement["address"]}
     hit = {names[node] for node in NODES if f"{node} loses power" in verdict.text or f"{node} hangs" in verdict.text}
-    fenced = {names[node] for node in (*verdict.worst_run.fenced, *verdict.worst_run.self_fenced)} - hit
+    fenced = {names[node] for node in (*verdict.worst_run.fenced_by, *verdict.worst_run.self_fenced_nodes)} - hit
     struck = boottime_ns()
     played.kind.rows[row](Ground(cluster, active, other, after))
     time.sleep(STAYS_S if verdict.outcome >= FaultOutcome.STAYS_DOWN else SEEN_S)

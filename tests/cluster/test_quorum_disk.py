@@ -13,7 +13,7 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING
+from quorate.lab.stacks import VIRTUAL_IP
 
 from .disk_cluster import LEASE_MS, NODES, WATCHDOG_MS, DiskCluster, configuration, explained
 from .rounds import cuts, note
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.namespaces
 
 def _closed(cluster: DiskCluster) -> Iterator[DiskCluster]:
     yield cluster
-    holders = cluster.lab.double_holders(FLOATING)
+    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
     cluster.close()
     assert holders == []
 
@@ -49,7 +49,7 @@ def lapsing() -> Iterator[DiskCluster]:
 
 def _one_is_left(cluster: DiskCluster, cut: int, marks: dict[str, int]) -> tuple[str, str]:
     """(winner, loser): exactly one node lives, has the lock and serves; the other was told by a letter to end itself."""
-    cluster.stack.until("one node has ended", lambda: sum(map(cluster.lives, NODES)) == 1, timeout=20)
+    cluster.stack.wait_until("one node has ended", lambda: sum(map(cluster.lives, NODES)) == 1, timeout=20)
     winner = next(node for node in NODES if cluster.lives(node))
     loser = next(node for node in NODES if node != winner)
     cluster.lab.await_answer(boottime_ns(), 20, [winner])
@@ -60,7 +60,7 @@ def _one_is_left(cluster: DiskCluster, cut: int, marks: dict[str, int]) -> tuple
     outage = cluster.lab.outage(cut)
     assert outage is not None
     assert outage.duration_ns <= OUTAGE_NS_MAX
-    assert cluster.lab.double_holders(FLOATING) == []
+    assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
     return winner, loser
 
 
@@ -70,10 +70,10 @@ def test_the_heartbeats_are_cut_and_one_side_evicts_the_other(evicting: DiskClus
         serving, _ = evicting.settle()
         marks = {node: evicting.mark(node) for node in NODES}
         cut = boottime_ns()
-        evicting.lab.cut(serving, "net1")
+        evicting.lab.cut_network(serving, "net1")
         winner, loser = _one_is_left(evicting, cut, marks)
         told = f" fenced: {loser} is fenced (off, device evict, by {winner})"
-        evicting.stack.until(
+        evicting.stack.wait_until(
             "the fencing is told", lambda: told in evicting.log_since(winner, marks[winner]), timeout=20
         )
         if loser == serving:
@@ -103,16 +103,17 @@ def test_without_disk_and_heartbeats_nobody_serves(evicting: DiskCluster) -> Non
         evicting.spoil_disk()
         time.sleep(1)
         cut = boottime_ns()
-        evicting.lab.cut(serving, "net1")
-        evicting.stack.until("both have ended", lambda: not any(map(evicting.lives, NODES)), timeout=25)
-        evicting.stack.until(
-            "its end is noted", lambda: not any(each.end is None for each in evicting.lab.holdings(FLOATING)[serving])
+        evicting.lab.cut_network(serving, "net1")
+        evicting.stack.wait_until("both have ended", lambda: not any(map(evicting.lives, NODES)), timeout=25)
+        evicting.stack.wait_until(
+            "its end is noted",
+            lambda: not any(each.end is None for each in evicting.lab.address_holdings(VIRTUAL_IP)[serving]),
         )
-        assert [each for each in evicting.lab.holdings(FLOATING)[other] if each.begin > cut] == []
-        evicting.stack.until("it was their watchdogs", lambda: evicting.strikes(cut) == set(NODES), timeout=10)
+        assert [each for each in evicting.lab.address_holdings(VIRTUAL_IP)[other] if each.begin > cut] == []
+        evicting.stack.wait_until("it was their watchdogs", lambda: evicting.strikes(cut) == set(NODES), timeout=10)
         evicting.mend_disk()
         evicting.settle()
-        assert evicting.lab.double_holders(FLOATING) == []
+        assert evicting.lab.overlapping_holdings(VIRTUAL_IP) == []
 
 
 def test_who_is_cut_off_while_its_disk_process_hangs_is_ended_by_its_watchdog(evicting: DiskCluster) -> None:
@@ -121,11 +122,11 @@ def test_who_is_cut_off_while_its_disk_process_hangs_is_ended_by_its_watchdog(ev
         serving, other = evicting.settle()
         hung = boottime_ns()
         evicting.lab.signal(serving, signal.SIGSTOP, "quorate.host.disk.service")
-        evicting.lab.cut(serving, "net1")
+        evicting.lab.cut_network(serving, "net1")
         evicting.lab.await_answer(hung, 40, [other])
         assert evicting.strikes(hung) == {serving}
         assert evicting.released_at(serving, hung) < evicting.taken_at(other, hung)
-        assert evicting.lab.double_holders(FLOATING) == []
+        assert evicting.lab.overlapping_holdings(VIRTUAL_IP) == []
 
 
 @pytest.mark.soak
@@ -148,11 +149,11 @@ def test_the_plain_lock_is_with_the_node_that_serves_and_a_cut_moves_nothing(hol
         if serving == holding.dc():
             holding.move("web", other)
             serving, other = other, serving
-        holding.stack.until("who serves has the lock", lambda: holding.holder() == serving, timeout=20)
+        holding.stack.wait_until("who serves has the lock", lambda: holding.holder() == serving, timeout=20)
         assert holding.dc() == other
         marks = {node: holding.mark(node) for node in NODES}
         cut = boottime_ns()
-        holding.lab.cut(serving, "net1")
+        holding.lab.cut_network(serving, "net1")
         winner, _ = _one_is_left(holding, cut, marks)
         assert winner == serving
         assert interruptions(holding.lab, serving, cut) == []
@@ -161,13 +162,13 @@ def test_the_plain_lock_is_with_the_node_that_serves_and_a_cut_moves_nothing(hol
 def test_a_dead_holders_service_is_taken_over_after_its_lease_and_its_watchdogs_time(holding: DiskCluster) -> None:
     with explained(holding):
         holder, other = holding.settle()
-        holding.stack.until("who serves has the lock", lambda: holding.holder() == holder, timeout=20)
+        holding.stack.wait_until("who serves has the lock", lambda: holding.holder() == holder, timeout=20)
         cut = boottime_ns()
         holding.lab.power_off(holder)
-        holding.stack.until("the other has the lock", lambda: holding.holder() == other, timeout=90)
+        holding.stack.wait_until("the other has the lock", lambda: holding.holder() == other, timeout=90)
         holding.lab.await_answer(boottime_ns(), 60, [other])
         assert holding.taken_at(other, cut) - cut > (LEASE_MS + WATCHDOG_MS) * 1_000_000
-        assert holding.lab.double_holders(FLOATING) == []
+        assert holding.lab.overlapping_holdings(VIRTUAL_IP) == []
 
 
 @pytest.mark.soak
@@ -176,10 +177,10 @@ def test_without_fencing_the_loser_lets_go_before_the_winner_takes_over(lapsing:
     with explained(lapsing):
         serving, other = lapsing.settle()
         cut = boottime_ns()
-        lapsing.lab.cut(serving, "net1")
-        lapsing.stack.until("somebody has the lock", lambda: lapsing.holder(), timeout=20)
+        lapsing.lab.cut_network(serving, "net1")
+        lapsing.stack.wait_until("somebody has the lock", lambda: lapsing.holder(), timeout=20)
         time.sleep(5)
         lapsing.lab.await_answer(boottime_ns(), 120)
         if lapsing.holder() == other:
             assert lapsing.released_at(serving, cut) < lapsing.taken_at(other, cut)
-        assert lapsing.lab.double_holders(FLOATING) == []
+        assert lapsing.lab.overlapping_holdings(VIRTUAL_IP) == []

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING
+from quorate.lab.stacks import VIRTUAL_IP
 
 from .third_party import ThirdPartyCluster, explained, reference, with_switch
 
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.namespaces
 
 def _closed(cluster: ThirdPartyCluster) -> Iterator[ThirdPartyCluster]:
     yield cluster
-    holders = cluster.lab.double_holders(FLOATING)
+    holders = cluster.lab.overlapping_holdings(VIRTUAL_IP)
     cluster.lab.close()
     assert holders == []
 
@@ -36,18 +36,18 @@ def test_who_reaches_nothing_gives_up_and_the_other_takes_over_once_it_is_fenced
     cluster = stopping
     with explained(cluster):
         serving, other = cluster.settle()
-        cluster.lab.switch_mode("fail", serving)  # so that it is seen to stop by itself
+        cluster.lab.set_fence_device_mode("fail", serving)  # so that it is seen to stop by itself
         struck = boottime_ns()
-        cluster.lab.cut(serving)
+        cluster.lab.cut_network(serving)
         cluster.until("it gives its service up", lambda: not cluster.has_address(serving))
         assert cluster.lab.is_on(serving)
         time.sleep(2)
         assert not cluster.has_address(other)  # a veto is no fencing: it has not been fenced yet
         assert serving not in {by for by, _ in cluster.orders_since(struck)}  # nor does it shoot back
-        cluster.lab.switch_mode("ok")
+        cluster.lab.set_fence_device_mode("ok")
         cluster.lab.await_answer(struck, 60, [other])
         assert cluster.taken_at(other, struck) > cluster.confirmed_at(serving, struck)
-        assert cluster.lab.double_holders(FLOATING) == []
+        assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []
 
 
 def test_both_reach_it_and_it_alone_decides_nothing(stopping: ThirdPartyCluster) -> None:
@@ -55,12 +55,12 @@ def test_both_reach_it_and_it_alone_decides_nothing(stopping: ThirdPartyCluster)
     cluster = stopping
     with explained(cluster):
         serving, other = cluster.settle()
-        cluster.lab.switch_mode("fail")
+        cluster.lab.set_fence_device_mode("fail")
         struck = boottime_ns()
-        cluster.lab.cut(serving, "net1")
+        cluster.lab.cut_network(serving, "net1")
         time.sleep(8)
         assert cluster.has_address(serving) and not cluster.has_address(other)
-        answers = {r.answer for r in cluster.lab.requests() if r.answer is not None and r.began >= struck}
+        answers = {r.answer for r in cluster.lab.client_requests() if r.answer is not None and r.started_at >= struck}
         assert answers == {serving}
         assert cluster.lab.is_on(serving) and cluster.lab.is_on(other)
 
@@ -69,11 +69,11 @@ def test_with_reboot_who_reaches_nothing_ends_itself(rebooting: ThirdPartyCluste
     cluster = rebooting
     with explained(cluster):
         serving, other = cluster.settle()
-        cluster.lab.switch_mode("fail", serving)
+        cluster.lab.set_fence_device_mode("fail", serving)
         struck = boottime_ns()
-        cluster.lab.cut(serving)
+        cluster.lab.cut_network(serving)
         cluster.until("it ends itself", lambda: not cluster.lives(serving))
         assert "self-fencing" in cluster.stack.logs(cluster.lab, serving)
-        cluster.lab.switch_mode("ok")
+        cluster.lab.set_fence_device_mode("ok")
         cluster.lab.await_answer(struck, 60, [other])
-        assert cluster.lab.double_holders(FLOATING) == []
+        assert cluster.lab.overlapping_holdings(VIRTUAL_IP) == []

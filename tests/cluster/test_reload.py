@@ -13,7 +13,7 @@ import pytest
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.configuration import dummies
+from quorate.lab.stacks.configuration import dummy_configuration
 
 from .reloads import IS_SOAK, QUIET_S, ROUNDS, noticed, told, verdict
 from .web_cluster import ENGINES, NODES, Cluster, explained, movements
@@ -86,13 +86,13 @@ def started(lab: Laboratory) -> dict[str, tuple[str, int]]:
 @pytest.mark.parametrize("fenced", ["true", "false"], ids=["fencing", "no fencing"])
 def test_services_without_stickiness_stay_too(fenced: str) -> None:
     """Each plan that is made meanwhile could move them, or start them a second time."""
-    stack, wanted = QuorateStack(), dummies(NODES, 5)
+    stack, wanted = QuorateStack(), dummy_configuration(NODES, 5)
     properties = {**wanted.properties, "stonith-enabled": fenced}
     with Laboratory(stack.plan(NODES)) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         stack.configure(lab, NODES[0], msgspec.structs.replace(wanted, properties=properties, defaults={}))
-        stack.runs(lab, NODES[0], [f"d{number}" for number in range(1, 6)])
+        stack.wait_until_running(lab, NODES[0], [f"d{number}" for number in range(1, 6)])
         before = started(lab)
         assert len(before) == 5
         for node in (*NODES, NODES[0]):

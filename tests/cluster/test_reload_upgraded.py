@@ -44,13 +44,13 @@ def test_nodes_of_the_last_release_work_on_the_new_files_and_are_reloaded(tmp_pa
         (tmp_path / "new").rename(tmp_path / "src")
         for name in ("quorate-courier", "quorate-scheduler", "quorated"):
             kill(pair, name)
-        pair.stack.all_online(pair.lab)
+        pair.stack.wait_until_online(pair.lab)
         pair.crm("-w", "configure", "primitive", "late", "ocf:heartbeat:Dummy")
         pair.until("the new service", lambda: pair.on("late"))
         for node in NODES:
             done = pair.lab.run(node, ["quorate", "reload"], check=False, timeout=900)
             assert done.returncode == 0, done
-            pair.stack.all_online(pair.lab)
+            pair.stack.wait_until_online(pair.lab)
             pair.idle()
         assert pair.on("address") == pair.holders() == serving
         assert pair.fenced() == []

@@ -8,15 +8,15 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from quorate.lab import LaboratoryError
-from quorate.lab.stacks import FLOATING, StackError
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks import VIRTUAL_IP, StackError
+from quorate.lab.stacks.quorate import BIN_DIR
 
 from .remote_cluster import FAR, MEMBERS, RemoteCluster
 
 pytestmark = pytest.mark.namespaces
 
 ADDRESS = f"""\
-primitive address ocf:heartbeat:IPaddr2 params ip={FLOATING} cidr_netmask=24 op monitor interval=5s timeout=60s
+primitive address ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=5s timeout=60s
 location home address 500: {FAR}
 """
 GUEST = """\
@@ -40,7 +40,7 @@ def judged(cluster: RemoteCluster, case: Callable[[], None]) -> None:
     cluster.begin()
     try:
         case()
-        assert [each for each in cluster.lab.double_holders(FLOATING) if each[1].begin >= cluster.began] == []
+        assert [each for each in cluster.lab.overlapping_holdings(VIRTUAL_IP) if each[1].begin >= cluster.began] == []
     except (AssertionError, LaboratoryError, StackError) as error:
         raise AssertionError(f"{error}\n{cluster.lab.events()[-12:]}\n{cluster.story()}") from error
 
@@ -52,7 +52,7 @@ def serves(cluster: RemoteCluster, host: str = "") -> bool:
 
 def holdings(cluster: RemoteCluster) -> int:
     """How often the remote node took the address."""
-    return len(cluster.lab.holdings(FLOATING)[FAR])
+    return len(cluster.lab.address_holdings(VIRTUAL_IP)[FAR])
 
 
 def test_it_serves_and_its_commands_reach_the_cluster(cluster: RemoteCluster) -> None:
@@ -111,7 +111,7 @@ def test_the_address_stays_when_its_connection_moves_or_loses_its_host(cluster: 
         cluster.crm("resource", "clear", FAR)
         cluster.lab.signal(other, signal.SIGKILL, "quorated")
         cluster.until(
-            "both are there", lambda: cluster.stack.online(cluster.lab, host) >= set(MEMBERS) and serves(cluster)
+            "both are there", lambda: cluster.stack.online_nodes(cluster.lab, host) >= set(MEMBERS) and serves(cluster)
         )
         serving: list[set[str]] = []
         cluster.until(
@@ -129,10 +129,10 @@ def test_the_address_stays_when_its_connection_moves_or_loses_its_host(cluster: 
 def test_who_is_out_of_reach_is_fenced_before_the_address_goes_elsewhere(cluster: RemoteCluster) -> None:
     def case() -> None:
         cluster.until("the remote node serves", lambda: serves(cluster))
-        cluster.lab.cut(FAR)
+        cluster.lab.cut_network(FAR)
         cluster.until("a member has it", lambda: cluster.on("address") and cluster.on("address") <= set(MEMBERS))
         assert cluster.powered()[0] is False
-        cluster.lab.heal(FAR)
+        cluster.lab.restore_network(FAR)
         cluster.until("the remote node is back", lambda: serves(cluster))
 
     judged(cluster, case)
@@ -156,7 +156,7 @@ def test_a_guest_comes_back_with_its_services(cluster: RemoteCluster) -> None:
     def case() -> None:
         for node in MEMBERS:
             cluster.lab.run(node, ["sh", "-c", "umask 077; quorate remote-key inside >/etc/quorate/guestkey"])
-        command = f"{BIN}/quorate remote --key /etc/quorate/guestkey --run-dir /run/guest --port 3122"
+        command = f"{BIN_DIR}/quorate remote --key /etc/quorate/guestkey --run-dir /run/guest --port 3122"
         cluster.configure(GUEST.format(command=command))
         cluster.until("the guest serves", lambda: cluster.on("inner") == {"inside"})
         (host,) = cluster.on("vm")

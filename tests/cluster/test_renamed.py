@@ -6,8 +6,8 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack, web_server_files
-from quorate.lab.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 
 pytestmark = pytest.mark.namespaces
 
@@ -16,23 +16,23 @@ NODES = ("n1", "n2")
 
 def test_a_renamed_node_is_fenced_when_it_dies() -> None:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
-    with Laboratory(stack.plan(NODES, two_node=True, observe=[FLOATING], files=web_server_files())) as lab:
+    with Laboratory(stack.plan(NODES, two_node=True, observe=[VIRTUAL_IP], files=web_server_files())) as lab:
         lab.power_on()
-        stack.all_online(lab)
-        stack.configure(lab, "n1", web(NODES))
-        stack.runs(lab, "n1", WEB_RESOURCES)
-        lab.client_start(FLOATING)
+        stack.wait_until_online(lab)
+        stack.configure(lab, "n1", web_group_configuration(NODES))
+        stack.wait_until_running(lab, "n1", WEB_RESOURCES)
+        lab.start_client(VIRTUAL_IP)
         lab.run("n1", ["crm", "configure", "location", "there", "web", "1000:", "n2"])
         lab.await_answer(boottime_ns(), 60, ["n2"])
 
         lab.run("n1", ["quorate", "stop", "--node", "n2", "--force"], timeout=120)
-        stack.until("n2 has left", lambda: "n2" not in stack.online(lab, "n1"))
+        stack.wait_until("n2 has left", lambda: "n2" not in stack.online_nodes(lab, "n1"))
         lab.run("n1", ["quorate", "node", "rename", "n2", "db2", "--yes"])
         lab.power_off("n2")
         lab.power_on("n2")
-        stack.until("it is back as db2", lambda: stack.online(lab, "n1") == {"n1", "db2"})
+        stack.wait_until("it is back as db2", lambda: stack.online_nodes(lab, "n1") == {"n1", "db2"})
         lab.await_answer(
             boottime_ns(), 60, ["n2"]
         )  # the constraint has its new name; the machine answers with the former
@@ -43,4 +43,4 @@ def test_a_renamed_node_is_fenced_when_it_dies() -> None:
         assert {each["plug"] for each in lab.events() if each["event"] == "switch-order" and each["t"] >= struck} == {
             "n2"
         }
-        assert lab.double_holders(FLOATING) == []
+        assert lab.overlapping_holdings(VIRTUAL_IP) == []

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.analysis.replay.player import Player
+from quorate.analysis.replay.player import SegmentPlayer
 from quorate.analysis.replay.sources import find_recordings
 from quorate.cli import replay
 from quorate.lab.kernel import boottime_ns
@@ -48,7 +48,7 @@ def test_a_takeover_is_played_again(cluster: Cluster, tmp_path: Path) -> None:
     struck = boottime_ns()
     cluster.lab.power_off(serving)
     cluster.lab.await_answer(struck, 60, others)
-    cluster.stack.settled(cluster.lab, others, ["power"])
+    cluster.stack.wait_until_settled(cluster.lab, others, ["power"])
     for node in others:
         modes = cluster.lab.run(node, ["sh", "-c", f"stat -c %a {STATE}/recording {STATE}/recording/*"]).stdout.split()
         assert set(modes) == {"700", "600"}
@@ -58,10 +58,10 @@ def test_a_takeover_is_played_again(cluster: Cluster, tmp_path: Path) -> None:
     assert not found.problems and sorted(found.segments_by_node) == others
     for films in found.segments_by_node.values():
         for film in films:
-            player = Player(film)
-            events = sum(1 for _ in player.steps())
+            player = SegmentPlayer(film)
+            events = sum(1 for _ in player.replay_events())
             assert events > 50 and not player.problem
-            assert player.differing_count == 0
+            assert player.differing_event_count == 0
     text = "\n".join(replay.format_replay(tmp_path, None, others[0], None))
     assert f"{serving}  absent" in text and f"{serving} is fenced" in text
 
@@ -76,7 +76,7 @@ def test_a_report_brings_the_recordings_of_all_nodes_without_secrets(cluster: Cl
     found = find_recordings(path)
     assert not found.problems and sorted(found.segments_by_node) == sorted(NODES)
     for films in found.segments_by_node.values():
-        player = Player(films[-1])
-        assert sum(1 for _ in player.steps()) and not player.problem and player.differing_count == 0
+        player = SegmentPlayer(films[-1])
+        assert sum(1 for _ in player.replay_events()) and not player.problem and player.differing_event_count == 0
         document = player.manager.state.cib.serialize()
         assert b"db_password" in document and SECRET.encode() not in document

@@ -13,7 +13,7 @@ from lxml import etree
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 
 from .daily_cluster import ADDRESS, BASE, NODES, SETTINGS, Daily, told
 
@@ -73,11 +73,11 @@ class MixedCluster(Daily):
     def __init__(self, place: Path) -> None:
         self.nodes, self.viewer = NODES, "n1"
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
         self.old_python = install_old_release(place)
         self.pythons = dict.fromkeys(NODES, self.old_python)
-        plan = self.stack.plan(NODES, observe=[FLOATING])
+        plan = self.stack.plan(NODES, observe=[VIRTUAL_IP])
         text, mode = plan.files[SETTINGS]
         boot = ((self.old_python, "-Pm", "quorate.command", "run", "--config", SETTINGS),)
         files = {**plan.files, SETTINGS: (text + STORE, mode)}
@@ -95,7 +95,7 @@ class MixedCluster(Daily):
     def reload(self, node: str, python: str) -> None:
         self.pythons[node] = python
         assert "runs version" in self.quorate(node, "reload", "--force")
-        self.stack.all_online(self.lab)
+        self.stack.wait_until_online(self.lab)
         self.until("only processes of that release", lambda: self.runs_old_release(node) == (python == self.old_python))
 
     def runs_old_release(self, node: str) -> bool:
@@ -157,7 +157,7 @@ def test_replicas_are_identical_in_every_mix_of_releases(tmp_path: Path) -> None
     }
     with cluster.lab, told(cluster):
         cluster.lab.power_on()
-        cluster.stack.all_online(cluster.lab)
+        cluster.stack.wait_until_online(cluster.lab)
         cluster.crm("-F", "-w", "configure", "load", "replace", "-", stdin=BASE + ADDRESS)
         assert all(map(cluster.runs_old_release, NODES))
         cluster.write("all-old")
@@ -166,7 +166,7 @@ def test_replicas_are_identical_in_every_mix_of_releases(tmp_path: Path) -> None
             cluster.write(step)
             cluster.check_replicas(step)
         assert cluster.on("address") == cluster.holders() == ["n2"]
-        assert len(cluster.lab.holdings(FLOATING)["n2"]) == 1
+        assert len(cluster.lab.address_holdings(VIRTUAL_IP)["n2"]) == 1
         assert cluster.fenced() == []
         for node in NODES:
             log = cluster.run("cat", "/var/log/boot-0.log", node=node)

@@ -11,8 +11,8 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack, web_server_files
-from quorate.lab.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 
 from .web_cluster import interruptions
 
@@ -32,15 +32,15 @@ class Edited:
 
     def __init__(self) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
-        self.lab = Laboratory(self.stack.plan(NODES, observe=[FLOATING], files=web_server_files()))
+        self.lab = Laboratory(self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files()))
         try:
             self.lab.power_on()
-            self.stack.all_online(self.lab)
-            self.stack.configure(self.lab, "n1", web(NODES))
-            self.stack.runs(self.lab, "n1", WEB_RESOURCES)
-            self.lab.client_start(FLOATING)
+            self.stack.wait_until_online(self.lab)
+            self.stack.configure(self.lab, "n1", web_group_configuration(NODES))
+            self.stack.wait_until_running(self.lab, "n1", WEB_RESOURCES)
+            self.lab.start_client(VIRTUAL_IP)
             self.lab.run("n1", ["crm", "configure", "location", "there", "web", "1000:", "n1"])
             self.lab.await_answer(boottime_ns(), 60, ["n1"])
         except BaseException:
@@ -78,7 +78,7 @@ class Edited:
 def cluster() -> Iterator[Edited]:
     made = Edited()
     yield made
-    holders = made.lab.double_holders(FLOATING)
+    holders = made.lab.overlapping_holdings(VIRTUAL_IP)
     made.lab.close()
     assert holders == []
 
@@ -96,14 +96,14 @@ def test_two_of_four_that_are_to_be_another_cluster_take_nothing_of_this_one(clu
     cluster.lab.run("n4", ["sh", "-c", f"cat >{KEY}"], input=key)
     cluster.restart(*pair)
     for node in pair:
-        cluster.stack.until(
+        cluster.stack.wait_until(
             f"{node} says why it does not start", lambda node=node: REFUSED in cluster.stack.logs(cluster.lab, node)
         )
         cluster.type(node, REFUSED.rpartition(": ")[2])
     cluster.boot(*pair)
-    cluster.stack.all_online(cluster.lab, pair)
-    assert cluster.stack.online(cluster.lab, "n3") == set(pair)
-    assert cluster.stack.running(cluster.lab, "n3") == {}
+    cluster.stack.wait_until_online(cluster.lab, pair)
+    assert cluster.stack.online_nodes(cluster.lab, "n3") == set(pair)
+    assert cluster.stack.running_resources(cluster.lab, "n3") == {}
     assert cluster.shot(since) == []
 
     for node in pair:
@@ -111,7 +111,7 @@ def test_two_of_four_that_are_to_be_another_cluster_take_nothing_of_this_one(clu
         cluster.type(node, "rm -r /etc/quorate /var/lib/quorate")
         cluster.type(node, "mv /etc/quorate.former /etc/quorate; mv /var/lib/quorate.old /var/lib/quorate")
     cluster.boot(*pair)
-    cluster.stack.all_online(cluster.lab)
+    cluster.stack.wait_until_online(cluster.lab)
     cluster.served_by("n1")  # two of four have no majority
     assert cluster.shot(since) == []
 
@@ -122,7 +122,7 @@ def test_a_node_in_one_file_that_is_forgotten_in_the_others_changes_no_vote(clus
     cluster.edit("n2", r's/n4 = "10\.\(7[78]\)\.0\.4"/&, n5 = "10.\1.0.5"/')
     for node in ("n2", "n3"):
         cluster.restart(node)
-        cluster.stack.all_online(cluster.lab)
+        cluster.stack.wait_until_online(cluster.lab)
     found = cluster.lab.run("n1", ["quorate", "settings", "diff"], check=False)
     assert found.returncode == 1 and "n2: node n5 is added" in found.stdout
     assert "n5" not in cluster.lab.run("n2", ["quorate", "node", "list"]).stdout
@@ -135,7 +135,7 @@ def test_a_node_in_one_file_that_is_forgotten_in_the_others_changes_no_vote(clus
 def test_a_machine_with_an_empty_disk_takes_the_place_of_a_node(cluster: Edited) -> None:
     since = boottime_ns()
     cluster.type("n1", "quorate stop --node n2")
-    cluster.stack.until("n2 has left", lambda: "n2" not in cluster.stack.online(cluster.lab, "n1"))
+    cluster.stack.wait_until("n2 has left", lambda: "n2" not in cluster.stack.online_nodes(cluster.lab, "n1"))
     cluster.type("n2", "rm -r /etc/quorate /var/lib/quorate")
     cluster.boot("n2")
 
@@ -152,7 +152,7 @@ def test_a_machine_with_an_empty_disk_takes_the_place_of_a_node(cluster: Edited)
     assert replacing.wait() == 0, said
 
     cluster.boot("n2")
-    cluster.stack.all_online(cluster.lab)
+    cluster.stack.wait_until_online(cluster.lab)
     assert interruptions(cluster.lab, "n1", since) == []
     cluster.type("n1", "crm node standby n1; crm configure location here web 500: n2")
     cluster.served_by("n2")
@@ -174,12 +174,12 @@ def test_nodes_that_were_removed_count_no_more_and_do_not_come_back_by_themselve
     assert "2 of 2 votes" in cluster.type("n1", "quorate status")
     cluster.boot("n3", "n4")
     cluster.restart("n2")
-    cluster.stack.all_online(cluster.lab, ("n1", "n2"))
+    cluster.stack.wait_until_online(cluster.lab, ("n1", "n2"))
     assert interruptions(cluster.lab, "n1", since) == []
     cluster.restart("n1")
     cluster.served_by("n2")
-    cluster.stack.all_online(cluster.lab, ("n1", "n2"))
+    cluster.stack.wait_until_online(cluster.lab, ("n1", "n2"))
     cluster.served_by("n1")
     assert "2 of 2 votes" in cluster.type("n1", "quorate status")
-    assert cluster.stack.online(cluster.lab, "n1") == {"n1", "n2"}
+    assert cluster.stack.online_nodes(cluster.lab, "n1") == {"n1", "n2"}
     assert cluster.shot(since) == []

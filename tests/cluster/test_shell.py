@@ -61,11 +61,11 @@ class Cluster:
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     with Laboratory(stack.plan(NODES)) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         found = Cluster(lab)
         found.good("configure", stdin=CONFIGURATION)
         found.until(lambda: "n1" in found.place("d1"), "d1 on n1")

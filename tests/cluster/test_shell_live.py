@@ -16,8 +16,8 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack, StackError, web_server_files
-from quorate.lab.timeline import Request
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError, web_server_files
+from quorate.lab.timeline import ClientRequest
 
 pytestmark = pytest.mark.namespaces
 
@@ -31,7 +31,7 @@ SERVER = """\
 primitive server ocf:heartbeat:nginx params configfile=/etc/nginx/nginx.conf httpd=/usr/sbin/nginx \\
     op monitor interval=10s timeout=30s op start interval=0 timeout=40s op stop interval=0 timeout=60s
 """
-ADDRESS = f"primitive ClusterIP ocf:heartbeat:IPaddr2 params ip={FLOATING} cidr_netmask=24 op monitor interval=10s\n"
+ADDRESS = f"primitive ClusterIP ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=10s\n"
 LOG = "/var/log/postgresql/db.log"
 PG = "/usr/lib/postgresql/15/bin"
 T = TypeVar("T")
@@ -82,17 +82,17 @@ class Live:
 
         def whole() -> bool:
             self.lab.power_on()  # also what a fencing that was still owed has just switched off
-            return self.stack.online(self.lab, "n1") == set(NODES)
+            return self.stack.online_nodes(self.lab, "n1") == set(NODES)
 
         self.until("all nodes online", whole, timeout=30)
         self.crm("node", "online", "--all")
         self.crm("-F", "-w", "configure", "load", "replace", "-", stdin=BASE + text)
 
     def nodes_of(self, resource: str) -> list[str]:
-        return sorted(self.stack.running(self.lab, self.viewer).get(resource, ()))
+        return sorted(self.stack.running_resources(self.lab, self.viewer).get(resource, ()))
 
     def until(self, what: str, ask: Callable[[], T], timeout: float = 40) -> T:
-        return self.stack.until(what, ask, timeout=timeout)
+        return self.stack.wait_until(what, ask, timeout=timeout)
 
     def kill(self, node: str) -> None:
         self.viewer = next(each for each in NODES if each != node)
@@ -101,8 +101,8 @@ class Live:
     def answers(self, since: int, count: int) -> list[str]:
         """Who answered the first `count` requests of the client that began after `since`."""
 
-        def ask() -> list[Request]:
-            found = [r for r in self.lab.requests() if r.began > since]
+        def ask() -> list[ClientRequest]:
+            found = [r for r in self.lab.client_requests() if r.started_at > since]
             return found if len(found) >= count else []
 
         return [request.answer or "-" for request in self.until(f"{count} requests", ask, timeout=15)[:count]]
@@ -111,13 +111,13 @@ class Live:
 @pytest.fixture(scope="module")
 def live() -> Iterator[Live]:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
-    plan = stack.plan(NODES, observe=[FLOATING], files=web_server_files())
+    plan = stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())
     with Laboratory(plan) as lab:
         lab.power_on()
-        stack.all_online(lab)
-        lab.client_start(FLOATING)
+        stack.wait_until_online(lab)
+        lab.start_client(VIRTUAL_IP)
         yield Live(lab, stack)
 
 
@@ -150,7 +150,7 @@ def test_r3_and_r4_a_group_with_an_address_is_taken_over(live: Live) -> None:
     """Started in order, together on one node; the address and the service are back on another when that node is killed."""
     live.begin(SERVER)
     live.configure(
-        f"primitive myIP ocf:heartbeat:IPaddr2 params ip={FLOATING} op monitor interval=60s\n"
+        f"primitive myIP ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} op monitor interval=60s\n"
         "primitive d ocf:heartbeat:Dummy\ngroup web myIP server\n"
     )
     live.until("the group runs", lambda: live.nodes_of("server"))
@@ -169,7 +169,7 @@ def test_r3_and_r4_a_group_with_an_address_is_taken_over(live: Live) -> None:
     struck = boottime_ns()
     live.kill(victim)
     taker = live.lab.await_answer(struck, 30, [node for node in NODES if node != victim]).answer
-    assert live.lab.double_holders(FLOATING) == []
+    assert live.lab.overlapping_holdings(VIRTUAL_IP) == []
     live.until("the dead node is fenced", lambda: _fenced(live, victim, struck))
     assert live.until("the cluster shows it", lambda: live.nodes_of("server") == [taker])
 
@@ -178,13 +178,13 @@ def test_an_address_that_is_changed_or_taken_out_leaves_nothing_behind(live: Liv
     """It is stopped with what it was started with, not with what the configuration says now."""
     live.begin(ADDRESS)
     live.until("the address is up", lambda: live.nodes_of("ClusterIP"))
-    other = f"{FLOATING[:-1]}9"
+    other = f"{VIRTUAL_IP[:-1]}9"
 
     def held() -> list[str]:
         shown = [live.lab.run(node, ["ip", "-4", "-br", "address"]).stdout for node in NODES]
-        return [address for address in (FLOATING, other) for text in shown if f" {address}/" in text]
+        return [address for address in (VIRTUAL_IP, other) for text in shown if f" {address}/" in text]
 
-    assert held() == [FLOATING]
+    assert held() == [VIRTUAL_IP]
     live.crm("-w", "resource", "param", "ClusterIP", "set", "ip", other)
     assert live.until("the other address is up", held) == [other]
     live.crm("-F", "-w", "configure", "delete", "ClusterIP")
@@ -360,13 +360,13 @@ def test_r6_an_address_is_shared_by_the_nodes(live: Live, notify: bool) -> None:
     meta = "meta clone-max=2 clone-node-max=1 globally-unique=true" + (" notify=true" if notify else "")
     live.begin(
         SERVER + "clone servers server meta interleave=true\n"
-        f"primitive ClusterIP ocf:quorate:SharedAddress params ip={FLOATING} op monitor interval=3s timeout=20s\n"
+        f"primitive ClusterIP ocf:quorate:SharedAddress params ip={VIRTUAL_IP} op monitor interval=3s timeout=20s\n"
         f"clone clone-vip ClusterIP {meta}\ncolocation near inf: clone-vip servers\n"
         "order first Mandatory: servers clone-vip\n"
     )
     holders = live.until("two instances", lambda: found if len(found := _instances(live)) == 2 else None)
     assert holders is not None and len(set(holders.values())) == 2
-    live.lab.client_start(FLOATING)  # a new client: it has not seen the address on a card of its own
+    live.lab.start_client(VIRTUAL_IP)  # a new client: it has not seen the address on a card of its own
     live.until("both answer", lambda: set(live.answers(boottime_ns(), 40)) == set(holders.values()), timeout=15)
     victim = holders["ClusterIP:1"]
     survivors = [node for node in NODES if node != victim]
@@ -395,7 +395,7 @@ def _instances(live: Live) -> dict[str, str]:
     """Instance of the shared address -> node."""
     found = {
         name: nodes
-        for name, nodes in live.stack.running(live.lab, live.viewer).items()
+        for name, nodes in live.stack.running_resources(live.lab, live.viewer).items()
         if name.startswith("ClusterIP:")
     }
     return {name: next(iter(nodes)) for name, nodes in found.items() if len(nodes) == 1}
@@ -404,7 +404,7 @@ def _instances(live: Live) -> dict[str, str]:
 DATABASE = f"""\
 primitive db ocf:heartbeat:pgsql params pgctl={PG}/pg_ctl psql=/usr/bin/psql pgdata=/var/lib/postgresql/15/main pgport=5432 \\
     socketdir=/run/postgresql logfile=/var/log/postgresql/db.log rep_mode=async node_list="n1 n2 n3" repuser=postgres \\
-    master_ip={FLOATING} restart_on_promote=false primary_conninfo_opt="keepalives_idle=5 connect_timeout=2" tmpdir=/run/postgresql/tmp \\
+    master_ip={VIRTUAL_IP} restart_on_promote=false primary_conninfo_opt="keepalives_idle=5 connect_timeout=2" tmpdir=/run/postgresql/tmp \\
     check_wal_receiver=false \\
     op start interval=0 timeout=60s op stop interval=0 timeout=60s op promote interval=0 timeout=60s op demote interval=0 timeout=60s \\
     op notify interval=0 timeout=60s op monitor interval=4s timeout=30s op monitor interval=3s role=Promoted timeout=30s
@@ -456,7 +456,8 @@ def test_r7_a_replicated_database_fails_over_and_the_old_one_comes_back_as_a_rep
     live.ok("sh", "-c", f"cat >> {main}/postgresql.conf", stdin=DATABASE_CONF, node="n1")
     live.ok("sh", "-c", f"cat >> {main}/pg_hba.conf", stdin=DATABASE_ACCESS, node="n1")
     live.configure(
-        DATABASE + f"primitive vip ocf:heartbeat:IPaddr2 params ip={FLOATING} cidr_netmask=24 op monitor interval=10s\n"
+        DATABASE
+        + f"primitive vip ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=10s\n"
         "colocation vip-with-db inf: vip database:Promoted\norder db-first 0: database:promote vip:start symmetrical=false\n"
         "location not-n2 database -inf: n2\nlocation not-n3 database -inf: n3\n"
     )
@@ -484,7 +485,7 @@ def test_r7_a_replicated_database_fails_over_and_the_old_one_comes_back_as_a_rep
     # As its agent wants it, the old one must not come back by itself with what the others do not have.
     live.crm("node", "standby", "n1")
     live.lab.power_on("n1")
-    live.stack.all_online(live.lab)
+    live.stack.wait_until_online(live.lab)
     _postgres(
         live,
         "n1",

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from quorate.lab import LaboratoryError
-from quorate.lab.stacks import FLOATING, StackError
+from quorate.lab.stacks import VIRTUAL_IP, StackError
 
 from .daily_cluster import ADDRESS, PATIENCE, SETTINGS, Daily
 
@@ -28,14 +28,14 @@ class Pair(Daily):
     def serve_on(self, node: str) -> None:
         """Whole, by the settings of the first day, and the address is on `node`."""
         for each in NODES:
-            self.lab.heal(each)
+            self.lab.restore_network(each)
         self.begin(ADDRESS.replace("n2", node))
         self.until(f"{node} serves", lambda: self.holders() == [node])
 
     def waits(self, node: str) -> bool:
         """It runs, alone, and says for whom it waits."""
         status = self.lab.run(node, ["quorate", "status"], check=False).stdout
-        return "WAITING FOR n" in status and self.stack.online(self.lab, node) == {node}
+        return "WAITING FOR n" in status and self.stack.online_nodes(self.lab, node) == {node}
 
 
 @pytest.fixture(scope="module")
@@ -48,7 +48,7 @@ def pair() -> Iterator[Pair]:
 def judged(pair: Pair, case: Callable[[], None]) -> None:
     try:
         case()
-        assert [each for each in pair.lab.double_holders(FLOATING) if each[1].begin >= pair.began] == []
+        assert [each for each in pair.lab.overlapping_holdings(VIRTUAL_IP) if each[1].begin >= pair.began] == []
         assert pair.fenced() == []
     except (AssertionError, LaboratoryError, StackError) as error:
         raise AssertionError(f"{error}\n{pair.lab.events()[-12:]}\n{pair.story()}") from error
@@ -58,14 +58,14 @@ def test_stopped_unplugged_and_started_it_leaves_the_other_alone(pair: Pair) -> 
     def case() -> None:
         pair.serve_on("n2")
         pair.stop("n1")
-        pair.lab.cut("n1")
+        pair.lab.cut_network("n1")
         pair.start("n1")
         pair.until("n1 waits", lambda: pair.waits("n1"))
         time.sleep(PATIENT_S)
         assert pair.waits("n1")
         assert pair.holders() == ["n2"]
-        pair.lab.heal("n1")
-        pair.stack.all_online(pair.lab, timeout=PATIENCE)
+        pair.lab.restore_network("n1")
+        pair.stack.wait_until_online(pair.lab, timeout=PATIENCE)
 
     judged(pair, case)
 
@@ -82,12 +82,12 @@ def test_a_new_port_in_both_files_and_one_node_after_the_other(pair: Pair) -> No
             )
         pair.stop("n1")
         pair.start("n1")
-        pair.until("n1 is up", lambda: pair.stack.online(pair.lab, "n1"))
+        pair.until("n1 is up", lambda: pair.stack.online_nodes(pair.lab, "n1"))
         time.sleep(PATIENT_S)
         assert pair.holders() == ["n2"]
         pair.stop("n2")
         pair.start("n2")
-        pair.stack.all_online(pair.lab, timeout=PATIENCE)
+        pair.stack.wait_until_online(pair.lab, timeout=PATIENCE)
         pair.until("it is served again", lambda: len(pair.holders()) == 1)
 
     judged(pair, case)

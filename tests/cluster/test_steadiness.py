@@ -8,8 +8,8 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack, web_server_files
-from quorate.lab.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 
 from .steadiness_helpers import MINUTES, busy_cores  # noqa: F401 - fixtures
 
@@ -20,13 +20,13 @@ NODES = ("n1", "n2", "n3")
 
 def test_no_false_loss_of_membership(busy_cores: None) -> None:  # noqa: F811
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
-    with Laboratory(stack.plan(NODES, observe=[FLOATING], files=web_server_files())) as lab:
+    with Laboratory(stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files())) as lab:
         lab.power_on()
-        stack.all_online(lab)
-        stack.configure(lab, "n1", web(NODES))
-        stack.runs(lab, "n1", ["power", *WEB_RESOURCES])
+        stack.wait_until_online(lab)
+        stack.configure(lab, "n1", web_group_configuration(NODES))
+        stack.wait_until_running(lab, "n1", ["power", *WEB_RESOURCES])
         time.sleep(3)
         before = {node: len(stack.logs(lab, node).splitlines()) for node in NODES}
         began = boottime_ns()

@@ -130,11 +130,12 @@ def test_a_shared_helper_lives_on_and_is_reported_everywhere_until_it_exits(clus
     cluster.until("the helper in the status", lambda: reports("crm_mon -1") == {True})
     assert reports("quorate status", "quorate explain", f"quorate explain {first}", "quorate doctor") == {True}
     for member in MEMBERS if node != FAR else ():  # one of them is the DC
-        killed = cluster.lab.signal(member, signal.SIGKILL, *cluster.stack.manager)
+        killed = cluster.lab.signal(member, signal.SIGKILL, *cluster.stack.manager_patterns)
         cluster.until(
-            "a new manager", lambda m=member, old=killed: set(cluster.lab.pids(m, *cluster.stack.manager)) - set(old)
+            "a new manager",
+            lambda m=member, old=killed: set(cluster.lab.pids(m, *cluster.stack.manager_patterns)) - set(old),
         )
-        cluster.stack.all_online(cluster.lab, MEMBERS)
+        cluster.stack.wait_until_online(cluster.lab, MEMBERS)
         output(cluster, member, "sleep 3; crm_resource --wait")
         cluster.until("the helper in the status again", lambda: reports("crm_mon -1") == {True})
     cluster.crm("-w", "resource", "stop", second)

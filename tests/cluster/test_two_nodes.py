@@ -14,8 +14,14 @@ import pytest
 
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
-from quorate.lab.stacks.configuration import WEB_RESOURCES, Configuration, address, power, server
+from quorate.lab.stacks import VIRTUAL_IP, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks.configuration import (
+    WEB_RESOURCES,
+    Configuration,
+    fence_device_primitive,
+    nginx_primitive,
+    virtual_ip_primitive,
+)
 
 from .rounds import cuts, tell
 
@@ -31,25 +37,28 @@ class Pair:
     def __init__(self, stack: QuorateStack) -> None:
         self.stack = stack
         self.silenced_at = 0
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
-        plan = self.stack.plan(NODES, observe=[FLOATING], files=web_server_files(), two_node=True)
+        plan = self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files(), two_node=True)
         text, mode = plan.files["/etc/quorate/quorate.toml"]
         files = {**plan.files, "/etc/quorate/quorate.toml": (text.replace("wait_for_all = false\n", ""), mode)}
         self.lab = Laboratory(dataclasses.replace(plan, files=files, switch_delay_s=SWITCH_S))
         try:
             self.lab.power_on()
-            self.stack.all_online(self.lab, NODES)
+            self.stack.wait_until_online(self.lab, NODES)
             self.stack.configure(
                 self.lab,
                 "n1",
                 Configuration(
                     properties={},
-                    resources=(power(NODES), f'<group id="web">{address()}{server()}</group>'),
+                    resources=(
+                        fence_device_primitive(NODES),
+                        f'<group id="web">{virtual_ip_primitive()}{nginx_primitive()}</group>',
+                    ),
                     defaults={"resource-stickiness": "200"},
                 ),
             )
-            self.lab.client_start(FLOATING)
+            self.lab.start_client(VIRTUAL_IP)
         except BaseException:
             self.lab.close()
             raise
@@ -57,19 +66,19 @@ class Pair:
     def settle(self) -> str:
         """Everything whole again: the node that serves."""
         for node in NODES:
-            self.lab.heal(node)
+            self.lab.restore_network(node)
         since, self.silenced_at = self.silenced_at, 0
         rebooted = {each["node"] for each in self.since("power", since)}  # such a node speaks again by itself
         for node in (node for node in NODES if since and node not in rebooted):
             for network in self.lab.plan.networks:
-                self.lab.heal_one_way(node, network)
-        self.stack.settled(self.lab, NODES, ["power", *WEB_RESOURCES])
+                self.lab.restore_one_way(node, network)
+        self.stack.wait_until_settled(self.lab, NODES, ["power", *WEB_RESOURCES])
         return str(self.lab.await_answer(boottime_ns(), 60).answer)
 
     def cut_all(self, number: int) -> str:
         if number % 2:
             for node in NODES if number % 4 == 1 else reversed(NODES):
-                self.lab.cut(node)
+                self.lab.cut_network(node)
             return "every cable pulled"
         self.silenced_at = boottime_ns()
         for network in self.lab.plan.networks:
@@ -90,7 +99,7 @@ class Pair:
 def pair() -> Iterator[Pair]:
     pair = Pair(QuorateStack())
     yield pair
-    holders = pair.lab.double_holders(FLOATING)
+    holders = pair.lab.overlapping_holdings(VIRTUAL_IP)
     pair.lab.close()
     assert holders == []
 
@@ -108,11 +117,11 @@ def test_after_a_common_power_cut_it_is_told_for_whom_the_cluster_waits_and_one_
     def shows(*argv: str) -> bool:
         return command in lab.run(left, argv, check=False).stdout
 
-    stack.until("crm_mon names it", lambda: shows("crm_mon", "-1"))
+    stack.wait_until("crm_mon names it", lambda: shows("crm_mon", "-1"))
     for argv in (("quorate", "explain", "web"), ("quorate", "doctor"), ("quorate", "status")):
         assert shows(*argv), argv
-    stack.until("the log names it", lambda: command in stack.logs(lab, left).rpartition("The node started")[2])
-    assert not stack.running(lab, left)["address"]
+    stack.wait_until("the log names it", lambda: command in stack.logs(lab, left).rpartition("The node started")[2])
+    assert not stack.running_resources(lab, left)["address"]
     assert lab.run(left, command.split()).returncode == 0
     assert lab.await_answer(boottime_ns(), 60).answer == left
     assert command not in lab.run(left, ["crm_mon", "-1"]).stdout
@@ -125,16 +134,16 @@ def test_all_networks_are_cut_and_the_one_that_serves_is_left(pair: Pair, number
         other = next(node for node in NODES if node != serving)
         struck = boottime_ns()
         how = pair.cut_all(number)
-        pair.stack.until("one is switched off", lambda: pair.since("switch-confirmed", struck), timeout=120)
+        pair.stack.wait_until("one is switched off", lambda: pair.since("switch-confirmed", struck), timeout=120)
         tell(f"two nodes, {how}: until the other is off", (boottime_ns() - struck) / 1e9)
         time.sleep(2 * SWITCH_S)  # a shot back would have been seen by then
         assert [(each["by"], each["plug"]) for each in pair.since("switch-order", struck)] == [(serving, other)]
         assert pair.settle() == serving
-        assert pair.lab.double_holders(FLOATING) == []
+        assert pair.lab.overlapping_holdings(VIRTUAL_IP) == []
         assert {each["plug"] for each in pair.since("switch-order", struck)} == {other}
-        assert any(each.begin < struck and each.end is None for each in pair.lab.holdings(FLOATING)[serving]), (
-            "it went on serving"
-        )
+        assert any(
+            each.begin < struck and each.end is None for each in pair.lab.address_holdings(VIRTUAL_IP)[serving]
+        ), "it went on serving"
     except (AssertionError, LaboratoryError, StackError) as error:
         raise AssertionError(f"{error}\n{pair.lab.events()[-12:]}\n{pair.logs()}") from error
 
@@ -145,7 +154,7 @@ def test_on_corosync_the_node_whose_cables_are_out_does_not_win_though_it_serves
     with pair.lab:
         serving = pair.settle()
         struck = boottime_ns()
-        pair.lab.cut(serving)
-        pair.stack.until("one is switched off", lambda: pair.since("switch-confirmed", struck), timeout=120)
+        pair.lab.cut_network(serving)
+        pair.stack.wait_until("one is switched off", lambda: pair.since("switch-confirmed", struck), timeout=120)
         assert [each["plug"] for each in pair.since("switch-order", struck)] == [serving], pair.logs()
         assert "is its cable plugged in?" in pair.stack.logs(pair.lab, serving)

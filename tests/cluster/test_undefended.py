@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from quorate.lab import Laboratory
-from quorate.lab.stacks import FLOATING, QuorateStack
-from quorate.lab.stacks.configuration import Configuration, address
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
+from quorate.lab.stacks.configuration import Configuration, virtual_ip_primitive
 
 pytestmark = pytest.mark.namespaces
 
@@ -15,23 +15,25 @@ NODES = ("n1", "n2", "n3")
 
 def test_nothing_is_started_that_would_run_twice_until_the_operator_accepts_it() -> None:
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
-    with Laboratory(stack.plan(NODES, observe=[FLOATING])) as lab:
+    with Laboratory(stack.plan(NODES, observe=[VIRTUAL_IP])) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         options = {"stonith-enabled": "false", "no-quorum-policy": "ignore"}
-        stack.configure(lab, "n1", Configuration(properties=options, resources=(address(),)))
-        stack.until("it is refused", lambda: "WITHOUT ANY DEFENCE would" in lab.run("n2", ["crm_mon", "-1"]).stdout)
-        lab.cut("n3")
-        stack.until("the cut is seen", lambda: stack.online(lab, "n1") == {"n1", "n2"})
-        stack.until("the other side sees it", lambda: stack.online(lab, "n3") == {"n3"})
-        assert lab.holdings(FLOATING) == {node: [] for node in NODES}
-        lab.heal("n3")
-        stack.all_online(lab)
+        stack.configure(lab, "n1", Configuration(properties=options, resources=(virtual_ip_primitive(),)))
+        stack.wait_until(
+            "it is refused", lambda: "WITHOUT ANY DEFENCE would" in lab.run("n2", ["crm_mon", "-1"]).stdout
+        )
+        lab.cut_network("n3")
+        stack.wait_until("the cut is seen", lambda: stack.online_nodes(lab, "n1") == {"n1", "n2"})
+        stack.wait_until("the other side sees it", lambda: stack.online_nodes(lab, "n3") == {"n3"})
+        assert lab.address_holdings(VIRTUAL_IP) == {node: [] for node in NODES}
+        lab.restore_network("n3")
+        stack.wait_until_online(lab)
         lab.run("n1", ["crm", "configure", "property", "two-nodes-without-defence=accepted"])
-        stack.runs(lab, "n1", ["address"])
+        stack.wait_until_running(lab, "n1", ["address"])
         lab.run(
             "n1", ["crm", "configure", "property", "no-quorum-policy=stop"]
         )  # the part without quorum stops: that is a defence
-        stack.until("it is over", lambda: "WITHOUT ANY DEFENCE" not in lab.run("n2", ["crm_mon", "-1"]).stdout)
+        stack.wait_until("it is over", lambda: "WITHOUT ANY DEFENCE" not in lab.run("n2", ["crm_mon", "-1"]).stdout)

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab.stacks import FLOATING
+from quorate.lab.stacks import VIRTUAL_IP
 
 from .daily_cluster import Daily, told
 
@@ -49,13 +49,19 @@ def test_a_node_is_upgraded_and_nothing_moves(cluster: Daily, way: str) -> None:
         assert cluster.on("address") == ["n2"]  # as the others show it, while nobody watches it
         assert cluster.holders() == ["n2"]
         cluster.start("n2")
-        cluster.stack.all_online(cluster.lab)
+        cluster.stack.wait_until_online(cluster.lab)
         cluster.idle()
         cluster.crm("-w", *manage)
         cluster.idle()
         assert cluster.on("address") == cluster.holders() == ["n2"]
         assert (
-            len([each for each in cluster.lab.holdings(FLOATING)["n2"] if each.end is None or each.end > cluster.began])
+            len(
+                [
+                    each
+                    for each in cluster.lab.address_holdings(VIRTUAL_IP)["n2"]
+                    if each.end is None or each.end > cluster.began
+                ]
+            )
             == 1
         )
         assert cluster.fenced() == []
@@ -98,7 +104,7 @@ def test_the_whole_cluster_is_upgraded_and_who_serves_is_started_last(cluster: D
         cluster.lab.power_off("n1")
         cluster.lab.power_on("n1")
         cluster.start("n3")
-        cluster.stack.all_online(cluster.lab, ("n1", "n3"))
+        cluster.stack.wait_until_online(cluster.lab, ("n1", "n3"))
         cluster.idle()
         assert cluster.on("address") == cluster.holders() == ["n2"]
         cluster.crm("configure", "property", "maintenance-mode=false")
@@ -133,7 +139,7 @@ def test_what_is_deleted_meanwhile_is_stopped_when_the_node_is_back(cluster: Dai
         cluster.idle()
         assert cluster.holders() == ["n2"]
         cluster.start("n2")
-        cluster.stack.all_online(cluster.lab)
+        cluster.stack.wait_until_online(cluster.lab)
         cluster.crm("node", "ready", "n2")
         cluster.until("nobody has the address", lambda: cluster.holders() == [])
         assert cluster.fenced() == []

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.lab.stacks import FLOATING
+from quorate.lab.stacks import VIRTUAL_IP
 
 from .daily_cluster import Daily, told
 
@@ -23,7 +23,7 @@ primitive svc lsb:svc op monitor interval=10s
 location svc-home svc 10: n2
 """
 ADDRESS_AND_DATA = f"""\
-primitive address ocf:heartbeat:IPaddr2 params ip={FLOATING} cidr_netmask=24 meta requires=quorum op monitor interval=10s
+primitive address ocf:heartbeat:IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 meta requires=quorum op monitor interval=10s
 primitive data ocf:heartbeat:Dummy op monitor interval=10s
 location address-home address 200: n2
 location data-home data 200: n2
@@ -47,13 +47,13 @@ def test_what_requires_only_quorum_fails_over_while_fencing_fails(cluster: Daily
     with told(cluster):
         cluster.begin(ADDRESS_AND_DATA)
         cluster.until("both run on n2", lambda: cluster.holders() == cluster.on("data") == ["n2"])
-        cluster.lab.switch_mode("fail")
+        cluster.lab.set_fence_device_mode("fail")
         try:
             cluster.lab.power_off("n2")
             cluster.until("the address has moved", lambda: cluster.holders() != [])
             assert not any(has_file(cluster, node, DATA_STATE) for node in ("n1", "n3"))
         finally:
-            cluster.lab.switch_mode("ok")
+            cluster.lab.set_fence_device_mode("ok")
         cluster.until(
             "data follows after the fencing", lambda: any(has_file(cluster, node, DATA_STATE) for node in ("n1", "n3"))
         )

@@ -14,9 +14,9 @@ import pytest
 from quorate.arbiter_servers.lock_service.access import new_token, token_hash
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, Configuration, QuorateStack, StackError, web_server_files
-from quorate.lab.stacks.configuration import address, power, primitive, server
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks.configuration import fence_device_primitive, nginx_primitive, primitive, virtual_ip_primitive
+from quorate.lab.stacks.quorate import BIN_DIR
 from tests.machines import ROOT
 from tests.waiting import until
 
@@ -26,7 +26,7 @@ PLACE = "10.77.0.3"  # of the third machine, on net0
 PORT = 5482
 LEASE_MS = 4_000
 WEB = ("address", "server")
-SERVER = server().replace('timeout="60s"', 'timeout="20s"')
+SERVER = nginx_primitive().replace('timeout="60s"', 'timeout="20s"')
 FENCE_WITNESS = f"{ROOT}/agents/fence/fence_quorate_witness"
 
 Files = dict[str, tuple[str, int]]
@@ -46,15 +46,15 @@ class ThirdPartyCluster:
         node_files: dict[str, Files] | None = None,
     ) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
         plan = self.stack.plan(
-            NODES, two_node=two_node, heartbeat_networks=("net1",), observe=[FLOATING], files=web_server_files()
+            NODES, two_node=two_node, heartbeat_networks=("net1",), observe=[VIRTUAL_IP], files=web_server_files()
         )
         text, mode = plan.files["/etc/quorate/quorate.toml"]
         start = (
             f"if [ $(uname -n) = {THIRD} ]; then exec {command}; "
-            f"else exec {BIN}/quorate run --config /etc/quorate/quorate.toml; fi"
+            f"else exec {BIN_DIR}/quorate run --config /etc/quorate/quorate.toml; fi"
         )
         plan = dataclasses.replace(
             plan,
@@ -67,10 +67,10 @@ class ThirdPartyCluster:
         self.lab = Laboratory(plan)
         try:
             self.lab.power_on()
-            self.stack.all_online(self.lab, NODES)
+            self.stack.wait_until_online(self.lab, NODES)
             self.stack.configure(self.lab, "n1", configuration)
-            self.lab.client_start(FLOATING)
-            self.stack.runs(self.lab, "n1", WEB)
+            self.lab.start_client(VIRTUAL_IP)
+            self.stack.wait_until_running(self.lab, "n1", WEB)
         except BaseException as error:
             said = self.logs()
             self.lab.close()
@@ -80,10 +80,10 @@ class ThirdPartyCluster:
 
     def settle(self) -> tuple[str, str]:
         """Everything whole and served: (who serves, the other)."""
-        self.lab.switch_mode("ok")
+        self.lab.set_fence_device_mode("ok")
         for node in NODES:
-            self.lab.heal(node)
-        self.stack.settled(self.lab, NODES, WEB)
+            self.lab.restore_network(node)
+        self.stack.wait_until_settled(self.lab, NODES, WEB)
         serving = self.lab.await_answer(boottime_ns(), 30).answer
         assert serving in NODES
         return serving, next(node for node in NODES if node != serving)
@@ -109,10 +109,10 @@ class ThirdPartyCluster:
             return False
 
     def has_address(self, node: str) -> bool:
-        return any(each.end is None for each in self.lab.holdings(FLOATING)[node])
+        return any(each.end is None for each in self.lab.address_holdings(VIRTUAL_IP)[node])
 
     def taken_at(self, node: str, since: int) -> int:
-        begins = [each.begin for each in self.lab.holdings(FLOATING)[node] if each.begin > since]
+        begins = [each.begin for each in self.lab.address_holdings(VIRTUAL_IP)[node] if each.begin > since]
         assert begins, f"{node} never had the address"
         return min(begins)
 
@@ -152,13 +152,13 @@ reboot = {str(reboot).lower()}
 def web(resources: str, policy: str) -> Configuration:
     return Configuration(
         properties={"stonith-enabled": "true", "stonith-action": "off", "no-quorum-policy": policy},
-        resources=(resources, f'<group id="web">{address()}{SERVER}</group>'),
+        resources=(resources, f'<group id="web">{virtual_ip_primitive()}{SERVER}</group>'),
         defaults={"resource-stickiness": "200"},
     )
 
 
 def with_switch() -> Configuration:
-    return web(power(NODES), "stop")
+    return web(fence_device_primitive(NODES), "stop")
 
 
 def witness_files() -> tuple[Files, dict[str, Files]]:

@@ -13,8 +13,16 @@ import pytest
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack, web_server_files
-from quorate.lab.stacks.configuration import WEB_RESOURCES, Configuration, address, nvpairs, power, primitive, server
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, web_server_files
+from quorate.lab.stacks.configuration import (
+    WEB_RESOURCES,
+    Configuration,
+    fence_device_primitive,
+    nginx_primitive,
+    nvpairs,
+    primitive,
+    virtual_ip_primitive,
+)
 
 from . import truth_faults as faults
 from .disk_cluster import DiskCluster
@@ -32,18 +40,18 @@ class Pair:
 
     def __init__(self, configuration: Configuration, runs: Sequence[str] = WEB_RESOURCES) -> None:
         self.stack = QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
-        plan = self.stack.plan(NODES, observe=[FLOATING], files=web_server_files(), two_node=True)
+        plan = self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files(), two_node=True)
         text, mode = plan.files["/etc/quorate/quorate.toml"]
         files = {**plan.files, "/etc/quorate/quorate.toml": (text.replace("wait_for_all = false\n", ""), mode)}
         self.lab = Laboratory(dataclasses.replace(plan, files=files, switch_delay_s=SWITCH_S, boot_s=BOOT_S))
         self._runs = ("power", *runs)
         try:
             self.lab.power_on()
-            self.stack.all_online(self.lab, NODES)
+            self.stack.wait_until_online(self.lab, NODES)
             self.stack.configure(self.lab, "n1", configuration)
-            self.lab.client_start(FLOATING)
+            self.lab.start_client(VIRTUAL_IP)
         except BaseException:
             self.lab.close()
             raise
@@ -51,12 +59,12 @@ class Pair:
     def settle(self) -> str:
         """Everything whole again: the node that serves."""
         for node in NODES:
-            self.lab.heal(node)
+            self.lab.restore_network(node)
         self.lab.power_on()
-        self.stack.all_online(self.lab, NODES)
+        self.stack.wait_until_online(self.lab, NODES)
         for node in NODES:
             self.lab.run("n1", ["crm_standby", "-N", node, "-v", "off"])
-        self.stack.settled(self.lab, NODES, self._runs)
+        self.stack.wait_until_settled(self.lab, NODES, self._runs)
         return str(self.lab.await_answer(boottime_ns(), 60).answer)
 
     def fenced(self, since: int) -> set[str]:
@@ -79,11 +87,13 @@ class Unstoppable(Pair):
         job = primitive(
             "job", "ocf:heartbeat:Delay", {"startdelay": "0", "mondelay": "0", "stopdelay": "600"}, operations
         )
-        super().__init__(_web(f'<group id="web">{address()}{server()}{job}</group>'), (*WEB_RESOURCES, "job"))
+        super().__init__(
+            _web(f'<group id="web">{virtual_ip_primitive()}{nginx_primitive()}{job}</group>'), (*WEB_RESOURCES, "job")
+        )
         try:
             active, since = self.settle(), boottime_ns()
             self.lab.run("n1", ["crm_standby", "-N", active, "-v", "on"])
-            self.stack.until(f"{active} is fenced", lambda: self.fenced(since) == {active}, timeout=120)
+            self.stack.wait_until(f"{active} is fenced", lambda: self.fenced(since) == {active}, timeout=120)
         except BaseException:
             self.lab.close()
             raise
@@ -129,7 +139,7 @@ def switched_off(lab: Laboratory, since: int) -> set[str]:
 def _web(*resources: str, constraints: Sequence[str] = ()) -> Configuration:
     return Configuration(
         properties={},
-        resources=(power(NODES), *resources),
+        resources=(fence_device_primitive(NODES), *resources),
         constraints=tuple(constraints),
         defaults={"resource-stickiness": "200"},
     )
@@ -147,7 +157,7 @@ def _database() -> Pair:
     return Pair(
         _web(
             f'<clone id="ms"><meta_attributes id="ms-meta">{meta}</meta_attributes>{db}</clone>',
-            f'<group id="web">{address()}{server()}</group>',
+            f'<group id="web">{virtual_ip_primitive()}{nginx_primitive()}</group>',
             constraints=(
                 '<rsc_colocation id="web-with-db" rsc="web" with-rsc="ms" with-rsc-role="Promoted" score="INFINITY"/>',
                 '<rsc_order id="db-first" first="ms" first-action="promote" then="web" then-action="start"/>',
@@ -185,7 +195,10 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
 
 
 KINDS = {
-    "web": Kind(make=lambda: Pair(_web(f'<group id="web">{address()}{server()}</group>')), rows=WEB | LINKS),
+    "web": Kind(
+        make=lambda: Pair(_web(f'<group id="web">{virtual_ip_primitive()}{nginx_primitive()}</group>')),
+        rows=WEB | LINKS,
+    ),
     "lock": Kind(
         make=Locked,
         rows=WEB

@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from quorate.lab.stacks import FLOATING, QuorateStack
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack
 
 AGENTS = "/usr/lib/ocf/resource.d/heartbeat"
 NOT_PLAYED = ("the disk of ", "the clock of ")  # nodes of a laboratory share them
@@ -86,8 +86,8 @@ def isolated(*who: str) -> Strike:
         lab = ground.cluster.lab
         for each in who:
             node = ground.node(each)
-            ground.after.callback(lab.switch_reachable, node, True)
-            lab.switch_reachable(node, False)
+            ground.after.callback(lab.set_fence_device_reachable, node, True)
+            lab.set_fence_device_reachable(node, False)
             lab.cut(node)
 
     return strike
@@ -110,8 +110,8 @@ def deaf(who: str) -> Strike:
 def broken_switch(lost: str = "") -> Strike:
     def strike(ground: Ground) -> None:
         lab = ground.cluster.lab
-        ground.after.callback(lab.switch_mode, "ok")
-        lab.switch_mode("fail")
+        ground.after.callback(lab.set_fence_device_mode, "ok")
+        lab.set_fence_device_mode("fail")
         if lost:
             lab.power_off(ground.node(lost))
 
@@ -140,7 +140,7 @@ class Service(msgspec.Struct, frozen=True):
     ends: str
 
 
-ADDRESS = Service("address", "IPaddr2", f"ip address delete {FLOATING}/24 dev eth0")
+ADDRESS = Service("address", "IPaddr2", f"ip address delete {VIRTUAL_IP}/24 dev eth0")
 SERVER = Service("server", "nginx", "pkill -9 nginx")
 
 
@@ -167,8 +167,8 @@ def of_nodes() -> dict[str, Strike]:
         found |= {
             f"{node} loses power": loses_power(who),
             f"{node} hangs": hangs(who),
-            f"the manager of {node} is killed": killed(who, *QuorateStack.manager),
-            f"the engine of {node} is killed": killed(who, *QuorateStack.engine),
+            f"the manager of {node} is killed": killed(who, *QuorateStack.manager_patterns),
+            f"the engine of {node} is killed": killed(who, *QuorateStack.engine_patterns),
             f"{node} is put into standby": standby(who),
             f"{node} is cut off from every network": isolated(who),
             f"{node} receives nothing from {{{peer}}}": deaf(who),

@@ -10,10 +10,10 @@ from contextlib import contextmanager
 
 import pytest
 
-from quorate.lab import Cable, Laboratory, LaboratoryError
+from quorate.lab import Laboratory, LaboratoryError, SerialCable
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
-from quorate.lab.stacks.configuration import WEB_RESOURCES, web
+from quorate.lab.stacks import VIRTUAL_IP, QuorateCorosyncStack, QuorateStack, StackError, web_server_files
+from quorate.lab.stacks.configuration import WEB_RESOURCES, web_group_configuration
 
 NODES = ("n1", "n2", "n3")
 ENGINES = ("heartbeat", "corosync")
@@ -28,17 +28,19 @@ class Cluster:
         self.engine = engine
         self.has_failed = False  # it may be in any state: the next test takes a new one
         self.stack = QuorateCorosyncStack() if engine == "corosync" else QuorateStack()
-        if problem := self.stack.missing():
+        if problem := self.stack.missing_prerequisite():
             pytest.skip(problem)
         self._cables = (
-            () if engine == "corosync" else (Cable(name="ser0", ends={"n1": "/dev/ttyS0", "n2": "/dev/ttyS0"}),)
+            () if engine == "corosync" else (SerialCable(name="ser0", ends={"n1": "/dev/ttyS0", "n2": "/dev/ttyS0"}),)
         )
-        self.lab = Laboratory(self.stack.plan(NODES, observe=[FLOATING], files=web_server_files(), cables=self._cables))
+        self.lab = Laboratory(
+            self.stack.plan(NODES, observe=[VIRTUAL_IP], files=web_server_files(), cables=self._cables)
+        )
         try:
             self.lab.power_on()
-            self.stack.all_online(self.lab)
-            self.stack.configure(self.lab, "n1", web(NODES))
-            self.lab.client_start(FLOATING)
+            self.stack.wait_until_online(self.lab)
+            self.stack.configure(self.lab, "n1", web_group_configuration(NODES))
+            self.lab.start_client(VIRTUAL_IP)
         except BaseException:
             self.lab.close()
             raise
@@ -55,13 +57,13 @@ class Cluster:
 
     def settle(self) -> str:
         """Everything whole again and the service running: the node that serves."""
-        self.lab.switch_mode("ok")
+        self.lab.set_fence_device_mode("ok")
         for cable in self._cables:
-            self.lab.heal_cable(cable.name)
+            self.lab.restore_cable(cable.name)
         for node in NODES:
-            self.lab.heal(node)
-            self.lab.switch_reachable(node, True)
-        self.stack.settled(self.lab, NODES, ["power", *WEB_RESOURCES])
+            self.lab.restore_network(node)
+            self.lab.set_fence_device_reachable(node, True)
+        self.stack.wait_until_settled(self.lab, NODES, ["power", *WEB_RESOURCES])
         answer = self.lab.await_answer(boottime_ns(), 30).answer
         assert answer is not None
         return answer
@@ -111,7 +113,9 @@ def faults_of_takeover(cluster: Cluster, victim: str, struck: int) -> list[str]:
     outage = cluster.lab.outage(struck)
     assert outage is not None
     confirmed = cluster.confirmed_at(victim, struck)
-    taken = [each.begin for node in others for each in cluster.lab.holdings(FLOATING)[node] if each.begin >= struck]
+    taken = [
+        each.begin for node in others for each in cluster.lab.address_holdings(VIRTUAL_IP)[node] if each.begin >= struck
+    ]
     fenced = {plug for _, plug in cluster.orders_since(struck)}
     found = {
         f"the outage was {outage.duration_ns / 1e9:.2f} s": outage.duration_ns > OUTAGE_NS_MAX,
@@ -132,10 +136,10 @@ def interruptions(lab: Laboratory, serving: str, since: int) -> list[str]:
     """Why the service on this node was not the same all the time, by what the records show on a busy machine too: it kept its
     address, its server refused nobody, and no other node answered."""
     lab.await_answer(boottime_ns(), 30)
-    requests = [each for each in lab.requests() if each.began >= since]
+    requests = [each for each in lab.client_requests() if each.started_at >= since]
     answers = {each.answer for each in requests if each.answer is not None}
     refused = [each for each in requests if each.failure == "ECONNREFUSED"]
-    kept = any(each.begin < since and each.end is None for each in lab.holdings(FLOATING)[serving])
+    kept = any(each.begin < since and each.end is None for each in lab.address_holdings(VIRTUAL_IP)[serving])
     outage = lab.outage(since)
     found = {
         f"{serving} gave the address up": not kept,

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.model.cib import Cib, options_at
 from quorate.model.migration.configuration import active_nodes_by_resource, build_first_cib, configuration_differences
-from quorate.model.migration.members import Member
+from quorate.model.migration.members import ImportedNode
 from tests.conformance.shared import shared
 
 COUNT = 662  # configurations
@@ -22,7 +22,8 @@ def test_every_configuration_of_the_corpus_can_be_taken_over() -> None:
             node.get("uname", "") for node in cib.configuration.iterfind("nodes/node") if node.get("type") != "remote"
         ]
         members = [
-            Member(name=name, id=n, former_id=str(n), votes=1, addresses={}) for n, name in enumerate(names, start=1)
+            ImportedNode(name=name, id=n, former_id=str(n), votes=1, addresses={})
+            for n, name in enumerate(names, start=1)
         ]
         first = build_first_cib(cib, members, cluster="shop", version="1", engine="heartbeat")
         assert options_at(first, 0).maintenance_mode, path.name

@@ -58,12 +58,12 @@ def test_the_same_exit_codes_as_recorded(capsys: pytest.CaptureFixture[str]) -> 
     if file is None:
         pytest.skip(f"{RUNS} recorded runs are not here (set QUORATE_SHARED)")
     stack = QuorateStack()
-    if problem := stack.missing():
+    if problem := stack.missing_prerequisite():
         pytest.skip(problem)
     wrong, count = [], 0
     with Laboratory(stack.plan((NODE,))) as lab:
         lab.power_on()
-        stack.all_online(lab)
+        stack.wait_until_online(lab)
         lab.run(NODE, ["crm", "-F", "-w", "configure", "load", "replace", "-"], input=CONFIGURATION, timeout=90)
         lab.run(NODE, ["attrd_updater", "-n", "testattr", "-U", "42"])
         lab.run(NODE, ["crm_attribute", "--promotion=de2:0", "-N", NODE, "-v", "10"])

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.model.cib.grammar import SCHEMA_NAMES
+from quorate.model.cib.grammar import SCHEMA_NAME_PATTERN
 from quorate.tools.monitor import output_schema
 from tests.property import commands_peer_helpers as commands
 from tests.waiting import PATIENCE_SECONDS
@@ -116,7 +116,7 @@ def test_the_newest_schemas_are_followed(
     if not (place / ANSWERS).exists():
         pytest.skip(f"Pacemaker's schemas are not {source}: nothing is compared with them")
     names = {file.stem for file in place.glob(CIB)}
-    assert {name for name in names if not SCHEMA_NAMES.fullmatch(name)} == set()
+    assert {name for name in names if not SCHEMA_NAME_PATTERN.fullmatch(name)} == set()
     assert max(map(number, (name.partition("-")[2] for name in names if name[-1].isdigit()))) <= number(
         ROWS["pacemaker-*.rng"]
     )

@@ -14,7 +14,7 @@ from starlette.requests import Request
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from quorate.console.api.routes import routes as api
-from quorate.console.cluster import Principal, Refused
+from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.pages.routes import routes
 from quorate.console.values import Change, ConsoleAction, Done, Effects, Fencing, Proof, Status, Text, TimeLine, Why
 from quorate.console.web.page import refusal_response
@@ -31,12 +31,12 @@ class StandIn:
     def __init__(self, status: Status = samples.HEALTHY) -> None:
         self.status_now = status
         self.done: list[tuple[ConsoleAction | str, str]] = []
-        self.refuses: Refused | None = None
+        self.refuses: RequestRefused | None = None
         self.is_down = False
 
     async def status(self, who: Principal) -> Status:
         if self.is_down:
-            raise Refused(503, "no-manager", "The manager of db2 does not answer.")
+            raise RequestRefused(503, "no-manager", "The manager of db2 does not answer.")
         return self.status_now
 
     async def why(self, who: Principal, resource: str) -> Why:
@@ -48,7 +48,7 @@ class StandIn:
     async def incident(self, who: Principal, name: str) -> TimeLine:
         known = {each.id: each for each in self.status_now.incidents}
         if name not in known and name != samples.LOSS.id:
-            raise Refused(404, "no-such-incident", f"There is no incident {name}.")
+            raise RequestRefused(404, "no-such-incident", f"There is no incident {name}.")
         incident = known.get(name, samples.TIME_LINE.incident)
         incident = incident if name != samples.LOSS.id else samples.TIME_LINE.incident
         return replace(samples.TIME_LINE, incident=incident, questions=self.status_now.questions)
@@ -98,7 +98,7 @@ class StandIn:
         if self.refuses is not None:
             raise self.refuses
         if etag != self.status_now.etag and not isinstance(act, str):
-            raise Refused(412, "overtaken", "The cluster has changed.")
+            raise RequestRefused(412, "overtaken", "The cluster has changed.")
         self.done.append((act, etag))
         return Done(request=request or "1", text=Text(text="It is done", level="ok"))
 
@@ -115,7 +115,9 @@ class Entrance:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if self.is_busy:
-            refused = Refused(429, "too-many-requests", "More than 10 requests per second were sent. Wait a moment.")
+            refused = RequestRefused(
+                429, "too-many-requests", "More than 10 requests per second were sent. Wait a moment."
+            )
             return await refusal_response(Request(scope), refused)(scope, receive, send)
         while self.is_hanging:
             await asyncio.sleep(0.05)

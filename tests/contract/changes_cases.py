@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from quorate.model.engine import group
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from tests.waiting import PATIENCE_SECONDS
 
 from .driver import ChangingDriver
@@ -18,7 +18,7 @@ PAIR, TRIO = (1, 2), (1, 2, 3)
 class Talk:
     """All managers say something whenever it is asked how things stand."""
 
-    def __init__(self, driver: ChangingDriver, present: Agreed) -> None:
+    def __init__(self, driver: ChangingDriver, present: AgreedSettings) -> None:
         self.driver = driver
         self.present = present
         self.said = 0
@@ -26,7 +26,7 @@ class Talk:
         driver.configure(present)
         driver.start(*self.nodes)
         for node in self.nodes:
-            driver.request(node, group.Join(incarnation=100 + node))
+            driver.request(node, group.JoinRequest(incarnation=100 + node))
         assert driver.wait(are_in(driver, self.nodes, self.nodes), PATIENCE_SECONDS)
         self.seen = {node: len(views(driver, node)) for node in self.nodes}
 
@@ -40,13 +40,13 @@ class Talk:
             self.speak()
             self.driver.wait(lambda: False, 0.05)
 
-    def change(self, following: Agreed) -> None:
+    def change(self, following: AgreedSettings) -> None:
         """Told to one after the other."""
         self.present = msgspec.structs.replace(following, epoch=self.present.epoch + 1)
         for node in self.nodes:
-            self.driver.request(node, group.Reconfigure(agreed=self.present))
+            self.driver.request(node, group.ReconfigureRequest(settings=self.present))
             self.go_on(0.25)
-        answer = group.Reconfigured(epoch=self.present.epoch, problem="")
+        answer = group.ReconfigureReply(epoch=self.present.epoch, problem="")
         for node in self.nodes:
             assert self.driver.wait(lambda node=node: answers(self.driver, node)[-1:] == [answer], PATIENCE_SECONDS), (  # type: ignore[misc]
                 answers(self.driver, node)
@@ -74,8 +74,8 @@ class Talk:
             assert lost(self.driver, node) == [] or self.driver.has_doubts
 
 
-def answers(driver: ChangingDriver, node: int) -> list[group.Reconfigured]:
-    return [event for event in driver.events(node) if isinstance(event, group.Reconfigured)]
+def answers(driver: ChangingDriver, node: int) -> list[group.ReconfigureReply]:
+    return [event for event in driver.events(node) if isinstance(event, group.ReconfigureReply)]
 
 
 def _own(driver: ChangingDriver, node: int) -> int:
@@ -89,7 +89,7 @@ def test_a_node_is_added(driver: ChangingDriver) -> None:
     assert len(views(driver, 1)) == talk.seen[1]
     driver.configure(talk.present)
     driver.start(3)
-    driver.request(3, group.Join(incarnation=103))
+    driver.request(3, group.JoinRequest(incarnation=103))
     while not are_in(driver, TRIO, TRIO)():
         talk.go_on(0.5)
     talk.check_stayed()
@@ -123,7 +123,7 @@ def test_a_link_comes_or_goes(driver: ChangingDriver, former: tuple[int, ...], f
 
 
 def _links_up(driver: ChangingDriver, node: int) -> set[str]:
-    driver.request(node, group.StatusAsked())
+    driver.request(node, group.EngineStatusRequest())
     found = [event for event in driver.events(node) if isinstance(event, group.EngineStatus)]
     return {link.link for link in found[-1].links if link.up} if found else set()
 
@@ -144,7 +144,7 @@ def test_running_engines_take_a_changed_token(driver: ChangingDriver, times: flo
     talk.check()
 
     def counts_by_it() -> bool:
-        driver.request(1, group.StatusAsked())
+        driver.request(1, group.EngineStatusRequest())
         return any(isinstance(event, group.EngineStatus) and event.token_ms == token_ms for event in driver.events(1))
 
     assert driver.wait(counts_by_it, PATIENCE_SECONDS)
@@ -155,10 +155,10 @@ def test_settings_of_the_past_or_without_this_node_change_nothing(driver: Changi
     talk.change(talk.present)
     epoch = talk.present.epoch
     older = msgspec.structs.replace(driver.settings(TRIO, (0,), 4 * driver.token_ms), epoch=epoch - 1)
-    driver.request(1, group.Reconfigure(agreed=older))
+    driver.request(1, group.ReconfigureRequest(settings=older))
     assert driver.wait(lambda: len(answers(driver, 1)) == 2, PATIENCE_SECONDS)
-    assert answers(driver, 1)[-1] == group.Reconfigured(epoch=epoch, problem="")
+    assert answers(driver, 1)[-1] == group.ReconfigureReply(epoch=epoch, problem="")
     without = msgspec.structs.replace(driver.settings((2, 3), (0,), driver.token_ms), epoch=epoch + 1)
-    driver.request(1, group.Reconfigure(agreed=without))
+    driver.request(1, group.ReconfigureRequest(settings=without))
     assert driver.wait(lambda: len(answers(driver, 1)) == 3, PATIENCE_SECONDS)
     assert answers(driver, 1)[-1].epoch == epoch and "not in these settings" in answers(driver, 1)[-1].problem

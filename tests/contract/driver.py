@@ -16,12 +16,12 @@ from typing import Protocol
 
 import pytest
 
-from quorate.core.membership.configuration import configuration_of
+from quorate.core.membership.configuration import engine_configuration_for
 from quorate.host import clock
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation.campaigns.group.changes import NETWORKS
 from quorate.simulation.campaigns.group.changes import make_settings as agreed_settings
 from quorate.simulation.campaigns.group.cluster import EngineNode, engine_configuration
@@ -79,10 +79,12 @@ class ChangingDriver(EngineDriver, Protocol):
     has_doubts: bool  # about submissions under way when a node comes or goes
     token_ms: int
 
-    def settings(self, nodes: tuple[int, ...], links: tuple[int, ...], token_ms: int, moved: bool = False) -> Agreed:
+    def settings(
+        self, nodes: tuple[int, ...], links: tuple[int, ...], token_ms: int, moved: bool = False
+    ) -> AgreedSettings:
         """`moved`: the last link has other addresses."""
 
-    def configure(self, agreed: Agreed) -> None:
+    def configure(self, agreed: AgreedSettings) -> None:
         """With these the nodes start."""
 
 
@@ -127,7 +129,7 @@ class SimulatedDriver:
         self._network.heal()
 
     def request(self, node: int, request: group.EngineRequest) -> None:
-        self._nodes[node].request(request)
+        self._nodes[node].send_request(request)
 
     def drop_manager(self, node: int) -> None:
         self._nodes[node].on_manager_gone("dropped")
@@ -160,16 +162,18 @@ class SimulatedChanges(SimulatedDriver):
     def __init__(self, nodes: int) -> None:
         super().__init__(nodes, self.token_ms, NETWORKS)
 
-    def settings(self, nodes: tuple[int, ...], links: tuple[int, ...], token_ms: int, moved: bool = False) -> Agreed:
+    def settings(
+        self, nodes: tuple[int, ...], links: tuple[int, ...], token_ms: int, moved: bool = False
+    ) -> AgreedSettings:
         networks = {number: NETWORKS[number] for number in links}
         if moved:
             networks[links[-1]] = NETWORKS[-1]
         return agreed_settings(nodes, networks, token_ms)
 
-    def configure(self, agreed: Agreed) -> None:
+    def configure(self, agreed: AgreedSettings) -> None:
         for n, node in self._nodes.items():
             if not node.is_up and agreed.name_of(n) is not None:
-                node.configuration = configuration_of(agreed, NodeId(n))
+                node.configuration = engine_configuration_for(agreed, NodeId(n))
 
 
 class ProcessDriver:
@@ -253,8 +257,10 @@ class ProcessChanges(ProcessDriver):
         super().__init__(nodes, self.token_ms)
         self._ports = [free_port() for _ in range(3)]
 
-    def settings(self, nodes: tuple[int, ...], links: tuple[int, ...], token_ms: int, moved: bool = False) -> Agreed:
-        return Agreed(
+    def settings(
+        self, nodes: tuple[int, ...], links: tuple[int, ...], token_ms: int, moved: bool = False
+    ) -> AgreedSettings:
+        return AgreedSettings(
             cluster=self._cluster.name,
             nodes=tuple(ConfiguredNode(name=f"n{node}", id=node) for node in nodes),
             links=tuple(
@@ -271,7 +277,7 @@ class ProcessChanges(ProcessDriver):
             quorum=Quorum(),
         )
 
-    def configure(self, agreed: Agreed) -> None:
+    def configure(self, agreed: AgreedSettings) -> None:
         for node in self._cluster.nodes:
             if node.process is None and agreed.name_of(node.number) is not None:
                 self._cluster.write_settings(node, agreed)

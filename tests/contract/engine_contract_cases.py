@@ -23,8 +23,8 @@ def views(driver: EngineDriver, node: int) -> list[group.View]:
     return [event.view for event in driver.events(node) if isinstance(event, group.ViewChanged)]
 
 
-def delivered(driver: EngineDriver, node: int) -> list[group.Delivered]:
-    return [event for event in driver.events(node) if isinstance(event, group.Delivered)]
+def delivered(driver: EngineDriver, node: int) -> list[group.MessageDelivered]:
+    return [event for event in driver.events(node) if isinstance(event, group.MessageDelivered)]
 
 
 def payloads(driver: EngineDriver, node: int) -> list[bytes]:
@@ -57,20 +57,20 @@ def trio(driver: EngineDriver) -> EngineDriver:
     """Three nodes, all joined."""
     driver.start(1, 2, 3)
     for node in (1, 2, 3):
-        driver.request(node, group.Join(incarnation=100 + node))
+        driver.request(node, group.JoinRequest(incarnation=100 + node))
     assert driver.wait(are_in(driver, (1, 2, 3), (1, 2, 3)), PATIENCE_SECONDS)
     return driver
 
 
 def submit(driver: EngineDriver, node: int, token: int, payload: bytes, bulk: bool = False) -> None:
-    driver.request(node, group.Submit(token=token, payload=payload, bulk=bulk))
+    driver.request(node, group.SubmitRequest(token=token, payload=payload, bulk=bulk))
 
 
 def test_views_grow_hold_the_node_itself_and_are_the_same_everywhere(trio: EngineDriver) -> None:
     trio.kill(3)
     assert comes(trio, are_in(trio, (1, 2), (1, 2)), 10 * TOKEN)
     trio.start(3)
-    trio.request(3, group.Join(incarnation=203))
+    trio.request(3, group.JoinRequest(incarnation=203))
     assert trio.wait(are_in(trio, (1, 2, 3), (1, 2, 3)), PATIENCE_SECONDS)
     contents: dict[ViewId, tuple[object, object]] = {}
     for node in (1, 2, 3):
@@ -122,13 +122,13 @@ def test_a_message_too_long_is_the_submitters_error(trio: EngineDriver) -> None:
 def test_only_managers_that_joined_get_messages(driver: EngineDriver) -> None:
     driver.start(1, 2, 3)
     for node in (1, 2):
-        driver.request(node, group.Join(incarnation=100 + node))
+        driver.request(node, group.JoinRequest(incarnation=100 + node))
     assert driver.wait(are_in(driver, (1, 2, 3), (1, 2)), PATIENCE_SECONDS)
     submit(driver, 1, 1, b"early")
     assert driver.wait(lambda: payloads(driver, 2) == [b"early"], PATIENCE_SECONDS)
     assert views(driver, 3) == [] and delivered(driver, 3) == []
     before = views(driver, 1)[-1].id
-    driver.request(3, group.Join(incarnation=103))
+    driver.request(3, group.JoinRequest(incarnation=103))
     assert driver.wait(are_in(driver, (1, 2, 3), (1, 2, 3)), PATIENCE_SECONDS)
     after = views(driver, 1)[-1]
     assert (after.id.counter, after.id.coordinator, after.id.minor) == (
@@ -145,7 +145,7 @@ def test_only_managers_that_joined_get_messages(driver: EngineDriver) -> None:
 
 def test_leaving_takes_its_place_in_the_order_and_answers_what_is_open(trio: EngineDriver) -> None:
     submit(trio, 3, 1, b"before")
-    trio.request(3, group.Leave())
+    trio.request(3, group.LeaveRequest())
     assert trio.wait(are_in(trio, (1, 2, 3), (1, 2)), PATIENCE_SECONDS)
     assert payloads(trio, 1) == payloads(trio, 2)
     fates = len(lost(trio, 3)) + len(delivered(trio, 3))
@@ -159,7 +159,7 @@ def test_a_dead_manager_is_no_dead_node(trio: EngineDriver) -> None:
     trio.drop_manager(2)
     assert trio.wait(are_in(trio, (1, 2, 3), (1, 3)), PATIENCE_SECONDS)
     assert views(trio, 1)[-1].nodes == nodes_before
-    trio.request(2, group.Join(incarnation=999))
+    trio.request(2, group.JoinRequest(incarnation=999))
     assert trio.wait(are_in(trio, (1, 2, 3), (1, 2, 3)), PATIENCE_SECONDS)
     assert 2 not in views(trio, 1)[-1].transitional
 
@@ -224,7 +224,7 @@ def _in_last_common_view(driver: EngineDriver, node: int) -> list[bytes]:
     for event in driver.events(node):
         if isinstance(event, group.ViewChanged) and event.view.nodes == (2, 3):
             return got
-        if isinstance(event, group.Delivered):
+        if isinstance(event, group.MessageDelivered):
             got.append(event.payload)
     raise AssertionError("no view {2, 3}")
 
@@ -251,7 +251,7 @@ def test_room_is_told_and_kept(trio: EngineDriver) -> None:
 
 def test_the_status_tells_view_and_links(trio: EngineDriver) -> None:
     assert trio.wait(
-        lambda: trio.request(1, group.StatusAsked()) is None and _status(trio) is not None, PATIENCE_SECONDS
+        lambda: trio.request(1, group.EngineStatusRequest()) is None and _status(trio) is not None, PATIENCE_SECONDS
     )
     status = _status(trio)
     assert status is not None

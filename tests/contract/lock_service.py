@@ -123,7 +123,7 @@ class LockServiceProcess:
         if is_first and not state.exists():
             from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 
-            SqliteStore(state, is_first=True).close()
+            SqliteStore(state, is_first_use=True).close()
         program = ["-c", self.program] if self.program else ["-m", "quorate.cli.quorate_arbiter"]
         argv = [*before, sys.executable, *program, "run", "--config", str(self.config)]
         self.run.mkdir(exist_ok=True)

@@ -23,7 +23,7 @@ from quorate.model.files import authkey
 from quorate.model.ids import SECOND
 from quorate.model.settings import ConfiguredNode, Quorum, Settings, UdpLink
 from quorate.model.settings import corosync as corosync_conf
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 
 from .real_engines import RealCluster, RealNode
 
@@ -335,8 +335,10 @@ class CorosyncChanges(CorosyncDriver):
             for second in (10, 11, 20):
                 run("ip", "-n", self.node(node).namespace, "addr", "add", f"10.{second}.0.{node}/24", "dev", "eth0")
 
-    def settings(self, nodes: tuple[int, ...], links: tuple[int, ...], token_ms: int, moved: bool = False) -> Agreed:
-        return Agreed(
+    def settings(
+        self, nodes: tuple[int, ...], links: tuple[int, ...], token_ms: int, moved: bool = False
+    ) -> AgreedSettings:
+        return AgreedSettings(
             cluster=self.cluster.name,
             nodes=tuple(ConfiguredNode(name=f"n{node}", id=node) for node in nodes),
             links=tuple(
@@ -355,7 +357,7 @@ class CorosyncChanges(CorosyncDriver):
             quorum=Quorum(),
         )
 
-    def configure(self, agreed: Agreed) -> None:
+    def configure(self, agreed: AgreedSettings) -> None:
         for node in self.cluster.nodes:
             if node.process is None and agreed.name_of(node.number) is not None:
                 assert isinstance(node, CorosyncNode)

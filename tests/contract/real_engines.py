@@ -20,7 +20,7 @@ from quorate.model.engine import group
 from quorate.model.files import authkey
 from quorate.model.ids import SECOND
 from quorate.model.settings import UdpLink
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS
 
@@ -52,7 +52,7 @@ class RealNode:
 
     @property
     def delivered(self) -> list[tuple[int, bytes]]:
-        return [(event.sender, event.payload) for event in self.events if isinstance(event, group.Delivered)]
+        return [(event.sender, event.payload) for event in self.events if isinstance(event, group.MessageDelivered)]
 
     @property
     def diagnoses(self) -> set[str]:
@@ -91,7 +91,7 @@ class RealNode:
         self.connection.setblocking(False)
 
     def submit(self, token: int, payload: bytes, bulk: bool = False) -> None:
-        self.send(group.Submit(token=token, payload=payload, bulk=bulk))
+        self.send(group.SubmitRequest(token=token, payload=payload, bulk=bulk))
 
     def signal(self, number: signal.Signals) -> None:
         assert self.process is not None
@@ -116,7 +116,7 @@ class RealNode:
                 return
             if not data:
                 self.leave_socket()
-                self.events.append(group.EngineGone(cause="its connection ended"))
+                self.events.append(group.EngineDied(cause="its connection ended"))
                 return
             self.events += [group.decode_event(one) for one in self._reader.feed(data)]
 
@@ -193,7 +193,7 @@ class RealCluster:
             lines += [f'n{number} = "{device}"' for number, device in enumerate(self.devices, 1)]
         node.config.write_text("\n".join(lines) + "\n")
 
-    def write_settings(self, node: RealNode, agreed: Agreed) -> None:
+    def write_settings(self, node: RealNode, agreed: AgreedSettings) -> None:
         """Nodes and links of network kind as agreed; the rest of the file stays."""
         lines = node.config.read_text().splitlines()
         lines = [line for line in lines[: lines.index("[[nodes]]")] if not line.startswith("token_ms")]
@@ -213,7 +213,7 @@ class RealCluster:
             node.start()
         for node in self.nodes:
             node.connect()
-            node.send(group.Join(incarnation=1000 + node.number))
+            node.send(group.JoinRequest(incarnation=1000 + node.number))
             self.turn(0)
         everybody = tuple(node.number for node in self.nodes)
         self.until(lambda: all(node.view is not None and node.view.members == everybody for node in self.nodes))

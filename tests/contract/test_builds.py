@@ -81,7 +81,7 @@ class Installation:
         return Process(self._processes.enter_context(popen))
 
     def copies(self) -> set[Path]:
-        return {path for path in (self.package.parent / _build.COPIES).glob("*") if path.is_dir()}
+        return {path for path in (self.package.parent / _build.COPIES_DIRECTORY).glob("*") if path.is_dir()}
 
 
 @pytest.fixture
@@ -129,7 +129,7 @@ def test_a_copy_is_deleted_only_after_its_last_program_has_exited(installation: 
 def test_the_remains_of_a_crash_are_not_used(installation: Installation) -> None:
     installation.start().kill()
     (copy,) = installation.copies()
-    for name in (_build.LOCK, "quorate/host/late.py"):  # a deletion was interrupted
+    for name in (_build.LOCK_FILE, "quorate/host/late.py"):  # a deletion was interrupted
         (copy / name).unlink()
     (copy.with_name("unfinished") / "quorate").mkdir(parents=True)
     assert installation.start().evaluate(IMPORT_LATE) == "old"
@@ -152,6 +152,6 @@ def test_others_can_read_a_copy_but_neither_write_nor_lock_it(installation: Inst
     for path in (installation.package, *installation.package.rglob("*")):
         path.chmod(0o777)
     installation.start("import os; os.umask(0o077)")
-    copies = installation.package.parent / _build.COPIES
+    copies = installation.package.parent / _build.COPIES_DIRECTORY
     for path in (copies, *copies.rglob("*")):
-        assert path.stat().st_mode & 0o066 == (0 if path.name == _build.LOCK else 0o044), path
+        assert path.stat().st_mode & 0o066 == (0 if path.name == _build.LOCK_FILE else 0o044), path

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from dbus_fast import Message
 
-from quorate.host.agents.systemd_bus import MANAGER, SystemdBus, SystemdError
+from quorate.host.agents.systemd_bus import MANAGER_INTERFACE, SystemdBus, SystemdError
 
 POLICY = Path(__file__).parents[2] / "share/dbus-1/system.d/quorate.conf"
 NOBODY = 65_534
@@ -49,7 +49,7 @@ def test_no_other_user_sends_anything_to_the_manager(address: str) -> None:
     async def main() -> list[str]:
         bus, heard = SystemdBus(address), []
         with pytest.raises(SystemdError):  # there is no systemd here
-            await bus.call("/", MANAGER, "Reload", "", [])
+            await bus.call("/", MANAGER_INTERFACE, "Reload", "", [])
 
         def hear(message: Message) -> None:
             heard.extend([str(message.body[0])] if message.interface == "an.interface" else [])

@@ -40,16 +40,18 @@ class Node:
         (directory / "worker").write_text(WORKER)
 
     def answer(self, request: object) -> object:
-        assert isinstance(request, rq.Claim | rq.Release)
-        if isinstance(request, rq.Claim) and self.is_leaving:
-            return rq.Unavailable("leaving")
-        if isinstance(request, rq.Claim) and self.holder is None:
+        assert isinstance(request, rq.ClaimRequest | rq.ReleaseClaimRequest)
+        if isinstance(request, rq.ClaimRequest) and self.is_leaving:
+            return rq.UnavailableReply("leaving")
+        if isinstance(request, rq.ClaimRequest) and self.holder is None:
             self.holder = request.holder
-        elif isinstance(request, rq.Release) and self.holder == request.holder and not self.is_slow:
+        elif isinstance(request, rq.ReleaseClaimRequest) and self.holder == request.holder and not self.is_slow:
             self.holder = None
         if self.is_slow:
-            return rq.Unavailable("slow", may_take_effect=True)
-        return rq.Claimed(request.name, "" if self.holder is None else "n1", is_mine=self.holder == request.holder)
+            return rq.UnavailableReply("slow", may_take_effect=True)
+        return rq.ClaimStatus(
+            request.name, "" if self.holder is None else "n1", is_held_by_requester=self.holder == request.holder
+        )
 
     def start(self, *words: str) -> subprocess.Popen[bytes]:
         self.started.append(subprocess.Popen(words, cwd=self.directory, env=self.environment, start_new_session=True))
@@ -77,7 +79,7 @@ class Node:
         self.worker()
         asked = len(self.store.asked)
         until(lambda: self.holder is None or len(self.store.asked) > asked, "the claim is renewed")
-        assert not any(isinstance(request, rq.Release) for request in self.store.asked), (
+        assert not any(isinstance(request, rq.ReleaseClaimRequest) for request in self.store.asked), (
             "it was released while the worker ran"
         )
         (self.directory / "alive").unlink()
@@ -182,10 +184,10 @@ def test_a_name_is_released_after_a_signal_during_the_wait_for_the_answer(node: 
 def test_a_renewal_that_the_store_reads_after_the_release_is_undone(node: Node) -> None:
     def answer(request: object) -> object:
         reply = node.answer(request)
-        if isinstance(request, rq.Claim) and len(node.store.asked) > 1:
+        if isinstance(request, rq.ClaimRequest) and len(node.store.asked) > 1:
             (node.directory / "alive").unlink(missing_ok=True)
-            return rq.Unavailable("slow", may_take_effect=True)
-        if isinstance(request, rq.Release) and node.store.asked.count(request) == 1:
+            return rq.UnavailableReply("slow", may_take_effect=True)
+        if isinstance(request, rq.ReleaseClaimRequest) and node.store.asked.count(request) == 1:
             node.holder = request.holder  # the renewal takes effect now
         return reply
 
@@ -236,7 +238,9 @@ def test_a_conflict_can_be_silent_and_have_its_own_exit_code(node: Node) -> None
 def test_the_crontab_line_of_the_manual_runs_a_short_job_once(node: Node) -> None:
     line = crontab_command().replace("/usr/sbin/quorate", QUORATE).replace("/usr/local/bin/backup", "echo ran")
     assert node.shell(f"PATH=/usr/bin:/bin; {line}; {line}") == (1, "ran\n")
-    (expiry,) = [request.ttl_ms for request in node.store.asked if isinstance(request, rq.Claim) and request.ttl_ms]
+    (expiry,) = [
+        request.ttl_ms for request in node.store.asked if isinstance(request, rq.ClaimRequest) and request.ttl_ms
+    ]
     assert 3_000_000 < expiry <= 3_600_000
 
 

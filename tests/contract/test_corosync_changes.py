@@ -39,7 +39,7 @@ def test_the_only_link_keeps_its_addresses_until_corosync_starts_again(driver: C
     talk = Talk(driver, driver.settings(TRIO, (0,), driver.token_ms))
     moved = msgspec.structs.replace(driver.settings(TRIO, (0,), driver.token_ms, moved=True), epoch=1)
     for node in TRIO:
-        driver.request(node, group.Reconfigure(agreed=moved))
+        driver.request(node, group.ReconfigureRequest(settings=moved))
     assert driver.wait(lambda: all(answers(driver, node) for node in TRIO), PATIENCE_SECONDS)
     assert "cannot give link link0 other addresses" in answers(driver, 1)[0].problem
     assert "10.20.0.1" in driver.node(1).conf.with_name("corosync.conf.next").read_text()

@@ -56,12 +56,12 @@ def test_a_killed_corosync_is_told_and_everything_begins_anew(trio: CorosyncDriv
     submit(trio, 2, 1, b"before")
     assert trio.wait(lambda: payloads(trio, 2) == [b"before"], PATIENCE_SECONDS)
     trio.node(2).kill_corosync()
-    assert trio.wait(lambda: any(isinstance(event, group.EngineGone) for event in trio.events(2)), PATIENCE_SECONDS)
+    assert trio.wait(lambda: any(isinstance(event, group.EngineDied) for event in trio.events(2)), PATIENCE_SECONDS)
     assert trio.wait(are_in(trio, (1, 3), (1, 3)), 10 * TOKEN)
     submit(trio, 2, 2, b"nowhere")
     assert trio.wait(lambda: lost(trio, 2)[-1:] == [group.SubmissionLost(token=2, cause="left")], PATIENCE_SECONDS)
     trio.node(2).start_corosync()
-    trio.request(2, group.Join(incarnation=777))
+    trio.request(2, group.JoinRequest(incarnation=777))
     assert trio.wait(are_in(trio, (1, 2, 3), (1, 2, 3)), PATIENCE_SECONDS)
     assert 2 not in views(trio, 1)[-1].transitional
     submit(trio, 2, 3, b"after")
@@ -74,8 +74,8 @@ def test_all_rejoin_after_corosync_was_killed_everywhere(trio: CorosyncDriver) -
     for node in (1, 2, 3):
         trio.node(node).start_corosync()
     for node in (1, 2, 3):
-        assert trio.wait(lambda n=node: any(isinstance(e, group.EngineGone) for e in trio.events(n)), PATIENCE_SECONDS)  # type: ignore[misc]
-        trio.request(node, group.Join(incarnation=300 + node))
+        assert trio.wait(lambda n=node: any(isinstance(e, group.EngineDied) for e in trio.events(n)), PATIENCE_SECONDS)  # type: ignore[misc]
+        trio.request(node, group.JoinRequest(incarnation=300 + node))
     assert trio.wait(are_in(trio, (1, 2, 3), (1, 2, 3)), PATIENCE_SECONDS)
 
 
@@ -130,7 +130,7 @@ def test_a_node_on_the_embedded_engine_names_a_peer_on_corosync(driver: Corosync
     with open(one.directory / "stderr", "ab") as errors:
         one.process = subprocess.Popen(command, stderr=errors)
     one.connect()
-    one.send(group.Join(incarnation=1))
+    one.send(group.JoinRequest(incarnation=1))
     assert driver.wait(lambda: "other-engine" in one.diagnoses, PATIENCE_SECONDS), one.said()
     told = [event for event in one.events if isinstance(event, group.Diagnosis) and event.code == "other-engine"]
     assert told[0].peer == 2
@@ -147,7 +147,7 @@ def test_a_running_corosync_without_encryption_is_not_used(driver: CorosyncDrive
     one.start_corosync()
     one.start_engine()
     one.connect()
-    one.send(group.Join(incarnation=1))
+    one.send(group.JoinRequest(incarnation=1))
     assert driver.wait(lambda: "corosync-unsafe" in one.said(), PATIENCE_SECONDS), one.said()
     assert "without encryption" in one.said() and one.view is None
     one.conf.write_text(sound)

@@ -76,5 +76,7 @@ def test_a_release_ignores_the_event_the_signal_and_the_user(release: str, tmp_p
 def test_the_last_release_keeps_the_same_part_of_a_long_refusal(tmp_path: Path) -> None:
     message = "<nvpair/> " * 300 + "is invalid " + "<op/> " * 500
     replica = ReplicatedState(cib=Cib.empty())
-    replica.remember_fate("request", 78, message)
-    assert replica.fates["request"][1] == output_of(REFUSE, modules_of("f90bde2e", tmp_path), message).decode()
+    replica.record_request_outcome("request", 78, message)
+    assert (
+        replica.request_outcomes["request"][1] == output_of(REFUSE, modules_of("f90bde2e", tmp_path), message).decode()
+    )

@@ -224,8 +224,8 @@ def told(cluster: RealCluster, connection: socket.socket) -> list[applications.G
 def test_a_program_that_does_not_read_is_cut_and_the_manager_goes_on(lone: RealCluster, dial: Dial) -> None:
     node = lone.nodes[0]
     slow, quick = dial(), dial()
-    ask(slow, applications.GroupJoin(name="slow"))
-    ask(quick, applications.GroupJoin(name="quick"))
+    ask(slow, applications.GroupJoinRequest(name="slow"))
+    ask(quick, applications.GroupJoinRequest(name="quick"))
     lone.until(lambda: bool(quick.recv(4096)))
     large = bytes(applications.MESSAGE_BYTES_MAX)
     slow.setblocking(False)
@@ -239,7 +239,7 @@ def test_a_program_that_does_not_read_is_cut_and_the_manager_goes_on(lone: RealC
                 if not waiting:
                     token += 1
                     waiting = memoryview(
-                        frames.frame(applications.encode(applications.GroupSend(token=token, payload=large)))
+                        frames.frame(applications.encode(applications.GroupSendRequest(token=token, payload=large)))
                     )
                 waiting = waiting[slow.send(waiting) :]
         except BlockingIOError:
@@ -247,12 +247,12 @@ def test_a_program_that_does_not_read_is_cut_and_the_manager_goes_on(lone: RealC
         node.submit(token, b"the manager's")
         lone.turn(0.01)
     assert "reads too slowly" in node.said()
-    ask(quick, applications.GroupSend(token=1, payload=b"still here"))
+    ask(quick, applications.GroupSendRequest(token=1, payload=b"still here"))
     lone.until(lambda: b"still here" in quick.recv(1 << 16))
     slow.setblocking(True)
     slow.settimeout(PATIENCE_SECONDS)
     last = told(lone, slow)[-1]
-    assert isinstance(last, applications.GroupEnded) and "reads too slowly" in last.cause
+    assert isinstance(last, applications.GroupMembershipEnded) and "reads too slowly" in last.cause
     assert node.view is not None and node.view.members == (1,)
     assert {payload for _, payload in node.delivered} == {b"the manager's"}
 
@@ -262,16 +262,16 @@ def test_a_program_that_does_not_read_is_cut_and_the_manager_goes_on(lone: RealC
     [
         (b"\xff\xff\xff\xff", "a frame of"),
         (frames.frame(b"\xc1garbage"), "an invalid request"),
-        (frames.frame(group.encode(group.Submit(token=1, payload=b"as a manager"))), "an invalid request"),
+        (frames.frame(group.encode(group.SubmitRequest(token=1, payload=b"as a manager"))), "an invalid request"),
     ],
 )
 def test_a_rude_program_is_told_and_cut(lone: RealCluster, dial: Dial, rude: bytes, said: str) -> None:
     connection = dial()
-    ask(connection, applications.GroupJoin(name="rude"))
+    ask(connection, applications.GroupJoinRequest(name="rude"))
     lone.until(lambda: bool(connection.recv(4096)))
     connection.sendall(rude)
     (last,) = told(lone, connection)
-    assert isinstance(last, applications.GroupEnded) and said in last.cause
+    assert isinstance(last, applications.GroupMembershipEnded) and said in last.cause
     assert lone.nodes[0].view is not None and lone.nodes[0].connection is not None
 
 
@@ -322,7 +322,7 @@ def test_joining_waits_for_the_manager_and_ends_with_it(tmp_path: Path) -> None:
                     await groups.join("early", config=node.config)
             joining = asyncio.create_task(groups.join("early", config=node.config))
             await asyncio.sleep(0.2)
-            node.send(group.Join(incarnation=5))
+            node.send(group.JoinRequest(incarnation=5))
             member = await joining
             assert member.view.members == ("n1",)
             with pytest.raises(groups.Ended, match="another program on this node is in group early"):
@@ -350,7 +350,7 @@ def test_an_engine_told_to_end_says_so_to_its_programs(lone: RealCluster) -> Non
 
 def test_an_operator_is_answered(lone: RealCluster, dial: Dial) -> None:
     connection = dial()
-    connection.sendall(frames.frame(engine_control.encode(engine_control.KeysAsked())))
+    connection.sendall(frames.frame(engine_control.encode(engine_control.KeyStatusRequest())))
     reader = frames.FrameReader(1 << 16)
     (one,) = reader.feed(connection.recv(1 << 16))
     assert engine_control.decode_answer(one)
@@ -368,7 +368,7 @@ def test_many_idle_connections_are_cut_and_the_manager_goes_on(lone: RealCluster
     for connection in made:
         connection.close()
     late = dial()
-    ask(late, applications.GroupJoin(name="late"))
+    ask(late, applications.GroupJoinRequest(name="late"))
     lone.until(lambda: select.select([late], [], [], 0)[0] != [])
     reader = frames.FrameReader(1 << 20)
     assert isinstance(applications.decode_event(reader.feed(late.recv(4096))[0]), applications.GroupView)
@@ -377,11 +377,11 @@ def test_many_idle_connections_are_cut_and_the_manager_goes_on(lone: RealCluster
 def test_a_program_that_is_held_and_dies_costs_nothing(lone: RealCluster, dial: Dial) -> None:
     """What is not read must not wake the engine again and again when its other end is closed."""
     node = lone.nodes[0]
-    node.send(group.Leave())  # nothing is delivered: what a program sends waits
+    node.send(group.LeaveRequest())  # nothing is delivered: what a program sends waits
     waiting = dial()
-    ask(waiting, applications.GroupJoin(name="waiting"))
+    ask(waiting, applications.GroupJoinRequest(name="waiting"))
     waiting.setblocking(False)
-    one = frames.frame(applications.encode(applications.GroupSend(token=1, payload=bytes(1000))))
+    one = frames.frame(applications.encode(applications.GroupSendRequest(token=1, payload=bytes(1000))))
     try:
         while True:
             waiting.send(one)
@@ -393,7 +393,7 @@ def test_a_program_that_is_held_and_dies_costs_nothing(lone: RealCluster, dial: 
     for _ in range(10):
         lone.turn(0.05)
     assert processor_seconds(node.process.pid) - before < 0.25
-    node.send(group.Join(incarnation=77))
+    node.send(group.JoinRequest(incarnation=77))
     node.submit(1, b"still here")
     lone.until(lambda: b"still here" in [payload for _, payload in node.delivered])
 

@@ -73,10 +73,10 @@ def test_a_key_is_changed_without_losing_anybody(trio: RealCluster) -> None:
     assert code == 0 and "sends with epoch 1 and accepts 2 and 1" in said
     trio.until(lambda: "epoch 2 has not been seen on it" in key(trio, 1, "status")[1])
     trio.until(lambda: "key-epoch" in trio.nodes[1].diagnoses)  # who lacks it says so as well
-    trio.until(lambda: told(trio.nodes[0]) == group.KeyState(newest=2, sending_epoch=1, behind=(2, 3)))
+    trio.until(lambda: told(trio.nodes[0]) == group.KeyState(newest_epoch=2, sending_epoch=1, lagging_nodes=(2, 3)))
     copy(trio, 2, 3)
     assert key(trio, 2, "reload")[0] == 0
-    trio.until(lambda: told(trio.nodes[0]) == group.KeyState(newest=2, sending_epoch=1, behind=(3,)))
+    trio.until(lambda: told(trio.nodes[0]) == group.KeyState(newest_epoch=2, sending_epoch=1, lagging_nodes=(3,)))
     trio.nodes[2].signal(signal.SIGHUP)  # or so
     trio.until(lambda: all("sends with epoch 2" in key(trio, n, "status")[1].splitlines()[0] for n in (1, 2, 3)))
     trio.until(lambda: "quorate keygen --finish" in key(trio, 3, "status")[1])
@@ -85,7 +85,11 @@ def test_a_key_is_changed_without_losing_anybody(trio: RealCluster) -> None:
     for number in (1, 2, 3):
         assert key(trio, number, "reload")[0] == 0
     trio.until(lambda: all("accepts 2\n" in key(trio, n, "status")[1] for n in (1, 2, 3)))
-    trio.until(lambda: all(told(node) == group.KeyState(newest=2, sending_epoch=2, behind=()) for node in trio.nodes))
+    trio.until(
+        lambda: all(
+            told(node) == group.KeyState(newest_epoch=2, sending_epoch=2, lagging_nodes=()) for node in trio.nodes
+        )
+    )
     for node in trio.nodes:
         node.submit(1, b"under the new key")
     trio.until(lambda: all(len(node.delivered) == 3 for node in trio.nodes))
@@ -101,7 +105,7 @@ def test_a_key_is_changed_without_losing_anybody(trio: RealCluster) -> None:
     trio.configure(trio.nodes[2])
     trio.nodes[2].start()
     trio.nodes[2].connect()
-    trio.nodes[2].send(group.Join(incarnation=9))
+    trio.nodes[2].send(group.JoinRequest(incarnation=9))
     trio.until(lambda: 3 in refused_by(trio.nodes[0]) and trio.nodes[2].view is not None)
     assert trio.nodes[2].view is not None and trio.nodes[2].view.members == (3,)
     assert trio.nodes[0].view is not None and trio.nodes[0].view.members == (1, 2)
@@ -154,7 +158,7 @@ def test_a_node_with_a_key_of_its_own_gets_the_clusters_and_is_back(trio: RealCl
     key_file(third).write_text(authkey.format_key_file([authkey.AuthKey(epoch=1, secret=os.urandom(32))]))
     third.start()
     third.connect()
-    third.send(group.Join(incarnation=9))
+    third.send(group.JoinRequest(incarnation=9))
     trio.until(lambda: "wrong-key" in trio.nodes[0].diagnoses and third.view is not None and third.view.members == (3,))
     copy(trio, 3)
     code, said = key(trio, 3, "reload")
@@ -176,5 +180,5 @@ def test_an_engine_restarted_during_the_change_finds_its_way(trio: RealCluster) 
     trio.until(lambda: all("accepts 2\n" in key(trio, n, "status")[1] for n in (1, 2)))
     trio.nodes[2].start()
     trio.nodes[2].connect()
-    trio.nodes[2].send(group.Join(incarnation=9))
+    trio.nodes[2].send(group.JoinRequest(incarnation=9))
     trio.until(lambda: trio.nodes[0].view is not None and trio.nodes[0].view.members == (1, 2, 3))

@@ -17,7 +17,7 @@ import pytest
 
 from quorate.arbiter_servers.lock_service.config import EtcdConfig
 from quorate.arbiter_servers.lock_service.etcd_store import EtcdStore
-from quorate.arbiter_servers.lock_service.store import Batch, StoreContents, StoreError
+from quorate.arbiter_servers.lock_service.store import StoreContents, StoreError, WriteBatch
 from quorate.core.locks import Lock
 from tests.ports import free_port
 from tests.waiting import PATIENCE_SECONDS, until
@@ -85,27 +85,27 @@ def contents(url: str, prefix: str, run: Path | None = None) -> StoreContents:
         store.close()
 
 
-def batch(*locks: Lock, token: int = 1, is_settled: bool = False) -> Batch:
-    return Batch(locks=locks, plain_locks=(), last_token=token, is_settled=is_settled)
+def batch(*locks: Lock, token: int = 1, is_settled: bool = False) -> WriteBatch:
+    return WriteBatch(locks=locks, plain_locks=(), last_token=token, is_settled=is_settled)
 
 
 def test_what_was_written_is_read_again(tmp_path: Path, etcd: str):
     chosen = EtcdConfig(endpoints=("http://127.0.0.1:1", etcd), prefix="/again")  # the first does not answer
     store = EtcdStore(chosen, run_directory=tmp_path)
     first = store.load()
-    assert (first.locks, first.is_new) == ((), True)
+    assert (first.locks, first.is_unsettled) == ((), True)
     assert first.last_token > 1_600_000_000_000
     many = [Lock(name=f"lock-{n:03}", owner="n1", token=n + 1, lease_ms=8_000, epoch=3, lineage=2) for n in range(250)]
     last = first.last_token + 10**9
     plain = [Lock(name="p", owner="a", token=4, lease_ms=1)]
-    store.write(Batch(locks=many, plain_locks=plain, last_token=last, is_settled=True))
+    store.write(WriteBatch(locks=many, plain_locks=plain, last_token=last, is_settled=True))
     store.write(batch(Lock(name=many[0].name), token=last))  # it is forgotten
     store.close()
     found = contents(etcd, "/again", tmp_path)
     assert sorted(found.locks, key=lambda lock: lock.name) == many[1:]
     assert [lock.owner for lock in found.plain_locks] == ["a"]
-    assert (found.last_token, found.is_new) == (last, False)
-    assert contents(etcd, "/again").is_new  # without a mark
+    assert (found.last_token, found.is_unsettled) == (last, False)
+    assert contents(etcd, "/again").is_unsettled  # without a mark
 
 
 def test_who_starts_later_ends_the_former(etcd: str):
@@ -115,7 +115,7 @@ def test_who_starts_later_ends_the_former(etcd: str):
     assert [lock.owner for lock in later.load().locks] == ["n1"]
     with pytest.raises(StoreError, match="another service has started") as caught:
         former.write(batch(Lock(name="web", owner="n2", token=2, lease_ms=5)))
-    assert caught.value.is_final
+    assert caught.value.is_fatal
     later.write(batch(Lock(name="web", owner="n3", token=3, lease_ms=5)))
     assert [lock.owner for lock in contents(etcd, "/two").locks] == ["n3"]
     former.close()
@@ -139,10 +139,10 @@ def test_an_etcd_from_a_backup_ends_the_service_and_counts_as_new(tmp_path: Path
         contents(process.url, f"/other-{number}")
     with pytest.raises(StoreError, match="an old state of /old/ was restored") as caught:
         store.write(batch(Lock(name="web", owner="n2", token=last, lease_ms=5), token=last))
-    assert caught.value.is_final
+    assert caught.value.is_fatal
     store.close()
-    assert contents(process.url, "/old", tmp_path).is_new
-    assert contents(process.url, "/old", tmp_path).is_new  # it had not settled
+    assert contents(process.url, "/old", tmp_path).is_unsettled
+    assert contents(process.url, "/old", tmp_path).is_unsettled  # it had not settled
 
 
 def test_an_endpoint_that_hangs_or_does_not_tell_what_it_did_stops_nothing(tmp_path: Path, etcd: str):
@@ -160,7 +160,7 @@ def test_an_endpoint_that_hangs_or_does_not_tell_what_it_did_stops_nothing(tmp_p
         for endpoints, is_new in (((hangs, tells_nothing, etcd), True), ((tells_nothing, etcd), False)):
             chosen = EtcdConfig(endpoints=endpoints, prefix="/mute", timeout_ms=1_000)
             store = EtcdStore(chosen, run_directory=tmp_path)
-            assert store.load().is_new is is_new
+            assert store.load().is_unsettled is is_new
             store.close()
             store._gateway._endpoint_index = endpoints.index(tells_nothing)  # it is asked first again
             store.write(batch(Lock(name="web", owner="n1", token=7, lease_ms=5), is_settled=True))

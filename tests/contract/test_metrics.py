@@ -19,7 +19,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from quorate.console.metrics.drbd import DrbdState, parse_resources
 from quorate.console.metrics.page import format_durations, format_metrics
-from quorate.model.messages.protocol import OpenQuestion, StatusReply
+from quorate.model.messages.protocol import PendingDecision, StatusReply
 from tests.build import monitored
 from tests.unit.console import clusters
 from tests.unit.console.clusters import CHANGED_AT, DRBD, HEALTHY, NODE_LOST, STOPPED, facts
@@ -48,14 +48,14 @@ def page_of(reply: StatusReply, number: int) -> bytes:
 
 def troubles() -> Iterator[bytes]:
     """All that an alert is about, in clusters of their own."""
-    question = OpenQuestion(id="takeover:db2:b", node="db2", choices=("now", "no"), text="db2 was lost")
+    question = PendingDecision(id="takeover:db2:b", node="db2", choices=("now", "no"), text="db2 was lost")
     ill = msgspec.structs.replace(
         NODE_LOST,
         cluster="ill",
         rights=(),
         fences=(clusters.fence("failed"),),
         arbiters=(clusters.arbiter("silent"),),
-        questions=(question,),
+        pending_decisions=(question,),
     )
     drbd = DrbdState(resources=parse_resources(DRBD), split_brains=(("data", "0"),))
     yield format_metrics(facts(ill, missing_devices=frozenset({"/dev/shared"}), drbd=drbd))

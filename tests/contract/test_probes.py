@@ -117,7 +117,7 @@ def test_replies_that_nobody_asked_for_are_not_believed(network: Network, tmp_pa
                 asking = asyncio.create_task(one.ask(look()))
                 await asyncio.sleep(0.02)
             for number in range(300):
-                forged = bytearray(packets.echo_request(4, number * 211, number, b"\0" * packets.PAYLOAD_BYTES))
+                forged = bytearray(packets.echo_request(4, number * 211, number, b"\0" * packets.ECHO_PAYLOAD_BYTES))
                 forged[0], forged[2:4] = 0, b"\0\0"
                 forged[2:4] = packets.checksum(bytes(forged)).to_bytes(2, "big")
                 liar.sendto(bytes(forged), (address(NODE), 0))
@@ -151,7 +151,7 @@ def test_an_address_used_twice_shows_two_cards(network: Network) -> None:
 
 def test_two_links_over_one_switch_are_no_address_used_twice(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each machine answers for all its addresses by both cards."""
-    monkeypatch.setattr(link_watch, "PROBE_SECONDS", 0.5)
+    monkeypatch.setattr(link_watch, "PROBE_TIMEOUT_SECONDS", 0.5)
     second = {"node": "10.92.0.1", "gateway": "10.92.0.2"}
     for machine, own in second.items():
         there = network.namespace(machine)

@@ -94,7 +94,7 @@ def test_a_manager_that_dies_leaves_the_members_while_its_node_stays(tmp_path: P
         view = cluster.nodes[0].view
         assert view is not None and view.nodes == (1, 2, 3)
         cluster.nodes[1].connect()
-        cluster.nodes[1].send(group.Join(incarnation=2000))
+        cluster.nodes[1].send(group.JoinRequest(incarnation=2000))
         cluster.until(lambda: members(cluster, 1, 2, 3))
 
 
@@ -105,8 +105,8 @@ def test_a_manager_whose_stamp_is_old_is_absent_until_it_stamps_and_joins_again(
         node.is_stamping = False
         cluster.until(lambda: members(cluster, 2))
         node.is_stamping = True
-        cluster.until(lambda: any(isinstance(event, group.EngineGone) for event in node.events))
-        node.send(group.Join(incarnation=1001))
+        cluster.until(lambda: any(isinstance(event, group.EngineDied) for event in node.events))
+        node.send(group.JoinRequest(incarnation=1001))
         cluster.until(lambda: members(cluster, 1, 2))
         view = cluster.nodes[1].view
         assert view is not None and (view.nodes, view.members) == ((1, 2), (1, 2))
@@ -121,7 +121,7 @@ def test_a_killed_engine_is_lost_after_the_token_and_comes_back(tmp_path: Path) 
         assert clock.now() - began > 0.8 * cluster.token_ms * MILLISECOND
         cluster.nodes[0].start()
         cluster.nodes[0].connect()
-        cluster.nodes[0].send(group.Join(incarnation=3000))
+        cluster.nodes[0].send(group.JoinRequest(incarnation=3000))
         cluster.until(lambda: members(cluster, 1, 2, 3))
 
 
@@ -199,7 +199,7 @@ def test_a_node_of_a_release_that_shares_no_version_is_named_on_both_sides(tmp_p
             node.start()
         for node in cluster.nodes:
             node.connect()
-            node.send(group.Join(incarnation=1000 + node.number))
+            node.send(group.JoinRequest(incarnation=1000 + node.number))
         cluster.until(lambda: members(cluster, 1, 2) and all("version" in node.diagnoses for node in cluster.nodes))
         assert new.view is None or new.view.members == (3,)
 
@@ -210,7 +210,7 @@ def test_a_node_with_another_key_is_named(tmp_path: Path) -> None:
         for node in cluster.nodes:
             node.start()
             node.connect()
-            node.send(group.Join(incarnation=node.number))
+            node.send(group.JoinRequest(incarnation=node.number))
         cluster.until(lambda: members(cluster, 1, 2) and "wrong-key" in cluster.nodes[0].diagnoses)
         view = cluster.nodes[2].view
         assert view is None or view.nodes == (3,)
@@ -313,7 +313,7 @@ def test_a_peer_that_speaks_something_else_is_named(tmp_path: Path) -> None:
         node = cluster.nodes[0]
         node.start()
         node.connect()
-        node.send(group.Join(incarnation=1))
+        node.send(group.JoinRequest(incarnation=1))
         with (
             socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as other,
             socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as anybody,

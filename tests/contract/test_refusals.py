@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from quorate.host.manager.icmp_refusals import IcmpRefusalListener, parse_refusal, parse_refusal6
+from quorate.host.manager.icmp_refusals import IcmpRefusalListener, parse_ipv4_refusal, parse_ipv6_refusal
 from quorate.model.engine import group
 from quorate.model.settings import UdpLink
 
@@ -55,5 +55,5 @@ def test_a_kernel_without_an_engine_is_heard_and_a_busy_port_is_not(version: int
 
 @pytest.mark.parametrize("length", range(0, 60, 3))
 def test_what_is_cut_short_says_nothing(length: int) -> None:
-    assert parse_refusal(b"\x45" + bytes(length)) is None
-    assert parse_refusal6(b"\x01\x04" + bytes(min(length, 40))) is None
+    assert parse_ipv4_refusal(b"\x45" + bytes(length)) is None
+    assert parse_ipv6_refusal(b"\x01\x04" + bytes(min(length, 40))) is None

@@ -40,7 +40,7 @@ def nobody_looks_on() -> Iterator[None]:
 
 def look_at(pid: int, service: tuple[int, ...] = ()) -> WaitSample:
     """It may hang afterwards, where a file system does."""
-    program = subprocess.Popen(sampler_argv(SampleTarget(pid, processes=service), 1.0), stdout=subprocess.PIPE)
+    program = subprocess.Popen(sampler_argv(SampleTarget(pid, service_pids=service), 1.0), stdout=subprocess.PIPE)
     assert program.stdout is not None
     with program.stdout:
         found = decode_sample(program.stdout.readline())

@@ -122,7 +122,7 @@ class Talk:
             reader, writer = self._streams
             writer.write(frames.frame(rq.encode(rq.NumberedRequest(1, request))))  # type: ignore[arg-type]
             async with asyncio.timeout(8):
-                return rq.decode_answer(await frames.read(reader, rq.FRAME_BYTES_MAX)).answer
+                return rq.decode_reply(await frames.read(reader, rq.FRAME_BYTES_MAX)).reply
         except (OSError, EOFError):
             self.close()
             raise
@@ -157,9 +157,9 @@ class Client:
         try:
             answer = await self._talk.ask(request)
         except (OSError, EOFError):
-            answer = rq.Unavailable("lost", may_take_effect=True)
+            answer = rq.UnavailableReply("lost", may_take_effect=True)
             await asyncio.sleep(0.05)
-        if isinstance(answer, rq.Unavailable):
+        if isinstance(answer, rq.UnavailableReply):
             if answer.may_take_effect and operation != "look":
                 self._note(key, operation, called, "none", token=self._tokens[key])
                 self._tokens[key] = 0  # a look will tell
@@ -180,7 +180,7 @@ class Client:
 
     async def _take(self, key: bytes) -> None:
         do = Transaction((Compare(key, "created", 0),), (Put(key, self.name.encode()),))
-        answer, called = await self._ask(key, "acquire", rq.Do(do))
+        answer, called = await self._ask(key, "acquire", rq.TransactionRequest(do))
         if isinstance(answer, rq.TransactionDone) and answer.succeeded:
             self._tokens[key] = answer.revision
             self._note(key, "acquire", called, "granted", told=answer.revision)
@@ -188,14 +188,14 @@ class Client:
     async def _give_back(self, key: bytes) -> None:
         token = self._tokens[key]
         answer, called = await self._ask(
-            key, "release", rq.Do(Transaction((Compare(key, "created", token),), (Delete(key),)))
+            key, "release", rq.TransactionRequest(Transaction((Compare(key, "created", token),), (Delete(key),)))
         )
         if isinstance(answer, rq.TransactionDone):
             self._tokens[key] = 0
             self._note(key, "release", called, "released" if answer.succeeded else "lost", token=token)
 
     async def _look(self, key: bytes) -> None:
-        answer, called = await self._ask(key, "look", rq.Read(key))
+        answer, called = await self._ask(key, "look", rq.ReadRequest(key))
         if not isinstance(answer, rq.ReadResult):
             return
         if not answer.rows:
@@ -204,16 +204,16 @@ class Client:
             return
         row = answer.rows[0][1]
         if row.value == self.name.encode():
-            self._tokens[key] = row.created
-            self._note(key, "renew", called, "granted", token=row.created, told=row.created)
+            self._tokens[key] = row.create_revision
+            self._note(key, "renew", called, "granted", token=row.create_revision, told=row.create_revision)
         else:
-            self._note(key, "acquire", called, "held", told=row.created, holder=row.value.decode())
+            self._note(key, "acquire", called, "held", told=row.create_revision, holder=row.value.decode())
 
 
 async def is_open(node: StoreNode) -> bool:
     talk = Talk(node)
     try:
-        looks = await talk.ask(rq.AskState())
+        looks = await talk.ask(rq.StoreStateRequest())
     except (OSError, EOFError):
         return False
     finally:
@@ -241,7 +241,7 @@ async def lose_power(nodes: list[StoreNode], victim: StoreNode, ahead: int) -> N
 
     while not await asyncio.to_thread(is_lost):
         await asyncio.sleep(0.2)
-    confirmed = protocol.FenceConfirmed(
+    confirmed = protocol.ConfirmFencingRequest(
         serial=2, user="", request=f"{victim.name}-{victim.boot}", target=victim.name, forced=True
     )
     await asyncio.to_thread(other.ask, confirmed)
@@ -327,8 +327,8 @@ async def claimed(node: StoreNode, names: list[str]) -> dict[str, str]:
     async def program() -> None:
         talk = Talk(node)
         for name in left:
-            while not isinstance(answer := await talk.ask(rq.Claim(name)), rq.Claimed):
-                assert isinstance(answer, rq.Unavailable), answer  # too many at once
+            while not isinstance(answer := await talk.ask(rq.ClaimRequest(name)), rq.ClaimStatus):
+                assert isinstance(answer, rq.UnavailableReply), answer  # too many at once
                 await asyncio.sleep(0.1)
             owners[name] = answer.node
         talk.close()

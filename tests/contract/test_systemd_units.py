@@ -252,11 +252,11 @@ def test_a_unit_that_ends_by_itself_is_told_until_the_cluster_stops_it(rig: Syst
         rig.web.emit_properties_changed({"SubState": "exited"})
         rig.web.active = "failed"
         rig.web.emit_properties_changed({"ActiveState": "failed"})
-        assert await rig.told() == ev.ServiceStopHint(about="service", name="web", has_crashed=True)
+        assert await rig.told() == ev.ServiceStopHint(subject_kind="service", name="web", has_crashed=True)
         rig.web.emit_properties_changed({"ActiveState": "deactivating"})
-        assert await rig.told() == ev.ServiceStopHint(about="service", name="web")
+        assert await rig.told() == ev.ServiceStopHint(subject_kind="service", name="web")
         rig.web.emit_properties_changed({"ActiveState": "inactive"})
-        assert await rig.told() == ev.ServiceStopHint(about="service", name="web", was_stopped=True)
+        assert await rig.told() == ev.ServiceStopHint(subject_kind="service", name="web", was_stopped=True)
         assert (await rig.run("monitor")).rc == 7
         assert (await rig.run("start")).rc == 0
         assert (await rig.run("stop")).rc == 0

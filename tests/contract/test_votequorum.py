@@ -51,7 +51,7 @@ def make() -> Iterator[Make]:
             driver.cluster.start_arbiter()
         driver.start(*range(1, nodes + 1))
         for node in range(1, nodes + 1):
-            driver.request(node, group.Join(incarnation=node))
+            driver.request(node, group.JoinRequest(incarnation=node))
         assert driver.wait(says(driver, range(1, nodes + 1), range(1, nodes + 1), False), 30), told(driver)
         for node in range(1, nodes + 1):
             if "device" in quorum:
@@ -68,7 +68,7 @@ def says(driver: CorosyncDriver, at: range, nodes: range, vetoed: bool) -> Calla
 
     def check() -> bool:
         latest = [views(driver, node)[-1:] for node in at]
-        return all(each and (each[0].nodes, each[0].vetoed) == (tuple(nodes), vetoed) for each in latest)
+        return all(each and (each[0].nodes, each[0].is_quorum_vetoed) == (tuple(nodes), vetoed) for each in latest)
 
     return check
 
@@ -112,7 +112,7 @@ def test_an_arbiter_that_is_added_lifts_the_veto_of_half(make: Make, has_arbiter
     )
     for following in (alone, helped) if has_arbiter else (alone,):
         for node in (driver.node(1), driver.node(2)):
-            node.conf.write_text(plan_reloads(node.conf.read_text(), present, following).final)
+            node.conf.write_text(plan_reloads(node.conf.read_text(), present, following).final_text)
         run("ip", "netns", "exec", driver.node(1).namespace, "corosync-cfgtool", "-R")
         present = following
     driver.kill(2)
@@ -131,7 +131,7 @@ def test_a_quorum_device_gives_its_vote_to_one_of_two(make: Make) -> None:
 
     def vetoes() -> list[bool]:
         latest = [views(driver, node)[-1] for node in (1, 2)]
-        return [view.vetoed for node, view in zip((1, 2), latest, strict=True) if view.nodes == (node,)]
+        return [view.is_quorum_vetoed for node, view in zip((1, 2), latest, strict=True) if view.nodes == (node,)]
 
     assert driver.wait(lambda: sorted(vetoes()) == [False, True], 60), told(driver)
     assert [driver.node(node).device.poll() for node in (1, 2)] == [None, None]

@@ -52,7 +52,7 @@ class Service:
         agent = directory / "fence_fake"
         agent.write_text(FAKE.replace("@DIR@", str(directory)))
         agent.chmod(0o755)
-        SqliteStore(directory / "state", is_first=True).close()  # nothing can be out yet
+        SqliteStore(directory / "state", is_first_use=True).close()  # nothing can be out yet
         self.tokens = {name: directory / f"{name}.token" for name in ("n1", "n2")}
         nodes = ""
         for name, path in self.tokens.items():
@@ -322,7 +322,7 @@ def test_a_witness_whose_token_goes_back_is_not_believed(service: Service) -> No
     async def scenario() -> None:
         async with service.drivers() as (one, _):
             won = await one.ask(question("n1", Operation.ACQUIRE))
-            one._highest_token = won.token + 1
+            one._highest_grant_number = won.token + 1
             again = await one.ask(question("n1", Operation.RENEW, token=won.token))
             assert again.verdict is Verdict.SILENT and "its token has gone back" in again.detail
 

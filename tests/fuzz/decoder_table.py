@@ -16,7 +16,7 @@ from quorate.model import network
 from quorate.model.entries import Position
 from quorate.model.files import authkey, remote_key
 from quorate.model.settings import Settings
-from quorate.model.settings.agreed import Agreed, pack_settings
+from quorate.model.settings.agreed import AgreedSettings, pack_settings
 from quorate.model.state import files
 from quorate.model.store import backup
 from quorate.tools.shell.language import lexer
@@ -26,7 +26,7 @@ from .values import as_bytes, as_text
 
 KEY = b"k" * 32
 SYSFS_BYTES_MAX = 4096
-HEADER = Header(disk=b"d" * 16, key=KEY, block_bytes=512, cluster="c", created=1, base_term=1, nodes=(1, 2))
+HEADER = Header(disk=b"d" * 16, key=KEY, block_bytes=512, cluster="c", created_at=1, base_term=1, nodes=(1, 2))
 CONTEXT = ParseContext(find_element=lambda id: None, resolve_agent=lambda spec: ("ocf", "heartbeat", spec))
 # Parameters beside the input, by name.
 ARGUMENTS: dict[str, Any] = {
@@ -130,8 +130,10 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "model.state.files:decode_generation": lambda module, case: module.decode_generation(1, as_bytes(case)),
     "tools.confinement.problems:parse_denials": lambda module, case: module.parse_denials(as_text(case).splitlines()),
     "tools.shell.language.lexer:split": lambda module, case: module.split(as_text(case)),
-    "tools.shell.language.lexer:lines_of": lambda module, case: module.lines_of(as_text(case)),
-    "tools.shell.language.parse:parse": lambda module, case: module.parse(lexer.split(as_text(case)) or ["a"], CONTEXT),
+    "tools.shell.language.lexer:lines_of": lambda module, case: module.logical_lines(as_text(case)),
+    "tools.shell.language.parse:parse": lambda module, case: module.parse(
+        lexer.split_line(as_text(case)) or ["a"], CONTEXT
+    ),
     "tools.shell.main:parse_command_line": lambda module, case: module.parse_command_line(_words(case)),
 }
 
@@ -364,7 +366,9 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
         b"E" + bytes(19) + b"\3\3" + bytes(6) + b"E" + bytes(8) + b"\x11" + bytes(18),
     ),
     "host.manager.icmp_refusals:parse_refusal6": (b"\1\4" + bytes(12) + b"\x11" + bytes(41),),
-    "model.settings.agreed:unpack_settings": (pack_settings(Agreed.from_settings(Settings.parse(SETTINGS, "fuzz"))),),
+    "model.settings.agreed:unpack_settings": (
+        pack_settings(AgreedSettings.from_settings(Settings.parse(SETTINGS, "fuzz"))),
+    ),
     "model.state.history:parse_lineages_comment": ("<cib/><!-- quorate-lineages 1:0123456789abcdef:2 -->\n",),
     "model.watchdog_driver:parse_limits": ("1", "60"),
     "peer_requests.console:_parse_key_pair": ("a\n-----BEGIN PRIVATE KEY-----\nb\n",),
@@ -391,7 +395,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.options.option:Option.parse": ("10", "10s", "true", "b", "50%", "-INFINITY", "PT10S"),
     "model.posix.syntax:Parser.parse": ("^(a|b[[:digit:]x-z]){1,3}c*$",),
     "model.rules.date_spec:parse_range": ("1-5",),
-    "model.settings.agreed:Agreed.parse": (Agreed.from_settings(Settings.parse(SETTINGS, "fuzz")).text,),
+    "model.settings.agreed:Agreed.parse": (AgreedSettings.from_settings(Settings.parse(SETTINGS, "fuzz")).text,),
     "model.settings.corosync:parse": ("totem {\n version: 2\n}\nnodelist {\n node {\n nodeid: 1\n }\n}\n",),
     "model.settings:Settings.parse": (SETTINGS,),
     "model.settings:Settings.parse_bytes": (SETTINGS,),
@@ -399,7 +403,9 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
         files.journal_header(1, Position(1, 1)) + files.encode_record(1, Position(1, 2), b"a"),
     ),
     "model.state.usage:parse_usage": ("4096/512/2 web=10/20/3 db=100/200/30",),
-    "model.store.backup:decode": (backup.encode({b"/a": b"b", b"/c": b"\xff"}, node="n1", taken="now", revision=1),),
+    "model.store.backup:decode": (
+        backup.encode_backup({b"/a": b"b", b"/c": b"\xff"}, node="n1", taken_at="now", revision=1),
+    ),
     "model.store.won:parse_attribute": ("10,2,,a",),
     "model.time:_parse_day": ("2024-02-29", "2024-W09-4", "2024-060"),
     "model.time:_parse_time": ("12:30:59 +01:00",),

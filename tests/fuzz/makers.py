@@ -33,9 +33,9 @@ from quorate.model.engine import applications, wire
 from quorate.model.entries import Position
 from quorate.model.files import detector
 from quorate.model.messages import enrolment
-from quorate.model.settings import OPTIONS
+from quorate.model.settings import SETTINGS_KEYS
 from quorate.model.state import files, recording
-from quorate.model.state.console import Scope
+from quorate.model.state.console import TokenScope
 from quorate.peer_requests.visitors import sessions
 
 from .decoder_table import ARGUMENTS, CIB, HEADER, KEY, SETTINGS
@@ -147,7 +147,7 @@ def _answer_token(source: Source) -> str:
 
 def _session_cookie(source: Source) -> str:
     session = sessions.Session(
-        id="a", user="root", scope=source.value(type_info(Scope), 1), began_at=1, ends_at=2, closed_at=0
+        id="a", user="root", scope=source.value(type_info(TokenScope), 1), began_at=1, ends_at=2, last_revocation_at=0
     )
     body = _base64(as_bytes(Json(_message(source, session))))
     return f"{body}.{signed.signature(body, ARGUMENTS['key'], 'session ' + ARGUMENTS['socket_id'])}"
@@ -248,7 +248,7 @@ def _packet_header(source: Source) -> bytes:
 
 
 def _enveloped(source: Source) -> bytes:
-    return applications.ENVELOPE_PREFIX + packed(source.message(applications.Enveloped))
+    return applications.ENVELOPE_PREFIX + packed(source.message(applications.EnvelopedMessage))
 
 
 def _enrolment_code(source: Source) -> str:
@@ -292,7 +292,7 @@ def _settings_tree(source: Source) -> dict[str, Any]:
     """Draw the values of a quorate.toml. Keys that the sample does not have come from the table of options."""
     tree = tomllib.loads(SETTINGS)
     for _ in range(source.pick((0, 0, 1, 2))):
-        option = source.pick(OPTIONS)
+        option = source.pick(SETTINGS_KEYS)
         table = tree.setdefault(option.table, {}) if option.table else tree
         row = table[0] if isinstance(table, list) else table
         if isinstance(row, dict):
@@ -353,6 +353,6 @@ MAKERS: dict[str, Maker] = {
     "model.state.files:decode_generation": _generation,
     "peer_requests.visitors.sessions:read_session": _session_cookie,
     "arbiter_servers.lock_service.config:parse": _document(_LOCK_SERVICE, lock_config.ArbiterConfig),
-    "arbiter_servers.witness.config:parse": _document(witness_config.EXAMPLE, witness_config.WitnessConfig),
+    "arbiter_servers.witness.config:parse": _document(witness_config.EXAMPLE_CONFIG, witness_config.WitnessConfig),
     "tools.apply.document:parse_document": _apply_document,
 }

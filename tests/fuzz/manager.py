@@ -34,7 +34,7 @@ from quorate.model.untrusted import decode_msgpack
 from quorate.simulation.campaigns.daily import configuration
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.node import SimulatedNode
-from quorate.simulation.updaters import SimulatedUpdater, TaskModel, updates_of
+from quorate.simulation.updaters import SimulatedUpdater, UpdateTaskModel, cluster_updates
 from quorate.simulation.world import World
 
 from . import decoders
@@ -302,14 +302,14 @@ def _cib() -> bytes:
 
 def check_effects(now: int, event: ev.Outer, effects: list[fx.Effect]) -> None:
     """Encode what the driver would encode, and decode what another process would decode."""
-    moments.encode([(now, event, effects)])
+    moments.encode_events([(now, event, effects)])
     for effect in effects:
         match effect:
             case fx.Report():
                 if effect.code == PART_DISABLED:
                     raise Finding(f"{PART_DISABLED} ({effect.fields.get('part')})", str(effect.fields))
                 format_report(effect.code, effect.fields)
-            case fx.Answer():
+            case fx.AnswerClient():
                 protocol.decode_answer(protocol.encode(effect.answer))
             case fx.ToRemote():
                 remote.decode_to_remote(remote.encode(effect.message))
@@ -372,12 +372,12 @@ class FuzzedCluster:
             return
         for name, place in self.cluster.all_nodes.items():
             if name != REMOTE or verb == "begin":  # or else the plan waits for the word of the remote node
-                SimulatedUpdater(self.cluster, place, TaskModel())
-        turns = tuple(update.Turn(node=name, has_work=name == REMOTE) for name in (REMOTE, *MEMBERS))
+                SimulatedUpdater(self.cluster, place, UpdateTaskModel())
+        turns = tuple(update.NodeUpdateTurn(node=name, has_work=name == REMOTE) for name in (REMOTE, *MEMBERS))
         self._ask(MEMBERS[0], protocol.UpdateChange, request="plan", verb="plan", run="u", turns=turns)
         if verb == "begin":
             self._run_until(
-                lambda: updates_of(self.cluster).run.step is update.UpdateStep.PLANNED, "the update is not planned"
+                lambda: cluster_updates(self.cluster).run.step is update.UpdateStep.PLANNED, "the update is not planned"
             )
             self._ask(MEMBERS[0], protocol.UpdateChange, request="begin", verb="begin", run="u", turns=turns)
 
@@ -442,8 +442,8 @@ class FuzzedCluster:
         ]
 
     def _live(self) -> dict[str, str]:
-        updates = updates_of(self.cluster)
-        order = updates.run.key if updates is not None and updates.run is not None else ""
+        updates = cluster_updates(self.cluster)
+        order = updates.run.order_key if updates is not None and updates.run is not None else ""
         boot = self.cluster.remotes[REMOTE].machine.boot_id
         return {"@new": self.cluster.new_request("fuzz")[1], "@boot": boot, "@order": order, "@key": self._key}
 
@@ -509,7 +509,7 @@ def _tree(message: msgspec.Struct) -> dict[str, Any]:
 
 def _event_decoder(kind: type) -> Callable[[bytes], Any]:
     """Return what makes an event of the driver. The driver hands on only text that is UTF-8."""
-    return functools.partial(decode_msgpack, kind=kind)
+    return functools.partial(decode_msgpack, value_type=kind)
 
 
 @functools.cache

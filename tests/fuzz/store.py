@@ -64,18 +64,18 @@ def _request(source: Source) -> Any:
         )
     ):
         case "watch":
-            return source.message(requests.Watch)
+            return source.message(requests.WatchRequest)
         case "wide watch":
             return {"type": "watch", "key": b"/", "end": b"\0", "since": source.pick(PLAUSIBLE["since"])}
         case "unwatch":
-            return source.message(requests.Unwatch)
+            return source.message(requests.CancelWatchRequest)
         case "write":
             return {
                 "type": "do",
                 "do": ["txn", [], [source.message(source.pick((entries.Put, entries.Delete))) for _ in range(2)], []],
             }
         case "transaction":
-            return source.message(requests.Do)
+            return source.message(requests.TransactionRequest)
         case "long":
             step = source.message(source.pick((entries.Put, entries.Delete, entries.Transaction)))
             inner = [
@@ -90,7 +90,7 @@ def _request(source: Source) -> Any:
                 "type": "do",
                 "do": Deep(source.pick((3, 7, 30, 150, 240, 330, 480, 900, 3_000)), ["txn", [], [HOLE], []]),
             }
-    return source.message(requests.Request)
+    return source.message(requests.StoreRequest)
 
 
 def _case(source: Source) -> Case:
@@ -103,23 +103,23 @@ def _case(source: Source) -> Case:
 class _Reader:
     """The client of one watch. It is owed the changes from the revision `since` on."""
 
-    request: requests.Watch
+    request: requests.WatchRequest
     since: int
-    events: list[entries.Event] = field(default_factory=list)
+    events: list[entries.KeyEvent] = field(default_factory=list)
     has_ended: bool = False
 
     def on_answer(
-        self, answer: requests.Watching | requests.WatchEvents | requests.WatchEnded | requests.Refused
+        self, answer: requests.WatchStarted | requests.WatchEvents | requests.WatchEnded | requests.RefusedReply
     ) -> None:
         if self.has_ended:
             raise Finding("an answer after the end of a watch", repr(answer)[:200])
-        received = requests.decode_answer(requests.encode(requests.Answered(1, answer))).answer
+        received = requests.decode_reply(requests.encode(requests.NumberedReply(1, answer))).reply
         msgspec.json.encode(etcd.watch_response(etcd.ResponseHeader(1, 1, 1, 1), received))
         if isinstance(received, requests.WatchEvents):
             if self.events and received.events[0].revision <= self.events[-1].revision:
                 raise Finding("a revision was split or repeated")
             self.events += received.events
-        self.has_ended = isinstance(received, requests.WatchEnded | requests.Refused)
+        self.has_ended = isinstance(received, requests.WatchEnded | requests.RefusedReply)
 
 
 class Watches:
@@ -127,13 +127,15 @@ class Watches:
 
     def __init__(self, store: Store) -> None:
         self._store, self._changes = store, watches.ChangeFeed(store.log.table)
-        self._events: list[entries.Event] = []
+        self._events: list[entries.KeyEvent] = []
         self._readers: list[_Reader] = []
         self._by_number: dict[int, _Reader] = {}
 
-    def begin(self, number: int, request: requests.Watch) -> None:
+    def begin(self, number: int, request: requests.WatchRequest) -> None:
         self.end(number)
-        self._by_number[number] = reader = _Reader(request, request.since or self._store.log.table.revision + 1)
+        self._by_number[number] = reader = _Reader(
+            request, request.start_revision or self._store.log.table.revision + 1
+        )
         self._readers.append(reader)
         with timed("store, beginning a watch"):
             self._changes.watch(number, request, reader.on_answer)
@@ -143,7 +145,7 @@ class Watches:
         if number in self._by_number:
             self._by_number.pop(number).has_ended = True
 
-    def on_changed(self, events: tuple[entries.Event, ...]) -> None:
+    def on_changed(self, events: tuple[entries.KeyEvent, ...]) -> None:
         self._events += events
         with timed("store, history"):
             self._changes.record(events)
@@ -161,7 +163,7 @@ class Watches:
             owed = [
                 event
                 for event in self._events
-                if event.revision >= reader.since and entries.is_within(event.key, key, end)
+                if event.revision >= reader.since and entries.is_key_in_range(event.key, key, end)
             ]
             if reader.events != (owed[: len(reader.events)] if reader.has_ended else owed):
                 raise Finding("a watch got other events than happened", repr(reader.request)[:200])
@@ -172,9 +174,11 @@ class Pair:
 
     def __init__(self) -> None:
         self.now, self.lease, self._number = 0, 1, 0
-        self.answers: dict[int, requests.Reply] = {}
+        self.answers: dict[int, requests.StoreReply] = {}
         self.stores = {
-            node: Store(node, other, f"boot-{node}", f"disk-{node}", entries.Image(), None, seed=7 + place, now=0)
+            node: Store(
+                node, other, f"boot-{node}", f"disk-{node}", entries.StoreSnapshot(), None, seed=7 + place, now=0
+            )
             for place, (node, other) in enumerate((NODES, NODES[::-1]))
         }
         self.watches = {node: Watches(store) for node, store in self.stores.items()}
@@ -182,7 +186,7 @@ class Pair:
         self.tick(2)
         assert all(store.is_replicating for store in self.stores.values())
 
-    def ask(self, node: str, request: requests.Request) -> requests.Reply | None:
+    def ask(self, node: str, request: requests.StoreRequest) -> requests.StoreReply | None:
         self._number += 1
         self._queue.append((node, ev.ClientRequest(self._number, request)))
         self._drain()
@@ -204,32 +208,35 @@ class Pair:
 
     def _carry_out(self, node: str, effect: fx.Effect) -> None:
         match effect:
-            case fx.Send():
+            case fx.SendStoreMessage():
                 message = peer_messages.decode(peer_messages.encode(effect.message))
                 self._queue.extend((each, ev.MessageDelivered(message, each == node)) for each in NODES)
-            case fx.Save():
+            case fx.AppendToJournal():
                 for record in effect.records:
                     entries.decode_record(entries.encode(record))
-                self._queue.append((node, ev.Saved(effect.number)))
-            case fx.Replace():
-                entries.decode_image(entries.encode(effect.image))
-                self._queue.append((node, ev.Saved(effect.number)))
-            case fx.Answer():
-                self.answers[effect.number] = requests.decode_answer(
-                    requests.encode(requests.Answered(1, effect.answer))
-                ).answer
-                self.lease = effect.answer.lease if isinstance(effect.answer, requests.Granted) else self.lease
-            case fx.Changed():
-                requests.encode(requests.Answered(1, requests.WatchEvents(effect.events)))
+                self._queue.append((node, ev.WriteCompleted(effect.write_number)))
+            case fx.RewriteStoreFiles():
+                entries.decode_snapshot(entries.encode(effect.image))
+                self._queue.append((node, ev.WriteCompleted(effect.write_number)))
+            case fx.AnswerClient():
+                self.answers[effect.request_number] = requests.decode_reply(
+                    requests.encode(requests.NumberedReply(1, effect.reply))
+                ).reply
+                self.lease = effect.reply.lease if isinstance(effect.reply, requests.LeaseReply) else self.lease
+            case fx.ChangesCommitted():
+                requests.encode(requests.NumberedReply(1, requests.WatchEvents(effect.events)))
                 self.watches[node].on_changed(effect.events)
             case fx.LogLine() if effect.code == PART_DISABLED:
                 raise Finding(PART_DISABLED, str(effect.fields))
 
 
 @functools.cache
-def _filling(keys: int) -> list[requests.Do]:
+def _filling(keys: int) -> list[requests.TransactionRequest]:
     puts = [entries.Put(b"/k%05d" % number, b"v") for number in range(keys)]
-    return [requests.Do(entries.Transaction((), tuple(puts[first : first + 100]), ())) for first in range(0, keys, 100)]
+    return [
+        requests.TransactionRequest(entries.Transaction((), tuple(puts[first : first + 100]), ()))
+        for first in range(0, keys, 100)
+    ]
 
 
 def run(case: Case) -> int:
@@ -252,11 +259,11 @@ def _run_steps(keys: int, steps: list[tuple[str, Any, int]]) -> int:
         except msgspec.MsgspecError:
             continue
         requests.is_within_prefix(request, requests.PUBLIC_PREFIX)
-        if isinstance(request, requests.Watch):
+        if isinstance(request, requests.WatchRequest):
             pair.watches[node].begin(step % WATCH_NUMBERS, request)
-        elif isinstance(request, requests.Unwatch):
+        elif isinstance(request, requests.CancelWatchRequest):
             pair.watches[node].end(request.number)
-        elif isinstance(request, get_args(requests.Request)):
+        elif isinstance(request, get_args(requests.StoreRequest)):
             pair.ask(node, request)
         else:
             continue
@@ -265,7 +272,7 @@ def _run_steps(keys: int, steps: list[tuple[str, Any, int]]) -> int:
         pair.watches[node].deliver(ticks)
     for node in NODES:
         pair.watches[node].check()
-    first, second = (pair.ask(node, requests.Read(b"\0", b"\0")) for node in NODES)
+    first, second = (pair.ask(node, requests.ReadRequest(b"\0", b"\0")) for node in NODES)
     if not isinstance(first, requests.ReadResult):
         raise Finding("the store cannot be read", repr(first))
     if first != second:

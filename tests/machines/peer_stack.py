@@ -6,20 +6,20 @@ import secrets
 import shutil
 from collections.abc import Sequence
 
-from quorate.lab import Cable, Laboratory, Plan
+from quorate.lab import Laboratory, LabPlan, SerialCable
 from quorate.lab.lab import PATH
-from quorate.lab.stacks.stack import FENCE_AGENT, Stack
+from quorate.lab.stacks.stack import FENCE_AGENT, ClusterStack
 from quorate.model.settings.corosync import format_timeout_lines
 
 from . import ROOT
 
 
-class PeerStack(Stack):
+class PeerStack(ClusterStack):
     name = "corosync+pacemaker"
-    manager = ("pacemaker-controld",)
-    engine = ("corosync", "-f")
+    manager_patterns = ("pacemaker-controld",)
+    engine_patterns = ("corosync", "-f")
 
-    def missing(self) -> str | None:
+    def missing_prerequisite(self) -> str | None:
         absent = [name for name in ("corosync", "pacemakerd", "cibadmin") if shutil.which(name, path=PATH) is None]
         if absent:
             return "The peers are not installed: as root, apt-get install --no-install-recommends corosync pacemaker pacemaker-cli-utils."
@@ -36,12 +36,12 @@ class PeerStack(Stack):
         token_ms: int = 1000,
         heartbeat_networks: Sequence[str] = ("net0", "net1"),
         networks: Sequence[str] = ("net0", "net1"),
-        cables: Sequence[Cable] = (),
+        cables: Sequence[SerialCable] = (),
         two_node: bool = False,
         observe: Sequence[str] = (),
         files: dict[str, tuple[str, int]] | None = None,
-    ) -> Plan:
-        empty = Plan(nodes=tuple(nodes), networks=tuple(networks))
+    ) -> LabPlan:
+        empty = LabPlan(nodes=tuple(nodes), networks=tuple(networks))
         node_list = ""
         for number, node in enumerate(nodes, 1):
             rings = "".join(f"    ring{k}_addr: {empty.address(node, n)}\n" for k, n in enumerate(heartbeat_networks))
@@ -55,7 +55,7 @@ class PeerStack(Stack):
             "logging {\n  to_logfile: yes\n  logfile: /var/log/corosync/corosync.log\n  to_syslog: no\n  timestamp: hires\n}\n"
         )
         boot = "corosync -f & until corosync-cfgtool -s >/dev/null 2>&1; do sleep 0.05; done; exec pacemakerd -f"
-        return Plan(
+        return LabPlan(
             nodes=tuple(nodes),
             networks=tuple(networks),
             cables=tuple(cables),

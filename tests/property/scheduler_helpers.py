@@ -8,7 +8,7 @@ from copy import deepcopy
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.tools.simulate.execution import Execution
+from quorate.tools.simulate.execution import TransitionSimulator
 
 NOW = 1_700_000_000
 AGENT = 'class="ocf" provider="pacemaker" type="{}"'
@@ -81,7 +81,7 @@ def settled(root: etree._Element) -> etree._Element:
     done = schedule(root, NOW)
     assert done.working_set is not None
     result = deepcopy(root)
-    Execution(result, done.working_set, lambda _: None, (), NOW).run(done.graph)
+    TransitionSimulator(result, done.working_set, lambda _: None, (), NOW).run(done.graph)
     return result
 
 

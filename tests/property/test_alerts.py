@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.host.alerts.journal import FILE_NAME, AlertJournal
-from quorate.host.alerts.receiver import BODY_BYTES_MAX, Exchange, Refused
+from quorate.host.alerts.receiver import BODY_BYTES_MAX, HttpExchange, Refused
 from quorate.host.alerts.runner import format_timestamp
 from quorate.model import alerts
 from quorate.model.alerts import answers
@@ -54,7 +54,9 @@ def test_every_event_is_told_to_everybody_in_order_over_any_restarts(steps: list
                 done.append((call.recipient.id, call.event.sequence))
         elif step == "kill":
             node = restarted(node, TWO)
-        elif step == "cut" and all(not isinstance(record, alerts.Queued) for record in node.kept[-int(str(what)) :]):
+        elif step == "cut" and all(
+            not isinstance(record, alerts.AlertQueued) for record in node.kept[-int(str(what)) :]
+        ):
             node.kept = node.kept[: -int(str(what))] or node.kept
             node = restarted(node, TWO)
     for _ in range(200):
@@ -85,7 +87,7 @@ HEADS = st.sampled_from([b"", b"POST /answer HTTP/1.1\r\nHost: x\r\n", b"GET /an
 
 @given(HEADS, st.lists(st.binary(max_size=400) | st.just(b"\r\n\r\n"), max_size=5))
 def test_any_bytes_are_a_request_or_are_refused(head: bytes, parts: list[bytes]) -> None:
-    exchange = Exchange()
+    exchange = HttpExchange()
     try:
         for data in (head, *parts):
             if data and (request := exchange.receive_data(data)) is not None:

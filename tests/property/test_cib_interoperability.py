@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given, settings
 from lxml import etree
 
-from quorate.model.cib import Cib, diff, patch, query
+from quorate.model.cib import Cib, apply_patchset, create_patchset, query
 from tests.property.cib_operations_helpers import plain
 from tests.property.cib_strategies import ESCAPED_VALUES, PLAIN_VALUES, documents
 
@@ -42,11 +42,11 @@ def test_their_patch_applied_by_us(old: Cib, new: Cib) -> None:
     if not without.stdout:
         return
     replica = old.copy()
-    outcome = patch(replica, with_version.stdout)
+    outcome = apply_patchset(replica, with_version.stdout)
     assert outcome.rc == 0, (outcome, with_version.stdout.decode())
     assert plain(replica) == plain(new), with_version.stdout.decode()
     replica = old.copy()
-    outcome = patch(replica, without.stdout)
+    outcome = apply_patchset(replica, without.stdout)
     assert outcome.rc == 0, (outcome, without.stdout.decode())
 
 
@@ -55,7 +55,7 @@ def test_their_patch_applied_by_us(old: Cib, new: Cib) -> None:
 def test_our_patch_applied_by_them(old: Cib, new: Cib) -> None:
     new.version = old.version
     new.root.set("epoch", str(old.version.epoch + 1))
-    changes = diff(old, new, with_digest=True)
+    changes = create_patchset(old, new, with_digest=True)
     with tempfile.TemporaryDirectory() as directory:
         first, second = Path(directory) / "old.xml", Path(directory) / "patch.xml"
         first.write_bytes(old.serialize())

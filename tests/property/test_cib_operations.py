@@ -6,9 +6,9 @@ import hypothesis.strategies as st
 from hypothesis import event, given
 from lxml import etree
 
-from quorate.model.cib import Cib, CibError, Edit, Operation, apply, diff, patch, validate
+from quorate.model.cib import Cib, CibError, Edit, Operation, apply, apply_patchset, create_patchset, validate
 from quorate.model.cib.document import Index, id_and_references
-from quorate.model.cib.patchset import reconcile
+from quorate.model.cib.patchset import reconcile_element
 from tests.examples import at_least
 from tests.property.cib_operations_helpers import plain
 from tests.property.cib_strategies import documents, operations
@@ -58,7 +58,7 @@ def test_any_operations_leave_a_valid_cib_with_the_right_version(cib: Cib, todo:
             assert cib.version > version
             assert outcome.patch is not None
             replica = before.copy()
-            result = patch(replica, outcome.patch)
+            result = apply_patchset(replica, outcome.patch)
             assert result.rc == 0, (operation, result, outcome.patch)
             assert plain(replica) == plain(cib), (operation, outcome.patch)
             assert not outcome.config_changed or result.config_changed
@@ -73,9 +73,9 @@ def test_any_operations_leave_a_valid_cib_with_the_right_version(cib: Cib, todo:
 @given(documents(), documents())
 def test_a_diff_applied_as_a_patch_gives_the_new_cib(old: Cib, new: Cib) -> None:
     text = old.serialize()
-    changes = diff(old, new)
+    changes = create_patchset(old, new)
     assert old.serialize() == text
-    outcome = patch(old, changes)
+    outcome = apply_patchset(old, changes)
     assert outcome.rc == 0, outcome
     assert plain(old) == plain(new), changes
 
@@ -85,7 +85,7 @@ def test_undo_restores_the_document_and_its_index(cib: Cib, other: Cib) -> None:
     text = cib.serialize()
     cib.ids()
     edit = Edit(cib)
-    reconcile(edit, cib.root, other.root)
+    reconcile_element(edit, cib.root, other.root)
     edit.undo()
     assert cib.serialize() == text
     assert cib.ids() == fresh_index(cib)[0]
@@ -112,7 +112,7 @@ def test_a_damaged_cib_gives_reports_and_no_crash(cib: Cib, data: st.DataObject)
         assert error.report.message
     else:
         for report in validate(damaged):
-            assert report.message and report.remedy and report.place.element
+            assert report.message and report.remedy and report.location.element
 
 
 @given(
@@ -121,5 +121,5 @@ def test_a_damaged_cib_gives_reports_and_no_crash(cib: Cib, data: st.DataObject)
 )
 def test_a_refused_patch_changes_nothing(cib: Cib, data: bytes) -> None:
     text = cib.serialize()
-    outcome = patch(cib, data)
+    outcome = apply_patchset(cib, data)
     assert outcome.rc == 0 or cib.serialize() == text

@@ -6,7 +6,7 @@ import hypothesis.strategies as st
 from hypothesis import given
 from lxml import etree
 
-from quorate.model.cib.patch_paths import INDEX_THRESHOLD, PathFinder, keys_of
+from quorate.model.cib.patch_paths import INDEX_THRESHOLD, PathFinder, index_keys
 
 NAMES = ("a", "b", "c")
 TAGS = ("x", "y-z")
@@ -56,6 +56,6 @@ def test_they_lead_to_what_xpath_finds(top: etree._Element, todo: list[tuple[str
             assert parent is not None
             parent.remove(found)
         else:
-            before = keys_of(found)
+            before = index_keys(found)
             found.set("id", name)
             finder.on_attributes_changed(found, before)

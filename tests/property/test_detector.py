@@ -8,11 +8,11 @@ from hypothesis import strategies as st
 
 from quorate.core.detector import (
     AddressObservation,
+    ClusterObservation,
+    ExpectedNodeRole,
     NodeObservation,
-    Observation,
     PluginState,
-    Role,
-    Truth,
+    ProbeAnswer,
     check_observation,
     worst_state,
 )
@@ -21,20 +21,20 @@ from quorate.model.files import keepalived as keepalived_conf
 
 MACS = [f"52:54:00:00:00:0{n}" for n in range(5)]
 VIPS = ["192.0.2.100", "2001:db8::100"]
-truths = st.sampled_from(Truth)
+truths = st.sampled_from(ProbeAnswer)
 
 
 @st.composite
-def observations(draw: st.DrawFn) -> Observation:
+def observations(draw: st.DrawFn) -> ClusterObservation:
     names = ["n1", "n2", "n3"][: draw(st.integers(1, 3))]
     nodes = tuple(
         NodeObservation(
             name=name,
-            role=draw(st.sampled_from(Role)),
+            role=draw(st.sampled_from(ExpectedNodeRole)),
             alive=draw(truths),
             macs=frozenset({MACS[number]}) if draw(st.booleans()) else frozenset(),
             services=draw(st.dictionaries(st.sampled_from(["web", "db"]), truths)),
-            holds=draw(st.dictionaries(st.sampled_from(VIPS), truths)),
+            held_addresses=draw(st.dictionaries(st.sampled_from(VIPS), truths)),
             dc=draw(st.sampled_from([None, "", *names])),
             locks=draw(st.dictionaries(st.just("lock"), truths)),
         )
@@ -49,11 +49,11 @@ def observations(draw: st.DrawFn) -> Observation:
         )
         for address in VIPS[: draw(st.integers(0, 2))]
     )
-    return Observation(nodes=nodes, addresses=addresses)
+    return ClusterObservation(nodes=nodes, addresses=addresses)
 
 
 @given(observations())
-def test_the_order_of_nodes_and_addresses_changes_nothing(seen: Observation) -> None:
+def test_the_order_of_nodes_and_addresses_changes_nothing(seen: ClusterObservation) -> None:
     turned = msgspec.structs.replace(seen, nodes=seen.nodes[::-1], addresses=seen.addresses[::-1])
     assert worst_state(check_observation(seen)) is worst_state(check_observation(turned))
     assert {(f.code, f.subject) for f in check_observation(seen)} == {
@@ -62,17 +62,17 @@ def test_the_order_of_nodes_and_addresses_changes_nothing(seen: Observation) -> 
 
 
 @given(observations())
-def test_seeing_less_never_makes_a_split_brain(seen: Observation) -> None:
+def test_seeing_less_never_makes_a_split_brain(seen: ClusterObservation) -> None:
     """Forget one fact after the other: proof only gets less."""
     if worst_state(check_observation(seen)) is PluginState.SPLIT_BRAIN:
         return
     for place, node in enumerate(seen.nodes):
         for less in (
-            msgspec.structs.replace(node, alive=Truth.UNKNOWN),
-            msgspec.structs.replace(node, holds={}),
+            msgspec.structs.replace(node, alive=ProbeAnswer.UNKNOWN),
+            msgspec.structs.replace(node, held_addresses={}),
             msgspec.structs.replace(node, dc=None),
             msgspec.structs.replace(node, locks={}),
-            msgspec.structs.replace(node, services=dict.fromkeys(node.services, Truth.UNKNOWN)),
+            msgspec.structs.replace(node, services=dict.fromkeys(node.services, ProbeAnswer.UNKNOWN)),
         ):
             nodes = (*seen.nodes[:place], less, *seen.nodes[place + 1 :])
             assert (
@@ -82,13 +82,13 @@ def test_seeing_less_never_makes_a_split_brain(seen: Observation) -> None:
 
 
 @given(observations())
-def test_a_split_brain_names_what_is_held_twice_or_beside_a_living_primary(seen: Observation) -> None:
+def test_a_split_brain_names_what_is_held_twice_or_beside_a_living_primary(seen: ClusterObservation) -> None:
     for finding in check_observation(seen):
         if finding.code in ("two-holders", "two-dcs", "two-lock-holders"):
             assert len(set(finding.nodes)) >= 2
         if finding.code == "split-brain":
             primary = next(node for node in seen.nodes if node.name == finding.nodes[1])
-            assert primary.alive is Truth.YES and set(primary.services.values()) <= {Truth.YES}
+            assert primary.alive is ProbeAnswer.YES and set(primary.services.values()) <= {ProbeAnswer.YES}
 
 
 WORDS = ["vrrp_instance", "web", "{", "}", "virtual_router_id", "51", "state", "MASTER", "priority", "virtual_ipaddress", "\n",

@@ -11,12 +11,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.core.arbitration import disk_format as form
-from quorate.core.arbitration.disk_format import Fault, Header, Letter, Record, Value
+from quorate.core.arbitration.disk_format import Fault, Header, LeaseHolder, Letter, Record
 from tests.examples import at_least
 
 KEY, OTHER_KEY = form.derive_key(b"k" * 32), form.derive_key(b"x" * 32)
 U32, U64, ID = st.integers(0, 2**32 - 1), st.integers(0, 2**64 - 1), st.binary(min_size=16, max_size=16)
-VALUES = st.builds(Value, slot=st.integers(0, 255), boot=ID, epoch=U64, lineage=U64)
+VALUES = st.builds(LeaseHolder, slot=st.integers(0, 255), boot=ID, epoch=U64, lineage=U64)
 RECORDS = st.builds(
     Record,
     node_id=U32,
@@ -49,7 +49,7 @@ SIZES = st.sampled_from(form.BLOCK_SIZES)
 
 
 def header(block_bytes: int = 512, cluster: str = "c", disk: bytes = b"d" * 16, key: bytes = b"o" * 32) -> Header:
-    return Header(disk=disk, key=key, block_bytes=block_bytes, cluster=cluster, created=0, base_term=1, nodes=(1, 2))
+    return Header(disk=disk, key=key, block_bytes=block_bytes, cluster=cluster, created_at=0, base_term=1, nodes=(1, 2))
 
 
 @given(RECORDS, st.integers(0, 31), SIZES)
@@ -71,7 +71,7 @@ def test_a_letter_comes_back_as_it_was(
 
 @given(st.lists(st.integers(1, 2**31), min_size=1, max_size=32, unique=True), U64, U64, SIZES)
 def test_a_header_comes_back_as_it_was_from_either_copy(nodes: list[int], created: int, term: int, size: int) -> None:
-    made = msgspec.structs.replace(header(size), created=created, base_term=term, nodes=tuple(nodes))
+    made = msgspec.structs.replace(header(size), created_at=created, base_term=term, nodes=tuple(nodes))
     data = form.encode_header(made, KEY)
     enough = form.disk_bytes(size)
     both = (data + data).ljust(8192, b"\0")

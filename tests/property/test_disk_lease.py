@@ -63,7 +63,7 @@ class World:
             key=b"o" * 32,
             block_bytes=BLOCK,
             cluster="c",
-            created=0,
+            created_at=0,
             base_term=1000,
             nodes=tuple(range(1, count + 1)),
         )
@@ -292,7 +292,7 @@ def test_a_paused_taker_that_wakes_between_read_and_write_is_too_late() -> None:
         world.land(1, "whole")
         world.land(1, "whole")
     world.ask(1, Operation.ACQUIRE)
-    while not (isinstance(world.nodes[1].pending, Write) and world.nodes[1].pending.record.term > 1001):
+    while not (isinstance(world.nodes[1].pending, Write) and world.nodes[1].pending.record.ballot_term > 1001):
         world.land(1, "whole")
     world.settle(0, paused=1)  # claims again: nobody has begun the next term on the disk
     assert world.nodes[0].token == 1001
@@ -325,8 +325,8 @@ def seeds_find(count: int = 400) -> bool:
 
 
 def unchallenged(self: disk_lease.Lease, me: Record, look: disk_lease.Look, question: Question) -> disk_lease.LeaseStep:
-    self._stage = disk_lease.Stage.IDLE
-    return self._finish_request(me, self._answer(me, question, Verdict.GRANTED, "", token=me.decided))
+    self._stage = disk_lease.LeaseStage.IDLE
+    return self._finish_request(me, self._answer(me, question, Verdict.GRANTED, "", token=me.decided_term))
 
 
 BUGS = {
@@ -375,10 +375,10 @@ def test_a_slow_holder_and_a_fast_taker(monkeypatch: pytest.MonkeyPatch) -> None
         return world.true
 
     assert taken_over() > 0
-    monkeypatch.setattr(disk_lease, "stretched_ms", lambda duration_ms, drift_ppm: duration_ms)
+    monkeypatch.setattr(disk_lease, "drift_adjusted_ms", lambda duration_ms, drift_ppm: duration_ms)
     with pytest.raises(AssertionError, match="two holders"):
         taken_over()
 
 
 def test_the_wait_is_stretched_by_the_drift_of_both_clocks() -> None:
-    assert disk_lease.stretched_ms(10_000, 10_000) == 10_203  # 10 s on a clock 1 % slow, counted by one 1 % fast
+    assert disk_lease.drift_adjusted_ms(10_000, 10_000) == 10_203  # 10 s on a clock 1 % slow, counted by one 1 % fast

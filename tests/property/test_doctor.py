@@ -8,7 +8,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 from lxml import etree
 
-from quorate.core.doctor import CODES, examine
+from quorate.core.doctor import FINDING_CODES, examine_cluster
 from quorate.model.cib import Cib
 from quorate.tools.doctor import text
 from quorate.tools.doctor.gathering import GatheredFacts
@@ -76,11 +76,11 @@ def test_every_configuration_has_a_diagnosis(cib: Cib, settings: str, is_running
     changes = {} if is_running else {"running": None}
     before = cib.serialize()
     gathered = GatheredFacts(facts=facts(settings, cib, fencing_attempts=tried(), **changes), sources="it")
-    diagnosis = examine(gathered.facts)
+    diagnosis = examine_cluster(gathered.facts)
     assert cib.serialize() == before
     for finding in diagnosis.findings:
-        assert finding.code in CODES and finding.problem and finding.where and finding.remedy
+        assert finding.code in FINDING_CODES and finding.problem and finding.location and finding.remedy
     told = json.loads(text.format_json(diagnosis, gathered))
     assert told["exit_code"] == text.exit_code(diagnosis, gathered)
     assert text.format_report(diagnosis, gathered).splitlines()[-1] == told["verdict"]
-    assert examine(gathered.facts) == diagnosis
+    assert examine_cluster(gathered.facts) == diagnosis

@@ -7,7 +7,7 @@ from lxml import etree
 
 from quorate.core.quorum import last_man
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.working_set.actions import split_key, split_own_key
+from quorate.core.scheduler.working_set.actions import split_key, split_resource_key
 from quorate.model.agents import parse_metadata
 from quorate.model.cib import Cib
 from quorate.model.fencing.devices import read_devices
@@ -23,7 +23,7 @@ from quorate.model.words import SaidError
 from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
-from quorate.tools.simulate.injection import parse_failure
+from quorate.tools.simulate.injection import parse_operation_spec
 
 HUGE = (
     "9" * 30,
@@ -151,9 +151,9 @@ def test_thousands_of_digits_in_a_text_of_the_cluster_are_the_greatest_number() 
     digits = "9" * 5_000
     metadata = f'<resource-agent name="a"><actions><action name="monitor" timeout="1" depth="{digits}"/></actions></resource-agent>'
     assert parse_metadata(metadata.encode()).actions[0].depth == INTEGER_MAX
-    assert last_man.parse(f"{digits} n1") == last_man.Voters(number=INTEGER_MAX, names=("n1",))
+    assert last_man.parse_voters(f"{digits} n1") == last_man.Voters(version=INTEGER_MAX, names=("n1",))
     assert split_key(f"a_migrate_to_{digits}") == ("a", "migrate_to", INTEGER_MAX)
-    assert split_own_key(f"a_monitor_{digits}", "a") == ("monitor", INTEGER_MAX)
+    assert split_resource_key(f"a_monitor_{digits}", "a") == ("monitor", INTEGER_MAX)
 
 
 def test_the_scheduler_takes_thousands_of_digits_for_the_time_since_which_a_node_is_online() -> None:
@@ -164,7 +164,7 @@ def test_the_scheduler_takes_thousands_of_digits_for_the_time_since_which_a_node
 
 def test_an_injected_exit_code_of_thousands_of_digits_is_a_usage_error() -> None:
     with pytest.raises(CommandFailed):
-        parse_failure(f"web_monitor_10000@n1={'9' * 5_000}")
+        parse_operation_spec(f"web_monitor_10000@n1={'9' * 5_000}")
 
 
 def test_thousands_of_digits_in_settings_versions_and_durations():

@@ -151,7 +151,7 @@ class Locks(RuleBasedStateMachine):
         self.real_ms += ms
 
     def write(self, lock: Lock) -> None:
-        self.is_old = self.is_old and self.now() < self.table.settled_at
+        self.is_old = self.is_old and self.now() < self.table.restart_wait_ends_at
         self.disk_token = self.table.last_token
         if lock.owner:
             if "web" in self.disk and self.disk["web"].owner != lock.owner:
@@ -200,7 +200,7 @@ def _forgets_at_restart(patch: pytest.MonkeyPatch) -> None:
 
     def forgetful(self: LockTable, **fields: object) -> None:
         whole(self, **fields)  # type: ignore[arg-type]
-        self.settled_at = 0
+        self.restart_wait_ends_at = 0
         self._locks = {name: msgspec.structs.replace(lock, expires_at=0) for name, lock in self._locks.items()}
 
     patch.setattr(LockTable, "__init__", forgetful)

@@ -143,9 +143,9 @@ def placement(root: etree._Element) -> dict[str, str]:
     ws = schedule(root, NOW).working_set
     assert ws is not None
     return {
-        f"{rsc.id.split(':')[0]} {rsc.assigned.name}": rsc.next_role.text
+        f"{rsc.id.split(':')[0]} {rsc.assigned_node.name}": rsc.next_role.text
         for rsc in ws.all_resources
-        if not rsc.children and rsc.assigned is not None and rsc.next_role > Role.STOPPED
+        if not rsc.children and rsc.assigned_node is not None and rsc.next_role > Role.STOPPED
     }
 
 

@@ -7,9 +7,9 @@ from hypothesis import strategies as st
 
 from quorate.model.settings import Settings
 from quorate.model.settings import changes as change
-from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.raw import ChangeError
-from quorate.model.settings.text import format_shared_part, update_text
+from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.settings.raw import SettingsChangeError
+from quorate.model.settings.text import format_shared_part, update_settings_text
 
 FILE = """\
 cluster = "demo"  # ours
@@ -30,7 +30,7 @@ places = st.integers(1, 6)
 LOCK = {"url": "https://lock:1", "token_file": "/t"}
 
 
-def ends(agreed: Agreed, network: int) -> dict[str, str]:
+def ends(agreed: AgreedSettings, network: int) -> dict[str, str]:
     return {node.name: f"10.9.{network}.{node.id % 250 + 1}" for node in agreed.nodes}
 
 
@@ -55,20 +55,20 @@ changes = st.one_of(
 @given(st.lists(changes, max_size=12))
 def test_the_file_follows_every_change(steps):
     text = FILE
-    agreed = Agreed.from_settings(Settings.parse(text, ""))
+    agreed = AgreedSettings.from_settings(Settings.parse(text, ""))
     for step in steps:
         try:
             following = step(agreed)
-        except ChangeError:
+        except SettingsChangeError:
             continue
         is_gone = following.name_of(Settings.parse(text, "").node_id) is None
         if is_gone:
             continue  # nobody writes there any more
-        agreed, text = following, update_text(text, following)
+        agreed, text = following, update_settings_text(text, following)
         found = Settings.parse(text, "")
-        assert Agreed.from_settings(found) == agreed
+        assert AgreedSettings.from_settings(found) == agreed
         assert (found.log_file, found.watchdog.device) == ("/var/log/q", "/dev/watchdog")
         assert "# ours" in text and "# its own" in text
         shared = f'node = "{found.node}"\n[watchdog]\ndevice = "/dev/watchdog"\n'
         head, tables = format_shared_part(agreed).split("\n\n", 1)
-        assert Agreed.from_settings(Settings.parse(f"{head}\n{shared}{tables}", "")) == agreed
+        assert AgreedSettings.from_settings(Settings.parse(f"{head}\n{shared}{tables}", "")) == agreed

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from lxml import etree
 
 from quorate.tools.shell.language.kinds import KIND_BY_KEYWORD, ConfigObject
-from quorate.tools.shell.language.lexer import lines_of, quote_value, split
+from quorate.tools.shell.language.lexer import logical_lines, quote_value, split_line
 from quorate.tools.shell.language.parse import parse
 from quorate.tools.shell.language.render import canonical_form, render
 from quorate.tools.shell.language.render_sets import RenderOptions
@@ -21,7 +21,7 @@ CONTEXT = ParseContext(find_element=lambda id: None, resolve_agent=lambda spec: 
 
 @given(TEXT)
 def test_a_value_comes_back(value: str) -> None:
-    assert split(f"x={quote_value(value)}") == [f"x={value}"]
+    assert split_line(f"x={quote_value(value)}") == [f"x={value}"]
 
 
 def _pairs(parent: etree._Element, tag: str, pairs: dict[str, str]) -> None:
@@ -47,8 +47,8 @@ def test_a_primitive_comes_back(
             etree.SubElement(holder, "op", name=action, interval=interval)
     _pairs(element, "meta_attributes", meta)
     text = render(ConfigObject(kind=KIND_BY_KEYWORD["primitive"], id=name, element=element), RenderOptions())
-    (line,) = lines_of(text)
-    words = ["xml", line.text[4:]] if line.text.startswith("xml ") else split(line.text)
+    (line,) = logical_lines(text)
+    words = ["xml", line.text[4:]] if line.text.startswith("xml ") else split_line(line.text)
     assert canonical_form(parse(words, CONTEXT)) == canonical_form(element)
 
 
@@ -74,6 +74,6 @@ def test_resource_sets_come_back(sets: list[tuple[list[str], str, dict[str, str]
         for member in members:
             etree.SubElement(holder, "resource_ref", id=member)
     text = render(ConfigObject(kind=KIND_BY_KEYWORD["order"], id="o", element=element), RenderOptions())
-    (line,) = lines_of(text)
-    words = ["xml", line.text[4:]] if line.text.startswith("xml ") else split(line.text)
+    (line,) = logical_lines(text)
+    words = ["xml", line.text[4:]] if line.text.startswith("xml ") else split_line(line.text)
     assert canonical_form(parse(words, CONTEXT)) == canonical_form(element)

@@ -50,7 +50,7 @@ def test_order_limits_and_end(graph: Graph, data: st.DataObject) -> None:
                 confirmed.add(action.id)
                 continue
             transition.begin(InFlightAction(action=action, key=transition.key(action)))
-            flights = [flight.action for flight in transition.flights.values()]
+            flights = [flight.action for flight in transition.in_flight_actions.values()]
             assert not graph.batch_limit or len(flights) <= graph.batch_limit
             alike = [
                 f
@@ -60,11 +60,11 @@ def test_order_limits_and_end(graph: Graph, data: st.DataObject) -> None:
             assert len(alike) <= node_limit
             moving = sum(each.operation == "migrate_to" and each.node == action.node for each in flights)
             assert graph.migration_limit < 0 or action.operation != "migrate_to" or moving <= graph.migration_limit
-        if not transition.flights:
+        if not transition.in_flight_actions:
             break
-        chosen = data.draw(st.sampled_from(sorted(transition.flights)))
-        flight = transition.flights[chosen]
-        assert transition.flight_of(flight.key) == flight
+        chosen = data.draw(st.sampled_from(sorted(transition.in_flight_actions)))
+        flight = transition.in_flight_actions[chosen]
+        assert transition.in_flight_action_for(flight.key) == flight
         what = data.draw(st.sampled_from(["confirm", "confirm", "confirm", "fail", "abort"]))
         if what == "abort":
             transition.abort(data.draw(st.sampled_from([1, INFINITY])), "changed")
@@ -75,7 +75,7 @@ def test_order_limits_and_end(graph: Graph, data: st.DataObject) -> None:
         else:
             transition.confirm(flight.action)
             confirmed.add(chosen)
-    assert not transition.flights
+    assert not transition.in_flight_actions
     assert transition.unfired_count == len(graph.synapses) - len(begun)
     if not failed and graph.migration_limit != 0:
         assert confirmed == set(inputs) and transition.is_over

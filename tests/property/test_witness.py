@@ -29,7 +29,7 @@ steps = st.lists(
 
 @given(steps)
 def test_one_winner_and_no_cut_without_proof(story: list[tuple[str, str, tuple[str, ...], int, bool]]) -> None:
-    witness = Witness(NODES, settle_ns=500 * MILLISECOND, silent_ns=3 * SECOND)
+    witness = Witness(NODES, settle_ns=500 * MILLISECOND, stale_after_ns=3 * SECOND)
     now = SECOND
     last: dict[str, NodeState] = {}
     member_boots: set[tuple[str, str]] = set()
@@ -46,7 +46,7 @@ def test_one_winner_and_no_cut_without_proof(story: list[tuple[str, str, tuple[s
         elif what == "enter":
             witness.enter_contest(Partition(holder=node, members=members), now)
             later = now + SECOND
-            assert sum(witness.outcome(name, later).wins is True for name in NODES) <= 1
+            assert sum(witness.contest_result(name, later).wins is True for name in NODES) <= 1
             now = later
         elif what == "grant" and (now >= grant_until or node in grant_side):
             grant_until, grant_side = now + 8 * SECOND, frozenset(members)
@@ -58,7 +58,7 @@ def test_one_winner_and_no_cut_without_proof(story: list[tuple[str, str, tuple[s
             witness.on_power_off_finished(node, last[node].boot_id if node in last else "", flag, now)
         for one in NODES:
             for other in NODES:
-                allowed = witness.power_off_permission(one, other, now, is_settled=True)
+                allowed = witness.power_off_permission(one, other, now, is_startup_wait_over=True)
                 if allowed.is_allowed and not allowed.is_already_off and now < grant_until:
                     assert one in grant_side
                 assert not (allowed.is_allowed and one == other)
@@ -77,4 +77,8 @@ def test_any_body_is_a_message_or_refused(body: bytes) -> None:
         with contextlib.suppress(msgspec.DecodeError, UnicodeDecodeError, OverflowError):
             read = msgspec.json.decode(body, type=kind)
             if isinstance(read, StateReport):
-                assert len(read.members) <= 64 and read.serves >= 0 and all(len(name) <= 64 for name in read.members)
+                assert (
+                    len(read.members) <= 64
+                    and read.resource_count >= 0
+                    and all(len(name) <= 64 for name in read.members)
+                )

@@ -43,7 +43,7 @@ class CorosyncNode:
         return self.computer.is_on
 
     @property
-    def corosync_runs(self) -> bool:
+    def is_corosync_running(self) -> bool:
         return self.computer.is_on and not self.computer.is_paused
 
     @property
@@ -86,7 +86,7 @@ class CorosyncNode:
         def arrive() -> None:
             if self._client == client:
                 self.handle(event)
-                self.handle(interface.Drained())
+                self.handle(interface.GroupStreamDrained())
 
         self.computer.receive(arrive)
 
@@ -98,7 +98,7 @@ class CorosyncNode:
         gap = self.world.now - self._tick_at
         self._tick_at = self.world.now + 50 * MILLISECOND
         if gap > self._token_ms * MILLISECOND // 2:
-            self.handle(interface.Paused(gap_ms=gap // MILLISECOND))
+            self.handle(interface.ProcessPaused(gap_ms=gap // MILLISECOND))
         self.computer.set_timer("driver", self._tick_at, self._tick)
 
     def handle(self, event: interface.Event) -> None:
@@ -112,8 +112,8 @@ class CorosyncNode:
 
     def _carry_out(self, effect: interface.Effect, events: deque[interface.Event]) -> None:
         match effect:
-            case interface.Multicast(data=data):
-                events.append(interface.Sent(accepted=self._corosync.multicast(self.id, data)))
+            case interface.SendMulticast(data=data):
+                events.append(interface.MulticastResult(accepted=self._corosync.multicast(self.id, data)))
             case interface.ToManager(event=event):
                 self.listener(group.decode_event(group.encode(event)))
             case interface.SetTimer(name=name, at=at):
@@ -150,9 +150,9 @@ class CorosyncChecker(GroupChecker):
         super()._on_view(node, run, view)
 
     def _check_entry(self, node: int, run: _ManagerRun, key: ViewKey, entry: str) -> None:
-        self._seen.setdefault((key, node, run.number), []).append(entry)
+        self._seen.setdefault((key, node, run.run_number), []).append(entry)
 
-    def _compare_view_entries(
+    def _compare_view_transitions(
         self,
         node: int,
         run: _ManagerRun,
@@ -161,12 +161,12 @@ class CorosyncChecker(GroupChecker):
         previous_view: group.View | None,
         position: int | None,
     ) -> None:
-        super()._compare_view_entries(node, run, view, key, previous_view, None)
-        mine = self._view_entries[key][node]
+        super()._compare_view_transitions(node, run, view, key, previous_view, None)
+        mine = self._view_transitions[key][node]
         for other in mine.transitional:
-            theirs = self._view_entries[key].get(int(other))
+            theirs = self._view_transitions[key].get(int(other))
             if theirs is not None and other != node:
-                self._compare(mine.previous_view, (node, run.number), (int(other), theirs.run))
+                self._compare(mine.previous_view, (node, run.run_number), (int(other), theirs.run_number))
 
     def _compare(self, key: ViewKey, one: tuple[int, int], other: tuple[int, int]) -> None:
         """Compares what two nodes have seen since the last change of a view in which both stayed to its end."""
@@ -176,13 +176,13 @@ class CorosyncChecker(GroupChecker):
 
     def check_idle(self) -> None:
         super().check_idle()
-        runs = [(node, run) for node, run in sorted(self._runs.items()) if run.view is not None]
+        runs = [(node, run) for node, run in sorted(self._manager_runs.items()) if run.view is not None]
         for node, run in runs[1:]:
             first, first_run = runs[0]
             assert run.view is not None
             if first_run.view == run.view or first_run.view is None or first_run.view.id == run.view.id:
                 key = (run.view.id.counter, run.view.id.coordinator)
-                self._compare(key, (node, run.number), (first, first_run.number))
+                self._compare(key, (node, run.run_number), (first, first_run.run_number))
 
 
 def _since_last_change(entries: list[str]) -> list[str]:

@@ -236,31 +236,31 @@ class Play:
     def cut(self, node: str) -> None:
         number = self.cluster.nodes[node].id
         self.cluster.network.partition({number}, {each.id for each in self.cluster.nodes.values()} - {number})
-        self.cluster.wires_changed()
+        self.cluster.on_network_changed()
         self.truth.cut(node)
 
     def dies(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         self.cluster.crash_service(self.served_by(service), service)
-        return IncidentCause.SERVICE, service
+        return IncidentCause.SERVICE_FAILED, service
 
     def dies_and_cannot_be_stopped(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         node = self.served_by(service)
         self.cluster.agents.failing_actions.add((node, service, "stop"))
         self.cluster.crash_service(node, service)
-        return IncidentCause.SERVICE, service
+        return IncidentCause.SERVICE_FAILED, service
 
     def one_of_many_dies(self) -> tuple[IncidentCause, str]:
         self.cluster.crash_service(self.luck.choice(NODES), "cache")
-        return IncidentCause.SERVICE, "cache"
+        return IncidentCause.SERVICE_FAILED, "cache"
 
     def dies_and_cannot_start_there(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         node = self.served_by(service)
         self.cluster.agents.failing_actions.add((node, service, "start"))
         self.cluster.crash_service(node, service)
-        return IncidentCause.SERVICE, service
+        return IncidentCause.SERVICE_FAILED, service
 
     def promoted(self) -> str:
         lives = {name: node.machine.services for name, node in self.cluster.nodes.items()}
@@ -268,31 +268,31 @@ class Play:
 
     def promoted_dies(self) -> tuple[IncidentCause, str]:
         self.cluster.crash_service(self.promoted(), "base")
-        return IncidentCause.SERVICE, "base"
+        return IncidentCause.SERVICE_FAILED, "base"
 
     def promoted_loses_power(self) -> tuple[IncidentCause, str]:
         node = self.promoted()
         self.power_off(node)
-        return IncidentCause.NODE, node
+        return IncidentCause.NODE_LOST, node
 
     def loses_power_and_the_device_is_slow(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         self.cluster.devices[DEVICE] = FenceDevice(duration_range_ns=(10 * SECOND, 40 * SECOND))
         self.power_off(node)
-        return IncidentCause.NODE, node
+        return IncidentCause.NODE_LOST, node
 
     def is_fenced_by_hand(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         serial, request = self.cluster.new_request("fence")
         self.cluster.ask(
-            self.other(node), protocol.FenceAsked(serial=serial, request=request, target=node, action="reboot")
+            self.other(node), protocol.FenceNodeRequest(serial=serial, request=request, target=node, action="reboot")
         )
         return IncidentCause.USER_REQUEST, node
 
     def loses_power(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         self.power_off(node)
-        return IncidentCause.NODE, node
+        return IncidentCause.NODE_LOST, node
 
     def loses_power_and_cannot_start_there(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
@@ -301,7 +301,7 @@ class Play:
             (self.luck.choice([each for each in NODES if each != node]), service, "start")
         )
         self.power_off(node)
-        return IncidentCause.NODE, node
+        return IncidentCause.NODE_LOST, node
 
     def loses_power_and_waits_for_a_person(self) -> tuple[IncidentCause, str]:
         """The fence device does not work. Somebody looks, and confirms that the node is off."""
@@ -313,11 +313,13 @@ class Play:
 
         def confirm() -> None:
             serial, request = self.cluster.new_request("confirm")
-            self.cluster.ask(self.other(node), protocol.FenceConfirmed(serial=serial, request=request, target=node))
+            self.cluster.ask(
+                self.other(node), protocol.ConfirmFencingRequest(serial=serial, request=request, target=node)
+            )
 
         self.world.after(int(at * SECOND), confirm)
         self.run(at)
-        return IncidentCause.NODE, node
+        return IncidentCause.NODE_LOST, node
 
     def loses_power_for_good(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
@@ -325,12 +327,12 @@ class Play:
         self.cluster.nodes[node].is_unplugged = True
         self.cluster.nodes[node].power_off()
         self.run(60)
-        return IncidentCause.NODE, node
+        return IncidentCause.NODE_LOST, node
 
     def is_cut_off(self) -> tuple[IncidentCause, str]:
         node = self.a_node()
         self.cut(node)
-        return IncidentCause.NODE, node
+        return IncidentCause.NODE_LOST, node
 
     def is_emptied(self) -> tuple[IncidentCause, str]:
         node = self.a_node()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.analysis.proof.inputs import Inputs
+from quorate.analysis.proof.inputs import ProofInputs
 from quorate.model.cib import Cib
 from quorate.model.settings import Settings
 
@@ -80,8 +80,8 @@ def cib(
     )
 
 
-def given(configuration: Cib, chosen: Settings | None = None) -> Inputs:
-    return Inputs(settings=chosen or settings(), cib=configuration)
+def given(configuration: Cib, chosen: Settings | None = None) -> ProofInputs:
+    return ProofInputs(settings=chosen or settings(), cib=configuration)
 
 
 def failed(node: str, resource: str) -> str:

@@ -20,10 +20,10 @@ class Schedule(Observer):
     ) -> None:
         defence = (RECIPES | SELF_FENCING_RECIPES)[recipe]
         plan = SeedPlan(
-            size=size,
+            node_count=size,
             fault_phase_ns=0,
-            kinds=(),
-            rounds=1,
+            fault_kinds=(),
+            self_fencing_rounds=1,
             two_node=defence.two_node,
             no_quorum_policy="stop",
             stonith=defence.stonith,
@@ -43,7 +43,7 @@ class Schedule(Observer):
             self.wait(6)
         assert self.owners == ["n1"]
 
-    def on_fence_power_off(self, by: str, target: str, requested_at: int) -> None:
+    def on_fence_power_off(self, requester: str, target: str, requested_at: int) -> None:
         self.fenced.append(target)
 
     def on_self_fenced(self, node: str, cause: str) -> None:
@@ -73,7 +73,7 @@ class Schedule(Observer):
     def cut_from_arbiters(self, *nodes: str) -> None:
         for model in self.cluster.arbiters.models.values():
             model.cut_off_nodes = set(nodes)
-        self.cluster.excuse()
+        self.cluster.allow_fencing()
 
     def isolate(self, node: str) -> None:
         self.cut_heartbeats(node)

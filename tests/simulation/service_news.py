@@ -27,7 +27,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
-from quorate.core.parts import Moment
+from quorate.core.parts import EventContext
 from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, Entry
 from quorate.model.ids import MILLISECOND, SECOND
 
@@ -86,7 +86,7 @@ class Run:
 
     def play(self) -> None:
         """Plays the seed. Raises Broken if a rule is broken."""
-        self._give(ev.Started(boot_id="b", incarnation=1, stored=NOTHING, wall=5_000))
+        self._give(ev.ManagerStarted(boot_id="b", incarnation=1, stored=NOTHING, wall_time=5_000))
         self._give(RIGHTS)
         for service in self._services.values():
             self._ask(service, "start")
@@ -135,7 +135,7 @@ class Run:
 
     def _hear(self, service: Service) -> None:
         service.events.append(self._now)
-        self._give(ev.ServiceStopHint(about="service", name=service.name, is_supervised=service.is_supervised))
+        self._give(ev.ServiceStopHint(subject_kind="service", name=service.name, is_supervised=service.is_supervised))
 
     def _stops(self) -> None:
         """The machine shuts down, and what is not the cluster's to stop ends first."""
@@ -167,12 +167,12 @@ class Run:
         self._commit(request)
 
     def _commit(self, entry: ActionRequest | ActionCancel) -> None:
-        self._give(ev.Committed(entry=entry, view_index=1, mine=False))
+        self._give(ev.EntryCommitted(entry=entry, view_index=1, is_own=False))
 
     def _logged(self, entry: Entry) -> None:
         assert isinstance(entry, ActionResult)
         service = self._services[entry.resource]
-        self._after(MILLISECOND, lambda: self._give(ev.Applied(entry=entry, view_index=1, mine=True)))
+        self._after(MILLISECOND, lambda: self._give(ev.EntryApplied(entry=entry, view_index=1, is_own=True)))
         pause = self._random.randrange(20, 400) * MILLISECOND
         match entry.operation:
             case "monitor" if entry.rc:
@@ -186,7 +186,7 @@ class Run:
                 self._after(pause, lambda: self._ask(service, "monitor", service.interval))
 
     def _give(self, event: ev.Event | ev.InternalEvent) -> None:
-        for effect in self._executor.handle(event, Moment(self._now)):
+        for effect in self._executor.handle(event, EventContext(self._now)):
             match effect:
                 case fx.SetTimer(name=name, at=at):
                     self._timers[name] = at
@@ -195,7 +195,7 @@ class Run:
                     self._timers.pop(name, None)
                 case fx.RunAgent():
                     self._run(effect)
-                case fx.Log(entry=entry):
+                case fx.SubmitEntry(entry=entry):
                     self._logged(entry)
 
     def _fire(self, name: str, at: int) -> None:
@@ -282,18 +282,20 @@ class Run:
         raise Broken(f"{code}: {service.name} at {(self._now - 1_000 * SECOND) / SECOND:.3f} s")
 
 
-NOTHING = ev.StoredState(promised=0, position=None, cib=None)  # type: ignore[arg-type]
-RIGHTS = ev.Situation(
+NOTHING = ev.StoredState(promised_epoch=0, position=None, cib=None)  # type: ignore[arg-type]
+RIGHTS = ev.ClusterSituation(
     view=None,
     synced=True,
     node=NODE,
     dc=NODE,
     online=(NODE,),
-    graced=(),
+    nodes_in_grace_period=(),
     absent=(),
     boot_ids=(),
     incarnation=1,
-    rights=ev.Rights(keep=True, fence=True, write=True, take_over=True, quorate=True, policy="stop"),
+    rights=ev.PartitionRights(
+        may_keep_services=True, may_fence=True, may_write=True, may_take_over=True, quorate=True, policy="stop"
+    ),
 )
 
 

@@ -15,8 +15,8 @@ from quorate.model.ids import SECOND
 def _event_is_the_judge(self: Executor, event: ev.ServiceStopHint, now: int) -> None:
     """No agent is asked."""
     for instance in list(early_monitors.affected_queues(event, self._queues.values())):
-        for monitor in list(instance.recurring.values()):
-            if instance.current is None and monitor.reported_outcome != (7, 0, ""):
+        for monitor in list(instance.recurring_monitors.values()):
+            if instance.current_job is None and monitor.reported_outcome != (7, 0, ""):
                 monitor.reported_outcome = (7, 0, "")
                 self._last_call_id += 1
                 self._submit_result(

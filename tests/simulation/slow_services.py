@@ -22,7 +22,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
-from quorate.core.parts import Moment
+from quorate.core.parts import EventContext
 from quorate.model.agents.waits import BlockDevice, FileSystem, ProcessSample, Socket, WaitSample
 from quorate.model.entries import ActionRequest, ActionResult
 from quorate.model.ids import SECOND
@@ -33,7 +33,7 @@ MONITORS = 300
 INTERVAL_S, LIMIT_S = 60, 20
 HOUR_NS = 3600 * SECOND
 DEGRADED = 190
-_DISK = FileSystem(point="/srv", type="ext4", source="/dev/sda1", device="8:1")
+_DISK = FileSystem(mount_point="/srv", type="ext4", source="/dev/sda1", device="8:1")
 _WORDS = {
     "processor": "of a processor",
     "disk": "waited for the disk",
@@ -60,7 +60,7 @@ class Truth(msgspec.Struct, frozen=True):
         disk = {"file": "/srv/x", "file_system": _DISK}
         match self.kind:
             case "processor":
-                monitor = ProcessSample(pid=9, parent=1, name="sh", states="RRRR", ran_ms=20, waited_ms=900)
+                monitor = ProcessSample(pid=9, parent=1, name="sh", states="RRRR", cpu_ms=20, runqueue_wait_ms=900)
             case "silent":
                 monitor = ProcessSample(
                     pid=9,
@@ -72,14 +72,14 @@ class Truth(msgspec.Struct, frozen=True):
                 )
             case _:
                 monitor = ProcessSample(pid=9, parent=1, name="cat", states="DDDD", call="read", **disk)  # type: ignore[arg-type]
-        service = ProcessSample(pid=5, parent=1, name="db", states="DDDD", part="service", call="fsync", **disk)  # type: ignore[arg-type]
+        service = ProcessSample(pid=5, parent=1, name="db", states="DDDD", belongs_to="service", call="fsync", **disk)  # type: ignore[arg-type]
         is_silent = self.is_stopped or self.kind == "stopped-disk"
         return WaitSample(
             main_pid=9,
             window_ms=1000,
             processes=(monitor, service) if self.is_stopped else (monitor,),
-            devices={"8:1": BlockDevice(name="/dev/sda1", completed=0 if is_silent else 40)},
-            answered_ms=200 if self.answers else -1,
+            devices={"8:1": BlockDevice(name="/dev/sda1", completed_requests=0 if is_silent else 40)},
+            last_reply_age_ms=200 if self.answers else -1,
         )
 
 
@@ -99,7 +99,7 @@ class Run:
 
     def play(self) -> None:
         """Plays the seed. Raises Broken if a rule is broken."""
-        self._give(ev.Started(boot_id="b", incarnation=1, stored=NOTHING, wall=5_000))
+        self._give(ev.ManagerStarted(boot_id="b", incarnation=1, stored=NOTHING, wall_time=5_000))
         self._give(RIGHTS)
         request = ActionRequest(
             key="1:1:0:u",
@@ -116,7 +116,7 @@ class Run:
             parameters={},
             meta={},
         )
-        run = self._give(ev.Committed(entry=request, view_index=1, mine=False))
+        run = self._give(ev.EntryCommitted(entry=request, view_index=1, is_own=False))
         for number in range(MONITORS):
             assert run is not None
             if number and (self._is_steady or self._random.random() < 0.6):
@@ -174,15 +174,15 @@ class Run:
     def _give(self, event: ev.Event | ev.InternalEvent) -> fx.RunAgent | None:
         """The run that begins."""
         run = None
-        for effect in self._executor.handle(event, Moment(self._now)):
+        for effect in self._executor.handle(event, EventContext(self._now)):
             match effect:
                 case fx.RunAgent():
                     run = effect
                 case fx.SetTimer(name=name):
                     self._timer = name
-                case fx.Log(entry=ActionResult() as result):
+                case fx.SubmitEntry(entry=ActionResult() as result):
                     self._recorded = result
-                    self._give(ev.Applied(entry=result, view_index=1, mine=True))
+                    self._give(ev.EntryApplied(entry=result, view_index=1, is_own=True))
         if isinstance(event, ev.AgentExited) and not event.timed_out:
             self._has_failed_before = False
         return run

@@ -19,9 +19,9 @@ def _first_look_counts(look: WaitSample, before: queue.SlowDiagnosis | None, aft
 
 def _looks_of_any_run(self: Executor, event: ev.AgentSlow, now: int) -> None:
     for instance in self._queues.values():
-        if instance.current is not None:
-            instance.current.diagnosis = _judged(
-                event.sample, instance.current.diagnosis, now - instance.current.begun_at
+        if instance.current_job is not None:
+            instance.current_job.diagnosis = _judged(
+                event.sample, instance.current_job.diagnosis, now - instance.current_job.begun_at
             )
 
 
@@ -32,7 +32,7 @@ BUGS: Mapping[str, tuple[Any, str, Any]] = {
     "silent-service-is-slow": (queue, "is_merely_slow", lambda look, found: found.code in slowness._SLOW_CODES),
     "first-look-counts": (queue, "diagnose", _first_look_counts),
     "looks-of-any-run": (Executor, "_on_agent_slow", _looks_of_any_run),
-    "told-for-ever": (queue, "TOLERATED_NS", 1_000_000 * SECOND),
+    "told-for-ever": (queue, "TIMEOUT_TOLERANCE_NS", 1_000_000 * SECOND),
     "never-told": (queue, "is_merely_slow", lambda look, found: False),
 }
 

@@ -70,12 +70,12 @@ class Tapes:
                     cluster="simulated",
                     node=node,
                     boot_id="",
-                    at=began,
+                    boottime_ns=began,
                     wall_ns=WALL_EPOCH * SECOND + began + (ahead_ns or {}).get(node, 0),
                     checkpoint=start,
                 )
                 (place / f"{number:08}.rec").write_bytes(
-                    frames.begin(opening) + frames.encode_frame(moments.encode(heard))
+                    frames.encode_header(opening) + frames.encode_frame(moments.encode_events(heard))
                 )
 
     @property
@@ -86,10 +86,10 @@ class Tapes:
 def _first_difference(start: bytes, heard: list[moments.HandledEvent]) -> str:
     if untagged := _MODULE_NAME.search(start):
         return f"a class of {untagged[0].decode()} has no tag in core/recording/tags.py"
-    manager = restoring.restore(start)
-    for number, moment in enumerate(moments.decode(moments.encode(heard))):
-        effects = manager.handle(moments.event_of(moment), moment.at)
-        if moments.digest(effects) != moment.effects:
+    manager = restoring.restore_manager(start)
+    for number, moment in enumerate(moments.decode_events(moments.encode_events(heard))):
+        effects = manager.handle(moments.unpack_event(moment), moment.at)
+        if moments.digest_effects(effects) != moment.effects_digest:
             _, event, then = heard[number]
             return f"event {number} of {len(heard)}, {event!r:.300}:\n  then {then!r:.1500}\n  now  {effects!r:.1500}"
     return ""

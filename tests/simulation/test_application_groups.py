@@ -17,7 +17,7 @@ class Chaos:
 
     def __init__(self, seed: int) -> None:
         self.cluster = Cluster(f"groups-{seed}", 4)
-        self.random = self.cluster.world.stream("chaos")
+        self.random = self.cluster.world.random_stream("chaos")
         for station in self.cluster.stations.values():
             station.start()
         self.cluster.run(4)
@@ -81,8 +81,8 @@ def check(programs: list[Program]) -> None:
             if isinstance(event, applications.GroupView):
                 assert last is None or event.id > last.id, "views grow"
                 me = f"n{program.node}"
-                assert event.node == me and me in event.members and me in event.together
-                assert set(event.together) <= set(event.members)
+                assert event.node == me and me in event.members and me in event.transitional_members
+                assert set(event.transitional_members) <= set(event.members)
                 assert contents.setdefault((program.name, event.id), event.members) == event.members
                 if last is not None:
                     epochs.setdefault((program.name, last.id), {})[me] = (heard, event)
@@ -91,7 +91,7 @@ def check(programs: list[Program]) -> None:
                 assert last is not None and event.sender in last.members
                 heard.append(event.payload)
                 fates += [event.token] if event.token is not None else []
-            elif isinstance(event, applications.GroupLost):
+            elif isinstance(event, applications.GroupMessageLost):
                 fates.append(event.token)
         assert len(set(fates)) == len(fates), "one fate for each"
         if not program.ended:
@@ -104,8 +104,8 @@ def check(programs: list[Program]) -> None:
     for members in epochs.values():
         for node, (heard, following) in members.items():
             for other, (heard_there, following_there) in members.items():
-                if following.id == following_there.id and other in following.together:
-                    assert node in following_there.together and heard == heard_there
+                if following.id == following_there.id and other in following.transitional_members:
+                    assert node in following_there.transitional_members and heard == heard_there
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -124,7 +124,7 @@ class OutOfOrder(GroupLayer):
     """Planted: what was void goes behind what waits."""
 
     def _requeue(self, submission: machine._Submission) -> None:
-        super()._requeue(msgspec.structs.replace(submission, number=1 << 60))
+        super()._requeue(msgspec.structs.replace(submission, message_number=1 << 60))
 
 
 class Hasty(GroupLayer):
@@ -139,7 +139,7 @@ class Silent(GroupLayer):
     """Planted: who comes to a settled view is not told who was there."""
 
     def _on_view_changed(self, view: group.View) -> None:
-        if self._settlement is not None:
+        if self._roster_view_id is not None:
             view = msgspec.structs.replace(view, transitional=view.members)
         super()._on_view_changed(view)
 

@@ -23,7 +23,7 @@ def test_the_change_waits_for_the_arbiters_word() -> None:
     def is_thinking() -> bool:
         manager = cluster.nodes["n1"].manager
         assert manager is not None
-        return manager.situation.rights.deliberating
+        return manager.situation.rights.is_decision_pending
 
     end = cluster.world.now + 60 * SECOND
     while not is_thinking():

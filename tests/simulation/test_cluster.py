@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core import effects as fx
-from quorate.core.manager.signs_of_life import ATTRIBUTE, SignOfLife, encode_signs
+from quorate.core.manager.signs_of_life import SIGNS_OF_LIFE_ATTRIBUTE, SignOfLife, encode_signs
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.random_faults.campaign import find_failing_seed, plan_for, run_seed
@@ -43,7 +43,7 @@ QUICK_SEEDS = range(1, 11)
 def test_no_violation(seed: int):
     outcome = run_seed(seed)
     assert outcome.violation == "", "\n".join([*outcome.trace[-60:], outcome.violation])
-    assert outcome.starts > 0
+    assert outcome.start_count > 0
 
 
 @pytest.mark.parametrize("name", QUICK)
@@ -54,7 +54,9 @@ def test_planted_bug_is_caught(name: str):
 
 def test_a_path_that_takes_no_large_packets_costs_no_node_the_state():
     """Beats pass, so the link is the best one; the other link is sound."""
-    cluster = PlannedCluster(3, SeedPlan(size=3, fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop"))
+    cluster = PlannedCluster(
+        3, SeedPlan(node_count=3, fault_phase_ns=0, fault_kinds=(), two_node=False, no_quorum_policy="stop")
+    )
     cluster.form()
     send, n2 = cluster.network.send, cluster.nodes["n2"].machine.id
     lost = 0
@@ -76,13 +78,13 @@ def test_a_path_that_takes_no_large_packets_costs_no_node_the_state():
 def test_every_fault_kind_can_happen():
     seen: set[str] = set()
     for seed in range(200):
-        seen |= set(plan_for(seed).kinds)
+        seen |= set(plan_for(seed).fault_kinds)
     assert seen == set(ALL_FAULTS)
 
 
 def test_every_recipe_can_happen():
     plans = [plan_for(seed) for seed in range(300)]
-    assert {(plan.no_quorum_policy, plan.stonith) for plan in plans if plan.size > 2} >= {
+    assert {(plan.no_quorum_policy, plan.stonith) for plan in plans if plan.node_count > 2} >= {
         ("ignore", True),
         ("demote", True),
         ("suicide", True),
@@ -94,7 +96,7 @@ def test_every_recipe_can_happen():
 
 def test_who_boots_alone_serves_once_a_person_has_called_the_other_off():
     """And it is no violation that it has not seen the other."""
-    plan = SeedPlan(size=2, fault_phase_ns=0, kinds=(), two_node=True, no_quorum_policy="stop")
+    plan = SeedPlan(node_count=2, fault_phase_ns=0, fault_kinds=(), two_node=True, no_quorum_policy="stop")
     cluster = PlannedCluster(1, plan)
     cluster.form()
     for node in cluster.nodes.values():
@@ -105,19 +107,23 @@ def test_who_boots_alone_serves_once_a_person_has_called_the_other_off():
     assert not cluster.nodes["n1"].machine.services
     cluster.confirm_off("n1", "n2")
     cluster.world.run_until(cluster.world.now + 30 * SECOND)
-    assert cluster.configuration.exclusive <= set(cluster.nodes["n1"].machine.services)
+    assert cluster.configuration.exclusive_resources <= set(cluster.nodes["n1"].machine.services)
 
 
 def test_a_person_who_takes_a_living_node_for_off_makes_no_second_owner():
     """The heartbeats are filtered and the fence device is broken; the machines answer each other."""
-    cluster = PlannedCluster(1, SeedPlan(size=2, fault_phase_ns=0, kinds=(), two_node=True, no_quorum_policy="stop"))
+    cluster = PlannedCluster(
+        1, SeedPlan(node_count=2, fault_phase_ns=0, fault_kinds=(), two_node=True, no_quorum_policy="stop")
+    )
     cluster.form()
     cluster.fence_device.fail_probability = 1.0
     before = {*cluster.nodes["n1"].machine.services}
     cluster.network.send = lambda *_: None  # type: ignore[method-assign]
-    cluster.excuse()
+    cluster.allow_fencing()
     cluster.world.run_until(cluster.world.now + 10 * SECOND)
-    cluster.set_attribute("n1", ATTRIBUTE, encode_signs([SignOfLife(kind="answers", node="n2", link=LINKS[0])]), "n1")
+    cluster.set_attribute(
+        "n1", SIGNS_OF_LIFE_ATTRIBUTE, encode_signs([SignOfLife(kind="answers", node="n2", link=LINKS[0])]), "n1"
+    )
     cluster.world.run_until(cluster.world.now + SECOND)
     cluster.confirm_off("n1", "n2")
     cluster.world.run_until(cluster.world.now + 30 * SECOND)
@@ -129,7 +135,7 @@ def test_writes_of_one_disk_become_durable_in_the_order_of_asking():
     node = cluster.nodes["n1"]
     node.boot()
     cluster.world.run_until(SECOND)
-    node.machine.disk.delay_ns = (0, SECOND)
+    node.machine.disk.delay_range_ns = (0, SECOND)
     node.machine.disk.journal.clear()
     for index in range(30):
         node._save(fx.AppendJournal(key=index, records=((Position(1, index), b""),)))
@@ -144,7 +150,7 @@ def test_a_supervisor_gives_up_on_a_manager_that_fails_again_and_again():
     for second in range(1, 30):
         cluster.world.run_until(second * SECOND)
         node.kill_manager()
-    assert node.gave_up and node.manager is None and node.machine.is_on
+    assert node.has_given_up and node.manager is None and node.machine.is_on
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed():

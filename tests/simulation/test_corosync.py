@@ -12,7 +12,7 @@ from quorate.core.corosync import machine, messages
 from quorate.core.corosync.machine import CorosyncGroup
 from quorate.core.corosync.send_queue import SendQueue
 from quorate.model.ids import NO_VIEW, ViewId
-from quorate.simulation.campaigns.group.run import GroupRun, run_group
+from quorate.simulation.campaigns.group.run import GroupSeedResult, run_group_seed
 from quorate.simulation.engines.corosync import SimulatedCorosync
 
 from . import hash_seeds
@@ -21,8 +21,8 @@ from .corosync_group import CorosyncCluster
 SEEDS = int(os.environ.get("QUORATE_GROUP_SEEDS", "1"))
 
 
-def run(seed: int, nodes: int, kinds: tuple[str, ...] = ()) -> GroupRun:
-    return run_group(seed, nodes, kinds=kinds, make_cluster=CorosyncCluster)
+def run(seed: int, nodes: int, kinds: tuple[str, ...] = ()) -> GroupSeedResult:
+    return run_group_seed(seed, nodes, kinds=kinds, make_cluster=CorosyncCluster)
 
 
 @pytest.mark.parametrize("nodes", [2, 3, 5, 8])
@@ -30,7 +30,7 @@ def run(seed: int, nodes: int, kinds: tuple[str, ...] = ()) -> GroupRun:
 def test_invariants_hold(seed: int, nodes: int) -> None:
     done = run(seed, nodes)
     assert done.violation is None, done.violation + "\n" + "\n".join(done.trace[-60:])
-    assert done.views and done.deliveries
+    assert done.view_count and done.delivery_count
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
@@ -45,13 +45,13 @@ _freeze = CorosyncGroup._freeze
 
 
 def _no_freeze(self: CorosyncGroup, change: str) -> None:
-    was = self._frozen
+    was = self._is_frozen
     _freeze(self, change)
-    self._frozen = was
+    self._is_frozen = was
 
 
 def _always_together(other: messages.EngineState, mine: messages.EngineState) -> bool:
-    return mine.previous != NO_VIEW and other.previous != NO_VIEW
+    return mine.previous_view != NO_VIEW and other.previous_view != NO_VIEW
 
 
 def _number_from_nothing(self: CorosyncGroup, ring: Any, agreed: Any) -> ViewId:
@@ -68,7 +68,7 @@ def _lose_in_silence(self: SendQueue) -> list[int]:
 PLANTED: dict[str, tuple[Any, str, Callable[..., Any]]] = {
     "no-freeze": (CorosyncGroup, "_freeze", _no_freeze),
     "always-together": (machine, "_is_transitional", _always_together),
-    "number-from-nothing": (CorosyncGroup, "_next_id", _number_from_nothing),
+    "number-from-nothing": (CorosyncGroup, "_next_view_id", _number_from_nothing),
     "queued-is-delivered": (SendQueue, "abandon_in_flight", _lose_in_silence),
 }
 
@@ -91,7 +91,7 @@ def test_the_model_is_awkward() -> None:
             seen.append(CorosyncCluster(*args, **named))
             return seen[-1]
 
-        run_group(seed, 5, make_cluster=make)
+        run_group_seed(seed, 5, make_cluster=make)
         for node in seen[0].nodes.values():
             counters = node.machine.counters  # type: ignore[attr-defined]
             refused += counters["try_again"]

@@ -24,14 +24,14 @@ SEEDS = range(1, 3)
 def test_no_violation(seed: int) -> None:
     outcome = run_seed(seed, engine="corosync")
     assert outcome.violation == "", "\n".join([*outcome.trace[-60:], outcome.violation])
-    assert outcome.starts > 0
+    assert outcome.start_count > 0
 
 
 def test_every_fault_kind_can_happen_on_corosync_and_only_there() -> None:
     drawn = {"heartbeat": set[str](), "corosync": set[str]()}
     for seed in range(400):
         plan = plan_for(seed)
-        drawn[plan.engine] |= set(plan.kinds)
+        drawn[plan.engine] |= set(plan.fault_kinds)
     assert drawn["corosync"] == set(ALL_FAULTS) - set(ARBITER_FAULTS)  # votequorum would veto what an arbiter grants
     assert drawn["heartbeat"] == set(ALL_FAULTS) - set(COROSYNC_FAULTS)
 
@@ -63,7 +63,7 @@ def test_a_killed_corosync_is_found_again_and_its_manager_joins_again() -> None:
     assert node.manager.situation.view is None or node.manager.situation.view.id > view.id
     cluster.world.run_until(cluster.world.now + 15 * 10**9)
     assert cluster.unsettled_reason() == ""
-    assert node.machine.boot == 1, "its manager came back within its grace: nobody fenced the node"
+    assert node.machine.boot_count == 1, "its manager came back within its grace: nobody fenced the node"
 
 
 def test_of_two_words_about_quorum_the_later_one_counts() -> None:
@@ -76,7 +76,7 @@ def test_of_two_words_about_quorum_the_later_one_counts() -> None:
         cluster.engine.set_veto(False)
         cluster.world.run_until(cluster.world.now + 10**9)
         managers = [node.manager for node in cluster.nodes.values() if node.manager is not None]
-        assert all(manager.situation.view and not manager.situation.view.vetoed for manager in managers)
+        assert all(manager.situation.view and not manager.situation.view.is_quorum_vetoed for manager in managers)
 
 
 _on_quorum = CorosyncGroup._on_quorum
@@ -90,13 +90,13 @@ def _veto_ignored(self: CorosyncGroup, event: interface.QuorumChanged, now: int)
 
 def _pause_accuses(self: CorosyncGroup, event: interface.Event, now: int) -> None:
     _dispatch(self, event, now)
-    self._hold_until = 0
+    self._pause_hold_until = 0
 
 
 def _no_freeze(self: CorosyncGroup, change: str) -> None:
-    was = self._frozen
+    was = self._is_frozen
     _freeze(self, change)
-    self._frozen = was
+    self._is_frozen = was
 
 
 PLANTED: dict[str, tuple[str, Callable[..., Any], tuple[str, ...], tuple[int, ...], range]] = {

@@ -13,9 +13,9 @@ from quorate.analysis.shell import run_crm
 from quorate.core import effects as fx
 from quorate.model.ids import SECOND
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.checkers import SETTLED_NS, FreezePolicyChecker
+from quorate.simulation.campaigns.daily.checkers import FAULT_DETECTION_NS, FreezePolicyChecker
 from quorate.simulation.campaigns.daily.configuration import (
-    Piece,
+    ConfigurationPiece,
     blocking,
     database,
     format_cib,
@@ -24,27 +24,27 @@ from quorate.simulation.campaigns.daily.configuration import (
     slow,
 )
 from quorate.simulation.campaigns.daily.defences import ACCEPT_RISK_OPTION, UNSAFE_OPTIONS
-from quorate.simulation.campaigns.daily.run import Day
-from quorate.simulation.campaigns.daily.scenarios import cut_off
+from quorate.simulation.campaigns.daily.run import SimulatedDay
+from quorate.simulation.campaigns.daily.scenarios import isolate_node
 from quorate.simulation.expected import recovers_quickly
 from quorate.simulation.ground_truth import RunningAction, RunningService
 from quorate.simulation.world import Violation
 
 
-def formed(*pieces: Piece, options: dict[str, str] | None = None) -> Day:
-    day = Day(4, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], pieces, options or {}, 100))
+def formed(*pieces: ConfigurationPiece, options: dict[str, str] | None = None) -> SimulatedDay:
+    day = SimulatedDay(4, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], pieces, options or {}, 100))
     day._start_cluster()
     day.world.run_until(day.world.now + 20 * SECOND)
     return day
 
 
 @pytest.fixture
-def one() -> Day:
-    return formed(Piece(id="one", xml=format_primitive("one", "Service", {"setting": "a"})))
+def one() -> SimulatedDay:
+    return formed(ConfigurationPiece(id="one", xml=format_primitive("one", "Service", {"setting": "a"})))
 
 
 @pytest.fixture
-def replicated() -> Day:
+def replicated() -> SimulatedDay:
     return formed(database((), random.Random(2)))  # with what stands behind its promotion
 
 
@@ -57,10 +57,10 @@ def violation(act: Callable[[], object]) -> str:
     return ""
 
 
-def where(day: Day, resource: str) -> tuple[str, str]:
+def where(day: SimulatedDay, resource: str) -> tuple[str, str]:
     """A node on which it runs, and one on which it does not."""
     owner = day.cluster.owners(resource)[0]
-    return owner, next(name for name in day.names if name != owner)
+    return owner, next(name for name in day.node_names if name != owner)
 
 
 def start_of(resource: str) -> fx.RunAgent:
@@ -84,13 +84,13 @@ def power_off(target: str) -> fx.RunFenceAgent:
     )
 
 
-def test_a_second_owner(one: Day) -> None:
+def test_a_second_owner(one: SimulatedDay) -> None:
     _, other = where(one, "one")
-    one.cluster.nodes[other].machine.services["one"] = RunningService(since=0, agent="Service", parameters={})
+    one.cluster.nodes[other].machine.services["one"] = RunningService(started_at=0, agent="Service", parameters={})
     assert violation(lambda: one.cluster.notify(lambda each: each.on_service_started(other, "one"))) == "two-owners"
 
 
-def test_a_second_promotion(replicated: Day) -> None:
+def test_a_second_promotion(replicated: SimulatedDay) -> None:
     replica = next(
         name for name, node in replicated.cluster.nodes.items() if not node.machine.services["db"].is_promoted
     )
@@ -98,9 +98,9 @@ def test_a_second_promotion(replicated: Day) -> None:
     assert violation(lambda: replicated.cluster.notify(lambda each: each.on_promoted(replica, "db"))) == "two-promoted"
 
 
-def test_a_start_before_the_promotion_has_ended(replicated: Day) -> None:
+def test_a_start_before_the_promotion_has_ended(replicated: SimulatedDay) -> None:
     running = RunningAction(key="run-9", resource="db", operation="promote", began_at=0, manager_run=1)
-    replicated.cluster.nodes["n2"].machine.agents["run-9"] = running
+    replicated.cluster.nodes["n2"].machine.running_actions["run-9"] = running
     assert (
         violation(lambda: replicated.cluster.notify(lambda each: each.on_action_started("n1", start_of("app"))))
         == "begun-too-early"
@@ -110,28 +110,30 @@ def test_a_start_before_the_promotion_has_ended(replicated: Day) -> None:
 def test_two_sides_that_serve_on_the_operators_word_do_not_await_each_other() -> None:
     """One side has the store and may start the shop; the other has just begun to start a store of its own."""
     both = "".join(format_primitive(each, "Heavy", {"setting": "a"}) for each in ("store", "shop"))
-    chain = Piece(id="store", xml=both, constraints='<rsc_order id="store-first" first="store" then="shop"/>')
+    chain = ConfigurationPiece(
+        id="store", xml=both, constraints='<rsc_order id="store-first" first="store" then="shop"/>'
+    )
     day = formed(chain, options={ACCEPT_RISK_OPTION: "accepted", **UNSAFE_OPTIONS})
     day.owner_checker.is_split_brain_accepted = True
     (holder,), (lost,) = day.cluster.owners("store"), day.cluster.owners("shop")
     assert holder != lost
-    cut_off(day, lost)
+    isolate_node(day, lost)
     day.world.run_until(day.world.now + 20 * SECOND)
     assert len(day.cluster.owners("store")) == len(day.cluster.owners("shop")) == 2
 
 
-def test_a_healthy_node_is_fenced(one: Day) -> None:
+def test_a_healthy_node_is_fenced(one: SimulatedDay) -> None:
     assert violation(lambda: one.cluster.fence("n1", power_off("n2"), lambda rc: None)) == "healthy-fenced"
-    one.fencing_checker.excuse("n2")
+    one.fencing_checker.allow_fencing("n2")
     assert violation(lambda: one.cluster.fence("n1", power_off("n2"), lambda rc: None)) == ""
 
 
-def test_a_node_without_power_may_be_fenced_again(one: Day) -> None:
+def test_a_node_without_power_may_be_fenced_again(one: SimulatedDay) -> None:
     one.cluster.nodes["n2"].power_off()
     assert violation(lambda: one.cluster.fence("n1", power_off("n2"), lambda rc: None)) == ""
 
 
-def test_a_service_is_stopped_by_a_harmless_act(one: Day) -> None:
+def test_a_service_is_stopped_by_a_harmless_act(one: SimulatedDay) -> None:
     owner, _ = where(one, "one")
     one.stop_checker.active_scenario = "a restart"
     assert (
@@ -139,43 +141,43 @@ def test_a_service_is_stopped_by_a_harmless_act(one: Day) -> None:
     )
 
 
-def test_transitions_without_end(one: Day) -> None:
+def test_transitions_without_end(one: SimulatedDay) -> None:
     begun = fx.Report(severity="info", code="transition-begun", fields={"actions": "2"})
     assert violation(lambda: [one.cluster.observe("n1", begun) for _ in range(50)]) == "restless"
 
 
 def test_two_nodes_switch_each_other_off() -> None:
-    day = Day(4, run_crm, fixed_cib=format_cib(["n1", "n2"], [], {}, 0))
+    day = SimulatedDay(4, run_crm, fixed_cib=format_cib(["n1", "n2"], [], {}, 0))
     day._start_cluster()
-    day.fencing_checker.excuse()
+    day.fencing_checker.allow_fencing()
     day.cluster.fence("n1", power_off("n2"), lambda rc: None)
     day.cluster.fence("n2", power_off("n1"), lambda rc: None)
     assert violation(lambda: day.world.run_until(day.world.now + 5 * SECOND)) == "shot-each-other"
 
 
-def test_at_rest_something_does_not_run(one: Day) -> None:
-    assert idle.missing_service(one.cluster) == ""
+def test_at_rest_something_does_not_run(one: SimulatedDay) -> None:
+    assert idle.describe_wrong_service(one.cluster) == ""
     owner, _ = where(one, "one")
     del one.cluster.nodes[owner].machine.services["one"]
-    assert "one is active on no node" in idle.missing_service(one.cluster)
+    assert "one is active on no node" in idle.describe_wrong_service(one.cluster)
 
 
-def test_at_rest_the_cluster_has_forgotten_what_runs(one: Day) -> None:
+def test_at_rest_the_cluster_has_forgotten_what_runs(one: SimulatedDay) -> None:
     idle.check_idle_cluster(one.cluster)
     _, other = where(one, "one")
     one.cluster.nodes[other].machine.services["one"] = RunningService(
-        since=0, agent="Service", parameters={"setting": "a"}
+        started_at=0, agent="Service", parameters={"setting": "a"}
     )
     assert violation(lambda: idle.check_idle_cluster(one.cluster)) == "forgotten"
 
 
-def test_at_rest_a_service_has_former_parameters(one: Day) -> None:
+def test_at_rest_a_service_has_former_parameters(one: SimulatedDay) -> None:
     owner, _ = where(one, "one")
     one.cluster.nodes[owner].machine.services["one"].parameters = {"setting": "former"}
     assert violation(lambda: idle.check_idle_cluster(one.cluster)) == "stale-parameters"
 
 
-def test_at_rest_a_replica_follows_nobody(replicated: Day) -> None:
+def test_at_rest_a_replica_follows_nobody(replicated: SimulatedDay) -> None:
     idle.check_idle_cluster(replicated.cluster)
     replica = next(node for node in replicated.cluster.nodes.values() if not node.machine.services["db"].is_promoted)
     replica.machine.services["db"].followed_node = replica.name
@@ -183,13 +185,13 @@ def test_at_rest_a_replica_follows_nobody(replicated: Day) -> None:
 
 
 def test_a_frozen_node_stops_a_service() -> None:
-    one = Piece(id="one", xml=format_primitive("one", "Service"))
+    one = ConfigurationPiece(id="one", xml=format_primitive("one", "Service"))
     day = formed(one, options={"no-quorum-policy": "freeze"})
     owner, _ = where(day, "one")
     manager = day.cluster.nodes[owner].manager
     assert manager is not None
-    day.fencing_checker.excuse()
-    for name in day.names:
+    day.fencing_checker.allow_fencing()
+    for name in day.node_names:
         if name != owner:
             day.cluster.nodes[name].power_off()
     day.cluster.observers = [FreezePolicyChecker(day.cluster)]
@@ -199,22 +201,22 @@ def test_a_frozen_node_stops_a_service() -> None:
     assert violation(lambda: day.cluster.notify(lambda each: each.on_action_started(owner, stop))) == "not-frozen"
 
 
-def test_nothing_is_expected_of_a_cluster_in_maintenance(one: Day) -> None:
+def test_nothing_is_expected_of_a_cluster_in_maintenance(one: SimulatedDay) -> None:
     assert one.wait_healthy()
     assert one.crm("node maintenance n2") == 0
     assert not one.wait_healthy()
 
 
-def test_a_trouble_that_nobody_has_noticed_yet_still_counts(one: Day) -> None:
+def test_a_trouble_that_nobody_has_noticed_yet_still_counts(one: SimulatedDay) -> None:
     assert one.is_healthy()
-    one.fencing_checker.excuse("n2")
+    one.fencing_checker.allow_fencing("n2")
     assert not one.is_healthy()
-    one.world.run_until(one.world.now + SETTLED_NS)
+    one.world.run_until(one.world.now + FAULT_DETECTION_NS)
     assert one.is_healthy()
 
 
 @pytest.mark.parametrize("make", [blocking, slow])
-def test_what_waits_or_is_slow_is_known_under_any_name(make: Callable[..., Piece]) -> None:
+def test_what_waits_or_is_slow_is_known_under_any_name(make: Callable[..., ConfigurationPiece]) -> None:
     cib = format_cib(["n1"], [make((), random.Random(1)), plain((), random.Random(1))], {}, 0)
     configuration = etree.fromstring(cib).find("configuration")
     (waits,) = configuration.xpath("resources/primitive[@id='bank' or @id='big']")

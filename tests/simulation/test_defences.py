@@ -10,13 +10,18 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core.arbitration.arbiter_state import ArbiterState
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.quorum.last_man import text_in
+from quorate.core.quorum.last_man import voters_text
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.random_faults.campaign import find_failing_seed, plan_for, run_plan
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
-from quorate.simulation.campaigns.random_faults.pairs import Script, run_script, scripts
-from quorate.simulation.campaigns.random_faults.plan import RECIPES, Recipe, SeedPlan, single_service_configuration
+from quorate.simulation.campaigns.random_faults.pairs import FaultScript, generate_scripts, run_script
+from quorate.simulation.campaigns.random_faults.plan import (
+    RECIPES,
+    DefenceRecipe,
+    SeedPlan,
+    single_service_configuration,
+)
 from quorate.simulation.campaigns.random_faults.scenarios import ARBITER_FAULTS
 from quorate.simulation.campaigns.random_faults.who_serves import format_cell
 
@@ -39,16 +44,16 @@ QUICK = (
 def test_no_violation(name: str) -> None:
     recipe = RECIPES[name]
     plan = plan_for(7, (2,), KINDS, engine="heartbeat", recipes=(name,), fault_phase_s=50)
-    cluster = PlannedCluster(7, msgspec.structs.replace(plan, no_quorum_policy="stop", kinds=KINDS))
+    cluster = PlannedCluster(7, msgspec.structs.replace(plan, no_quorum_policy="stop", fault_kinds=KINDS))
     run = run_plan(cluster)
     assert run.violation == "", "\n".join([*run.trace[-60:], run.violation])
-    assert run.starts > 0
+    assert run.start_count > 0
     assert bool(cluster.arbiters.grant_count) is recipe.has_voting_arbiter
 
 
 @pytest.mark.parametrize("name", QUICK)
 def test_planted_bug_is_caught(name: str) -> None:
-    run = find_failing_seed(name, range(1, 9), MUTANTS[name].sizes, 1)
+    run = find_failing_seed(name, range(1, 9), MUTANTS[name].cluster_sizes, 1)
     assert run is not None, f"{name} escaped: {MUTANTS[name].description}"
 
 
@@ -62,12 +67,12 @@ def test_planted_bug_is_caught(name: str) -> None:
     ],
     ids=lambda script: f"{script[0]}-{'-'.join(script[1])}",
 )
-def test_a_few_of_all_pairs(script: Script) -> None:
+def test_a_few_of_all_pairs(script: FaultScript) -> None:
     """`make pairs` runs all of them."""
-    assert script in set(scripts())
+    assert script in set(generate_scripts())
     run = run_script(script)
     assert run.violation == "", "\n".join([*run.trace[-60:], run.violation])
-    assert set(run.faults) == set(script[1])
+    assert set(run.fault_counts) == set(script[1])
 
 
 @pytest.mark.parametrize(
@@ -94,14 +99,19 @@ def test_who_serves_is_as_the_page_says(recipe: str, situation: str, expected: s
 def test_every_arbiters_fault_and_every_defence_can_happen() -> None:
     plans = [plan_for(seed) for seed in range(1, 400)]
     assert {plan.recipe for plan in plans} == {"", *RECIPES}
-    assert set(ARBITER_FAULTS) <= {kind for plan in plans for kind in plan.kinds}
+    assert set(ARBITER_FAULTS) <= {kind for plan in plans for kind in plan.fault_kinds}
 
 
 def test_the_last_two_of_five_serve_on() -> None:
     """One node after the other loses its power; each loss leaves a majority of those who then vote, and the five never are less
     than they were told."""
     plan = SeedPlan(
-        size=5, fault_phase_ns=0, kinds=("partition",), two_node=False, no_quorum_policy="stop", recipe="last-man"
+        node_count=5,
+        fault_phase_ns=0,
+        fault_kinds=("partition",),
+        two_node=False,
+        no_quorum_policy="stop",
+        recipe="last-man",
     )
     cluster = PlannedCluster(5, plan)
     cluster.form()
@@ -112,20 +122,25 @@ def test_the_last_two_of_five_serve_on() -> None:
         cluster.nodes[name].is_unplugged = True
         cluster.nodes[name].power_off()
         cluster.world.run_until(cluster.world.now + 12 * SECOND)
-        assert manager.situation.rights.quorate and manager.situation.rights.write
-        texts.append(text_in(manager.state.cib))
+        assert manager.situation.rights.quorate and manager.situation.rights.may_write
+        texts.append(voters_text(manager.state.cib))
     assert texts == ["2 n1 n2 n3 n4", "4 n1 n2 n3", "6 n1 n2"]
     for name in ("n3", "n4", "n5"):
         cluster.nodes[name].is_unplugged = False
         cluster.nodes[name].boot()
     cluster.world.run_until(cluster.world.now + 20 * SECOND)
-    assert text_in(manager.state.cib).split(maxsplit=1)[1] == "n1 n2 n3 n4 n5"
+    assert voters_text(manager.state.cib).split(maxsplit=1)[1] == "n1 n2 n3 n4 n5"
 
 
 def test_those_who_were_left_behind_have_no_quorum_though_they_are_most() -> None:
     """Three of five were dropped one after the other and fenced; they boot apart from the other two."""
     plan = SeedPlan(
-        size=5, fault_phase_ns=0, kinds=("partition",), two_node=False, no_quorum_policy="stop", recipe="last-man"
+        node_count=5,
+        fault_phase_ns=0,
+        fault_kinds=("partition",),
+        two_node=False,
+        no_quorum_policy="stop",
+        recipe="last-man",
     )
     cluster = PlannedCluster(5, plan)
     cluster.form()
@@ -163,7 +178,7 @@ def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(
     for _ in range(100):
         schedule.wait(0.05)
         now, manager = cluster.world.now, cluster.nodes["n2"].manager
-        is_counted = manager is not None and manager.arbitration_inputs.arbiter_verdicts(now).granted > 0
+        is_counted = manager is not None and manager.arbitration_inputs.arbiter_verdicts(now).granted_votes > 0
         counted_though_free |= is_counted and not model.is_held_by(model.holder, now)
     assert cluster.network.has_cuts()
     assert counted_though_free is is_mutated
@@ -172,12 +187,14 @@ def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(
 def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(monkeypatch: pytest.MonkeyPatch) -> None:
     """It meets the third in the moment in which that loses who serves, and whose stops take 15 s."""
     monkeypatch.setitem(
-        RECIPES, "majority", Recipe(name="majority", description="", stonith=False, watchdog=True, sizes=(3,))
+        RECIPES,
+        "majority",
+        DefenceRecipe(name="majority", description="", stonith=False, has_watchdog=True, sizes=(3,)),
     )
     plan = SeedPlan(
-        size=3,
+        node_count=3,
         fault_phase_ns=0,
-        kinds=("partition",),
+        fault_kinds=("partition",),
         two_node=False,
         no_quorum_policy="stop",
         stonith=False,
@@ -185,7 +202,7 @@ def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(mon
     )
     cluster = PlannedCluster(1, plan)
     cluster.configuration = single_service_configuration(sorted(cluster.nodes), stonith=False)
-    cluster.owner_checker.exclusive = cluster.configuration.exclusive
+    cluster.owner_checker.exclusive_resources = cluster.configuration.exclusive_resources
     cluster.form()
     (name,) = cluster.owners("service1")
     node, ids = cluster.nodes[name], {each: node.machine.id for each, node in cluster.nodes.items()}
@@ -209,12 +226,19 @@ def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(mon
 
 def test_a_dead_cable_to_the_router_does_not_stop_the_two_that_are_left(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(
-        RECIPES, "three", Recipe(name="three", description="", arbiters=RECIPES["reference"].arbiters, sizes=(3,))
+        RECIPES,
+        "three",
+        DefenceRecipe(name="three", description="", arbiters=RECIPES["reference"].arbiters, sizes=(3,)),
     )
     cluster = PlannedCluster(
         1,
         SeedPlan(
-            size=3, fault_phase_ns=0, kinds=("partition",), two_node=False, no_quorum_policy="stop", recipe="three"
+            node_count=3,
+            fault_phase_ns=0,
+            fault_kinds=("partition",),
+            two_node=False,
+            no_quorum_policy="stop",
+            recipe="three",
         ),
     )
     cluster.form()
@@ -230,4 +254,4 @@ def test_a_dead_cable_to_the_router_does_not_stop_the_two_that_are_left(monkeypa
     cluster.nodes[third].power_off()
     cluster.world.run_until(cluster.world.now + 20 * SECOND)
     left = [node.manager.situation for node in cluster.nodes.values() if node.manager is not None]
-    assert [situation.rights.take_over for situation in left] == [True, True]
+    assert [situation.rights.may_take_over for situation in left] == [True, True]

@@ -8,15 +8,15 @@ from collections.abc import Callable
 import pytest
 
 from quorate.analysis.drill import trial
-from quorate.analysis.drill.services import DrilledService, find_services, objections
-from quorate.analysis.drill.trial import DrillPlan, Trial
+from quorate.analysis.drill.services import DrilledService, drill_objections, find_services
+from quorate.analysis.drill.trial import DrillPlan, DrillRunner
 from quorate.analysis.shell import SimulatedConnection, run_crm
 from quorate.core.effects import RunFenceAgent
 from quorate.model.ids import SECOND
 from quorate.model.state.drills import Drill
 from quorate.simulation import cluster
 from quorate.simulation.campaigns.daily.external_writer_scenarios import _movable_resources
-from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.daily.run import SimulatedDay
 from quorate.tools.backends.live import LiveBackend
 from quorate.tools.failure import CommandFailed
 
@@ -25,16 +25,16 @@ class Site:
     """A cluster at rest with a service, and a program on the other node, whose time is the cluster's."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.day = Day(3, run_crm, (), ("plain",))
+        self.day = SimulatedDay(3, run_crm, (), ("plain",))
         self.day._start_cluster()
         assert self.day.wait_healthy()
         self.cluster, self.world = self.day.cluster, self.day.world
         self.name = _movable_resources(self.day)[0]
         (self.home,) = self.cluster.owners(self.name)
-        self.target = next(name for name in self.day.names if name != self.home)
-        self.backend = LiveBackend("", client="quorate", wire=SimulatedConnection(self.cluster, self.target))
+        self.target = next(name for name in self.day.node_names if name != self.home)
+        self.backend = LiveBackend("", client="quorate", transport=SimulatedConnection(self.cluster, self.target))
         self.sleeps = 0
-        monkeypatch.setattr(trial.time, "time", lambda: float(self.cluster.nodes[self.target].wall))
+        monkeypatch.setattr(trial.time, "time", lambda: float(self.cluster.nodes[self.target].wall_time))
         monkeypatch.setattr(trial.time, "sleep", self.sleep)
         monkeypatch.setattr(trial, "_now", lambda: self.world.now / SECOND)
 
@@ -44,15 +44,17 @@ class Site:
 
     @property
     def service(self) -> DrilledService:
-        (found,) = find_services(self.backend.cib(), self.cluster.nodes[self.target].wall, (self.name,))
+        (found,) = find_services(self.backend.cib(), self.cluster.nodes[self.target].wall_time, (self.name,))
         return found
 
     def drilled(self, *, is_hard: bool = False, limit_s: int = 120) -> Drill:
         if is_hard:
-            self.day.fencing_checker.excuse(self.home)
-        plan = DrillPlan(service=self.service, home=self.home, target=self.target, is_hard=is_hard, limit_s=limit_s)
-        begun = Drill(id="d", service=self.name, at=1, user="root", is_hard=is_hard, version="0.0.0")
-        return Trial(plan, self.backend, None, lambda line: None).run(begun)
+            self.day.fencing_checker.allow_fencing(self.home)
+        plan = DrillPlan(
+            service=self.service, home=self.home, target=self.target, is_hard=is_hard, time_limit_s=limit_s
+        )
+        begun = Drill(id="d", service=self.name, at=1, user="root", cuts_power=is_hard, cib_version="0.0.0")
+        return DrillRunner(plan, self.backend, None, lambda line: None).run(begun)
 
     @property
     def has_constraint(self) -> bool:
@@ -65,8 +67,8 @@ def site(monkeypatch: pytest.MonkeyPatch) -> Site:
 
 
 def test_a_sound_cluster_may_be_drilled(site: Site) -> None:
-    wall = site.cluster.nodes[site.target].wall
-    assert list(objections(site.service, site.backend.status(), site.backend.cib(), wall)) == []
+    wall = site.cluster.nodes[site.target].wall_time
+    assert list(drill_objections(site.service, site.backend.status(), site.backend.cib(), wall)) == []
 
 
 @pytest.mark.parametrize("is_hard", [False, True])
@@ -99,7 +101,7 @@ def test_a_home_that_boots_at_once_does_not_spare_the_takeover(
     def tells_late(by: str, effect: RunFenceAgent, done: Callable[[int], None]) -> None:
         fence(by, effect, lambda code: site.world.after(told_after_s * SECOND, lambda: done(code)))
 
-    monkeypatch.setattr(cluster, "BOOT_NS", (1, 2))
+    monkeypatch.setattr(cluster, "BOOT_DELAY_RANGE_NS", (1, 2))
     monkeypatch.setattr(site.cluster, "fence", tells_late)
     done = site.drilled(is_hard=True)
     assert done.outcome == "done" and [step.target for step in done.steps] == [site.target, site.home]
@@ -112,7 +114,7 @@ def test_nothing_moves_if_the_power_cannot_be_cut(site: Site, monkeypatch: pytes
         assert site.cluster.owners(site.name) == [site.home]
         raise CommandFailed(1, "the device refuses")
 
-    monkeypatch.setattr(trial.fencing, "fence", refuses)
+    monkeypatch.setattr(trial.fencing, "fence_node", refuses)
     done = site.drilled(is_hard=True)
     assert done.outcome == "the device refuses" and done.steps == ()
     assert not site.has_constraint and b"drill-" not in site.backend.query()
@@ -153,15 +155,15 @@ class KilledError(BaseException):
 def test_a_drill_that_is_stopped_in_any_step_leaves_the_service_running(
     site: Site, monkeypatch: pytest.MonkeyPatch, how: type[BaseException], is_hard: bool, step: str, is_after: bool
 ) -> None:
-    original = getattr(Trial, step)
+    original = getattr(DrillRunner, step)
 
     def stopped(*given: object, **more: object) -> None:
-        monkeypatch.setattr(Trial, step, original)
+        monkeypatch.setattr(DrillRunner, step, original)
         if is_after:
             original(*given, **more)
         raise how
 
-    monkeypatch.setattr(Trial, step, stopped)
+    monkeypatch.setattr(DrillRunner, step, stopped)
     with pytest.raises(KilledError) if how is KilledError else contextlib.nullcontext():
         assert site.drilled(is_hard=is_hard, limit_s=30).outcome == trial.STOPPED_BY_USER
     site.world.run_until(site.world.now + 40 * SECOND)

@@ -6,8 +6,8 @@ import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
-from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.simulation.campaigns.daily.run import SimulatedDay
 from quorate.simulation.campaigns.daily.scenarios import check_recovers
 from quorate.simulation.node import SimulatedNode
 
@@ -18,10 +18,10 @@ WAYS = {
 }
 
 
-def upgraded(way: str, names: list[str]) -> tuple[Day, SimulatedNode]:
+def upgraded(way: str, names: list[str]) -> tuple[SimulatedDay, SimulatedNode]:
     """The software of the node that has the service is stopped, the service runs on."""
-    pieces = [Piece(id=name, xml=format_primitive(name, "Service")) for name in ("web", "one", "two")]
-    day = Day(1, run_crm, fixed_cib=format_cib(names, pieces, {"stonith-enabled": "true"}, 100))
+    pieces = [ConfigurationPiece(id=name, xml=format_primitive(name, "Service")) for name in ("web", "one", "two")]
+    day = SimulatedDay(1, run_crm, fixed_cib=format_cib(names, pieces, {"stonith-enabled": "true"}, 100))
     day._start_cluster()
     (owner,) = day.cluster.owners("web")
     assert day.crm(WAYS[way][0].format(node=owner)) == 0
@@ -29,7 +29,7 @@ def upgraded(way: str, names: list[str]) -> tuple[Day, SimulatedNode]:
     node = day.cluster.nodes[owner]
     node.ask_to_stop()
     day.world.run_until(day.world.now + 5 * SECOND)
-    assert node.departed
+    assert node.has_departed
     return day, node
 
 
@@ -38,7 +38,7 @@ def upgraded(way: str, names: list[str]) -> tuple[Day, SimulatedNode]:
 def test_a_node_on_its_way_back_is_not_fenced(way: str, after_ms: int) -> None:
     """`after_ms`: from the start of the software to the command."""
     day, node = upgraded(way, ["n1", "n2", "n3"])
-    boot, since = node.machine.boot, node.machine.services["web"].since
+    boot, since = node.machine.boot_count, node.machine.services["web"].started_at
     if after_ms >= 0:
         node.start_software()
     else:
@@ -48,18 +48,18 @@ def test_a_node_on_its_way_back_is_not_fenced(way: str, after_ms: int) -> None:
     day.world.run_until(day.world.now + 5 * SECOND)
     assert day.wait_idle()
     assert day.cluster.owners("web") == [node.name]
-    assert (node.machine.boot, node.machine.services["web"].since) == (boot, since)
+    assert (node.machine.boot_count, node.machine.services["web"].started_at) == (boot, since)
 
 
 def test_a_node_that_stays_away_is_fenced_and_its_service_starts_elsewhere() -> None:
     day, node = upgraded("node", ["n1", "n2", "n3"])
-    day.fencing_checker.excuse(node.name)
-    boot = node.machine.boot
+    day.fencing_checker.allow_fencing(node.name)
+    boot = node.machine.boot_count
     assert day.crm(f"node ready {node.name}") == 0
     check_recovers(day, "one", 0, "runs beside it")
     day.cluster.crash_service(day.cluster.owners("one")[0], "one")
     check_recovers(day, "one", 15, "died meanwhile")
-    assert node.machine.boot == boot, "this waits for nothing"
+    assert node.machine.boot_count == boot, "this waits for nothing"
     day.world.run_until(day.world.now + 30 * SECOND)
-    assert node.machine.boot > boot
+    assert node.machine.boot_count > boot
     assert day.cluster.owners("web") and node.name not in day.cluster.owners("web")

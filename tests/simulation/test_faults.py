@@ -10,18 +10,18 @@ import pytest
 
 from quorate.model.ids import SECOND
 from quorate.simulation import faults, idle
-from quorate.simulation.campaigns.daily.checkers import OwnerChecker
-from quorate.simulation.campaigns.life.cluster import first_settings, initial_cib
+from quorate.simulation.campaigns.daily.checkers import ExclusiveResourceChecker
+from quorate.simulation.campaigns.life.cluster import initial_cib, initial_settings
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.plan import SeedPlan
 from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.engines import MakeEngine
+from quorate.simulation.engines import EnginesFactory
 from quorate.simulation.engines.corosync_node import CorosyncEngines
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.faults import Fault, NodeFault
 from quorate.simulation.faults.nodes import PowerCut
-from quorate.simulation.faults.table import FAULTS, Campaign, Requirement
+from quorate.simulation.faults.table import FAULTS, Campaign, FaultRequirement
 from quorate.simulation.world import World
 
 
@@ -35,25 +35,31 @@ def test_every_fault_has_a_row() -> None:
         for each in vars(module).values()
         if isinstance(each, type) and issubclass(each, Fault)
     }
-    assert defined - {Fault, NodeFault} == {row.fault for row in FAULTS.values()}, "add a row to FAULTS"
+    assert defined - {Fault, NodeFault} == {row.fault_class for row in FAULTS.values()}, "add a row to FAULTS"
 
 
 @pytest.mark.parametrize("name", [name for name, row in FAULTS.items() if row.drawn_by is not Campaign.NONE])
 def test_a_fault_that_campaigns_draw_begins_and_ends_and_has_a_text(name: str) -> None:
     row = FAULTS[name]
-    engine = "corosync" if row.needs is Requirement.COROSYNC else "heartbeat"
-    recipe = "reference" if row.needs is Requirement.ARBITER else ""
+    engine = "corosync" if row.needs is FaultRequirement.COROSYNC else "heartbeat"
+    recipe = "reference" if row.needs is FaultRequirement.ARBITER else ""
     cluster = PlannedCluster(
         1,
         SeedPlan(
-            size=2, fault_phase_ns=0, kinds=(), two_node=True, no_quorum_policy="stop", engine=engine, recipe=recipe
+            node_count=2,
+            fault_phase_ns=0,
+            fault_kinds=(),
+            two_node=True,
+            no_quorum_policy="stop",
+            engine=engine,
+            recipe=recipe,
         ),
     )
     if name == "service-dies":
         cluster.form()
     for node in cluster.nodes.values():
         node.boot()
-    fault = row.fault.draw(cluster, random.Random(1))
+    fault = row.fault_class.draw(cluster, random.Random(1))
     assert fault is not None and fault.format_trace_line()
     fault.inject(cluster)
     assert set(fault.fenceable_nodes(cluster)) <= set(cluster.nodes)
@@ -63,16 +69,16 @@ def test_a_fault_that_campaigns_draw_begins_and_ends_and_has_a_text(name: str) -
 @pytest.mark.parametrize(
     "engine", [ViewsEngines, HeartbeatEngines, CorosyncEngines], ids=lambda engine: engine.__name__
 )
-def test_a_service_is_taken_over_after_a_power_cut_on_every_engine(engine: MakeEngine) -> None:
+def test_a_service_is_taken_over_after_a_power_cut_on_every_engine(engine: EnginesFactory) -> None:
     world = World(1)
-    cluster = SimulatedCluster.from_settings(world, first_settings(["n1", "n2", "n3"]), initial_cib(), engine)
-    cluster.observers.append(OwnerChecker(cluster))
+    cluster = SimulatedCluster.from_settings(world, initial_settings(["n1", "n2", "n3"]), initial_cib(), engine)
+    cluster.observers.append(ExclusiveResourceChecker(cluster))
     for node in cluster.nodes.values():
         node.boot()
     world.run_until(15 * SECOND)
-    assert idle.busy_reason(cluster) == idle.missing_service(cluster) == ""
+    assert idle.busy_reason(cluster) == idle.describe_wrong_service(cluster) == ""
     (owner,) = cluster.owners("vip")
-    PowerCut(node=owner, is_cord_out=True).inject(cluster)
+    PowerCut(node=owner, is_unplugged=True).inject(cluster)
     world.run_until(world.now + 10 * SECOND)
     (heir,) = cluster.owners("vip")
     assert heir != owner

@@ -13,8 +13,8 @@ from quorate.model.ids import SECOND, NodeId
 from quorate.model.words.reports import format_report
 from quorate.simulation.campaigns.group.cluster import GroupCluster
 from quorate.simulation.campaigns.group.mutants import MUTANTS, GroupMutant
-from quorate.simulation.campaigns.group.run import run_group
-from quorate.simulation.campaigns.group.token import run_token
+from quorate.simulation.campaigns.group.run import run_group_seed
+from quorate.simulation.campaigns.group.token import run_adaptive_token_seed
 
 from . import hash_seeds
 from .group_helpers import diagnoses, listened, settle_ms, together
@@ -26,16 +26,16 @@ SEEDS = int(os.environ.get("QUORATE_GROUP_SEEDS", "1"))
 @pytest.mark.parametrize("nodes", [2, 3, 5, 8])
 @pytest.mark.parametrize("seed", range(FIRST, FIRST + SEEDS))
 def test_invariants_hold(seed: int, nodes: int) -> None:
-    run = run_group(seed, nodes)
+    run = run_group_seed(seed, nodes)
     assert run.violation is None, run.violation + "\n" + "\n".join(run.trace[-60:])
-    assert run.views and run.deliveries
+    assert run.view_count and run.delivery_count
 
 
 @pytest.mark.parametrize("seed", [5, 17])
 def test_nobody_stands_still_where_only_some_packets_get_through(seed: int) -> None:
     """5: one node hears two others that should propose in turn, and neither can be talked to. 17: the paths are whole again when a loss has
     just been noticed, and is not at rest yet."""
-    run = run_group(seed, 4, kinds=("hole", "cross", "cut-link"))
+    run = run_group_seed(seed, 4, kinds=("hole", "cross", "cut-link"))
     assert run.violation is None, run.violation + "\n" + "\n".join(run.trace[-60:])
 
 
@@ -57,12 +57,14 @@ def test_planted_bug_is_caught(mutant: GroupMutant) -> None:
     with mutant.patch():
         is_caught = any(mutant.run_seed(seed, nodes).violation for seed in range(first, first + 4))
     found_by = f"`quorate simulate --mutant {mutant.name} --seeds 60` names a seed and a number of nodes for SHOWN_BY"
-    assert is_caught, f"{mutant.name}: {mutant.bug}: no checker bites. The group layer may have changed: {found_by}"
+    assert is_caught, (
+        f"{mutant.name}: {mutant.description}: no checker bites. The group layer may have changed: {found_by}"
+    )
 
 
 @pytest.mark.parametrize("seed", range(FIRST, FIRST + SEEDS))
 def test_a_token_that_adapts_loses_nobody_who_runs(seed: int) -> None:
-    run = run_token(seed)
+    run = run_adaptive_token_seed(seed)
     assert run.violation is None, run.violation + "\n" + "\n".join(run.trace[-60:])
     assert run.detection_ms
 
@@ -125,7 +127,7 @@ def test_one_message_takes_one_or_two_hops() -> None:
 
 def test_losing_one_of_two_links_changes_no_view_and_delays_little() -> None:
     cluster = together(links=("lan", "ring"))
-    views = cluster.checker.views
+    views = cluster.checker.view_count
     for a in (1, 2, 3):
         for b in (1, 2, 3):
             if a != b:
@@ -133,13 +135,13 @@ def test_losing_one_of_two_links_changes_no_view_and_delays_little() -> None:
     cluster.managers[2].submit(200)
     assert settle_ms(cluster) < 600
     cluster.run(3)
-    assert cluster.checker.views == views
+    assert cluster.checker.view_count == views
 
 
 def test_the_serial_line_alone_keeps_the_view_and_carries_small_messages() -> None:
     cluster = together(2, links=("lan", "serial0"))
     cluster.run(2)
-    views = cluster.checker.views
+    views = cluster.checker.view_count
     cluster.network.cut(1, 2, "lan")
     cluster.network.cut(2, 1, "lan")
     cluster.run(2)
@@ -149,7 +151,7 @@ def test_the_serial_line_alone_keeps_the_view_and_carries_small_messages() -> No
     assert settle_ms(cluster) < 3000
     cluster.managers[1].submit(20_000)
     assert settle_ms(cluster) < 15_000
-    assert cluster.checker.views == views
+    assert cluster.checker.view_count == views
 
 
 def test_a_large_message_on_a_busy_serial_line_costs_no_member() -> None:
@@ -159,13 +161,13 @@ def test_a_large_message_on_a_busy_serial_line_costs_no_member() -> None:
     cluster.network.cut(1, 2, "lan")
     cluster.network.cut(2, 1, "lan")
     cluster.run(2)
-    views = cluster.checker.views
+    views = cluster.checker.view_count
     cluster.managers[2].submit(2_000, bulk=True)
     for _ in range(400):
         for _ in range(6):
             cluster.managers[1].submit(200)
         cluster.run(0.1)
-    assert cluster.checker.views == views
+    assert cluster.checker.view_count == views
 
 
 def test_nobody_is_given_up_when_the_network_is_back_beside_a_busy_serial_line() -> None:
@@ -176,9 +178,9 @@ def test_nobody_is_given_up_when_the_network_is_back_beside_a_busy_serial_line()
     conversation, now, token = engine._delivery, cluster.world.now, cluster.token_ns
     assert conversation.sequencer is not None
     conversation.sequencer.acked[2] -= 1  # it lacks one block
-    conversation.is_narrow = True
+    conversation.uses_slow_link = True
     assert conversation.check_unresponsive(now) == conversation.check_unresponsive(now + 5 * token) == ()
-    conversation.is_narrow = False
+    conversation.uses_slow_link = False
     assert conversation.check_unresponsive(now + 5 * token) == conversation.check_unresponsive(now + 6 * token) == ()
     assert conversation.check_unresponsive(now + 7 * token) == (2,)
 
@@ -265,19 +267,19 @@ def test_a_paused_node_accuses_nobody(nodes: int) -> None:
         cluster.run(5)
         cluster.resume(node)
         settle_ms(cluster, 10)
-        assert cluster.checker.pauses_checked == 1
-        assert cluster.nodes[node].reports["paused"] == 1
+        assert cluster.checker.checked_pause_count == 1
+        assert cluster.nodes[node].report_counts["paused"] == 1
 
 
 def test_a_pause_shorter_than_the_token_costs_nothing() -> None:
     cluster = together()
-    views = cluster.checker.views
+    views = cluster.checker.view_count
     for node in (1, 2, 3):
         cluster.pause(node)
         cluster.run(0.8)
         cluster.resume(node)
         cluster.run(2)
-    assert cluster.checker.views == views
+    assert cluster.checker.view_count == views
 
 
 def test_one_way_loss_is_diagnosed_and_ends_in_two_views() -> None:
@@ -293,14 +295,14 @@ def test_one_way_loss_is_diagnosed_and_ends_in_two_views() -> None:
 def test_messages_go_where_the_other_node_hears(nodes: int, crossed: int) -> None:
     """One node hears the others on one link only, and they hear it on the other one."""
     cluster = together(nodes, links=("lan", "ring"))
-    views = cluster.checker.views
+    views = cluster.checker.view_count
     for other in set(cluster.nodes) - {crossed}:
         cluster.network.cut(crossed, other, "lan")
         cluster.network.cut(other, crossed, "ring")
     cluster.run(5)
     for manager in cluster.managers.values():
         manager.submit(60_000)
-    assert settle_ms(cluster) < 100 and cluster.checker.views == views
+    assert settle_ms(cluster) < 100 and cluster.checker.view_count == views
 
 
 @pytest.mark.parametrize("deaf", [1, 2, 3])
@@ -315,7 +317,7 @@ def test_who_is_heard_but_takes_no_messages_is_no_member_for_long(deaf: int) -> 
         cluster.managers[node].submit(1_000)
     cluster.run(4)
     for node in others:
-        assert len([event for event in told[node] if isinstance(event, group.Delivered)]) == 2
+        assert len([event for event in told[node] if isinstance(event, group.MessageDelivered)]) == 2
         assert [event.view.nodes for event in told[node] if isinstance(event, group.ViewChanged)][0] == tuple(others)
 
 
@@ -437,7 +439,7 @@ def test_rolling_upgrade_loses_neither_members_nor_messages(before: tuple[int, i
     """One node after the other is stopped, gets the next release and comes back, while all talk."""
     cluster = speaking(before, before, before)
     assert cluster.run_while(lambda: not cluster.is_converged(), 5)
-    assert set(cluster.protocols().values()) == {before[1]}
+    assert set(cluster.protocol_versions_in_use().values()) == {before[1]}
     told = {node: listened(cluster, node) for node in (1, 2, 3)}
     for node in (1, 2, 3):
         for talker in (1, 2, 3):
@@ -450,7 +452,7 @@ def test_rolling_upgrade_loses_neither_members_nor_messages(before: tuple[int, i
             cluster.managers[talker].submit(100)
         cluster.start(node)
         assert settle_ms(cluster) < 300
-        assert set(cluster.protocols().values()) == {after[1] if node == 3 else min(before[1], after[1])}
+        assert set(cluster.protocol_versions_in_use().values()) == {after[1] if node == 3 else min(before[1], after[1])}
     views = [event.view for event in told[1] if isinstance(event, group.ViewChanged)]
     assert all(len(view.nodes) >= 2 for view in views)
     assert not [event for events in told.values() for event in events if isinstance(event, group.SubmissionLost)]
@@ -490,7 +492,7 @@ def test_who_shares_a_version_with_each_of_two_strangers_stays_where_it_is() -> 
     cluster.nodes[1].install_release((1, 2))
     cluster.start(1)
     assert settle_ms(cluster) < 1000
-    assert set(cluster.protocols().values()) == {2}
+    assert set(cluster.protocol_versions_in_use().values()) == {2}
 
 
 def test_a_node_back_from_a_pause_accepts_no_view_without_those_whom_it_hears() -> None:
@@ -504,12 +506,12 @@ def test_a_node_back_from_a_pause_accepts_no_view_without_those_whom_it_hears() 
     assert engine is not None
     peer = engine.detector.peers[NodeId(2)]
     own = cluster.nodes[3].incarnation
-    propose = wire.Propose((99_999, 2), ((2, peer.run), (3, own & wire.RUN_MASK)))
+    propose = wire.ViewProposal((99_999, 2), ((2, peer.run), (3, own & wire.RUN_MASK)))
     effects = engine.handle(
         PacketReceived(link="lan", peer=NodeId(2), incarnation=peer.run, packet=propose, size=100), cluster.world.now
     )
     (answer,) = [effect.packet for effect in effects if isinstance(effect, SendPacket)]
-    assert isinstance(answer, wire.Refuse) and answer.unheard == (1,)
+    assert isinstance(answer, wire.ProposalRefusal) and answer.disputed_nodes == (1,)
 
 
 @pytest.mark.parametrize("paused", [(2, 3), (1, 5), (1, 2, 3, 4)])
@@ -529,5 +531,5 @@ def test_nodes_that_come_back_from_a_pause_together_do_not_wait_for_each_other_f
 
 @pytest.mark.parametrize(("seed", "nodes"), [(1369, 5), (7108, 8), (7186, 8)])
 def test_seeds_that_once_failed(seed: int, nodes: int) -> None:
-    run = run_group(seed, nodes)
+    run = run_group_seed(seed, nodes)
     assert run.violation is None, run.violation

@@ -11,18 +11,18 @@ from quorate.model.cib import status
 from quorate.model.cib.held_tickets import HELD_TICKETS_ATTRIBUTE
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.daily.campaign import run_day
-from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
-from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.simulation.campaigns.daily.run import SimulatedDay
 from tests.build import cib
 
 WALL = 1_700_000_000  # of the simulator when it begins
 
 
-def in_maintenance(size: int, owner: str, expires_s: int = 600) -> Day:
+def in_maintenance(size: int, owner: str, expires_s: int = 600) -> SimulatedDay:
     needs = '<rsc_ticket id="needs" rsc="branch" ticket="site" loss-policy="stop"/>'
     home = f'<rsc_location id="home" rsc="branch" node="{owner}" score="100"/>'
-    piece = Piece(id="branch", xml=format_primitive("branch", "Service"), constraints=needs + home)
-    day = Day(1, run_crm, fixed_cib=format_cib([f"n{number + 1}" for number in range(size)], [piece], {}, 100))
+    piece = ConfigurationPiece(id="branch", xml=format_primitive("branch", "Service"), constraints=needs + home)
+    day = SimulatedDay(1, run_crm, fixed_cib=format_cib([f"n{number + 1}" for number in range(size)], [piece], {}, 100))
     day._start_cluster()
     assert day.crm(f"-t site -g --force -S expires -v{WALL + expires_s}", "crm_ticket") == 0 and day.wait_idle()
     assert day.cluster.owners("branch") == [owner]
@@ -30,19 +30,19 @@ def in_maintenance(size: int, owner: str, expires_s: int = 600) -> Day:
     return day
 
 
-def pass_time(day: Day, seconds: int) -> None:
+def pass_time(day: SimulatedDay, seconds: int) -> None:
     day.world.run_until(day.world.now + seconds * SECOND)
 
 
-def stop(day: Day, *names: str, pause_s: int = 5) -> None:
+def stop(day: SimulatedDay, *names: str, pause_s: int = 5) -> None:
     for name in names:
         day.cluster.nodes[name].ask_to_stop()
         pass_time(day, pause_s)
     pass_time(day, 5)
-    assert all(day.cluster.nodes[name].departed for name in names)
+    assert all(day.cluster.nodes[name].has_departed for name in names)
 
 
-def start_and_manage(day: Day, *names: str) -> None:
+def start_and_manage(day: SimulatedDay, *names: str) -> None:
     for name in names:
         day.cluster.nodes[name].start_software()
         pass_time(day, 3)
@@ -55,12 +55,12 @@ def start_and_manage(day: Day, *names: str) -> None:
 def test_a_service_keeps_its_ticket(size: int, owner: str, returning: int, pause_s: int) -> None:
     day = in_maintenance(size, owner)
     service = day.cluster.nodes[owner].machine.services["branch"]
-    stop(day, *day.names, pause_s=pause_s)
-    start_and_manage(day, *day.names[::returning])
+    stop(day, *day.node_names, pause_s=pause_s)
+    start_and_manage(day, *day.node_names[::returning])
     assert day.cluster.nodes[owner].machine.services.get("branch") is service
     manager = day.cluster.nodes["n1"].manager
     assert manager is not None and not any(
-        status.get_attribute(manager.state.cib, name, HELD_TICKETS_ATTRIBUTE) for name in day.names
+        status.get_attribute(manager.state.cib, name, HELD_TICKETS_ATTRIBUTE) for name in day.node_names
     )
 
 
@@ -70,7 +70,7 @@ def test_a_ticket_that_was_revoked_after_the_first_node_left_stays_revoked(retur
     stop(day, "n1")
     assert day.crm("-t site -r --force", "crm_ticket") == 0
     stop(day, "n2")
-    start_and_manage(day, *day.names[::returning])
+    start_and_manage(day, *day.node_names[::returning])
     assert day.cluster.owners("branch") == []
 
 
@@ -105,4 +105,4 @@ def test_a_ticket_that_has_expired_meanwhile_is_lost() -> None:
 
 
 def test_the_day_that_found_it() -> None:
-    assert run_day(Day(18518215, run_crm)).violation == ""
+    assert run_day(SimulatedDay(18518215, run_crm)).violation == ""

@@ -14,7 +14,7 @@ from quorate.analysis.incidents.facts import FactReader
 from quorate.analysis.replay.sources import find_recordings
 from quorate.cli.explain import format_incident
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.grouping import Incident, IncidentCause, incidents
+from quorate.tools.history.incidents.grouping import Incident, IncidentCause, group_into_incidents
 
 from .incident_truth import MONITOR_S, Play, Told, played, wall
 
@@ -24,7 +24,7 @@ NEAR_NS = SECOND // 5
 
 def account_of(directory: Path, teller: str) -> list[Incident]:
     reader = FactReader()
-    return incidents(
+    return group_into_incidents(
         fact for film in find_recordings(directory).segments_by_node[teller] for fact in reader.read_segment(film)
     )
 
@@ -39,7 +39,7 @@ def differences(one: Incident, truth: Told) -> list[str]:
     if one.cause is not truth.cause or truth.about not in (
         one.cause_fact.node,
         one.cause_fact.resource,
-        *one.cause_fact.why.split(),
+        *one.cause_fact.reason_text.split(),
     ):
         found.append(f"the cause is {truth.cause} of {truth.about}, not {one.cause} of {one.cause_fact}")
     earliest = min((each.since for each in one.interruptions), default=one.started_at - (MONITOR_S + 1) * SECOND)
@@ -92,6 +92,8 @@ def test_a_node_that_was_off_says_so_and_a_report_lets_another_one_tell(tmp_path
     play.run(60)
     play.tapes.write(tmp_path)
     (own,) = account_of(tmp_path, node)
-    assert own.cause is IncidentCause.UNRECORDED and set(own.cause_fact.by.split(", ")) == {"n1", "n2", "n3"} - {node}
+    assert own.cause is IncidentCause.RECORDING_GAP and set(own.cause_fact.actor.split(", ")) == {"n1", "n2", "n3"} - {
+        node
+    }
     told = "\n".join(format_incident(tmp_path, "last", None, None))
     assert f"{node} IS LOST" in told and "Unavailable: mail for" in told

@@ -28,7 +28,7 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     tapes = Tapes(every=200)
     cluster = PlannedCluster(
         3,
-        SeedPlan(size=3, fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop"),
+        SeedPlan(node_count=3, fault_phase_ns=0, fault_kinds=(), two_node=False, no_quorum_policy="stop"),
         make_manager=tapes.make,
     )
     cluster.form()
@@ -110,13 +110,13 @@ def test_a_node_that_ran_on_is_not_called_fenced(tmp_path: Path):
     tapes = Tapes(every=200)
     cluster = PlannedCluster(
         3,
-        SeedPlan(size=3, fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop"),
+        SeedPlan(node_count=3, fault_phase_ns=0, fault_kinds=(), two_node=False, no_quorum_policy="stop"),
         make_manager=tapes.make,
     )
     cluster.form()
     cluster.world.run_until(40 * SECOND)
     cluster.fence_device.lie_probability = 1.0
-    cluster.excuse("n3")
+    cluster.allow_fencing("n3")
     cluster.network.partition((1, 2), (3,))
     cluster.world.run_until(55 * SECOND)
     cluster.network.heal()
@@ -134,13 +134,13 @@ def test_every_node_begins_with_the_event_that_was_true(tmp_path: Path):
     tapes = Tapes(every=200)
     cluster = PlannedCluster(
         3,
-        SeedPlan(size=3, fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop"),
+        SeedPlan(node_count=3, fault_phase_ns=0, fault_kinds=(), two_node=False, no_quorum_policy="stop"),
         make_manager=tapes.make,
     )
     cluster.form()
     cluster.world.run_until(40 * SECOND)
     node = next(node for node in cluster.nodes.values() if "service1" in node.machine.services)
-    news = ServiceStopHint(about="service", name="service1")
+    news = ServiceStopHint(subject_kind="service", name="service1")
     node.deliver(news)  # The service runs on.
     cluster.world.run_until(43 * SECOND)
     cluster.crash_service(node.name, "service1")

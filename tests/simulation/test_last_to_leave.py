@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
-from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
+from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import World
 
@@ -14,7 +14,7 @@ from .started_anew_helpers import SETTINGS
 
 def test_what_was_renamed_while_it_ran_is_found_and_stopped_when_both_nodes_are_back() -> None:
     world = World(1)
-    cib = format_cib(["n1", "n2"], [Piece(id="web", xml=format_primitive("web", "Service"))], {}, 100)
+    cib = format_cib(["n1", "n2"], [ConfigurationPiece(id="web", xml=format_primitive("web", "Service"))], {}, 100)
     cluster = SimulatedCluster.from_settings(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
 
     def passes(seconds: int) -> None:
@@ -33,7 +33,9 @@ def test_what_was_renamed_while_it_ran_is_found_and_stopped_when_both_nodes_are_
     cluster.nodes[serving].ask_to_stop()
     passes(3)
     assert (
-        cluster.nodes[serving].departed and cluster.nodes[other].manager is None and cluster.owners("web") == [serving]
+        cluster.nodes[serving].has_departed
+        and cluster.nodes[other].manager is None
+        and cluster.owners("web") == [serving]
     )
     passes(20)
     cluster.nodes[serving].start_software()

@@ -6,14 +6,14 @@ import msgspec
 import pytest
 
 from quorate.model.ids import SECOND
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import add_node, remove_arbiter, set_options
 from quorate.simulation import idle
 from quorate.simulation.campaigns.life import away_scenarios
-from quorate.simulation.campaigns.life.campaign import make_life, run_seed
-from quorate.simulation.campaigns.life.cluster import FILE_POLL_NS, AdministeredCluster, address, first_settings
+from quorate.simulation.campaigns.life.campaign import make_simulation, run_seed
+from quorate.simulation.campaigns.life.cluster import FILE_POLL_NS, AdministeredCluster, initial_settings, node_address
 from quorate.simulation.campaigns.life.mutants import BUGS
-from quorate.simulation.campaigns.life.run import LOCK_ARBITER, worst_partitions
+from quorate.simulation.campaigns.life.run import LOCK_ARBITER, double_majority_partitions
 from quorate.simulation.campaigns.life.scenarios import SCENARIOS
 from quorate.simulation.campaigns.runner import find_first_failure
 from quorate.simulation.world import World
@@ -48,7 +48,7 @@ def test_who_loses_power_while_all_change_their_engine_finds_the_others(seed: in
 @pytest.mark.parametrize("change", away_scenarios.SCENARIOS)
 def test_changes_while_a_node_is_away_leave_the_others_their_quorum(change: str) -> None:
     """In these lives there is an arbiter."""
-    seed = next(seed for seed in range(8, 99) if make_life(seed, (change,)).cluster.arbiters.models)
+    seed = next(seed for seed in range(8, 99) if make_simulation(seed, (change,)).cluster.arbiters.models)
     assert run_seed(seed, (change,)).violation == ""
 
 
@@ -58,18 +58,18 @@ def test_a_node_that_missed_the_removal_of_its_arbiter_gets_no_quorum() -> None:
     cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK_ARBITER,))
     world.run_until(80 * SECOND)
     serving, away = cluster.nodes.values()
-    boot = serving.machine.boot
+    boot = serving.machine.boot_count
     away.ask_to_stop()
     world.run_until(100 * SECOND)
     answer = cluster.request_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK_ARBITER.name))
     assert answer is not None and answer.rc == 0
     world.run_until(130 * SECOND)
     cluster.network.partition((1,), (2,))
-    cluster.wires_changed()
+    cluster.on_network_changed()
     away.start_software()
     world.run_until(170 * SECOND)
     assert not away.manager.situation.rights.quorate
-    assert serving.machine.boot == boot and serving.manager.situation.rights.quorate
+    assert serving.machine.boot_count == boot and serving.manager.situation.rights.quorate
 
 
 def test_a_lone_node_can_remove_a_dead_arbiter_only_when_that_has_recorded_it() -> None:
@@ -84,10 +84,15 @@ def test_a_lone_node_can_remove_a_dead_arbiter_only_when_that_has_recorded_it() 
     answer = cluster.request_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK_ARBITER.name))
     assert answer is not None and answer.rc == 112
     world.run_until(160 * SECOND)
-    assert cluster.agreed_settings("n1").former is not None and not cluster.nodes["n1"].manager.situation.rights.quorate
+    assert (
+        cluster.agreed_settings("n1").previous_settings is not None
+        and not cluster.nodes["n1"].manager.situation.rights.quorate
+    )
     cluster.arbiters.models[LOCK_ARBITER.name].restart(world.now)
     world.run_until(220 * SECOND)
-    assert cluster.agreed_settings("n1").former is None and cluster.nodes["n1"].manager.situation.rights.quorate
+    assert (
+        cluster.agreed_settings("n1").previous_settings is None and cluster.nodes["n1"].manager.situation.rights.quorate
+    )
 
 
 def test_a_lone_node_is_not_reset_after_its_arbiter_was_removed() -> None:
@@ -104,7 +109,7 @@ def test_a_lone_node_is_not_reset_after_its_arbiter_was_removed() -> None:
     assert answer is not None and answer.rc == 0
     cluster.arbiters.models[LOCK_ARBITER.name].is_down = True
     world.run_until(200 * SECOND)
-    assert (serving.machine.boot, cluster.owners("vip"), serving.manager.promises.owed.off_ms) == (1, ["n1"], 0)
+    assert (serving.machine.boot_count, cluster.owners("vip"), serving.manager.promises.owed.off_ms) == (1, ["n1"], 0)
 
 
 def test_a_restarted_node_that_acquires_the_grant_does_not_suspect_the_node_that_has_just_left() -> None:
@@ -115,17 +120,17 @@ def test_a_restarted_node_that_acquires_the_grant_does_not_suspect_the_node_that
     for node in (first, second):
         world.run_until(world.now + 20 * SECOND)
         node.ask_to_stop()
-        assert cluster.wait(lambda node=node: node.departed, 20 * SECOND)
+        assert cluster.wait(lambda node=node: node.has_departed, 20 * SECOND)
     first.start_software()
     world.run_until(world.now + 30 * SECOND)
-    assert first.manager.situation.dc == "n1" and first.manager.situation.rights.take_over
-    assert (second.machine.is_on, second.machine.boot) == (True, 1)
+    assert first.manager.situation.dc == "n1" and first.manager.situation.rights.may_take_over
+    assert (second.machine.is_on, second.machine.boot_count) == (True, 1)
 
 
 def test_a_renamed_machine_is_fenced_by_its_outlet() -> None:
     """The power switch has the former name. This life has a remote node, too."""
     outcome = run_seed(11, ("tie-breaker", "rename"))
-    assert outcome.violation == "" and outcome.acts["rename"] > 1
+    assert outcome.violation == "" and outcome.scenario_counts["rename"] > 1
 
 
 @pytest.mark.parametrize("name", BUGS)
@@ -133,9 +138,9 @@ def test_a_planted_bug_is_caught(name: str) -> None:
     assert find_first_failure(run_seed, BUGS[name], range(1, 31), jobs=1) is not None
 
 
-def agreed(*votes: int) -> Agreed:
+def agreed(*votes: int) -> AgreedSettings:
     names = [f"n{i + 1}" for i in range(len(votes))]
-    present = msgspec.structs.replace(Agreed.from_settings(first_settings(names)), identity="a", epoch=1)
+    present = msgspec.structs.replace(AgreedSettings.from_settings(initial_settings(names)), cluster_id="a", epoch=1)
     return set_options(present, {f"votes.{name}": str(count) for name, count in zip(names, votes, strict=True)})
 
 
@@ -152,12 +157,12 @@ def agreed(*votes: int) -> Agreed:
 def test_the_worst_sides_of_a_change(
     present: tuple[int, ...], following: tuple[int, ...], sides: list[tuple[str, ...]]
 ) -> None:
-    assert worst_partitions(agreed(*present), agreed(*following), "n1") == sides
+    assert double_majority_partitions(agreed(*present), agreed(*following), "n1") == sides
 
 
 def test_a_node_that_is_only_added_changes_no_majority() -> None:
     present = agreed(1, 1, 1)
-    assert worst_partitions(present, add_node(present, "n4", [address("n4")], votes=9), "n1") == []
+    assert double_majority_partitions(present, add_node(present, "n4", [node_address("n4")], votes=9), "n1") == []
 
 
 def test_a_file_that_was_put_right_is_read_while_the_manager_runs() -> None:
@@ -170,12 +175,12 @@ def test_a_file_that_was_put_right_is_read_while_the_manager_runs() -> None:
     right = cluster.agreed_settings("n1")
     assert right is not None
 
-    def files() -> list[Agreed | None]:
+    def files() -> list[AgreedSettings | None]:
         told = cluster.request_settings("n1")
         assert told is not None
-        return [each.file for each in told.nodes]
+        return [each.file_settings for each in told.nodes]
 
-    edited = msgspec.structs.replace(right.without_bookkeeping, token_ms=5_000)
+    edited = msgspec.structs.replace(right.without_change_state, token_ms=5_000)
     for file, seen in ((edited, [None, edited]), (right, [None, None])):
         cluster.edit_settings_file("n2", file)
         cluster.world.run_until(cluster.world.now + FILE_POLL_NS + SECOND)
@@ -189,7 +194,7 @@ def test_another_machine_of_the_same_name_is_in_another_boot() -> None:
     former, present = cluster.nodes["n1"], cluster.agreed_settings("n1")
     assert present is not None
     former.power_off()
-    new = cluster.add_machine("n1", present.without_bookkeeping)
+    new = cluster.add_machine("n1", present.without_change_state)
     assert new.machine.boot_id != former.machine.boot_id
     cluster.world.run_until(cluster.world.now + 10 * SECOND)
     assert new._manager_incarnation != former._manager_incarnation

@@ -49,7 +49,7 @@ def test_the_other_node_has_its_quorum(cluster: AdministeredCluster, change: str
 
     def is_open() -> bool:
         agreed = cluster.agreed_settings(other)
-        return agreed is not None and agreed.former is not None
+        return agreed is not None and agreed.previous_settings is not None
 
     end = cluster.world.now + 5 * SECOND
     while not is_open():
@@ -59,6 +59,6 @@ def test_the_other_node_has_its_quorum(cluster: AdministeredCluster, change: str
 
     def serves() -> bool:
         manager = cluster.nodes[other].manager
-        return manager is not None and lost not in manager.situation.online and manager.situation.rights.take_over
+        return manager is not None and lost not in manager.situation.online and manager.situation.rights.may_take_over
 
     assert cluster.wait(serves, 30 * SECOND)

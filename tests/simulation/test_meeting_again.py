@@ -6,7 +6,7 @@ import pytest
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
-from quorate.simulation.campaigns.random_faults.pairs import plan_of
+from quorate.simulation.campaigns.random_faults.pairs import plan_for_script
 from quorate.simulation.campaigns.random_faults.plan import single_service_configuration
 
 SWITCH_MS = 9_000
@@ -15,17 +15,17 @@ SWITCH_MS = 9_000
 @pytest.mark.parametrize("apart_ms", [3_000, 5_000])
 def test_the_one_that_is_switched_off_is_fenced_once(monkeypatch: pytest.MonkeyPatch, apart_ms: int) -> None:
     """Its state is the newer one when they meet, and knows nothing of the order."""
-    cluster = PlannedCluster(1, plan_of(("fencing", ())))
+    cluster = PlannedCluster(1, plan_for_script(("fencing", ())))
     cluster.configuration = single_service_configuration(sorted(cluster.nodes), stonith=True)
     cluster.form()
     cluster.in_fault_phase = True
     cluster.fence_device.duration_range_ns = (50 * MILLISECOND, SWITCH_MS * MILLISECOND)
-    monkeypatch.setattr(cluster, "between", lambda low, high: high)
+    monkeypatch.setattr(cluster, "random_between", lambda low, high: high)
     (serving,) = cluster.owners("service1")
     (other,) = set(cluster.nodes) - {serving}
-    boots = {name: node.machine.boot for name, node in cluster.nodes.items()}
+    boots = {name: node.machine.boot_count for name, node in cluster.nodes.items()}
     parted = cluster.world.now
-    cluster.excuse()
+    cluster.allow_fencing()
     cluster.network.partition([1], [2])
     for number in range(6):
         at = parted + (1_900 + 150 * number) * MILLISECOND
@@ -33,10 +33,13 @@ def test_the_one_that_is_switched_off_is_fenced_once(monkeypatch: pytest.MonkeyP
     cluster.world.run_until(parted + apart_ms * MILLISECOND)
     cluster.network.heal()
     for _ in range(90):
-        cluster.excuse()
+        cluster.allow_fencing()
         cluster.world.run_until(cluster.world.now + SECOND)
-    assert cluster.outcome.fencings == 1
-    assert {name: node.machine.boot - boots[name] for name, node in cluster.nodes.items()} == {serving: 0, other: 1}
+    assert cluster.outcome.fencing_count == 1
+    assert {name: node.machine.boot_count - boots[name] for name, node in cluster.nodes.items()} == {
+        serving: 0,
+        other: 1,
+    }
     assert not cluster.unsettled_reason()
 
 
@@ -44,19 +47,19 @@ def test_a_node_that_boots_faster_than_its_power_switch_works_is_not_fenced_agai
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """A virtual machine has crashed and is there again when the hypervisor carries out the order."""
-    cluster = PlannedCluster(1, plan_of(("fencing", ())))
+    cluster = PlannedCluster(1, plan_for_script(("fencing", ())))
     cluster.configuration = single_service_configuration(sorted(cluster.nodes), stonith=True)
     cluster.form()
     cluster.in_fault_phase = True
     cluster.fence_device.duration_range_ns = (50 * MILLISECOND, SWITCH_MS * MILLISECOND)
-    monkeypatch.setattr(cluster, "between", lambda low, high: high if high == SWITCH_MS else low)
+    monkeypatch.setattr(cluster, "random_between", lambda low, high: high if high == SWITCH_MS else low)
     (serving,) = cluster.owners("service1")
     (other,) = set(cluster.nodes) - {serving}
-    cluster.excuse()
+    cluster.allow_fencing()
     cluster.nodes[other].power_off()
     cluster.world.after(5 * SECOND, cluster.nodes[other].boot)
     for _ in range(120):
-        cluster.excuse()
+        cluster.allow_fencing()
         cluster.world.run_until(cluster.world.now + SECOND)
-    assert cluster.outcome.fencings == 1
+    assert cluster.outcome.fencing_count == 1
     assert not cluster.unsettled_reason()

@@ -8,19 +8,29 @@ import pytest
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
-from quorate.simulation.campaigns.random_faults.plan import RECIPES, Recipe, SeedPlan, single_service_configuration
+from quorate.simulation.campaigns.random_faults.plan import (
+    RECIPES,
+    DefenceRecipe,
+    SeedPlan,
+    single_service_configuration,
+)
 
 
-@pytest.mark.parametrize(("value", "presence"), [("ture", Presence.LOST), ("False", Presence.LAPSED)])
+@pytest.mark.parametrize(("value", "presence"), [("ture", Presence.LOST), ("False", Presence.PRESUMED_OFF)])
 def test_a_lost_node_counts_as_fenced_only_without_fencing(
     value: str, presence: Presence, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Two nodes with a lock service, without watchdogs, and a device that knows neither of them: one is cut off for two minutes."""
-    monkeypatch.setitem(RECIPES, "bare", Recipe(name="bare", description="", arbiters=RECIPES["lock"].arbiters))
+    monkeypatch.setitem(RECIPES, "bare", DefenceRecipe(name="bare", description="", arbiters=RECIPES["lock"].arbiters))
     cluster = PlannedCluster(
         3,
         SeedPlan(
-            size=2, fault_phase_ns=0, kinds=("partition",), two_node=False, no_quorum_policy="stop", recipe="bare"
+            node_count=2,
+            fault_phase_ns=0,
+            fault_kinds=("partition",),
+            two_node=False,
+            no_quorum_policy="stop",
+            recipe="bare",
         ),
     )
     made = single_service_configuration(sorted(cluster.nodes), stonith=True)
@@ -28,7 +38,7 @@ def test_a_lost_node_counts_as_fenced_only_without_fencing(
     xml = xml.replace(b'name="pcmk_host_list" value="n1 n2"', b'name="pcmk_host_list" value="n8 n9"')
     assert b"n8 n9" in xml and value.encode() in xml
     cluster.configuration = msgspec.structs.replace(made, xml=xml)
-    cluster.owner_checker.exclusive = made.exclusive
+    cluster.owner_checker.exclusive_resources = made.exclusive_resources
     cluster.form()
     (owner,) = cluster.owners("service1")
     (other,) = set(cluster.nodes) - {owner}
@@ -36,6 +46,6 @@ def test_a_lost_node_counts_as_fenced_only_without_fencing(
     cluster.nodes[owner].power_off()
     cluster.world.run_until(cluster.world.now + 120 * SECOND)
     manager = cluster.nodes[other].manager
-    assert manager is not None and manager.situation.rights.fence
+    assert manager is not None and manager.situation.rights.may_fence
     assert manager.state.presence(owner) is presence
-    assert cluster.owners("service1") == ([other] if presence is Presence.LAPSED else [])
+    assert cluster.owners("service1") == ([other] if presence is Presence.PRESUMED_OFF else [])

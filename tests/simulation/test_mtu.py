@@ -22,7 +22,7 @@ SEEDS = int(os.environ.get("QUORATE_GROUP_SEEDS", "4"))
 def test_a_small_mtu_costs_no_node_and_is_reported_until_it_heals(seed: int) -> None:
     run = run_mtu(seed)
     assert run.violation is None, run.violation + "\n" + "\n".join(run.trace[-60:])
-    assert run.deliveries
+    assert run.delivery_count
 
 
 @pytest.mark.parametrize("search", [1, 70_000])
@@ -33,23 +33,23 @@ def test_a_probe_has_exactly_the_size_that_it_tests(search: int) -> None:
 
 def test_a_second_drop_of_the_mtu_is_followed_at_once() -> None:
     cluster = together(2)
-    views = cluster.checker.views
+    views = cluster.checker.view_count
     for mtu in (1300, 600, 300):
         cluster.network.drop_large_datagrams(1, 2, mtu)
         cluster.managers[1].submit(60_000)
         assert settle_ms(cluster) < 1000
-    assert cluster.checker.views == views
+    assert cluster.checker.view_count == views
 
 
 def test_a_small_mtu_together_with_ordinary_loss_costs_no_node() -> None:
     cluster = together(3)
-    views = cluster.checker.views
+    views = cluster.checker.view_count
     cluster.network.conditions["lan"].loss = 0.02
     cluster.network.drop_large_datagrams(1, 2, 1000)
     cluster.network.drop_large_datagrams(2, 1, 1000)
     cluster.managers[2].submit(100_000)
     settle_ms(cluster)
-    assert cluster.checker.views == views
+    assert cluster.checker.view_count == views
 
 
 def test_ordinary_loss_of_large_messages_is_not_reported_as_a_small_mtu() -> None:
@@ -60,7 +60,7 @@ def test_ordinary_loss_of_large_messages_is_not_reported_as_a_small_mtu() -> Non
         cluster.managers[1].submit(20_000)
         cluster.run(1)
     engine = cluster.nodes[1].engine
-    assert engine is not None and engine.detector.peers[NodeId(2)].links["lan"].mtu.search, (
+    assert engine is not None and engine.detector.peers[NodeId(2)].links["lan"].mtu.search_number, (
         "the loss has started searches"
     )
     assert all(code != "small-mtu" for code, _, _ in diagnoses(told))

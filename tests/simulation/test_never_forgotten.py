@@ -6,20 +6,24 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import run_crm
-from quorate.model.cib.holdings import possibly_active
+from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
-from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.simulation.campaigns.daily.run import SimulatedDay
 
 NAMES = ["n1", "n2", "n3"]
 NODE = ("node maintenance {node}", "node ready {node}")
 CLUSTER = ("-F configure property maintenance-mode=true", "-F configure property maintenance-mode=false")
 
 
-def formed(service: str) -> tuple[Day, str]:
+def formed(service: str) -> tuple[SimulatedDay, str]:
     """The day, and the node that has the service."""
-    day = Day(1, run_crm, fixed_cib=format_cib(NAMES, [Piece(id="web", xml=service)], {"stonith-enabled": "true"}, 100))
+    day = SimulatedDay(
+        1,
+        run_crm,
+        fixed_cib=format_cib(NAMES, [ConfigurationPiece(id="web", xml=service)], {"stonith-enabled": "true"}, 100),
+    )
     day._start_cluster()
     return day, day.cluster.owners("web")[0]
 
@@ -49,7 +53,7 @@ def test_a_refresh_forgets_what_has_ended_by_itself() -> None:
     assert day.crm("resource refresh") == 0
     assert day.wait_idle()
     dc = idle.find_dc(day.cluster)
-    assert dc is not None and possibly_active(dc.state.cib, node) == ()
+    assert dc is not None and possibly_active_resources(dc.state.cib, node) == ()
 
 
 def test_a_probe_in_the_midst_of_a_live_migration_is_not_the_last_word() -> None:
@@ -58,7 +62,7 @@ def test_a_probe_in_the_midst_of_a_live_migration_is_not_the_last_word() -> None
     target = next(name for name in NAMES if name != source)
     assert day.crm(f"resource move web {target}") == 0
     day.world.run_until(day.world.now + 300 * MILLISECOND)
-    assert any(each.operation == "migrate_to" for each in day.cluster.nodes[source].machine.agents.values())
+    assert any(each.operation == "migrate_to" for each in day.cluster.nodes[source].machine.running_actions.values())
     for command in (CLUSTER[0], *["resource refresh"] * 3):
         assert day.crm(command) == 0
         day.world.run_until(day.world.now + 600 * MILLISECOND)

@@ -7,13 +7,13 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
-from quorate.core.executor.onset import Onsets
-from quorate.core.manager.clients.status_page import StatusPage
-from quorate.core.manager.updating import Updating
+from quorate.core.executor.onset import FailureOnsetTracker
+from quorate.core.manager.clients.status_page import StatusReplyBuilder
+from quorate.core.manager.updating import RollingUpdateCoordinator
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.campaigns.daily.checkers import OwnerChecker
-from quorate.simulation.campaigns.life.cluster import first_settings, initial_cib
+from quorate.simulation.campaigns.daily.checkers import ExclusiveResourceChecker
+from quorate.simulation.campaigns.life.cluster import initial_cib, initial_settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.faults.nodes import PowerCut
@@ -24,7 +24,7 @@ ALERT = (
     b'<alerts><alert id="page" path="/bin/true"><recipient id="duty" value="duty"/></alert></alerts></configuration>'
 )
 ENTRIES = [
-    ("updates", Updating, "handle"), ("updates", Updating, "banner"), ("usage", StatusPage, "_usage"), ("events", Onsets, "on_event"),
+    ("updates", RollingUpdateCoordinator, "handle"), ("updates", RollingUpdateCoordinator, "banner"), ("usage", StatusReplyBuilder, "_usage"), ("events", FailureOnsetTracker, "on_event"),
     ("alerts", Alerts, "handle"), ("alerts", Alerts, "on_report"), ("alerts", Alerts, "on_result"),
 ]  # fmt: skip
 
@@ -33,8 +33,10 @@ class Cluster(Observer):
     def __init__(self):
         self.world = World(1)
         cib = initial_cib().replace(b"</configuration>", ALERT)
-        self.cluster = SimulatedCluster.from_settings(self.world, first_settings(["n1", "n2", "n3"]), cib, ViewsEngines)
-        self.cluster.observers += [OwnerChecker(self.cluster), self]
+        self.cluster = SimulatedCluster.from_settings(
+            self.world, initial_settings(["n1", "n2", "n3"]), cib, ViewsEngines
+        )
+        self.cluster.observers += [ExclusiveResourceChecker(self.cluster), self]
         self.codes, self.alerts = [], []
         observe = self.cluster.observe
         self.cluster.observe = lambda node, effect: (self._note_alert(node, effect), observe(node, effect))
@@ -73,7 +75,7 @@ def test_services_keep_running_and_a_lost_node_is_fenced(part, kind, method, mon
     for name, node in cluster.nodes.items():
         play.ask(name, protocol.StatusQuery)
         for resource in ("vip", "db"):
-            node.deliver_later(0, ev.ServiceStopHint(about="service", name=resource))
+            node.deliver_later(0, ev.ServiceStopHint(subject_kind="service", name=resource))
     play.wait(5)
     assert cluster.owners("vip") == [owner]
 
@@ -81,7 +83,7 @@ def test_services_keep_running_and_a_lost_node_is_fenced(part, kind, method, mon
     play.wait(10)
     assert "fenced" in play.codes and cluster.owners("vip") not in ([], [owner])
     (heir,) = cluster.owners("vip")
-    cluster.nodes[heir].deliver_later(0, ev.ServiceStopHint(about="service", name="vip"))
+    cluster.nodes[heir].deliver_later(0, ev.ServiceStopHint(subject_kind="service", name="vip"))
     play.wait(1)
     banners = " ".join(play.ask(heir, protocol.StatusQuery).banners)
     assert f'The part "{part}" of {heir} is disabled' in banners and "secret" not in banners
@@ -106,17 +108,17 @@ def test_another_node_raises_the_alert_of_a_node_whose_alerts_are_disabled():
 def test_requests_to_a_disabled_part_are_refused_but_an_update_can_be_abandoned(monkeypatch):
     play = Cluster()
     play.cluster.broken_parts |= {"updates", "alerts"}
-    monkeypatch.setattr(Updating, "updates", property(fail))
+    monkeypatch.setattr(RollingUpdateCoordinator, "updates", property(fail))
     monkeypatch.setattr(Alerts, "on_alert_raised", fail)
     for answer in (
         play.ask("n1", protocol.UpdateChange, request="a", verb="plan"),
-        play.ask("n1", protocol.AlertRaised),
+        play.ask("n1", protocol.RaiseAlertRequest),
     ):
         assert answer.rc != 0 and "is disabled" in answer.message
     assert play.ask("n1", protocol.UpdateChange, request="b", verb="abandon").rc == 0
 
 
 def test_the_simulator_fails_when_a_part_is_disabled_unasked(monkeypatch):
-    monkeypatch.setattr(Updating, "handle", fail)
+    monkeypatch.setattr(RollingUpdateCoordinator, "handle", fail)
     with pytest.raises(Violation, match="disabled its updates: RuntimeError in fail"):
         Cluster()

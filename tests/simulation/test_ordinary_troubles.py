@@ -11,10 +11,10 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.campaigns.daily import unexplained_outage
 from quorate.simulation.campaigns.daily.campaign import find_catching_seed, run_day
-from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
+from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.simulation.campaigns.daily.mutants import BUGS
-from quorate.simulation.campaigns.daily.run import Day
-from quorate.simulation.engines.views import Views
+from quorate.simulation.campaigns.daily.run import SimulatedDay
+from quorate.simulation.engines.views import ViewModel
 from quorate.simulation.world import Violation
 
 PLANTED = (
@@ -37,34 +37,36 @@ def test_a_planted_bug_is_caught(name: str) -> None:
 
 @pytest.mark.parametrize("act", ACTS)
 def test_without_it_nothing_is_found(act: str) -> None:
-    outcome = run_day(Day(1, run_crm, (act,), ("plain",)))
-    assert outcome.violation == "" and outcome.acts[act]
+    outcome = run_day(SimulatedDay(1, run_crm, (act,), ("plain",)))
+    assert outcome.violation == "" and outcome.scenario_counts[act]
 
 
 @pytest.fixture
-def one() -> Day:
-    day = Day(
+def one() -> SimulatedDay:
+    day = SimulatedDay(
         4,
         run_crm,
-        fixed_cib=format_cib(["n1", "n2", "n3"], [Piece(id="one", xml=format_primitive("one", "Service"))], {}, 100),
+        fixed_cib=format_cib(
+            ["n1", "n2", "n3"], [ConfigurationPiece(id="one", xml=format_primitive("one", "Service"))], {}, 100
+        ),
     )
     day._start_cluster()
     day.wait_idle()
     return day
 
 
-def test_a_member_to_whom_nothing_can_be_said(one: Day, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_member_to_whom_nothing_can_be_said(one: SimulatedDay, monkeypatch: pytest.MonkeyPatch) -> None:
     """The members stay together, though no message gets through, as with links that work in one direction each."""
-    monkeypatch.setattr(Views, "_update_views", lambda self: None)
+    monkeypatch.setattr(ViewModel, "_update_views", lambda self: None)
     one.cluster.network.partition([1], [2], [3])
-    for name in one.names:
+    for name in one.node_names:
         serial, request = one.cluster.new_request("test")
         one.cluster.ask(name, protocol.AttributeSet(serial=serial, request=request, name="seen", value="1", node=name))
     with pytest.raises(Violation, match="stands-still"):
         one.world.run_until(one.world.now + 10 * SECOND)
 
 
-def test_a_service_that_is_down_and_nobody_is_told_why(one: Day, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_service_that_is_down_and_nobody_is_told_why(one: SimulatedDay, monkeypatch: pytest.MonkeyPatch) -> None:
     one.crm("resource unmanage one")
     one.cluster.crash_service(one.cluster.owners("one")[0], "one")
     one.world.run_until(
@@ -77,7 +79,7 @@ def test_a_service_that_is_down_and_nobody_is_told_why(one: Day, monkeypatch: py
         one.world.run_until(one.world.now + 3 * unexplained_outage.LONG_OUTAGE_NS)
 
 
-def test_a_service_is_not_down_without_a_word_because_its_failure_expires_as_one_asks(one: Day) -> None:
+def test_a_service_is_not_down_without_a_word_because_its_failure_expires_as_one_asks(one: SimulatedDay) -> None:
     """The plan that starts it is a moment away."""
     one.crm("resource unmanage one")
     one.cluster.crash_service(one.cluster.owners("one")[0], "one")

@@ -9,13 +9,13 @@ import pytest
 
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.random_faults import pairs
-from quorate.simulation.campaigns.random_faults.campaign import Progress
+from quorate.simulation.campaigns.random_faults.campaign import ProgressDisplay
 from quorate.simulation.campaigns.random_faults.command import main
 
 
 def test_a_log_gets_a_line_a_minute(capsys: pytest.CaptureFixture[str]) -> None:
     now = 0
-    progress = Progress(300, "runs", clock=lambda: now)
+    progress = ProgressDisplay(300, "runs", clock=lambda: now)
     for _ in range(300):
         now += SECOND
         progress.step("0 violations")
@@ -30,7 +30,7 @@ def test_a_terminal_has_one_line_that_changes(monkeypatch: pytest.MonkeyPatch) -
     now = 0
     screen = Terminal(io.BytesIO())
     monkeypatch.setattr(sys, "stderr", screen)
-    progress = Progress(2, "cells", clock=lambda: now)
+    progress = ProgressDisplay(2, "cells", clock=lambda: now)
     for _ in range(2):
         now += SECOND
         progress.step()
@@ -38,8 +38,8 @@ def test_a_terminal_has_one_line_that_changes(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_a_part_of_the_pairs_tries_all_defences() -> None:
-    everything = pairs.interleave(list(pairs.scripts()))
-    assert sorted(everything) == sorted(pairs.scripts())
+    everything = pairs.interleave_by_recipe(list(pairs.generate_scripts()))
+    assert sorted(everything) == sorted(pairs.generate_scripts())
     names = {name for name, _ in everything}
     assert {name for name, _ in everything[: len(names)]} == names
 

@@ -8,12 +8,12 @@ import msgspec
 import pytest
 
 from quorate.analysis.incidents.facts import Fact, FactKind
-from quorate.analysis.proof.inputs import Inputs
-from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
+from quorate.analysis.proof.inputs import ProofInputs
+from quorate.analysis.proof.proof import NO_FAULT_KEY, Proof, prove
 from quorate.analysis.proof.remedies import find_remedies
 from quorate.analysis.proof.runs import CaseRun
-from quorate.analysis.proof.text import differences, format_proof
-from quorate.analysis.proof.times import longest_times
+from quorate.analysis.proof.text import changed_verdicts, format_proof
+from quorate.analysis.proof.times import longest_durations
 from quorate.analysis.proof.verdicts import ELECTION_MS, FaultOutcome, build_verdict, worst_store_effects
 from quorate.cli.prove import format_json
 from quorate.model.ids import SECOND
@@ -56,8 +56,8 @@ ONE_SWITCH = msgspec.structs.replace(
 )
 
 
-def played(inputs: Inputs, *texts: str) -> Proof:
-    return prove(inputs.settings, inputs.cib, select=lambda fault: fault.text in texts)
+def played(inputs: ProofInputs, *texts: str) -> Proof:
+    return prove(inputs.settings, inputs.cib, is_selected=lambda fault: fault.text in texts)
 
 
 MISTAKES = {
@@ -142,7 +142,7 @@ MISTAKES = {
     ),
     "a ticket that nobody has granted": (
         given(cib(devices(), WEB, constraints='<rsc_ticket id="t" rsc="web" ticket="site"/>')),
-        NO_FAULT,
+        NO_FAULT_KEY,
         FaultOutcome.STAYS_DOWN,
         ("crm site ticket grant site  # only if no other site has it",),
     ),
@@ -263,7 +263,7 @@ MISTAKES = {
 def test_a_planted_mistake_is_found_with_its_remedy(name: str) -> None:
     inputs, text, word, lines = MISTAKES[name]
     proof = played(inputs, text)
-    verdict = proof.find(text)
+    verdict = proof.find_verdict(text)
     assert verdict is not None and not verdict.problem
     assert verdict.outcome is word
     found = find_remedies(inputs, proof)
@@ -334,26 +334,26 @@ def test_a_start_that_takes_minutes_is_waited_for() -> None:
 def test_only_a_running_service_makes_its_stop_hang() -> None:
     held = given(cib(devices(), service("web", stop="20s"), status=took("db1", "web", stop=40_000)))
     proof = played(held, "web dies", "web dies, its start fails", "db1 is put into standby")
-    fenced = {each.text: {*each.worst_run.fenced} for each in proof.verdicts}
+    fenced = {each.text: {*each.worst_run.fenced_by} for each in proof.verdicts}
     assert fenced == {"web dies": set(), "web dies, its start fails": set(), "db1 is put into standby": {"db1"}}
 
 
 def test_a_fault_that_cannot_be_played_is_not_survived() -> None:
     hangs = {"id": "c1", "said": say("proving.hangs", node="db1"), "key": "db1 hangs", "kind": "node", "service": ""}
-    unknown = build_verdict([CaseRun(seed=1, problem="a mistake")], (), count=1, **hangs)
-    known = build_verdict([CaseRun(seed=1, down=("web",))], ("web",), count=1, **hangs)
+    unknown = build_verdict([CaseRun(seed=1, problem="a mistake")], (), fault_count=1, **hangs)
+    known = build_verdict([CaseRun(seed=1, down_services=("web",))], ("web",), fault_count=1, **hangs)
     proofs = [Proof(verdicts=[each], services=("web",)) for each in (known, unknown)]
     inputs = given(cib(devices(), WEB))
     assert "0 faults survived" in "\n".join(format_proof(inputs, proofs[1], {}))
     assert '"verdict": "not-played"' in format_json(inputs, proofs[1], {}, 3)
-    assert differences(*proofs) == differences(*proofs[::-1]) == ([], [])
+    assert changed_verdicts(*proofs) == changed_verdicts(*proofs[::-1]) == ([], [])
 
 
 def test_without_any_fencing_the_cluster_does_not_start_and_devices_help() -> None:
     inputs = given(cib(WEB))
     proof = played(inputs)
-    verdict = proof.find(NO_FAULT)
-    assert verdict is not None and verdict.services == ("web",)
+    verdict = proof.find_verdict(NO_FAULT_KEY)
+    assert verdict is not None and verdict.affected_services == ("web",)
     first, _ = find_remedies(inputs, proof)[verdict.id].lines
     assert first.startswith("crm configure primitive fence-db1 stonith:")
 
@@ -402,8 +402,8 @@ def test_the_same_seed_gives_the_same_run_under_any_hash_seed() -> None:
 def test_two_faults_in_order() -> None:
     inputs = given(cib(devices(), WEB))
     text = "fence-db1 fails, then db1 loses power"
-    proof = prove(inputs.settings, inputs.cib, select=lambda fault: fault.text == text, in_pairs=True)
-    assert [(each.outcome, each.services) for each in proof.verdicts] == [(FaultOutcome.STAYS_DOWN, ("web",))]
+    proof = prove(inputs.settings, inputs.cib, is_selected=lambda fault: fault.text == text, in_pairs=True)
+    assert [(each.outcome, each.affected_services) for each in proof.verdicts] == [(FaultOutcome.STAYS_DOWN, ("web",))]
 
 
 def test_times_of_a_recording() -> None:
@@ -411,14 +411,14 @@ def test_times_of_a_recording() -> None:
         return Fact(at=at * SECOND, kind=kind, **more)  # type: ignore[arg-type]
 
     facts = [
-        fact(FactKind.DONE, resource="db:1", operation="start", duration_ns=3 * SECOND),
-        fact(FactKind.DONE, resource="db:0", operation="start", duration_ns=2 * SECOND),
-        fact(FactKind.FAILED, resource="web", operation="stop", duration_ns=20 * SECOND, is_timed_out=True),
-        fact(FactKind.FAILED, resource="web", operation="start", duration_ns=SECOND),
-        fact(FactKind.FENCING, at=10, key="f", delay=2 * SECOND),
+        fact(FactKind.ACTION_COMPLETED, resource="db:1", operation="start", duration_ns=3 * SECOND),
+        fact(FactKind.ACTION_COMPLETED, resource="db:0", operation="start", duration_ns=2 * SECOND),
+        fact(FactKind.ACTION_FAILED, resource="web", operation="stop", duration_ns=20 * SECOND, is_timed_out=True),
+        fact(FactKind.ACTION_FAILED, resource="web", operation="start", duration_ns=SECOND),
+        fact(FactKind.FENCING_REQUESTED, at=10, key="f", delay=2 * SECOND),
         fact(FactKind.FENCED, at=15, key="f", by="power"),
     ]
-    assert longest_times(iter(facts)) == {("db", "start"): 3_000, ("web", "stop"): 21_000, ("power", "off"): 3_000}
+    assert longest_durations(iter(facts)) == {("db", "start"): 3_000, ("web", "stop"): 21_000, ("power", "off"): 3_000}
 
 
 def test_what_somebody_has_switched_off_is_no_fault() -> None:

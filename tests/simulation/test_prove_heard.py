@@ -20,8 +20,8 @@ from .proved import cib, devices, given, service
 )
 def test_how_long_a_dead_service_is_away(agent: str, most: int, told: str) -> None:
     inputs = given(cib(devices(), service("web", monitor="60s", agent=agent)))
-    proof = prove(inputs.settings, inputs.cib, jobs=1, seeds=1, select=lambda fault: fault.text == "web dies")
-    found = proof.find("web dies")
+    proof = prove(inputs.settings, inputs.cib, jobs=1, seeds_max=1, is_selected=lambda fault: fault.text == "web dies")
+    found = proof.find_verdict("web dies")
     assert found is not None and 0 < found.outage_seconds < most
     assert (found.outage_seconds > 50) is (agent == "Dummy")
     assert in_words(detail_message(found, proof)) == told

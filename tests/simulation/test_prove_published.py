@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.analysis.proof.inputs import Inputs
+from quorate.analysis.proof.inputs import ProofInputs
 from quorate.analysis.proof.inputs import inputs_for_node as read
-from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
+from quorate.analysis.proof.proof import NO_FAULT_KEY, Proof, prove
 from quorate.analysis.proof.remedies import find_remedies
 from quorate.analysis.proof.text import detail_message, format_proof
-from quorate.analysis.proof.verdicts import FaultOutcome, Verdict
+from quorate.analysis.proof.verdicts import FaultOutcome, FaultVerdict
 from quorate.model.cib import Cib
 from quorate.model.words import in_words
 
@@ -19,23 +19,23 @@ WEB = service("web")
 NODES = ("db1", "db2", "db3")
 
 
-def played(inputs: Inputs, *texts: str) -> Proof:
-    return prove(inputs.settings, inputs.cib, select=lambda fault: fault.text in texts)
+def played(inputs: ProofInputs, *texts: str) -> Proof:
+    return prove(inputs.settings, inputs.cib, is_selected=lambda fault: fault.text in texts)
 
 
-def only(proof: Proof, text: str) -> Verdict:
-    verdict = proof.find(text)
+def only(proof: Proof, text: str) -> FaultVerdict:
+    verdict = proof.find_verdict(text)
     assert verdict is not None and not verdict.problem
     return verdict
 
 
-def lost(inputs: Inputs) -> tuple[Proof, str]:
+def lost(inputs: ProofInputs) -> tuple[Proof, str]:
     """Either node loses its power; the fault that hits the service."""
     proof = played(inputs, "db1 loses power", "db2 loses power")
     return proof, max(proof.verdicts, key=lambda verdict: verdict.outcome).text
 
 
-def remedy(inputs: Inputs, proof: Proof, text: str) -> tuple[str, ...]:
+def remedy(inputs: ProofInputs, proof: Proof, text: str) -> tuple[str, ...]:
     found = find_remedies(inputs, proof).get(only(proof, text).id)
     return found.lines if found is not None else ()
 
@@ -143,7 +143,9 @@ def test_a_database_that_has_ended_comes_back_where_its_agent_can_demote_it() ->
 def test_services_without_a_monitor_are_one_line_with_all_commands() -> None:
     names = ("a", "b", "c")
     inputs = given(cib(devices(), *(service(name, monitor="") for name in names)))
-    proof = prove(inputs.settings, inputs.cib, select=lambda fault: fault.service in names and fault.fault_count == 1)
+    proof = prove(
+        inputs.settings, inputs.cib, is_selected=lambda fault: fault.service in names and fault.fault_count == 1
+    )
     told = [line for line in format_proof(inputs, proof, find_remedies(inputs, proof)) if line.startswith("STAYS DOWN")]
     assert len(told) == 1 and "a b c: no monitor, so the failure goes unnoticed (and 14 more faults)" in told[0]
     assert {each.lines for each in find_remedies(inputs, proof).values()} == {
@@ -180,7 +182,7 @@ def test_two_databases_that_may_not_be_promoted_on_one_node() -> None:
 def test_a_cluster_in_maintenance_is_played_as_it_is_afterwards() -> None:
     inputs = read(settings(), cib(devices(), WEB, maintenance_mode="true"), "cib.xml")
     proof, text = lost(inputs)
-    assert proof.find(NO_FAULT) is None and only(proof, text).outcome is FaultOutcome.OUTAGE
+    assert proof.find_verdict(NO_FAULT_KEY) is None and only(proof, text).outcome is FaultOutcome.OUTAGE
     assert format_proof(inputs, proof, {})[1].startswith("MAINTENANCE no fault is recovered")
 
 
@@ -192,6 +194,6 @@ def test_of_two_reasons_both_are_told_and_the_first_has_its_remedy() -> None:
         cib(WEB, service("app"), constraints=location, stonith_enabled="false", two_nodes_without_defence="refused")
     )
     proof = played(inputs)
-    told = in_words(detail_message(only(proof, NO_FAULT), proof))
+    told = in_words(detail_message(only(proof, NO_FAULT_KEY), proof))
     assert "without fencing" in told and "pingd is not set" in told
-    assert remedy(inputs, proof, NO_FAULT)[-1] == "crm configure property stonith-enabled=true"
+    assert remedy(inputs, proof, NO_FAULT_KEY)[-1] == "crm configure property stonith-enabled=true"

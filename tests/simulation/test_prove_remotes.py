@@ -17,7 +17,7 @@ HOME = '<rsc_location id="home" rsc="site" node="web3" score="500"/>'
 
 
 def proved(configuration: Cib, *texts: str) -> Proof:
-    return prove(settings(), configuration, select=lambda fault: fault.text in texts, seeds=1)
+    return prove(settings(), configuration, is_selected=lambda fault: fault.text in texts, seeds_max=1)
 
 
 def power(hosts: str) -> str:
@@ -35,7 +35,7 @@ def test_a_remote_node_fails() -> None:
     )
     assert proof.services == ("site",)
     for text, returns in lost.items():
-        found = proof.find(text)
+        found = proof.find_verdict(text)
         assert found is not None and found.outcome is FaultOutcome.OUTAGE, found
         assert (found.worst_run.placement["site"] == ("web3",)) is returns, found
     assert [each.text for each in proof.verdicts if each.outcome is FaultOutcome.SURVIVES] == [
@@ -47,7 +47,7 @@ def test_a_remote_node_that_nothing_can_fence() -> None:
     configuration = cib(power("db1 db2"), FAR, service("site"), constraints=HOME)
     proof = proved(configuration, "web3 loses power")
     (lost,) = proof.verdicts
-    assert lost.outcome is FaultOutcome.STAYS_DOWN and "web3" in lost.worst_run.unfenced
+    assert lost.outcome is FaultOutcome.STAYS_DOWN and "web3" in lost.worst_run.unfenced_nodes
     assert find_remedies(given(configuration), proof)[lost.id].lines == (
         "crm resource param power set pcmk_host_list 'db1 db2 web3'",
     )
@@ -57,11 +57,11 @@ def test_the_node_that_runs_a_guest_fails() -> None:
     inside = '<rsc_location id="in" rsc="app" node="inside" score="INFINITY"/>'
     configuration = cib(power("db1 db2"), service("vm", remote_node="inside"), service("app"), constraints=inside)
     proof = proved(configuration, "db1 loses power", "db2 loses power", "inside hangs")
-    struck = next(each for each in proof.verdicts if "vm" in each.services and each.text != "inside hangs")
+    struck = next(each for each in proof.verdicts if "vm" in each.affected_services and each.text != "inside hangs")
     assert (
         struck.outcome is FaultOutcome.OUTAGE
-        and set(struck.services) == {"vm", "app"}
+        and set(struck.affected_services) == {"vm", "app"}
         and struck.worst_run.placement["app"] == ("inside",)
     )
-    hung = proof.find("inside hangs")
-    assert hung is not None and hung.outcome is FaultOutcome.OUTAGE and not hung.worst_run.fenced
+    hung = proof.find_verdict("inside hangs")
+    assert hung is not None and hung.outcome is FaultOutcome.OUTAGE and not hung.worst_run.fenced_by

@@ -11,12 +11,12 @@ ENDS = ("web dies, its stop fails", "web dies, its stop times out")
 
 def played(*texts: str) -> Proof:
     configuration = cib(devices(), service("web"), clone("all", service("agent")))
-    return prove(settings(), configuration, jobs=1, select=lambda fault: fault.text in texts)
+    return prove(settings(), configuration, jobs=1, is_selected=lambda fault: fault.text in texts)
 
 
 def test_a_return_that_was_played_for_another_fault() -> None:
     alone, together = played(ENDS[1]), played(*ENDS)
     first, second = together.verdicts
-    assert first.worst_run.idle_state_name and first.worst_run.idle_state_name == second.worst_run.idle_state_name
+    assert first.worst_run.idle_state_hash and first.worst_run.idle_state_hash == second.worst_run.idle_state_hash
     assert [second] == alone.verdicts
     assert second.worst_run.placement["agent"] == ("db1", "db2")  # also on the node that has come back

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.analysis.shell import run_crm
 from quorate.simulation.campaigns.daily.campaign import PLAYBOOK
-from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.daily.run import SimulatedDay
 from quorate.simulation.campaigns.random_faults.campaign import plan_for, run_plan
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 
@@ -16,7 +16,7 @@ from .taped import Tapes
 @pytest.mark.parametrize("seed", range(1, 3))
 def test_a_day_of_many_resources_is_replayed_with_equal_effects(seed: int):
     """Clones that are promoted, migrations, and what administrators type."""
-    tapes, day = Tapes(), Day(seed, run_crm)
+    tapes, day = Tapes(), SimulatedDay(seed, run_crm)
     for node in day.cluster.nodes.values():
         node.make_manager = tapes.make
     assert day.run(PLAYBOOK).violation == ""

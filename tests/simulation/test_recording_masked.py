@@ -12,17 +12,17 @@ import msgspec
 import pytest
 from lxml import etree
 
-from quorate.analysis.replay.player import Player
+from quorate.analysis.replay.player import SegmentPlayer
 from quorate.analysis.replay.sources import find_recordings
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.recording import moments
-from quorate.host.manager.recorder import Recorder
+from quorate.host.manager.recorder import EventRecorder
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.messages import peer_requests, protocol
-from quorate.model.settings.agreed import SETTINGS_SET_ID, Agreed
+from quorate.model.settings.agreed import SETTINGS_SET_ID, AgreedSettings
 from quorate.model.state.recording import decode_recording
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.plan import SeedPlan
@@ -51,7 +51,7 @@ def _recorded(directory: Path) -> Path:
     tapes = Tapes(every=150)
     cluster = PlannedCluster(
         3,
-        SeedPlan(size=3, fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop"),
+        SeedPlan(node_count=3, fault_phase_ns=0, fault_kinds=(), two_node=False, no_quorum_policy="stop"),
         make_manager=tapes.make,
     )
     cluster.form()
@@ -98,9 +98,9 @@ def unpacked(data: bytes) -> bytes:
     found = [opening.checkpoint]
     for frame in frames:
         found.append(frame)
-        for moment in moments.decode(frame):
-            event = moments.event_of(moment)
-            if isinstance(event, ev.FromEngine) and isinstance(event.event, group.Delivered):
+        for moment in moments.decode_events(frame):
+            event = moments.unpack_event(moment)
+            if isinstance(event, ev.FromEngine) and isinstance(event.event, group.MessageDelivered):
                 found += everything(msgspec.to_builtins(entries.decode(event.event.payload), builtin_types=(bytes,)))
     return b"\n".join(found)
 
@@ -118,11 +118,11 @@ def test_no_secret_leaves_the_node_and_the_replay_is_exact(nodes: Path, tmp_path
     assert marks.counts == {"passwd": 2}
     found = find_recordings(tmp_path)
     assert not found.problems
-    played = [Player(film) for films in found.segments_by_node.values() for film in films]
+    played = [SegmentPlayer(film) for films in found.segments_by_node.values() for film in films]
     assert len(played) == len(list(nodes.rglob("*.rec")))
     for player in played:
-        assert sum(1 for _ in player.steps()) and not player.problem
-        assert player.differing_count == 0
+        assert sum(1 for _ in player.replay_events()) and not player.problem
+        assert player.differing_event_count == 0
     assert any(re.search(rb'name="passwd" value="\*{6,}2"', player.manager.state.cib.serialize()) for player in played)
 
 
@@ -130,7 +130,9 @@ def test_a_secret_inside_a_node_attribute_stays_on_the_node(tmp_path: Path):
     """Some checkpoints are taken after the attributes were set, so the values are in the state as well as in the events."""
     tapes = Tapes(every=60)
     cluster = PlannedCluster(
-        2, SeedPlan(size=2, fault_phase_ns=0, kinds=(), two_node=True, no_quorum_policy="stop"), make_manager=tapes.make
+        2,
+        SeedPlan(node_count=2, fault_phase_ns=0, fault_kinds=(), two_node=True, no_quorum_policy="stop"),
+        make_manager=tapes.make,
     )
     cluster.form()
     values = ("https://anna:tiger@example.org/?sig=tiger", "user=anna password=tiger")
@@ -153,8 +155,8 @@ def test_a_secret_inside_a_node_attribute_stays_on_the_node(tmp_path: Path):
             assert not re.findall(rb"(?s).{0,60}tiger", unpacked(data))
             (tmp_path / "report" / node / name).write_bytes(data)
     for films in find_recordings(tmp_path / "report").segments_by_node.values():
-        for player in map(Player, films):
-            assert sum(1 for _ in player.steps()) and not player.problem and player.differing_count == 0
+        for player in map(SegmentPlayer, films):
+            assert sum(1 for _ in player.replay_events()) and not player.problem and player.differing_event_count == 0
 
 
 def test_only_files_of_that_time_are_taken(nodes: Path):
@@ -188,12 +190,12 @@ def test_a_patch_that_changes_a_url_has_no_password(changed: str):
 @pytest.mark.parametrize("password", ["tiger", "tiger-2345"])
 def test_the_program_of_an_arbiter_may_get_a_password(password: str, tmp_path: Path):
     more = f'[[arbiters]]\nname = "a"\nkind = "command"\n[arbiters.options]\ncommand = "/check --password {password} --host h"\n'
-    agreed = Agreed.from_settings(settings(more=more))
+    agreed = AgreedSettings.from_settings(settings(more=more))
     manager = Manager(
-        ManagerConfiguration(cluster="proved", node="db1", nodes=(("db1", 1, 1), ("db2", 2, 1)), file=agreed)
+        ManagerConfiguration(cluster="proved", node="db1", nodes=(("db1", 1, 1), ("db2", 2, 1)), file_settings=agreed)
     )
-    recorder = Recorder(manager, tmp_path / "recording", lambda *told: None)
-    event = ev.FileRead(file=agreed)
+    recorder = EventRecorder(manager, tmp_path / "recording", lambda *told: None)
+    event = ev.SettingsFileChanged(file_settings=agreed)
     recorder.record_event(1, event, manager.handle(event, 1))
     recorder.close()
     marks = PlaceholderMasker()
@@ -218,9 +220,9 @@ def test_a_report_of_a_node_has_them(nodes: Path, tmp_path: Path, monkeypatch: p
     monkeypatch.setattr(collection, "RECORDINGS_TIMEOUT_SECONDS", 1_000.0)
     config = tmp_path / "quorate.toml"
     config.write_text(f'node = "n2"\nstate_dir = "{nodes / "n2"}"\nrun_dir = "{tmp_path}"\n')
-    found = collection.collect(
+    found = collection.collect_node_report(
         str(config),
-        peer_requests.Collect(since=0, until=FOR_EVER, parts=("recording/", "masked")),
+        peer_requests.CollectFilesRequest(since=0, until=FOR_EVER, name_prefixes=("recording/", "masked")),
         pacemaker_commands.execute,
     )
     kept = {name: data for name, data in found.items() if name.startswith("recording/")}

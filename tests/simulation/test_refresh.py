@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from quorate.analysis.shell import run_crm
-from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.daily.run import SimulatedDay
 
 
 def test_what_stands_on_a_promoted_database_runs_on() -> None:
-    day = Day(1, run_crm)  # its cluster has the promotable clone ms
+    day = SimulatedDay(1, run_crm)  # its cluster has the promotable clone ms
     day._start_cluster()
     for line in (
         "primitive client ocf:simulated:Service op monitor interval=10s",
@@ -18,8 +18,8 @@ def test_what_stands_on_a_promoted_database_runs_on() -> None:
     assert day.wait_idle()
     machines = {name: node.machine for name, node in day.cluster.nodes.items()}
     (home,) = day.cluster.owners("client")
-    since = machines[home].services["client"].since
+    since = machines[home].services["client"].started_at
     for asked in ("refresh ms", f"refresh ms {home}", "refresh client"):
         assert day.crm(f"resource {asked}") == 0
         assert day.wait_idle()
-        assert machines[home].services["client"].since == since, asked
+        assert machines[home].services["client"].started_at == since, asked

@@ -18,7 +18,7 @@ def test_a_renamed_node_is_not_fenced_when_it_joins(alone_ms: int) -> None:
     cluster = AdministeredCluster(world, ["n1", "n2"], (LOCK_ARBITER,))
     world.run_until(80 * SECOND)
     renamed = cluster.nodes["n2"]
-    boot = renamed.machine.boot
+    boot = renamed.machine.boot_count
     renamed.ask_to_stop()
     world.run_until(world.now + 20 * SECOND)
     present = cluster.query_settings("n1")
@@ -27,14 +27,14 @@ def test_a_renamed_node_is_not_fenced_when_it_joins(alone_ms: int) -> None:
     assert answer is not None and answer.rc == 0
 
     cluster.network.partition((1,), (2,))
-    cluster.wires_changed()
+    cluster.on_network_changed()
     renamed.start_software()
     world.run_until(world.now + alone_ms * MILLISECOND)
     cluster.network.heal()
-    cluster.wires_changed()
+    cluster.on_network_changed()
     world.run_until(world.now + 10 * SECOND)
 
     manager = cluster.nodes["n1"].manager
     assert manager is not None and "n2" in manager.situation.online and not manager.state.fences
-    assert renamed.machine.is_on and renamed.machine.boot == boot
+    assert renamed.machine.is_on and renamed.machine.boot_count == boot
     assert [each.get("uname") for each in manager.state.cib.status.iterfind("node_state[@id='2']")] == ["m2"]

@@ -13,7 +13,7 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
-from quorate.analysis.replay.player import Player
+from quorate.analysis.replay.player import SegmentPlayer
 from quorate.analysis.replay.sources import find_recordings
 from quorate.analysis.replay.terminal import format_date_time, print_lines
 from quorate.cli import replay
@@ -38,7 +38,7 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     tapes = Tapes(every=10_000)
     cluster = PlannedCluster(
         3,
-        SeedPlan(size=3, fault_phase_ns=0, kinds=(), two_node=False, no_quorum_policy="stop"),
+        SeedPlan(node_count=3, fault_phase_ns=0, fault_kinds=(), two_node=False, no_quorum_policy="stop"),
         make_manager=tapes.make,
     )
     cluster.form()
@@ -101,9 +101,9 @@ QUESTIONS = (
 
 def test_questions_are_answered_in_every_situation(report: Path):
     """A live manager defers the status during a membership change. A replayed one cannot, because its time stands still."""
-    player = Player(find_recordings(report).segments_by_node["n2"][0])
+    player = SegmentPlayer(find_recordings(report).segments_by_node["n2"][0])
     situations = []
-    for _ in player.steps():
+    for _ in player.replay_events():
         if player.manager.situation not in situations[-1:]:
             situations.append(player.manager.situation)
             for question in QUESTIONS:
@@ -112,21 +112,21 @@ def test_questions_are_answered_in_every_situation(report: Path):
                     player.event_count,
                 )
     assert (True, False) in pairwise(situation.synced for situation in situations)
-    assert (player.problem, player.differing_count) == ("", 0)
+    assert (player.problem, player.differing_event_count) == ("", 0)
 
 
 def test_a_moment_during_a_membership_change_is_shown_as_such(report: Path, tmp_path: Path):
-    player = Player(find_recordings(report).segments_by_node["n2"][0])
+    player = SegmentPlayer(find_recordings(report).segments_by_node["n2"][0])
     events = next(
         player.event_count
-        for _ in player.steps()
+        for _ in player.replay_events()
         if player.now > LOST_S * SECOND and not player.manager.situation.synced
     )
     path = copied(report, tmp_path, "n2")
     opening, frames = decode_recording(path.read_bytes())
-    recorded = [event for frame in frames for event in moments.decode(frame)]
+    recorded = [event for frame in frames for event in moments.decode_events(frame)]
     again = FrameEncoder()
-    path.write_bytes(again.begin(opening) + again.encode_frame(msgspec.msgpack.encode(recorded[:events])))
+    path.write_bytes(again.encode_header(opening) + again.encode_frame(msgspec.msgpack.encode(recorded[:events])))
     text = shown(tmp_path)
     assert "the membership is changing" in text and "It may do nothing" in text
     assert "the membership is changing" in shown(tmp_path, words="crm_mon -1")
@@ -162,7 +162,7 @@ def test_a_truncated_recording_is_played_up_to_its_end(report: Path, tmp_path: P
     opening, frames = decode_recording(path.read_bytes())
     (events,) = frames
     again = FrameEncoder()
-    path.write_bytes(again.begin(opening) + again.encode_frame(events) + again.encode_frame(events)[:-5])
+    path.write_bytes(again.encode_header(opening) + again.encode_frame(events) + again.encode_frame(events)[:-5])
     text = shown(tmp_path)
     assert "can only be read up to here: it is truncated" in text and "n1  absent" in text
 
@@ -171,7 +171,8 @@ def changed(path: Path, **fields: object) -> None:
     opening, frames = decode_recording(path.read_bytes())
     again = FrameEncoder()
     path.write_bytes(
-        again.begin(msgspec.structs.replace(opening, **fields)) + b"".join(again.encode_frame(each) for each in frames)
+        again.encode_header(msgspec.structs.replace(opening, **fields))
+        + b"".join(again.encode_frame(each) for each in frames)
     )
 
 
@@ -198,8 +199,8 @@ def test_events_that_are_none_end_it_with_a_sentence(report: Path, tmp_path: Pat
     path = copied(report, tmp_path, "n2")
     opening, _ = decode_recording(path.read_bytes())
     again = FrameEncoder()
-    nonsense = msgspec.msgpack.encode([(opening.at, "Started", {"boot_id": 3}, 0)])
-    path.write_bytes(again.begin(opening) + again.encode_frame(nonsense))
+    nonsense = msgspec.msgpack.encode([(opening.boottime_ns, "Started", {"boot_id": 3}, 0)])
+    path.write_bytes(again.encode_header(opening) + again.encode_frame(nonsense))
     done = CliRunner().invoke(replay.replay, [str(tmp_path)])
     assert done.exit_code == Exit.DATAERR and "a Started in it cannot be read" in done.output
 

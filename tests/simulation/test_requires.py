@@ -8,15 +8,15 @@ from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.daily import configuration
 from quorate.simulation.campaigns.daily.configuration import (
-    Piece,
+    ConfigurationPiece,
     format_cib,
     format_nvset,
     format_operation,
     format_primitive,
 )
-from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.daily.run import SimulatedDay
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
-from quorate.simulation.campaigns.random_faults.pairs import plan_of
+from quorate.simulation.campaigns.random_faults.pairs import plan_for_script
 from quorate.simulation.campaigns.random_faults.plan import single_service_configuration
 from quorate.simulation.faults.surroundings import Partition
 
@@ -27,12 +27,14 @@ def home(resource: str, node: str = "n3", score: int = 500) -> str:
     return f'<rsc_location id="{resource}-on-{node}" rsc="{resource}" node="{node}" score="{score}"/>'
 
 
-DATA = Piece(id="data", xml=format_primitive("data", "Service", meta={"requires": "fencing"}), constraints=home("data"))
-DEFAULT = Piece(id="data", xml=format_primitive("data", "Service"), constraints=home("data"))
+DATA = ConfigurationPiece(
+    id="data", xml=format_primitive("data", "Service", meta={"requires": "fencing"}), constraints=home("data")
+)
+DEFAULT = ConfigurationPiece(id="data", xml=format_primitive("data", "Service"), constraints=home("data"))
 
 
-def formed(*pieces: Piece, defaults: str = "", remotes: tuple[str, ...] = ()) -> Day:
-    day = Day(1, run_crm, fixed_cib=format_cib(NODES, pieces, {}, 0, remotes))
+def formed(*pieces: ConfigurationPiece, defaults: str = "", remotes: tuple[str, ...] = ()) -> SimulatedDay:
+    day = SimulatedDay(1, run_crm, fixed_cib=format_cib(NODES, pieces, {}, 0, remotes))
     for name in remotes:
         day.cluster.add_remote(name)
     day._start_cluster()
@@ -41,7 +43,7 @@ def formed(*pieces: Piece, defaults: str = "", remotes: tuple[str, ...] = ()) ->
     return day
 
 
-def lose_unfenced(day: Day, *nodes: str) -> None:
+def lose_unfenced(day: SimulatedDay, *nodes: str) -> None:
     """The nodes lose their power, and the fence device fails."""
     day.cluster.fence_device.fail_probability = 1.0
     for name in nodes:
@@ -62,7 +64,7 @@ def test_it_fails_over_while_the_lost_node_is_not_fenced(written_in: str, requir
     top = "top" if written_in in ("group", "clone") else "light"
     by_default = written_in == "rsc_defaults"
     day = formed(
-        Piece(id=top, xml=xml, constraints=home(top)),
+        ConfigurationPiece(id=top, xml=xml, constraints=home(top)),
         DATA if by_default else DEFAULT,
         defaults=requires if by_default else "",
     )
@@ -77,7 +79,9 @@ def test_it_is_promoted_while_the_lost_node_is_not_fenced() -> None:
     watched = format_operation("db", "monitor", 11, 20, role="Promoted")
     meta = format_nvset("ms", "meta_attributes", {"promotable": "true", "requires": "quorum"})
     day = formed(
-        Piece(id="ms", xml=f'<clone id="ms">{meta}{format_primitive("db", "Database", operations=watched)}</clone>')
+        ConfigurationPiece(
+            id="ms", xml=f'<clone id="ms">{meta}{format_primitive("db", "Database", operations=watched)}</clone>'
+        )
     )
 
     def promoted() -> list[str]:
@@ -91,7 +95,9 @@ def test_it_is_promoted_while_the_lost_node_is_not_fenced() -> None:
 def test_only_what_requires_nothing_starts_without_quorum() -> None:
     day = formed(
         *(
-            Piece(id=name, xml=format_primitive(name, "Service", meta={"requires": name}), constraints=home(name, "n1"))
+            ConfigurationPiece(
+                id=name, xml=format_primitive(name, "Service", meta={"requires": name}), constraints=home(name, "n1")
+            )
             for name in ("nothing", "quorum")
         )
     )
@@ -107,7 +113,7 @@ def test_it_starts_on_a_remote_node() -> None:
     connection = f'<primitive id="{remote}" class="ocf" provider="pacemaker" type="remote"/>'
     light = format_primitive("light", "Service", meta={"requires": "quorum"})
     places = home(remote, "n1") + home("light") + home("light", remote, 100) + home("data", remote, 100)
-    day = formed(Piece(id="light", xml=connection + light, constraints=places), DEFAULT, remotes=(remote,))
+    day = formed(ConfigurationPiece(id="light", xml=connection + light, constraints=places), DEFAULT, remotes=(remote,))
     assert day.cluster.owners("light") == ["n3"]
     lose_unfenced(day, "n3")
     assert day.cluster.owners("light") == [remote]
@@ -117,14 +123,14 @@ def test_it_starts_on_a_remote_node() -> None:
 @pytest.mark.parametrize("requires", ["", "quorum"])
 def test_where_a_waiting_time_replaces_the_fence_device_only_a_written_value_counts(requires: str) -> None:
     """The default of `requires` is `quorum` there, and must not shorten the wait."""
-    cluster = PlannedCluster(1, plan_of(("lock-lapse", ())))
+    cluster = PlannedCluster(1, plan_for_script(("lock-lapse", ())))
     cluster.configuration = single_service_configuration(sorted(cluster.nodes), stonith=False)
     cluster.form()
     if requires:
         assert run_crm(cluster, "n1", f"resource meta service1 set requires {requires}")[0] == 0
     cluster.world.run_until(cluster.world.now + 10 * SECOND)
     (owner,) = cluster.owners("service1")
-    cluster.excuse()
+    cluster.allow_fencing()
     Partition.isolating_all(cluster).inject(cluster)
     cluster.nodes[owner].power_off()
     cluster.world.run_until(cluster.world.now + 6 * SECOND)

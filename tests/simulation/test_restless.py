@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
-from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.simulation.campaigns.daily.run import SimulatedDay
 
 
-def failing_clone(meta: str, stickiness: int) -> Day:
+def failing_clone(meta: str, stickiness: int) -> SimulatedDay:
     """The simulated cluster's observers object to 40 transitions in half a minute."""
-    one = Piece(id="one", xml=format_primitive("one", "Service"))
-    day = Day(4, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], [one], {}, stickiness))
+    one = ConfigurationPiece(id="one", xml=format_primitive("one", "Service"))
+    day = SimulatedDay(4, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], [one], {}, stickiness))
     day._start_cluster()
     assert day.crm("-F configure primitive flaky ocf:simulated:Flaky op monitor interval=1s") == 0
     assert day.crm(f"-F configure clone c-flaky flaky {meta}") == 0

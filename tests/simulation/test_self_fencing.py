@@ -41,7 +41,7 @@ def test_no_violation(script: str) -> None:
     for seed in (1, 2):
         outcome = run_seed(seed, SIZES, (script,), recipes=("lock-lapse", "majority-dead-device"), is_self_fencing=True)
         assert outcome.violation == "", "\n".join([*outcome.trace[-60:], outcome.violation])
-        assert outcome.faults[script] > 0
+        assert outcome.fault_counts[script] > 0
 
 
 @pytest.mark.parametrize(
@@ -63,18 +63,18 @@ def test_a_mutant_is_caught_by_a_seed_that_passes_without_it(name: str) -> None:
     assert outcome is not None, f"{name} escaped: {mutant.description}"
     assert outcome.violation.partition(":")[0] == CAUGHT_AS[name]
     unchanged = run_seed(
-        outcome.seed, SIZES, mutant.kinds, engine="views", recipes=mutant.recipes, is_self_fencing=True
+        outcome.seed, SIZES, mutant.fault_kinds, engine="views", recipes=mutant.recipes, is_self_fencing=True
     )
     assert (unchanged.plan, unchanged.violation) == (outcome.plan, "")
 
 
 def test_every_recipe_size_engine_and_fault_is_drawn() -> None:
-    plans = [self_fencing.plan_for(seed, SIZES, self_fencing.KINDS) for seed in range(1, 1_001)]
+    plans = [self_fencing.draw_seed_plan(seed, SIZES, self_fencing.KINDS) for seed in range(1, 1_001)]
     possible = {(name, size) for name, recipe in SELF_FENCING_RECIPES.items() for size in recipe.sizes}
-    assert {(plan.recipe, plan.size) for plan in plans} == possible
+    assert {(plan.recipe, plan.node_count) for plan in plans} == possible
     assert {plan.engine for plan in plans} == {"views", "heartbeat", "corosync"}
-    assert {kind for plan in plans for kind in plan.kinds} == set(self_fencing.KINDS)
-    assert all(plan.is_exclusive for plan in plans)
+    assert {kind for plan in plans for kind in plan.fault_kinds} == set(self_fencing.KINDS)
+    assert all(plan.prevents_double_start for plan in plans)
 
 
 def test_the_printed_command_repeats_a_violation(capsys: pytest.CaptureFixture[str]) -> None:

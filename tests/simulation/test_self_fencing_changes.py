@@ -36,7 +36,7 @@ def test_a_longer_token_does_not_lengthen_a_promise_that_nobody_has_released():
 
 def test_a_service_that_requires_nothing_costs_no_reset_when_the_partition_heals():
     schedule = Schedule("majority-lapse", 3)
-    schedule.cluster.owner_checker.exclusive = frozenset()  # it may run twice
+    schedule.cluster.owner_checker.exclusive_resources = frozenset()  # it may run twice
     for name, value in (("requires", "nothing"), ("target-role", "Stopped"), ("target-role", "Started")):
         set_meta(schedule, name, value)
     schedule.isolate(schedule.owners[0])

@@ -8,9 +8,9 @@ import pytest
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import CLEAN_STOP
 from quorate.model.settings.agreed import agreed_settings
-from quorate.simulation.campaigns.random_faults.plan import location_options
-from quorate.simulation.faults.nodes import KillManager, Pause, PowerCut, SlowStops, StopProcess, WatchdogMissing
-from quorate.simulation.faults.surroundings import DeviceTrouble
+from quorate.simulation.campaigns.random_faults.plan import arbiter_location_options
+from quorate.simulation.faults.nodes import KillManager, MachinePause, PowerCut, SlowStops, StopProcess, WatchdogMissing
+from quorate.simulation.faults.surroundings import FenceDeviceTrouble
 
 from .schedules import SERVICE, Schedule
 
@@ -80,7 +80,7 @@ def test_the_maintenance_of_a_lost_node_is_remembered_when_the_others_reboot() -
     schedule.cluster.set_maintenance("n2", "n1", "false")
     for name in ("n2", "n3"):
         schedule.wait(30)
-        PowerCut(node=name, ns=3 * SECOND).inject(schedule.cluster)
+        PowerCut(node=name, duration_ns=3 * SECOND).inject(schedule.cluster)
     schedule.wait(150)
     assert schedule.owners == ["n1"]
     schedule.heal()
@@ -168,7 +168,7 @@ def test_a_node_leaves_with_its_unmanaged_service_and_is_not_reset(recipe: str, 
     schedule.wait(10 if leaving == "last" else 0)
     serving.ask_to_stop()
     schedule.wait(60)
-    assert (serving.departed, serving.machine.boot, schedule.owners) == (True, 1, ["n1"])
+    assert (serving.has_departed, serving.machine.boot_count, schedule.owners) == (True, 1, ["n1"])
 
 
 @NEW_AND_UPGRADED
@@ -191,7 +191,7 @@ def test_a_cut_while_the_arbiter_moves_costs_one_fencing(cut_after_ms: int) -> N
     assert manager is not None
     agreed = agreed_settings(manager.state.cib)
     assert agreed is not None
-    moved = msgspec.structs.replace(agreed.arbiters[0], options=location_options("lock", 2))
+    moved = msgspec.structs.replace(agreed.arbiters[0], options=arbiter_location_options("lock", 2))
     schedule.cluster.change_settings("n1", msgspec.structs.replace(agreed, arbiters=(moved,)))
     schedule.wait(cut_after_ms / 1_000)
     schedule.cut_heartbeats("n1")
@@ -203,7 +203,7 @@ def test_a_cut_while_the_arbiter_moves_costs_one_fencing(cut_after_ms: int) -> N
 
 def test_the_serving_node_wins_although_the_fence_device_refuses_at_first() -> None:
     schedule = Schedule("fencing", 2)
-    DeviceTrouble(fail=1.0, ns=3 * SECOND).inject(schedule.cluster)
+    FenceDeviceTrouble(fail_probability=1.0, duration_ns=3 * SECOND).inject(schedule.cluster)
     schedule.cut_heartbeats("n1")
     schedule.wait(40)
     assert ("n1", "fencing-step-failed") in schedule.reports
@@ -212,7 +212,7 @@ def test_the_serving_node_wins_although_the_fence_device_refuses_at_first() -> N
 
 def test_a_watchdog_that_runs_on_resets_a_paused_node_before_the_failover() -> None:
     schedule = Schedule("lock-lapse", 2)
-    Pause(node="n1", ns=40 * SECOND).inject(schedule.cluster)
+    MachinePause(node="n1", duration_ns=40 * SECOND).inject(schedule.cluster)
     assert schedule.wait_for_failover() <= 11
     assert (schedule.owners, schedule.reset) == (["n2"], ["n1"])
 
@@ -229,7 +229,7 @@ def test_a_restarted_manager_does_not_prolong_the_promised_time() -> None:
 
 def test_a_short_pause_costs_nothing() -> None:
     schedule = Schedule("majority-lapse", 3)
-    Pause(node="n1", ns=700 * MILLISECOND).inject(schedule.cluster)
+    MachinePause(node="n1", duration_ns=700 * MILLISECOND).inject(schedule.cluster)
     schedule.wait(30)
     assert (schedule.owners, schedule.reset) == (["n1"], [])
 
@@ -244,7 +244,9 @@ def test_a_paused_virtual_machine_self_fences_soon_after_it_wakes(
 ) -> None:
     schedule = Schedule("lock-lapse", 2)
     SlowStops(stop_ns=19 * SECOND).inject(schedule.cluster)
-    Pause(node="n1", ns=40 * SECOND, with_watchdog=True, with_clock=with_clock).inject(schedule.cluster)
+    MachinePause(node="n1", duration_ns=40 * SECOND, pauses_watchdog=True, pauses_clock=with_clock).inject(
+        schedule.cluster
+    )
     if is_cut_off:
         schedule.isolate("n1")
     schedule.wait(39.99)
@@ -257,7 +259,7 @@ def test_a_paused_virtual_machine_self_fences_soon_after_it_wakes(
 def test_a_node_that_wakes_and_gets_the_grant_back_still_self_fences_when_it_meets_the_other() -> None:
     schedule = Schedule("lock-lapse", 2)
     SlowStops(stop_ns=19 * SECOND).inject(schedule.cluster)
-    Pause(node="n1", ns=50 * SECOND, with_watchdog=True, with_clock=True).inject(schedule.cluster)
+    MachinePause(node="n1", duration_ns=50 * SECOND, pauses_watchdog=True, pauses_clock=True).inject(schedule.cluster)
     schedule.wait_for_failover()
     schedule.isolate("n2")
     schedule.wait(70)
@@ -269,15 +271,15 @@ def test_a_node_that_wakes_and_gets_the_grant_back_still_self_fences_when_it_mee
 
 def test_a_paused_virtual_machine_whose_manager_hangs_is_not_renewed_when_it_wakes() -> None:
     schedule = Schedule("majority-lapse", 3)
-    Pause(node="n1", ns=20 * SECOND, with_watchdog=True, with_clock=True).inject(schedule.cluster)
-    StopProcess(node="n1", which="manager", ns=90 * SECOND, is_killable=False).inject(schedule.cluster)
+    MachinePause(node="n1", duration_ns=20 * SECOND, pauses_watchdog=True, pauses_clock=True).inject(schedule.cluster)
+    StopProcess(node="n1", process_name="manager", duration_ns=90 * SECOND, is_killable=False).inject(schedule.cluster)
     schedule.wait(20 + 7)
     assert schedule.reset == ["n1"]
 
 
 def test_a_node_whose_manager_hangs_stays_renewed_when_a_third_node_is_lost() -> None:
     schedule = Schedule("majority-lapse", 3)
-    StopProcess(node="n1", which="manager", ns=20 * SECOND, is_killable=False).inject(schedule.cluster)
+    StopProcess(node="n1", process_name="manager", duration_ns=20 * SECOND, is_killable=False).inject(schedule.cluster)
     schedule.wait(10.5)
     schedule.cluster.nodes["n3"].power_off()
     schedule.wait(25)
@@ -301,11 +303,11 @@ def test_a_node_that_boots_without_its_watchdog_is_not_waited_for() -> None:
     WatchdogMissing(node="n1").inject(schedule.cluster)
     for other in ("n2", "n3"):
         schedule.cluster.set_standby("n2", other, "on")
-    PowerCut(node="n1", ns=2 * SECOND).inject(schedule.cluster)
+    PowerCut(node="n1", duration_ns=2 * SECOND).inject(schedule.cluster)
     schedule.wait(30)
     schedule.cluster.set_standby("n2", "n2", "off")
     schedule.wait(2)
-    Pause(node="n1", ns=200 * SECOND).inject(schedule.cluster)
+    MachinePause(node="n1", duration_ns=200 * SECOND).inject(schedule.cluster)
     schedule.wait(150)
     assert schedule.owners == ["n1"]
     schedule.switch_off_and_confirm("n1", through="n2")
@@ -314,7 +316,7 @@ def test_a_node_that_boots_without_its_watchdog_is_not_waited_for() -> None:
 
 def test_a_node_whose_manager_hangs_is_reset_after_its_grace_and_its_promise() -> None:
     schedule = Schedule("majority-lapse", 3)
-    StopProcess(node="n1", which="manager", ns=100 * SECOND, is_killable=False).inject(schedule.cluster)
+    StopProcess(node="n1", process_name="manager", duration_ns=100 * SECOND, is_killable=False).inject(schedule.cluster)
     schedule.wait(20)
     assert schedule.reset == []
     schedule.wait(7)

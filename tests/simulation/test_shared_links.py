@@ -8,7 +8,7 @@ from quorate.core.membership.configuration import LinkConfiguration
 from quorate.model.engine import wire
 from quorate.model.ids import NodeId
 from quorate.simulation.campaigns.group.cluster import GroupCluster
-from quorate.simulation.campaigns.group.run import run_group
+from quorate.simulation.campaigns.group.run import run_group_seed
 
 
 def shared_cluster(name: str, nodes: int, *, token_ms: int, links: tuple[str, ...]) -> GroupCluster:
@@ -20,7 +20,7 @@ def shared_cluster(name: str, nodes: int, *, token_ms: int, links: tuple[str, ..
 @pytest.mark.parametrize("nodes", [2, 3, 4, 5])
 @pytest.mark.parametrize("seed", range(3))
 def test_invariants_hold_on_multicast_links(seed: int, nodes: int) -> None:
-    run = run_group(seed, nodes, make_cluster=shared_cluster)
+    run = run_group_seed(seed, nodes, make_cluster=shared_cluster)
     assert run.violation is None, run.violation
 
 
@@ -28,9 +28,9 @@ def test_what_is_for_one_goes_to_one_and_a_proposal_to_its_members() -> None:
     link = GroupCluster("x", 4, token_ms=500, links=("multicast",)).nodes[1].configuration.links[0]
     assert isinstance(link, LinkConfiguration)
     some, everybody = (NodeId(2), NodeId(3)), (NodeId(2), NodeId(3), NodeId(4))
-    ordered = wire.Ordered((5, 1), 1, 1, 0, ())
+    ordered = wire.OrderedBlocks((5, 1), 1, 1, 0, ())
     assert link.recipients(some, ordered) == everybody
     assert link.recipients(some[:1], ordered) == some[:1]
-    assert link.recipients(some, wire.Propose((5, 1), ())) == some
+    assert link.recipients(some, wire.ViewProposal((5, 1), ())) == some
     plain = GroupCluster("x", 4, token_ms=500, links=("lan",)).nodes[1].configuration.links[0]
     assert plain.recipients(some, ordered) == some

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.model.ids import SECOND
 from quorate.model.settings import Settings
-from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
+from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.world import World
 
@@ -14,7 +14,7 @@ from .started_anew_helpers import SETTINGS
 def test_a_node_that_was_stopped_and_sees_nobody_serves_nothing_and_fences_nobody() -> None:
     """Its cables were out when it was started again. The other serves, where clients reach it."""
     world = World(1)
-    cib = format_cib(["n1", "n2"], [Piece(id="web", xml=format_primitive("web", "Service"))], {}, 100)
+    cib = format_cib(["n1", "n2"], [ConfigurationPiece(id="web", xml=format_primitive("web", "Service"))], {}, 100)
     cluster = SimulatedCluster.from_settings(world, Settings.parse(SETTINGS, "quorate.toml"), cib)
     for node in cluster.nodes.values():
         node.boot()
@@ -23,15 +23,15 @@ def test_a_node_that_was_stopped_and_sees_nobody_serves_nothing_and_fences_nobod
     idle = next(name for name in cluster.nodes if name != serving)
     cluster.nodes[idle].ask_to_stop()
     world.run_until(40 * SECOND)
-    assert cluster.nodes[idle].departed
+    assert cluster.nodes[idle].has_departed
     cluster.network.partition([1], [2])
-    cluster.wires_changed()
+    cluster.on_network_changed()
     cluster.nodes[idle].start_software()
     world.run_until(120 * SECOND)
     assert cluster.owners("web") == [serving]
     assert cluster.nodes[serving].machine.is_on
     cluster.network.heal()
-    cluster.wires_changed()
+    cluster.on_network_changed()
     world.run_until(160 * SECOND)
     assert cluster.owners("web") == [serving]
     assert {node.manager.situation.rights.quorate for node in cluster.nodes.values() if node.manager} == {True}

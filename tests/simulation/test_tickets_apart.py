@@ -7,18 +7,18 @@ import pytest
 from quorate.analysis.shell import run_crm
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.daily.configuration import format_cib
-from quorate.simulation.campaigns.daily.run import Day
-from quorate.simulation.campaigns.daily.scenarios import cut_off, heal
+from quorate.simulation.campaigns.daily.run import SimulatedDay
+from quorate.simulation.campaigns.daily.scenarios import heal_network, isolate_node
 from quorate.simulation.cluster import FenceDevice
-from quorate.simulation.expected import is_granted
+from quorate.simulation.expected import is_ticket_granted
 
 GRANT, REVOKE = ("-t site-a -g --force -S owner -v1 -S term -v1", "-t site-a -r --force -S owner -v0 -S term -v1")
 
 
 @pytest.fixture
-def apart() -> Day:
+def apart() -> SimulatedDay:
     """Nobody fences n3, which is cut off."""
-    day = Day(4, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], [], {"no-quorum-policy": "freeze"}, 100))
+    day = SimulatedDay(4, run_crm, fixed_cib=format_cib(["n1", "n2", "n3"], [], {"no-quorum-policy": "freeze"}, 100))
     day._start_cluster()
     day.cluster.devices["power"] = FenceDevice(fail_probability=1.0)
     assert run_crm(day.cluster, "n1", GRANT, "crm_ticket")[0] == 0
@@ -26,23 +26,23 @@ def apart() -> Day:
     return day
 
 
-def parted(day: Day) -> None:
-    cut_off(day, "n3")
+def parted(day: SimulatedDay) -> None:
+    isolate_node(day, "n3")
     day.world.run_until(day.world.now + 2 * SECOND)
 
 
-def granted(day: Day, node: str) -> bool:
+def granted(day: SimulatedDay, node: str) -> bool:
     manager = day.cluster.nodes[node].manager
     assert manager is not None
-    return is_granted(manager.state.cib.configuration, "site-a")
+    return is_ticket_granted(manager.state.cib.configuration, "site-a")
 
 
-def meet(day: Day) -> None:
-    heal(day)
+def meet(day: SimulatedDay) -> None:
+    heal_network(day)
     day.world.run_until(day.world.now + 20 * SECOND)
 
 
-def test_a_grant_is_refused_and_changes_nothing(apart: Day) -> None:
+def test_a_grant_is_refused_and_changes_nothing(apart: SimulatedDay) -> None:
     assert run_crm(apart.cluster, "n1", REVOKE, "crm_ticket")[0] == 0
     parted(apart)
     code, said = run_crm(apart.cluster, "n3", GRANT, "crm_ticket")
@@ -50,52 +50,54 @@ def test_a_grant_is_refused_and_changes_nothing(apart: Day) -> None:
     assert run_crm(apart.cluster, "n1", GRANT, "crm_ticket")[0] == 0
 
 
-def test_a_revocation_holds_there_and_is_told_to_the_others_when_they_meet(apart: Day) -> None:
+def test_a_revocation_holds_there_and_is_told_to_the_others_when_they_meet(apart: SimulatedDay) -> None:
     parted(apart)
     code, said = run_crm(apart.cluster, "n3", REVOKE, "crm_ticket")
     assert code and "only in this partition" in said
     apart.world.run_until(apart.world.now + SECOND)
     assert not granted(apart, "n3") and granted(apart, "n1")
     meet(apart)
-    assert not any(granted(apart, name) for name in apart.names)
+    assert not any(granted(apart, name) for name in apart.node_names)
 
 
-def test_a_revocation_is_told_although_the_clock_of_who_granted_it_was_ahead(apart: Day) -> None:
+def test_a_revocation_is_told_although_the_clock_of_who_granted_it_was_ahead(apart: SimulatedDay) -> None:
     assert run_crm(apart.cluster, "n1", f"-t site-a --force -S last-granted -v {2**40}", "crm_ticket")[0] == 0
     apart.wait_idle()
     parted(apart)
     run_crm(apart.cluster, "n3", REVOKE, "crm_ticket")
     meet(apart)
-    assert not any(granted(apart, name) for name in apart.names)
+    assert not any(granted(apart, name) for name in apart.node_names)
 
 
-def test_a_newer_grant_of_the_others_stays(apart: Day) -> None:
+def test_a_newer_grant_of_the_others_stays(apart: SimulatedDay) -> None:
     parted(apart)
     run_crm(apart.cluster, "n3", REVOKE, "crm_ticket")
     apart.world.run_until(apart.world.now + 2 * SECOND)
     for order in (REVOKE, GRANT):
         assert run_crm(apart.cluster, "n1", order, "crm_ticket")[0] == 0
     meet(apart)
-    assert all(granted(apart, name) for name in apart.names)
+    assert all(granted(apart, name) for name in apart.node_names)
 
 
 @pytest.mark.parametrize(("term", "stays"), [(1, False), (3, True)], ids=["older", "newer"])
 @pytest.mark.parametrize("clock", [1, 2**40], ids=["behind", "ahead"])
-def test_booths_own_count_decides_and_no_clock(apart: Day, clock: int, term: int, stays: bool) -> None:
+def test_booths_own_count_decides_and_no_clock(apart: SimulatedDay, clock: int, term: int, stays: bool) -> None:
     """The others were given another grant, and the clock of who gave it is wrong."""
     parted(apart)
     assert run_crm(apart.cluster, "n3", REVOKE.replace("-S term -v1", "-S term -v2"), "crm_ticket")[0]
     grant = f"{GRANT.replace('-S term -v1', f'-S term -v{term}')} -S last-granted -v {clock}"
     assert run_crm(apart.cluster, "n1", grant, "crm_ticket")[0] == 0
     meet(apart)
-    assert {granted(apart, name) for name in apart.names} == {stays}
+    assert {granted(apart, name) for name in apart.node_names} == {stays}
 
 
 @pytest.mark.parametrize("order", [GRANT, REVOKE])
-def test_an_order_is_not_confirmed_if_the_quorum_is_lost_while_it_is_on_its_way(apart: Day, order: str) -> None:
+def test_an_order_is_not_confirmed_if_the_quorum_is_lost_while_it_is_on_its_way(
+    apart: SimulatedDay, order: str
+) -> None:
     assert run_crm(apart.cluster, "n1", REVOKE if order == GRANT else GRANT, "crm_ticket")[0] == 0
     apart.wait_idle()
-    cut_off(apart, "n3")  # n3 has not noticed it yet
+    isolate_node(apart, "n3")  # n3 has not noticed it yet
     assert run_crm(apart.cluster, "n3", order, "crm_ticket")[0]
     meet(apart)
-    assert not any(granted(apart, name) for name in apart.names)
+    assert not any(granted(apart, name) for name in apart.node_names)

@@ -12,7 +12,7 @@ from quorate.simulation.campaigns.daily.mutants import BUGS
 
 def test_a_day_of_updates_among_faults() -> None:
     outcome = run_seed(2, run_crm, ("bad-update", "update-leader-dies", "update-among-troubles"), ("plain",))
-    assert outcome.violation == "" and outcome.acts
+    assert outcome.violation == "" and outcome.scenario_counts
 
 
 CAUGHT = {

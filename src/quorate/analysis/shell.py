@@ -10,7 +10,7 @@ import io
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.simulation.cluster import SimulatedCluster
-from quorate.tools.client import ANSWER_SECONDS, AnswerT
+from quorate.tools.client import REPLY_TIMEOUT_SECONDS, AnswerT
 from quorate.tools.explain import command as explain
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation
@@ -18,18 +18,23 @@ from quorate.tools.pacemaker_commands import crm as shell
 from quorate.tools.pacemaker_commands import crm_ticket
 
 
-def _explain(call: Invocation) -> int:
+def _run_explain(call: Invocation) -> int:
     """Run `quorate explain RESOURCE --json`."""
     (resource,) = call.args
     call.print(
         explain.format_explanation(
-            explain.read_cib(call, None), call.now(), resource, None, True, explain.query_waiting(call, None)
+            explain.read_cib_from_file_or_cluster(call, None),
+            call.now(),
+            resource,
+            None,
+            True,
+            explain.query_wait_reasons(call, None),
         )
     )
     return 0
 
 
-PROGRAMS = {"crm": shell.main, "crm_ticket": crm_ticket.main, "explain": _explain}
+PROGRAMS = {"crm": shell.main, "crm_ticket": crm_ticket.main, "explain": _run_explain}
 
 
 class SimulatedConnection:
@@ -49,14 +54,16 @@ class SimulatedConnection:
     def next_serial(self) -> int:
         return self._cluster.new_request("crm")[0]
 
-    def ask(self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = ANSWER_SECONDS) -> AnswerT:
+    def ask(
+        self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = REPLY_TIMEOUT_SECONDS
+    ) -> AnswerT:
         replies: list[protocol.Answer] = []
         world, process = self._cluster.world, self._cluster.nodes[self._node].manager_process
         # `process.run` changes when the manager restarts
-        deadline, incarnation = world.now + int(timeout * SECOND), process.run
+        deadline, incarnation = world.now + int(timeout * SECOND), process.run_id
         self._cluster.ask(self._node, request, replies.append)
         while not replies:
-            if process.run != incarnation or not process.alive:
+            if process.run_id != incarnation or not process.is_alive:
                 raise CommandFailed(Exit.DISCONNECT, f"The connection to the cluster on {self._node} was lost")
             if world.now > deadline or not world.step(deadline + 1):
                 raise CommandFailed(Exit.TIMEOUT, "The cluster did not answer in time")
@@ -64,7 +71,9 @@ class SimulatedConnection:
             raise CommandFailed(Exit.PROTOCOL, f"{type(replies[0]).__name__} is not a valid reply to this request")
         return replies[0]
 
-    def change(self, request: protocol.Request, request_key: str, *, timeout: float = ANSWER_SECONDS) -> protocol.Reply:
+    def change(
+        self, request: protocol.Request, request_key: str, *, timeout: float = REPLY_TIMEOUT_SECONDS
+    ) -> protocol.Reply:
         return self.ask(request, protocol.Reply, timeout=timeout)
 
     def close(self) -> None:
@@ -76,15 +85,15 @@ def run_crm(cluster: SimulatedCluster, node: str, text: str, program: str = "crm
     output.
     """
     output = io.StringIO()
-    wall = float(cluster.nodes[node].wall)
+    wall_seconds = float(cluster.nodes[node].wall_time)
     call = Invocation(
         name=program,
         args=text.split(),
         out=output,
         err=output,
         user="root",
-        wall_clock=lambda: wall,
-        wire=SimulatedConnection(cluster, node),
+        wall_clock=lambda: wall_seconds,
+        manager_transport=SimulatedConnection(cluster, node),
         may_run_agents=False,
     )
     try:

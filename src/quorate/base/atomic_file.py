@@ -36,11 +36,11 @@ def write(
     - `applies_umask`: the umask applies to `mode`.
     - `prepare`: called with the descriptor of the temporary file before the rename, to set an owner or a time.
     """
-    with _temporary_file(path, data, mode, durable=durable, is_masked=is_masked, prepare=prepare) as temporary_path:
+    with _temporary_file(path, data, mode, durable=durable, applies_umask=is_masked, prepare=prepare) as temporary_path:
         os.replace(temporary_path, path)
     if durable:
         sync_directory(path.parent)
-        _remove_stale(path)
+        _remove_stale_temporaries(path)
 
 
 def create(path: Path, data: bytes, mode: int) -> None:
@@ -50,13 +50,13 @@ def create(path: Path, data: bytes, mode: int) -> None:
     a concurrent writer.
     """
     try:
-        with _temporary_file(path, data, mode, durable=True, is_masked=True, prepare=None) as temporary_path:
+        with _temporary_file(path, data, mode, durable=True, applies_umask=True, prepare=None) as temporary_path:
             os.link(temporary_path, path)
             temporary_path.unlink()
         sync_directory(path.parent)
     except OSError as error:
         raise OSError(error.errno, error.strerror, str(path)) from None
-    _remove_stale(path)
+    _remove_stale_temporaries(path)
 
 
 def copy_permissions(original: os.stat_result) -> Callable[[int], None]:
@@ -65,8 +65,8 @@ def copy_permissions(original: os.stat_result) -> Callable[[int], None]:
     """
 
     def apply(descriptor: int) -> None:
-        current = os.fstat(descriptor)
-        if (current.st_uid, current.st_gid) != (original.st_uid, original.st_gid):
+        new_status = os.fstat(descriptor)
+        if (new_status.st_uid, new_status.st_gid) != (original.st_uid, original.st_gid):
             os.fchown(descriptor, original.st_uid, original.st_gid)
         os.fchmod(descriptor, stat.S_IMODE(original.st_mode))  # after fchown, which clears some mode bits
 
@@ -91,7 +91,7 @@ def sync_directory(path: Path) -> None:
 
 @contextlib.contextmanager
 def _temporary_file(
-    path: Path, data: bytes, mode: int, *, durable: bool, is_masked: bool, prepare: Callable[[int], None] | None
+    path: Path, data: bytes, mode: int, *, durable: bool, applies_umask: bool, prepare: Callable[[int], None] | None
 ) -> Iterator[Path]:
     """Write the data to a temporary file next to `path`, and yield its path. It is removed on any error, including one
     in the caller's block.
@@ -101,13 +101,13 @@ def _temporary_file(
     descriptor = os.open(
         temporary_path,
         os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC,
-        mode if is_masked else mode & 0o600,
+        mode if applies_umask else mode & 0o600,
     )
     try:
         with open(descriptor, "wb") as file:
             file.write(data)
             file.flush()
-            if not is_masked:
+            if not applies_umask:
                 os.fchmod(descriptor, mode)
             if prepare is not None:
                 prepare(descriptor)
@@ -120,7 +120,7 @@ def _temporary_file(
         raise
 
 
-def _remove_stale(path: Path) -> None:
+def _remove_stale_temporaries(path: Path) -> None:
     """Remove the temporary files that killed writers of this file have left."""
     with contextlib.suppress(OSError):  # the file itself has been written
         for leftover in path.parent.glob(f"{_TEMPORARY_PREFIX}{glob.escape(path.name)}.*"):

@@ -127,19 +127,19 @@ class FrameWriter:
         while chunks:
             chunk = chunks.popleft()
             while chunks and len(chunk) + len(chunks[0]) <= _JOIN_BYTES:
-                joined = [chunk]
+                small_chunks = [chunk]
                 size = len(chunk)
                 while chunks and size + len(chunks[0]) <= _JOIN_BYTES:
                     size += len(chunks[0])
-                    joined.append(chunks.popleft())
-                chunk = b"".join(joined)
+                    small_chunks.append(chunks.popleft())
+                chunk = b"".join(small_chunks)
             try:
-                written = os.write(descriptor, chunk)
+                written_bytes = os.write(descriptor, chunk)
             except BlockingIOError:
-                written = 0
-            self.pending -= written
-            if written < len(chunk):
-                chunks.appendleft(memoryview(chunk)[written:])
+                written_bytes = 0
+            self.pending -= written_bytes
+            if written_bytes < len(chunk):
+                chunks.appendleft(memoryview(chunk)[written_bytes:])
                 return False
         return True
 

@@ -63,11 +63,11 @@ class SessionCipher:
         self._sent_count += 1
         return self._send_cipher.encrypt(self._sent_count.to_bytes(12, "big"), data, None)
 
-    def open(self, sealed: bytes) -> bytes:
+    def open(self, ciphertext: bytes) -> bytes:
         """Decrypt the next message. Raises AuthenticationError."""
         self._received_count += 1
         try:
-            return self._receive_cipher.decrypt(self._received_count.to_bytes(12, "big"), sealed, None)
+            return self._receive_cipher.decrypt(self._received_count.to_bytes(12, "big"), ciphertext, None)
         except InvalidTag:
             raise AuthenticationError(
                 "a message was modified in transit, or was not made with the common secret"

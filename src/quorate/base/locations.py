@@ -33,7 +33,7 @@ def config_path(override: str | None) -> Path:
     return Path(override or config_file(os.environ))
 
 
-def prefixes() -> tuple[Path, ...]:
+def installation_prefixes() -> tuple[Path, ...]:
     """Return the prefixes that quorate may be installed under: that of the Python environment, and the one above
     lib/python3.N/site-packages.
 

@@ -26,7 +26,9 @@ def ignores_expiry(root: Path = Path("/")) -> bool:
     if is_logged_as_noboot is not None:
         return is_logged_as_noboot
     files = [path for name in _MODPROBE_DIRECTORIES for path in sorted((root / name).glob("*.conf"))]
-    return is_noboot_configured(_read(root / "proc/cmdline"), [_read(path) for path in files])
+    return is_noboot_configured(
+        _read_text_or_empty(root / "proc/cmdline"), [_read_text_or_empty(path) for path in files]
+    )
 
 
 def _kernel_log(path: Path) -> Iterator[str]:
@@ -50,7 +52,7 @@ def _kernel_log(path: Path) -> Iterator[str]:
         os.close(descriptor)
 
 
-def _read(path: Path) -> str:
+def _read_text_or_empty(path: Path) -> str:
     with contextlib.suppress(OSError), open(path, errors="replace") as file:
         return file.read(_FILE_BYTES_MAX)
     return ""

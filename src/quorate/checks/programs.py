@@ -31,9 +31,9 @@ from . import sandbox_init
 TIMEOUT_SECONDS = 20.0
 OUTPUT_BYTES_MAX = 8 * 1024 * 1024
 DEFAULT_PATH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
-_SET_UP_SECONDS = 60  # for a sandbox on a very busy node
+_SANDBOX_SETUP_SECONDS = 60  # for a sandbox on a very busy node
 _DRAIN_SECONDS = 1  # for the output of a killed program, whose children may hold the pipes open
-_REASON_MAX = 300
+_REASON_LENGTH_MAX = 300
 
 
 class NotChecked(Exception):
@@ -102,7 +102,7 @@ def run(
         *(("--net",) if sandbox.has_own_network else ()),
     ]
     command = ["unshare", *namespaces, "--propagation", "private", "--", sys.executable, "-IBS", sandbox_init.__file__]
-    return _parse_sandbox_reply(run(command, stdin=json.dumps(task).encode(), seconds=_SET_UP_SECONDS + seconds))
+    return _parse_sandbox_reply(run(command, stdin=json.dumps(task).encode(), seconds=_SANDBOX_SETUP_SECONDS + seconds))
 
 
 def require_trusted(program: str, paths: Iterable[str], user: str = "") -> None:
@@ -113,8 +113,8 @@ def require_trusted(program: str, paths: Iterable[str], user: str = "") -> None:
         uid = pwd.getpwnam(user).pw_uid if user else 0
     except (KeyError, ValueError):
         raise NotChecked(say("drill.no-test-user", program=decode_name(program), user=user)) from None
-    if os.geteuid() == 0 and (writer := foreign_writer(paths, uid)) is not None:
-        raise NotChecked(say("drill.not-run", program=decode_name(program), user=user or "root", why=writer))
+    if os.geteuid() == 0 and (writer_message := foreign_writer(paths, uid)) is not None:
+        raise NotChecked(say("drill.not-run", program=decode_name(program), user=user or "root", why=writer_message))
 
 
 def output(argv: Sequence[str]) -> str:
@@ -129,7 +129,7 @@ def _parse_sandbox_reply(result: ProgramResult) -> ProgramResult:
         reply = {"refused": result.errors or "it did not end in time"}
     if "refused" in reply:
         # the message says that the sandbox could not be set up
-        raise NotChecked(say("drill.no-stage", why=" ".join(reply["refused"].split())[:_REASON_MAX]))
+        raise NotChecked(say("drill.no-stage", why=" ".join(reply["refused"].split())[:_REASON_LENGTH_MAX]))
     return ProgramResult(code=reply["code"], data=reply["output"].encode(), created=tuple(reply["created"]))
 
 

@@ -53,7 +53,7 @@ SKIPPED_FS_TYPES = (
 )
 SIOCGIFFLAGS, SIOCSIFFLAGS, IFF_UP = 0x8913, 0x8914, 1
 MS_BIND, MS_REC = 4096, 16384
-KEPT_FLAGS = os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC  # mount(2) has the same numbers for them
+INHERITED_MOUNT_FLAGS = os.ST_NOSUID | os.ST_NODEV | os.ST_NOEXEC  # mount(2) has the same numbers for them
 # mount_setattr(2) exists since Linux 5.12. Its system call number is the same on all architectures.
 MOUNT_SETATTR, MOUNT_ATTR_RDONLY, AT_RECURSIVE = (
     442,
@@ -64,7 +64,7 @@ MOUNT_SETATTR, MOUNT_ATTR_RDONLY, AT_RECURSIVE = (
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-class RefusedError(Exception):
+class SandboxSetupError(Exception):
     """The sandbox cannot be set up. The message gives the reason."""
 
 
@@ -123,7 +123,7 @@ def _overlay_targets() -> dict[str, str]:
         if "/" + target.split("/")[1] not in ("/", *KERNEL_DIRECTORIES) and kind not in SKIPPED_FS_TYPES
     ]
     if len(targets) > MOUNTS_MAX:
-        raise RefusedError(f"{len(targets)} file systems are mounted")
+        raise SandboxSetupError(f"{len(targets)} file systems are mounted")
     return {target: fs_types[target] for target in sorted(targets, key=lambda target: target.count("/"))}
 
 
@@ -154,7 +154,11 @@ def mount_overlays() -> list[tuple[str, str, str]]:
         try:
             if not flags & os.ST_RDONLY and os.path.isdir(source):
                 layers.append(
-                    (target, source, _mount_overlay(target, source, f"{scratch}/{number}", flags & KEPT_FLAGS))
+                    (
+                        target,
+                        source,
+                        _mount_overlay(target, source, f"{scratch}/{number}", flags & INHERITED_MOUNT_FLAGS),
+                    )
                 )
                 continue
         except OSError:
@@ -250,7 +254,7 @@ def created_directories(layers: list[tuple[str, str, str]]) -> list[str]:
     return paths
 
 
-def _encodable(text: str) -> str:
+def _escape_invalid_bytes(text: str) -> str:
     return text.encode(errors="surrogateescape").decode(errors="backslashreplace")
 
 
@@ -265,11 +269,16 @@ def main() -> int:
         mount("/proc/sys", "/proc/sys", flags=MS_BIND | MS_REC)
         set_read_only("/proc/sys")
         code, text = run_program(task)
-    except (RefusedError, OSError) as error:
-        json.dump({"refused": _encodable(str(error))}, sys.stdout)
+    except (SandboxSetupError, OSError) as error:
+        json.dump({"refused": _escape_invalid_bytes(str(error))}, sys.stdout)
         return 0
-    directories = [_encodable(path) for path in created_directories(layers) if path not in existing_directories]
-    json.dump({"code": code, "output": _encodable(text), "created": directories[:CREATED_DIRECTORIES_MAX]}, sys.stdout)
+    directories = [
+        _escape_invalid_bytes(path) for path in created_directories(layers) if path not in existing_directories
+    ]
+    json.dump(
+        {"code": code, "output": _escape_invalid_bytes(text), "created": directories[:CREATED_DIRECTORIES_MAX]},
+        sys.stdout,
+    )
     return 0
 
 

@@ -31,7 +31,7 @@ def foreign_writer(paths: Iterable[str], uid: int = 0) -> Sentence | None:
 
     A path that does not exist counts as modifiable by the users who can create it.
     """
-    trusted_uids = _administrators() | {uid}
+    trusted_uids = _administrator_uids() | {uid}
     return next(filter(None, (_examine_path(path, trusted_uids) for path in dict.fromkeys(paths))), None)
 
 
@@ -64,7 +64,7 @@ def with_interpreter(program: str) -> tuple[str, ...]:
 
 
 @functools.cache
-def _administrators() -> frozenset[int]:
+def _administrator_uids() -> frozenset[int]:
     """Return the uids that are always trusted.
 
     They are root, the owner of "/" (which is the host's root as a user namespace shows it), and the owner of this code
@@ -77,39 +77,41 @@ def _examine_path(path: str, trusted_uids: frozenset[int]) -> Sentence | None:
     """Resolve the path one component at a time, as the kernel does, and examine each directory that is passed."""
     if "\0" in path:
         return None  # no file has such a name
-    current, link_count = "/", 0
-    names = os.path.join(os.getcwd() if not path.startswith("/") else "/", path).split("/")[::-1]
+    current_path, link_count = "/", 0
+    remaining_names = os.path.join(os.getcwd() if not path.startswith("/") else "/", path).split("/")[::-1]
     try:
-        while names:
-            name = names.pop()
+        while remaining_names:
+            name = remaining_names.pop()
             if name in ("", ".", ".."):
-                current = os.path.dirname(current) if name == ".." else current
+                current_path = os.path.dirname(current_path) if name == ".." else current_path
                 continue
-            directory, entry = os.lstat(current), os.path.join(current, name)
-            writer = _examine_entry(current, directory, trusted_uids)
-            if writer is not None and not (directory.st_mode & stat.S_ISVTX and directory.st_uid in trusted_uids):
-                return writer
+            directory_status, entry = os.lstat(current_path), os.path.join(current_path, name)
+            writer_message = _examine_entry(current_path, directory_status, trusted_uids)
+            if writer_message is not None and not (
+                directory_status.st_mode & stat.S_ISVTX and directory_status.st_uid in trusted_uids
+            ):
+                return writer_message
             try:
                 status = os.lstat(entry)
             except (FileNotFoundError, NotADirectoryError):
-                return writer
+                return writer_message
             # In a sticky directory, only the owner can replace an entry.
-            if writer is not None and status.st_uid not in trusted_uids:
+            if writer_message is not None and status.st_uid not in trusted_uids:
                 return say("drill.owned-by", path=decode_name(entry), user=_user_name(status.st_uid))
             if not stat.S_ISLNK(status.st_mode):
-                current = entry
+                current_path = entry
                 continue
             link_count += 1
             if link_count > _LINKS_MAX:
                 return None  # the kernel refuses it, too
             target = os.readlink(entry)
-            names += target.split("/")[::-1]
-            current = "/" if target.startswith("/") else current
-        status = os.lstat(current)
+            remaining_names += target.split("/")[::-1]
+            current_path = "/" if target.startswith("/") else current_path
+        status = os.lstat(current_path)
         return (
             None
-            if stat.S_ISCHR(status.st_mode) and current == os.devnull
-            else _examine_entry(current, status, trusted_uids)
+            if stat.S_ISCHR(status.st_mode) and current_path == os.devnull
+            else _examine_entry(current_path, status, trusted_uids)
         )
     except OSError as error:
         return say("drill.rights-unknown", path=decode_name(path), error=str(error.strerror))

@@ -12,7 +12,7 @@ from quorate.host import places
 from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model import settings
-from quorate.model.alerts import OWN_KINDS
+from quorate.model.alerts import QUORATE_KINDS
 from quorate.model.messages import protocol
 from quorate.model.reports import ExitCode
 
@@ -24,7 +24,7 @@ _TIMEOUT_SECONDS = 30
 @click.command()
 @click.argument("text", default="This is a test of the alerts")
 @click.option(
-    "--kind", type=click.Choice(tuple(OWN_KINDS)), default="test", show_default=True, help="The kind of the event."
+    "--kind", type=click.Choice(tuple(QUORATE_KINDS)), default="test", show_default=True, help="The kind of the event."
 )
 @click.option("--task", default="", help="What has happened, in one word (CRM_alert_task). Default: the kind.")
 @config_option
@@ -33,7 +33,7 @@ def alert(text: str, kind: str, task: str, config: str | None) -> int:
 
     Without --kind it is a test, which goes to every recipient. If an alert agent fails, the log says why. Other programs can use this
     command to report what they have found, for example with --kind split-brain."""
-    request = protocol.AlertRaised(serial=1, kind=kind, task=task or kind, text=text, client="quorate alert")
+    request = protocol.RaiseAlertRequest(serial=1, kind=kind, task=task or kind, text=text, client="quorate alert")
     return send_request(config, request, "sent to {recipients} recipients")
 
 

@@ -21,32 +21,32 @@ from quorate.model.cib import Cib
 from quorate.model.escaping import escape_one_line
 from quorate.model.masked_urls import mask_urls
 from quorate.model.settings import SettingsError
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.text import format_shared_part
 from quorate.tools.apply import document, operator_state
 from quorate.tools.apply.document import Document
-from quorate.tools.apply.plan import ApplyRun, Limits, Outage
+from quorate.tools.apply.plan import ApplyLimits, ApplyRun, Outage
 from quorate.tools.apply.resources import is_set_by_cluster
-from quorate.tools.apply.settings import NodeSetup, plan_file, write_file
+from quorate.tools.apply.settings import NodeSetup, plan_settings_file, write_settings_file
 from quorate.tools.backends import open_backend
 from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, run_reporting_errors
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import start_command
-from quorate.tools.invocation import Invocation, from_process
+from quorate.tools.invocation import Invocation, invocation_from_process
 from quorate.tools.shell.configuration import DEFAULT_HIDDEN_PATTERNS, is_hidden
 from quorate.tools.shell.language.kinds import in_listing_order, objects
-from quorate.tools.shell.language.render import is_xml, render
+from quorate.tools.shell.language.render import is_rendered_as_xml, render
 from quorate.tools.shell.language.render_sets import RenderOptions
 from quorate.tools.shell.structure import detach
 
-# The output of `quorate apply` is one `Report`, printed as JSON for programs or as text for people.
+# The output of `quorate apply` is one `ApplyReport`, printed as JSON for programs or as text for people.
 
 
 JSON_FORMAT_VERSION = 1  # the version of the JSON format; keys may be added without changing it
 
 
-class Report(msgspec.Struct, kw_only=True):
+class ApplyReport(msgspec.Struct, kw_only=True):
     """The result of a run of `quorate apply`."""
 
     format: int = JSON_FORMAT_VERSION
@@ -54,24 +54,28 @@ class Report(msgspec.Struct, kw_only=True):
     differs: bool = False  # the cluster did not match the document
     changed: bool = False  # this run has changed the cluster, even if it failed afterwards
     summary: str = ""
-    settings: tuple[str, ...] = ()
-    difference: tuple[str, ...] = ()
+    settings_changes: tuple[str, ...] = msgspec.field(default=(), name="settings")
+    configuration_changes: tuple[str, ...] = msgspec.field(default=(), name="difference")
     outage: Outage = Outage()
-    kept: tuple[str, ...] = ()  # standby, maintenance and the like that stay in force
-    ended: tuple[str, ...] = ()  # standby, maintenance and the like that the document ends
+    kept_operator_state: tuple[str, ...] = msgspec.field(
+        default=(), name="kept"
+    )  # standby, maintenance and the like that stay in force
+    ended_operator_state: tuple[str, ...] = msgspec.field(
+        default=(), name="ended"
+    )  # standby, maintenance and the like that the document ends
     warnings: tuple[str, ...] = ()
     errors: tuple[str, ...] = ()
     machine: NodeSetup | None = None  # only with --local
 
 
-def _plan_lines(report: Report) -> Iterator[str]:
+def _plan_lines(report: ApplyReport) -> Iterator[str]:
     """Yield the lines that describe the plan, before anything changes."""
     parts = (
-        ("Settings", report.settings),
-        ("Configuration" if report.machine is None else report.machine.file, report.difference),
+        ("Settings", report.settings_changes),
+        ("Configuration" if report.machine is None else report.machine.file, report.configuration_changes),
         ("The cluster will", report.outage.actions),
-        ("Stays in force", report.kept),
-        ("The document ends", report.ended),
+        ("Stays in force", report.kept_operator_state),
+        ("The document ends", report.ended_operator_state),
     )
     for title, lines in parts:
         if lines:
@@ -88,9 +92,9 @@ def _format_outage(outage: Outage) -> str:
         parts.append(", ".join(f"{name} about {seconds:g} s" for name, seconds in outage.downtime_s.items()))
     if outage.stops:
         parts.append(f"{', '.join(outage.stops)} will be stopped")
-    if outage.deferred:
+    if outage.interrupted_after_maintenance:
         parts.append(
-            f"{'' if parts else 'none now; '}{', '.join(outage.deferred)} will be interrupted when the maintenance ends"
+            f"{'' if parts else 'none now; '}{', '.join(outage.interrupted_after_maintenance)} will be interrupted when the maintenance ends"
         )
     return f"Predicted outage: {'; '.join(parts) or 'none'}."
 
@@ -154,7 +158,7 @@ def apply(
 
     The command shows the difference and the predicted outage, and asks. A second run changes nothing. FILE is TOML or JSON; - is standard
     input. Standby, maintenance, stopped resources and moves stay as they are, unless FILE names them."""
-    call = from_process("quorate", sys.argv[1:])
+    call = invocation_from_process("quorate", sys.argv[1:])
     if is_export and (file or is_check or is_json or is_local):
         raise click.UsageError("--export prints a document: give no FILE, --check, --json or --local with it")
     if is_export:
@@ -165,12 +169,16 @@ def apply(
         raise click.UsageError("--node goes with --local")
     if is_json and not (is_check or yes):
         raise click.UsageError("--json cannot ask: give --check or --yes with it")
-    run = _ApplyRun(
-        call, Limits(force=force, outage_s=outage_s, wait_s=wait_s), is_check=is_check, is_json=is_json, yes=yes
+    run = _ApplyCommand(
+        call,
+        ApplyLimits(force=force, max_outage_s=outage_s, wait_s=wait_s),
+        is_check=is_check,
+        is_json=is_json,
+        yes=yes,
     )
     try:
-        desired = _read_document(call, file)
-        run.apply_to_machine(desired, node) if is_local else run.apply_to_cluster(desired)
+        desired_document = _read_document(call, file)
+        run.apply_to_machine(desired_document, node) if is_local else run.apply_to_cluster(desired_document)
     except SettingsError as error:
         run.fail(Exit.CONFIG, [str(problem) for problem in error.problems])
     except CommandFailed as failure:
@@ -191,35 +199,40 @@ def _read_document(call: Invocation, file: str) -> Document:
 def _export(call: Invocation) -> int:
     with closing(open_backend(call)) as backend:
         click.echo(
-            _format_document(SettingsClient(None).agreed if backend.live else None, backend.cib()).encode(), nl=False
+            _format_document(SettingsClient(None).shared_settings if backend.live else None, backend.cib()).encode(),
+            nl=False,
         )
     return Exit.OK
 
 
-class _ApplyRun:
+class _ApplyCommand:
     """One run of the command. It fills the report, and prints it step by step."""
 
-    def __init__(self, call: Invocation, limits: Limits, *, is_check: bool, is_json: bool, yes: bool) -> None:
+    def __init__(self, call: Invocation, limits: ApplyLimits, *, is_check: bool, is_json: bool, yes: bool) -> None:
         self._call = call
         self._limits = limits
         self._is_check = is_check
         self._is_json = is_json
-        self._yes = yes
-        self._report = Report()
+        self._skips_confirmation = yes
+        self._report = ApplyReport()
         self._completed_changes: list[str] = []
 
-    def apply_to_cluster(self, desired: Document) -> None:
+    def apply_to_cluster(self, desired_document: Document) -> None:
         report = self._report
         with closing(open_backend(self._call)) as backend:
-            applier = ApplyRun(self._call, backend, desired, self._limits)
+            applier = ApplyRun(self._call, backend, desired_document, self._limits)
             self._completed_changes = applier.changed_parts
             plan = applier.plan()
-            report.differs, report.settings, report.difference = (
+            report.differs, report.settings_changes, report.configuration_changes = (
                 plan.has_changes,
                 plan.settings_changes,
                 plan.change.diff_lines,
             )
-            report.outage, report.kept, report.ended = plan.outage, plan.kept_operator_state, plan.ended_operator_state
+            report.outage, report.kept_operator_state, report.ended_operator_state = (
+                plan.outage,
+                plan.kept_operator_state,
+                plan.ended_operator_state,
+            )
             report.warnings = tuple(map(mask_urls, plan.warnings))
             report.summary = (
                 _format_outage(plan.outage)
@@ -233,25 +246,25 @@ class _ApplyRun:
                 applier.await_actions(plan)
                 self._print("Done.")
 
-    def apply_to_machine(self, desired: Document, node: str | None) -> None:
+    def apply_to_machine(self, desired_document: Document, node: str | None) -> None:
         report = self._report
-        plan = plan_file(self._call, desired, node, force=self._limits.force)
-        report.machine, report.differs, report.difference, report.warnings = (
-            plan.machine,
-            bool(plan.lines),
-            plan.lines,
+        plan = plan_settings_file(self._call, desired_document, node, force=self._limits.force)
+        report.machine, report.differs, report.configuration_changes, report.warnings = (
+            plan.node_setup,
+            bool(plan.diff_lines),
+            plan.diff_lines,
             plan.warnings,
         )
         report.summary = (
-            f"This machine is the node {plan.machine.node}."
-            if plan.lines
-            else f"Nothing to change in {plan.machine.file}."
+            f"This machine is the node {plan.node_setup.node}."
+            if plan.diff_lines
+            else f"Nothing to change in {plan.node_setup.file}."
         )
         self._print_plan()
-        if self._should_proceed(f"Write {plan.machine.file}?"):
-            write_file(plan)
+        if self._should_proceed(f"Write {plan.node_setup.file}?"):
+            write_settings_file(plan)
             self._completed_changes.append("file")
-            self._print("Done.", *_next_steps(plan.machine))
+            self._print("Done.", *_next_steps(plan.node_setup))
 
     def fail(self, code: int, reasons: list[str]) -> None:
         report = self._report
@@ -278,9 +291,9 @@ class _ApplyRun:
         if self._is_check:
             self._report.exit_code = EXIT_DIFFERS
             return False
-        if not self._yes and not sys.stdin.isatty():
+        if not self._skips_confirmation and not sys.stdin.isatty():
             raise CommandFailed(Exit.USAGE, "nobody can be asked here; --yes confirms it")
-        if not ask_confirmation(ChangeOptions(yes=self._yes), question):
+        if not ask_confirmation(ChangeOptions(yes=self._skips_confirmation), question):
             self._report.exit_code = Exit.ERROR
             self._print("Nothing was changed.")
         return not self._report.exit_code
@@ -307,7 +320,7 @@ def _next_steps(setup: NodeSetup) -> Iterator[str]:
 # `quorate apply --export` prints the document of the running cluster, as a starting point.
 
 
-def _format_document(cluster_settings: Agreed | None, cib: Cib) -> str:
+def _format_document(cluster_settings: AgreedSettings | None, cib: Cib) -> str:
     """Return the document that describes a cluster.
 
     It leaves out what the cluster writes itself, and operator state such as standby and maintenance. Secrets are
@@ -329,7 +342,9 @@ def _format_document(cluster_settings: Agreed | None, cib: Cib) -> str:
         if item.keyword not in ("node", "property") or len(item.element)
     ]
     texts = [(item.element, render(item, rendering)) for item in exported_items]
-    xml_elements = {element for element, text in texts if is_xml(text)}  # these already include their nested resources
+    xml_elements = {
+        element for element, text in texts if is_rendered_as_xml(text)
+    }  # these already include their nested resources
     crm_text = "".join(
         f"{text}\n" for element, text in texts if xml_elements.isdisjoint(element.iterancestors())
     ).replace("\\\n\t", "\\\n    ")

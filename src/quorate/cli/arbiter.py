@@ -11,10 +11,10 @@ from collections.abc import Sequence
 
 import click
 
-from quorate.model.arbiters import NATURES
+from quorate.model.arbiters import POWER_BY_KIND
 from quorate.model.settings import changes as change
 from quorate.tools.changes.cluster import SettingsClient
-from quorate.tools.changes.proposal import ChangeOptions, change_command, propose
+from quorate.tools.changes.proposal import ChangeOptions, propose_settings, settings_change_command
 from quorate.tools.failure import Exit
 
 from .set import parse_pairs
@@ -27,31 +27,31 @@ def arbiter() -> None:
 
 @arbiter.command("add")
 @click.argument("name")
-@click.argument("kind", type=click.Choice(list(NATURES)))
+@click.argument("kind", type=click.Choice(list(POWER_BY_KIND)))
 @click.argument("values", metavar="[KEY=VALUE...]", nargs=-1)
-@change_command
+@settings_change_command
 def add_arbiter(cluster: SettingsClient, options: ChangeOptions, name: str, kind: str, values: Sequence[str]) -> int:
     """Add the arbiter NAME. If it votes, the same change removes two_node."""
-    propose(cluster, options, change.add_arbiter(cluster.agreed, name, kind, parse_pairs(values)))
+    propose_settings(cluster, options, change.add_arbiter(cluster.shared_settings, name, kind, parse_pairs(values)))
     return Exit.OK
 
 
 @arbiter.command("change")
 @click.argument("name")
 @click.argument("values", metavar="KEY=VALUE...", nargs=-1, required=True)
-@change_command
+@settings_change_command
 def change_arbiter(cluster: SettingsClient, options: ChangeOptions, name: str, values: Sequence[str]) -> int:
     """Change options of the arbiter NAME.
 
     An example is the new address of a lock service. KEY= without a value removes an option."""
-    propose(cluster, options, change.change_arbiter(cluster.agreed, name, parse_pairs(values)))
+    propose_settings(cluster, options, change.change_arbiter(cluster.shared_settings, name, parse_pairs(values)))
     return Exit.OK
 
 
 @arbiter.command("remove")
 @click.argument("name")
-@change_command
+@settings_change_command
 def remove_arbiter(cluster: SettingsClient, options: ChangeOptions, name: str) -> int:
     """Remove the arbiter NAME. If two nodes then have no arbiter that votes, the same change sets two_node."""
-    propose(cluster, options, change.remove_arbiter(cluster.agreed, name))
+    propose_settings(cluster, options, change.remove_arbiter(cluster.shared_settings, name))
     return Exit.OK

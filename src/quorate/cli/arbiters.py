@@ -25,7 +25,7 @@ from typing import Any
 
 import click
 
-from quorate.core.arbitration.table import answering_arbiters, decisions
+from quorate.core.arbitration.table import answering_arbiters, decision_table
 from quorate.core.quorum.rights import POLICIES, Electorate
 from quorate.host import places
 from quorate.host.arbiters import arbiter_client
@@ -51,11 +51,11 @@ ROWS_MAX = 600
 
 def format_table(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str = "stop") -> str:
     """Format the decision table, with one row per decision and at most ROWS_MAX rows."""
-    rows = list(itertools.islice(decisions(electorate, arbiters, policy), ROWS_MAX + 1))
+    rows = list(itertools.islice(decision_table(electorate, arbiters, policy), ROWS_MAX + 1))
     names = [arbiter.name for arbiter in answering_arbiters(arbiters)]
     header = [
         "members",
-        f"votes ({electorate.needed} needed)",
+        f"votes ({electorate.needed_votes} needed)",
         *names,
         # whether the grace period after a node's loss is still running; during it, an arbiter's silence does not count
         # as an answer yet
@@ -69,22 +69,22 @@ def format_table(electorate: Electorate, arbiters: Sequence[Arbiter], policy: st
     table = [header]
     for row in rows[:ROWS_MAX]:
         arbiter_votes = sum(
-            a.weight
-            for a, (_, answer) in zip(answering_arbiters(arbiters), row.verdicts, strict=True)
+            answering_arbiter.quorum_votes
+            for answering_arbiter, (_, answer) in zip(answering_arbiters(arbiters), row.verdicts, strict=True)
             if answer == "granted"
         )
         table.append(
             [
                 " ".join(row.members),
-                str(electorate.count(row.members) + arbiter_votes),
-                *(word for _, word in row.verdicts),
+                str(electorate.count_votes(row.members) + arbiter_votes),
+                *(verdict for _, verdict in row.verdicts),
                 "yes" if row.in_grace else "over",
                 *(
                     "yes" if is_permitted else "-"
                     for is_permitted in (
-                        row.rights_while_lost.keep,
-                        row.rights_while_lost.fence,
-                        row.rights_after_fencing.take_over,
+                        row.rights_while_lost.may_keep_services,
+                        row.rights_while_lost.may_fence,
+                        row.rights_after_fencing.may_take_over,
                     )
                 ),
                 in_words(row.outcome),
@@ -145,7 +145,7 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
         click.echo(format_table(configuration.electorate, configuration.arbiters, policy), nl=False)
         return 0
     if is_trial:
-        return _print_trial(node_settings, as_json)
+        return _test_and_print_arbiters(node_settings, as_json)
     try:
         reply = ask(places.places(node_settings).manager_socket, protocol.ArbitersQuery(serial=1), _TIMEOUT_SECONDS)
     except NotRunning as error:
@@ -158,19 +158,19 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
     return ExitCode.ERROR if any(row["last"] in ("silent", "objects") for row in reply.data["arbiters"]) else 0
 
 
-def find_problems(node_settings: settings.Settings) -> dict[str, str]:
+def find_arbiter_problems(node_settings: settings.Settings) -> dict[str, str]:
     """Test all arbiters, and return the problem, by name, for each that this node cannot use."""
     paths = places.places(node_settings)
-    problems = arbiter_client.try_arbiters(node_settings.arbiters, lambda: node_context(node_settings, paths))
+    problems = arbiter_client.probe_arbiters(node_settings.arbiters, lambda: node_context(node_settings, paths))
     for arbiter in node_settings.arbiters:
         if arbiter.kind == "disk" and (disk_problems := disk_command.find_disk_problems(node_settings, arbiter)):
             problems[arbiter.name] = "; ".join(disk_problems)
     return problems
 
 
-def _print_trial(node_settings: settings.Settings, as_json: bool) -> int:
+def _test_and_print_arbiters(node_settings: settings.Settings, as_json: bool) -> int:
     """Test all arbiters, print the result for each, and return the exit code."""
-    problems = find_problems(node_settings)
+    problems = find_arbiter_problems(node_settings)
     if as_json:
         click.echo(json.dumps(problems))
     else:
@@ -193,7 +193,7 @@ def format_status(data: dict[str, Any]) -> str:
     if not data["arbiters"]:
         lines.append("No arbiter is configured ([[arbiters]] in quorate.toml).")
     for row in data["arbiters"]:
-        lines.append(f"{row['name']} ({row['kind']}, {_format_weight(row)}): {_format_state(row, data)}")
+        lines.append(f"{row['name']} ({row['kind']}, {_format_nature(row)}): {_format_state(row, data)}")
         if row["detail"]:
             lines.append(f"  {row['detail']}")
     for name in data["postponed"]:
@@ -210,7 +210,7 @@ def format_status(data: dict[str, Any]) -> str:
     return "\n".join(map(escape_one_line, lines)) + "\n"
 
 
-def _format_weight(row: dict[str, Any]) -> str:
+def _format_nature(row: dict[str, Any]) -> str:
     """Describe what an arbiter can do.
 
     A voting arbiter is labelled "held" if the node that runs the services holds the arbiter's votes all the time. It is

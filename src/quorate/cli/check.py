@@ -6,9 +6,9 @@ import click
 
 from quorate.base.locations import config_path
 from quorate.model.settings import SettingsError
-from quorate.tools.failure import Exit, fail
+from quorate.tools.failure import Exit, print_error_and_return
 from quorate.tools.node_files import read_settings
-from quorate.tools.setup.check import examine
+from quorate.tools.setup.check import examine_machine_and_settings
 
 
 @click.command()
@@ -22,22 +22,22 @@ def check(path: str | None, config: str | None) -> int:
     PATH is the file to check. Default: $QUORATE_CONFIG, else the file in /etc/quorate.
     """
     if path and config:
-        return fail(Exit.USAGE, f"two files to check, {path} and {config}: give one")
-    target = config_path(path or config)
+        return print_error_and_return(Exit.USAGE, f"two files to check, {path} and {config}: give one")
+    settings_path = config_path(path or config)
     try:
-        settings = read_settings(target)
+        settings = read_settings(settings_path)
     except SettingsError as error:
         for settings_error in error.problems:
             click.echo(f"error: {settings_error}", err=True)
         return Exit.CONFIG
-    findings = list(examine(settings))
+    findings = list(examine_machine_and_settings(settings))
     for finding in findings:
-        click.echo(str(finding), err=finding.fatal)
-    if any(finding.fatal for finding in findings):
+        click.echo(str(finding), err=finding.is_fatal)
+    if any(finding.is_fatal for finding in findings):
         return Exit.CONFIG
     links = ", ".join(f"{link.name} ({link.kind})" for link in settings.my_links) or "none"
     click.echo(
-        f"{target}: node {settings.node} (id {settings.node_id}) of cluster {settings.cluster}; "
+        f"{settings_path}: node {settings.node} (id {settings.node_id}) of cluster {settings.cluster}; "
         f"{len(settings.nodes)} nodes; links: {links}; digest {settings.digest()}"
     )
     click.echo("fine" if not findings else f"usable, with {len(findings)} warning{'s' if len(findings) > 1 else ''}")

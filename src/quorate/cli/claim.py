@@ -13,14 +13,14 @@ import click
 
 from quorate.model.store import requests
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.staging import report_errors
+from quorate.tools.staging import with_error_reporting
 from quorate.tools.store import holding, running
-from quorate.tools.store.channel import Finished
+from quorate.tools.store.channel import JobFinished
 from quorate.tools.store.client import StoreConnection, reply_error
 from quorate.tools.store.guarding import GuardedClaim
 
 _HELP_SETTINGS = {"help_option_names": ["-h", "--help"]}
-NAME_MAX = 200
+NAME_LENGTH_MAX = 200
 
 
 class _ClaimCommand(click.Command):
@@ -32,17 +32,17 @@ class _ClaimCommand(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         has_separator = "--" in args
         is_separator_last = args[-1:] == ["--"]
-        rest = super().parse_args(ctx, args)
+        remaining_args = super().parse_args(ctx, args)
         params = ctx.params
         if ctx.resilient_parsing or params["show"] or params["release"]:
-            return rest
+            return remaining_args
         if params["command"][:1] == ("",) or (is_separator_last and not params["command"]):
             raise click.UsageError("the COMMAND after -- is empty", ctx)
         if (
             has_separator and not params["command"] and shutil.which(params["name"])
         ):  # otherwise `-- NAME` only ends the options
             raise click.UsageError(f"NAME is missing before --, and {params['name']} is a program", ctx)
-        return rest
+        return remaining_args
 
 
 @click.command(cls=_ClaimCommand, context_settings={**_HELP_SETTINGS, "ignore_unknown_options": False})
@@ -74,7 +74,7 @@ class _ClaimCommand(click.Command):
     metavar="NUMBER",
     help="The exit code if somebody else has the claim. Default: 1.",
 )
-@report_errors
+@with_error_reporting
 def claim(
     *,
     name: str,
@@ -93,12 +93,12 @@ def claim(
     this cannot be decided now. With a COMMAND: the exit code of the command, or 75 if the claim was lost and the
     command was killed.
     """
-    if not name.strip() or len(name) > NAME_MAX or not name.isprintable():
-        raise click.UsageError(f"NAME has 1 to {NAME_MAX} printable characters")
+    if not name.strip() or len(name) > NAME_LENGTH_MAX or not name.isprintable():
+        raise click.UsageError(f"NAME has 1 to {NAME_LENGTH_MAX} printable characters")
     if release + show + (bool(command) or for_seconds is not None) > 1:
         raise click.UsageError("--release and --show exclude each other, --for and a COMMAND")
 
-    def report_conflict(owner: requests.Claimed) -> int:
+    def report_conflict(owner: requests.ClaimStatus) -> int:
         if not quiet:
             click.echo(f"{owner.node or 'no node'} has the claim {name}")
         return conflict_exit_code if owner.node else 1
@@ -107,7 +107,7 @@ def claim(
         with StoreConnection(os.environ) as connection:
             if show:
                 owner = _query_owner(connection, name)
-                if not owner.is_mine:
+                if not owner.is_held_by_requester:
                     return report_conflict(owner)
                 click.echo(f"{owner.node} has the claim {name}")
                 return 0
@@ -116,44 +116,44 @@ def claim(
                 return report_conflict(owner) if owner.node else 0
             if not command:
                 owner = holding.acquire(connection, name, ttl_ms=1000 * (for_seconds or 0), wait_seconds=wait_seconds)
-                return 0 if owner.is_mine else report_conflict(owner)
+                return 0 if owner.is_held_by_requester else report_conflict(owner)
             with running.GuardedCommand(connection, name, command) as job:
                 owner = job.claim.acquire(wait_seconds=wait_seconds, keep_seconds=for_seconds or 0)
-                if not owner.is_mine:
+                if not owner.is_held_by_requester:
                     return report_conflict(owner)
-                code = _run_command(job, name, command[0])
+                exit_code = _run_command(job, name, command[0])
     except KeyboardInterrupt:
         running.exit_by_interrupt()
     if job.is_interrupted:
         running.exit_by_interrupt()
-    return code
+    return exit_code
 
 
-def _query_owner(connection: StoreConnection, name: str) -> requests.Claimed:
-    answer = connection.ask(requests.Claims(name))
+def _query_owner(connection: StoreConnection, name: str) -> requests.ClaimStatus:
+    answer = connection.send_request(requests.ListClaimsRequest(name))
     if not isinstance(answer, requests.ClaimList):
         raise reply_error(answer)
-    return answer.claims[0] if answer.claims else requests.Claimed(name, "", is_mine=False)
+    return answer.claims[0] if answer.claims else requests.ClaimStatus(name, "", is_held_by_requester=False)
 
 
 def _run_command(job: running.GuardedCommand, name: str, program: str) -> int:
     """Run the command, release the claim unless processes are left, and return the exit code."""
     result = job.run()
-    code: int = Exit.TEMPFAIL
+    exit_code: int = Exit.TEMPFAIL
     if result is None:
         click.echo(f"error: the guardian of the claim {name} was killed, and the command was ended", err=True)
     elif result.start_errno:
         click.echo(f"error: {program}: cannot be started: {os.strerror(result.start_errno)}", err=True)
-        code = Exit.NOT_INSTALLED
-    elif result.is_lost:
+        exit_code = Exit.NOT_INSTALLED
+    elif result.is_claim_lost:
         click.echo(f"error: this node has lost the claim {name}, and the command was ended", err=True)
     else:
-        code = result.returncode if result.returncode >= 0 else 128 - result.returncode
+        exit_code = result.returncode if result.returncode >= 0 else 128 - result.returncode
     _release_claim(job.claim, name, result)
-    return code
+    return exit_code
 
 
-def _release_claim(guarded_claim: GuardedClaim, name: str, result: Finished | None) -> None:
+def _release_claim(guarded_claim: GuardedClaim, name: str, result: JobFinished | None) -> None:
     """Release a claim, and warn if that fails. A failure does not change the exit code, which is the command's."""
 
     def on_delay(error: CommandFailed) -> None:

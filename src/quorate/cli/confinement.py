@@ -14,9 +14,9 @@ from quorate.base import directories
 from quorate.model.confinement import OFF_FILE
 from quorate.model.words import in_words
 from quorate.tools.confinement import policy, problems
-from quorate.tools.failure import Exit, fail
+from quorate.tools.failure import Exit, print_error_and_return
 
-_OFF_TEXT = (
+_OFF_FILE_TEXT = (
     "While this file exists, SELinux and AppArmor do not confine quorate. `quorate confinement on` deletes it.\n"
 )
 _RESTART_HINT = "`quorate reload` on a node, `systemctl restart quorate-arbiter` or `systemctl restart quorate-witness` on a third machine"
@@ -33,7 +33,7 @@ def confinement(context: click.Context) -> int:
 
 
 def _print_status() -> int:
-    module = problems.active_module()
+    module = problems.active_security_module()
     if not module:
         click.echo("The kernel of this machine uses neither SELinux nor AppArmor, so nothing is confined.")
         return Exit.OK
@@ -50,7 +50,7 @@ def _print_status() -> int:
         click.echo(f"{'quorate-' + process.role:<17}{process.pid:>8}  {state:<14}{process.label}")
     if not processes:
         click.echo("No process of quorate that faces a network runs here.")
-    found_problems = problems.problems()
+    found_problems = problems.confinement_problems()
     for problem in found_problems:
         click.echo("\n".join(("", in_words(problem.said), *(f"    {line}" for line in problem.lines))))
     return Exit.ERROR if found_problems else Exit.OK
@@ -61,7 +61,7 @@ def on() -> int:
     """Install and load the policy. Processes are confined from their next start."""
 
     def switch_on() -> None:
-        if not (modules := policy.install()):
+        if not (modules := policy.install_policy()):
             raise policy.PolicyError(
                 "this machine has neither AppArmor 3 or later nor an SELinux policy; install one of them"
             )
@@ -79,7 +79,7 @@ def off() -> int:
 
     def switch_off() -> None:
         directories.make(Path(OFF_FILE).parent, 0o755)
-        Path(OFF_FILE).write_text(_OFF_TEXT)
+        Path(OFF_FILE).write_text(_OFF_FILE_TEXT)
         policy.stop_enforcing()
         click.echo("Confinement is switched off on this machine. `quorate confinement on` switches it on again.")
 
@@ -89,7 +89,9 @@ def off() -> int:
 @confinement.command()
 def install() -> int:
     """Install and load the policy of this version, if confinement is switched on. The packages call this."""
-    return _run_as_root(lambda: policy.install() if not os.path.exists(OFF_FILE) and policy.is_installed() else None)
+    return _run_as_root(
+        lambda: policy.install_policy() if not os.path.exists(OFF_FILE) and policy.is_policy_installed() else None
+    )
 
 
 @confinement.command()
@@ -97,7 +99,7 @@ def remove() -> int:
     """Remove the policy. The packages call this."""
 
     def remove_policy() -> None:
-        if not policy.remove():
+        if not policy.remove_policy():
             click.echo(
                 "note: the SELinux module quorate stays and denies nothing, because processes still run in it", err=True
             )
@@ -108,11 +110,11 @@ def remove() -> int:
 def _run_as_root(action: Callable[[], object]) -> int:
     """Run `action` and return the exit code. Refuse if the caller is not root."""
     if os.geteuid() != 0:
-        return fail(
+        return print_error_and_return(
             Exit.INSUFFICIENT_PRIV, "only root can change the confinement, and nothing was changed; run it as root"
         )
     try:
         action()
     except (policy.PolicyError, OSError) as error:
-        return fail(Exit.ERROR, str(error))
+        return print_error_and_return(Exit.ERROR, str(error))
     return Exit.OK

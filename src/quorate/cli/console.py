@@ -21,10 +21,10 @@ import msgspec
 from quorate.host import places
 from quorate.host.sockets.exchange import NotRunning, exchange
 from quorate.model.messages import peer_requests
-from quorate.model.messages.visits import CODE_SECONDS, LoginLink, Open
+from quorate.model.messages.visits import LOGIN_LINK_SECONDS, CreateLoginLinkRequest, LoginLink
 from quorate.model.secrets import Secret
 from quorate.model.settings import SettingsError
-from quorate.model.state.console import Scope, SessionRevocation, build_registry
+from quorate.model.state.console import SessionRevocation, TokenScope, build_registry
 from quorate.model.untrusted import decode_json
 from quorate.tools.client import run_dir
 from quorate.tools.failure import CommandFailed, Exit
@@ -39,7 +39,7 @@ _TIMEOUT_SECONDS = 15
 P = ParamSpec("P")
 
 
-def reporting_errors(command: Callable[P, int]) -> Callable[P, int]:
+def with_config_and_error_handling(command: Callable[P, int]) -> Callable[P, int]:
     """Give a command the option --config, and turn its failure into a message and an exit code."""
 
     @config_option
@@ -71,22 +71,22 @@ def console() -> None:
 )
 @click.option(
     "--scope",
-    type=click.Choice(get_args(Scope)),
+    type=click.Choice(get_args(TokenScope)),
     default="configure",
     show_default=True,
     help="Allow no more than this.",
 )
-@reporting_errors
-def open_(user: str, scope: Scope) -> int:
+@with_config_and_error_handling
+def open_(user: str, scope: TokenScope) -> int:
     """Print a link that opens the console of this node.
 
     The link works once, within 5 minutes. The session in the browser then lasts 12 hours."""
     if user:
-        check_user(user)
-    reply = _request_link(os.environ, Open(user=user, scope=scope))
+        require_local_user(user)
+    reply = _request_link(os.environ, CreateLoginLinkRequest(user=user, scope=scope))
     if reply.problem:
         raise CommandFailed(reply.rc, reply.problem)
-    click.echo(f"Open this link within {CODE_SECONDS // 60} minutes. It works once, for {reply.user}:", err=True)
+    click.echo(f"Open this link within {LOGIN_LINK_SECONDS // 60} minutes. It works once, for {reply.user}:", err=True)
     sys.stderr.flush()
     click.echo(reply.url)
     if reply.fingerprint:
@@ -94,15 +94,15 @@ def open_(user: str, scope: Scope) -> int:
             f"The SHA-256 fingerprint of the certificate, for the browser's question:\n  {reply.fingerprint}", err=True
         )
     if reply.authority:
-        base = reply.url.partition("/enter")[0]
+        base_url = reply.url.partition("/enter")[0]
         click.echo(
-            f"The browser stops asking if it trusts the cluster's certificate authority, {base}/authority.pem:\n  {reply.authority}",
+            f"The browser stops asking if it trusts the cluster's certificate authority, {base_url}/authority.pem:\n  {reply.authority}",
             err=True,
         )
     return 0
 
 
-def _request_link(environ: Mapping[str, str], request: Open) -> LoginLink:
+def _request_link(environ: Mapping[str, str], request: CreateLoginLinkRequest) -> LoginLink:
     path = Path(run_dir(environ)) / _SOCKET_NAME
     try:
         answer = exchange(path, msgspec.json.encode(request), max_bytes=_REPLY_BYTES_MAX, seconds=_TIMEOUT_SECONDS)
@@ -131,7 +131,7 @@ def _no_console_message() -> str:
     return 'No console runs on this node. Write listen = "0.0.0.0:7480" under [console] in its quorate.toml'
 
 
-def check_user(user: str) -> None:
+def require_local_user(user: str) -> None:
     try:
         pwd.getpwnam(user)
     except KeyError:
@@ -140,7 +140,7 @@ def check_user(user: str) -> None:
 
 @console.command()
 @click.argument("user")
-@reporting_errors
+@with_config_and_error_handling
 def close(user: str) -> int:
     """End all sessions of USER, on all nodes.
 
@@ -151,7 +151,7 @@ def close(user: str) -> int:
     )
     distribute_secret(
         SessionRevocation(
-            user=user, at=max(time.time_ns() // 10**9 + CLOCK_SKEW_SECONDS, last_closed_at + 1)
+            user=user, revoked_at=max(time.time_ns() // 10**9 + CLOCK_SKEW_SECONDS, last_closed_at + 1)
         ).to_secret(0)
     )
     click.echo(f"The sessions of {user} have ended", err=True)
@@ -165,7 +165,9 @@ def distribute_secret(secret: Secret) -> None:
         raise CommandFailed(Exit.ERROR, outcome.problem)
     problems = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
     offline_nodes = sorted(
-        node for node, answer in outcome.answers.items() if answer.reason == peer_requests.NOT_UP.code
+        node
+        for node, answer in outcome.answers.items()
+        if answer.message_code == peer_requests.NODE_OFFLINE_PROBLEM.code
     )
     if offline_nodes:
         click.echo(f"{', '.join(offline_nodes)}: offline; will be updated when it comes back", err=True)

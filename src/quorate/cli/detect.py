@@ -17,9 +17,9 @@ import msgspec
 
 from quorate.base import atomic_file
 from quorate.core.detector import (
+    ClusterObservation,
     DetectorFinding,
     FindingDebouncer,
-    Observation,
     PluginState,
     check_observation,
     worst_state,
@@ -27,12 +27,12 @@ from quorate.core.detector import (
 from quorate.host import clock
 from quorate.host.detector import report
 from quorate.host.detector.probes import Prober
-from quorate.host.detector.programs import ProbePrograms
+from quorate.host.detector.programs import ProbeProgramRunner
 from quorate.host.probes import ProbeError
 from quorate.model.files import detector as detector_file
 from quorate.model.settings import SettingsError
 
-_FORMATTERS: dict[str, Callable[[Sequence[DetectorFinding], Observation], str]] = {
+_FORMATTERS: dict[str, Callable[[Sequence[DetectorFinding], ClusterObservation], str]] = {
     "text": report.format_text,
     "json": report.format_json,
     "plugin": report.format_plugin_line,
@@ -44,8 +44,8 @@ class _RoundResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one round of probes: the confirmed findings, those not confirmed yet, and the raw observation."""
 
     findings: tuple[DetectorFinding, ...]
-    unconfirmed: tuple[DetectorFinding, ...]
-    observation: Observation
+    unconfirmed_findings: tuple[DetectorFinding, ...]
+    observation: ClusterObservation
 
     @property
     def state(self) -> PluginState:
@@ -55,7 +55,7 @@ class _RoundResult(msgspec.Struct, frozen=True, kw_only=True):
 @click.command()
 @click.option(
     "--config",
-    default=detector_file.FILE_DEFAULT,
+    default=detector_file.DETECTOR_FILE_DEFAULT,
     show_default=True,
     help="The file that says which cluster to check (TOML).",
 )
@@ -80,15 +80,21 @@ def detect(config: str, watch: bool, output: str, metrics: str | None, check: bo
         click.echo(detector_file.EXAMPLE, nl=False)
         return 0
     try:
-        file = load_config(Path(config))
+        detector_config = load_config(Path(config))
     except (SettingsError, OSError) as error:
         click.echo(_format_error(error, config), err=True)
         return int(PluginState.UNKNOWN)
     if check:
-        click.echo(f"{config}: {len(file.nodes)} nodes, {len(file.addresses)} addresses: can be used")
+        click.echo(
+            f"{config}: {len(detector_config.nodes)} nodes, {len(detector_config.addresses)} addresses: can be used"
+        )
         return 0
     try:
-        return asyncio.run(_probe_continuously(file, output, metrics) if watch else _probe_once(file, output, metrics))
+        return asyncio.run(
+            _probe_continuously(detector_config, output, metrics)
+            if watch
+            else _probe_once(detector_config, output, metrics)
+        )
     except KeyboardInterrupt:
         return 130
 
@@ -105,41 +111,43 @@ async def _probe_once(config: detector_file.DetectorFile, output: str, metrics: 
     A finding is confirmed once `config.confirm` rounds have seen it. At most twice that many rounds are run. Findings
     that keep flapping are then reported unconfirmed.
     """
-    prober, confirmation = Prober(config), FindingDebouncer(config.confirm)
+    prober, debouncer = Prober(config), FindingDebouncer(config.confirm)
     for _ in range(2 * config.confirm):
-        outcome = await _run_round(prober, confirmation)
-        if not confirmation.is_waiting:
+        round_result = await _run_round(prober, debouncer)
+        if not debouncer.needs_another_round:
             break
         await asyncio.sleep(config.confirm_pause_ms / 1000)
-    outcome = msgspec.structs.replace(outcome, findings=outcome.findings + outcome.unconfirmed)
-    click.echo(_FORMATTERS[output](outcome.findings, outcome.observation))
-    _write_metrics(metrics, outcome)
-    return int(outcome.state)
+    round_result = msgspec.structs.replace(
+        round_result, findings=round_result.findings + round_result.unconfirmed_findings
+    )
+    click.echo(_FORMATTERS[output](round_result.findings, round_result.observation))
+    _write_metrics(metrics, round_result)
+    return int(round_result.state)
 
 
 async def _probe_continuously(config: detector_file.DetectorFile, output: str, metrics: str | None) -> int:
     """Probe until SIGINT or SIGTERM arrives. Print the findings when they change, and run the alarm program when the
     state changes.
     """
-    prober, confirmation = Prober(config), FindingDebouncer(config.confirm)
+    prober, debouncer = Prober(config), FindingDebouncer(config.confirm)
     printed_keys: object = None
     state = PluginState.OK
     stop_requested = asyncio.Event()
     for signal_number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(signal_number, stop_requested.set)
     while not stop_requested.is_set():
-        outcome = await _run_round(prober, confirmation)
+        round_result = await _run_round(prober, debouncer)
         # if there are only unconfirmed findings, the state is not known yet
-        if outcome.findings or not outcome.unconfirmed:
-            keys = {finding.key for finding in outcome.findings}
+        if round_result.findings or not round_result.unconfirmed_findings:
+            keys = {finding.key for finding in round_result.findings}
             if keys != printed_keys:
                 printed_keys = keys
-                click.echo(_FORMATTERS[output](outcome.findings, outcome.observation))
-            _write_metrics(metrics, outcome)
-            if outcome.state is not state and config.alarm:
-                await _run_alarm(config.alarm, outcome)
-            state = outcome.state
-        pause_ms = config.confirm_pause_ms if confirmation.is_waiting else config.interval_ms
+                click.echo(_FORMATTERS[output](round_result.findings, round_result.observation))
+            _write_metrics(metrics, round_result)
+            if round_result.state is not state and config.alarm:
+                await _run_alarm(config.alarm, round_result)
+            state = round_result.state
+        pause_ms = config.confirm_pause_ms if debouncer.needs_another_round else config.interval_ms
         try:
             async with asyncio.timeout(pause_ms / 1000):
                 await stop_requested.wait()
@@ -148,23 +156,23 @@ async def _probe_continuously(config: detector_file.DetectorFile, output: str, m
     return int(state)
 
 
-async def _run_round(prober: Prober, confirmation: FindingDebouncer) -> _RoundResult:
+async def _run_round(prober: Prober, debouncer: FindingDebouncer) -> _RoundResult:
     probe_round = await prober.run_round()
-    confirmation.add_round(check_observation(probe_round.observation))
-    findings = (*confirmation.confirmed_findings, *probe_round.mismatches)
+    debouncer.add_round(check_observation(probe_round.observation))
+    findings = (*debouncer.confirmed_findings, *probe_round.mismatches)
     return _RoundResult(
-        findings=findings, unconfirmed=confirmation.unconfirmed_findings, observation=probe_round.observation
+        findings=findings, unconfirmed_findings=debouncer.unconfirmed_findings, observation=probe_round.observation
     )
 
 
-async def _run_alarm(argv: Sequence[str], outcome: _RoundResult) -> None:
-    name = outcome.state.name.lower().replace("_", "-")
+async def _run_alarm(argv: Sequence[str], round_result: _RoundResult) -> None:
+    state_name = round_result.state.name.lower().replace("_", "-")
     environment = {
-        "QUORATE_DETECT_STATE": name,
-        "QUORATE_DETECT_TEXT": report.format_plugin_line(outcome.findings, outcome.observation),
+        "QUORATE_DETECT_STATE": state_name,
+        "QUORATE_DETECT_TEXT": report.format_plugin_line(round_result.findings, round_result.observation),
     }
     try:
-        result = await ProbePrograms().run(argv, _ALARM_TIMEOUT_S, environment)
+        result = await ProbeProgramRunner().run(argv, _ALARM_TIMEOUT_S, environment)
     except ProbeError as error:
         click.echo(f"the alarm program failed: {error}", err=True)
         return
@@ -172,12 +180,12 @@ async def _run_alarm(argv: Sequence[str], outcome: _RoundResult) -> None:
         click.echo(f"the alarm program failed: {argv[0]}: exit {result.code}", err=True)
 
 
-def _write_metrics(path: str | None, outcome: _RoundResult) -> None:
+def _write_metrics(path: str | None, round_result: _RoundResult) -> None:
     """Write the metrics file atomically, so that a reader sees either the old or the new content."""
     if path is None:
         return
     try:
-        metrics = report.format_metrics(outcome.findings, outcome.observation, clock.wall()).encode()
+        metrics = report.format_metrics(round_result.findings, round_result.observation, clock.wall()).encode()
         atomic_file.write(Path(path), metrics, 0o644, durable=False, is_masked=True)
     except OSError as error:
         click.echo(f"{path}: the metrics cannot be written: {error.strerror}", err=True)

@@ -26,7 +26,7 @@ import click
 
 from quorate.core.arbitration import disk_format, disk_timing
 from quorate.core.arbitration.disk_format import NO_SLOT, Fault, Letter, Record
-from quorate.core.arbitration.disk_timing import Eviction
+from quorate.core.arbitration.disk_timing import PoisonPillEviction
 from quorate.host import clock, places
 from quorate.host.disk import setup as disk_setup
 from quorate.host.disk.access import DiskError, QuorumDisk, open_disk
@@ -109,9 +109,9 @@ def init(config: str | None, arbiter: str, device: str | None, force: bool, add:
             header = disk_setup.create_disk(
                 context.path, context.settings.cluster, context.node_ids, context.keys, force=force
             )
-            cluster, slots = context.settings.cluster, len(context.node_ids)
+            cluster, slot_count = context.settings.cluster, len(context.node_ids)
             click.echo(
-                f"{context.path}: quorum disk of cluster {cluster}, {slots} slots, blocks of {header.block_bytes} bytes"
+                f"{context.path}: quorum disk of cluster {cluster}, {slot_count} slots, blocks of {header.block_bytes} bytes"
             )
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
@@ -148,14 +148,16 @@ def _disk_state(context: _DiskContext, quorum_disk: QuorumDisk) -> dict[str, Any
     intact_records = [record for record in records if isinstance(record, Record)]
     # `decided` is the highest term whose holder the record's node knows. The pair (`lineage`, `epoch`) is the version
     # of that holder's cluster configuration.
-    newest_record = max(intact_records, key=lambda record: (record.decided, record.holder.lineage, record.holder.epoch))
+    newest_record = max(
+        intact_records, key=lambda record: (record.decided_term, record.holder.lineage, record.holder.epoch)
+    )
     slots = [_slot_state(context, quorum_disk, slot, record, slot in live_slots) for slot, record in enumerate(records)]
     return {
         "device": str(context.path),
         "cluster": header.cluster,
         "disk": header.disk.hex(),
         "block_bytes": header.block_bytes,
-        "created": header.created,
+        "created": header.created_at,
         "lock": _lock_state(context, header, records, newest_record),
         "slots": slots,
     }
@@ -167,22 +169,22 @@ def _lock_state(
     """Return the state of the lock for the JSON output. `newest_record` is the record that knows the latest term."""
     slot = newest_record.holder.slot
     if slot == NO_SLOT or slot >= len(header.nodes):
-        return {"state": "free", "term": newest_record.decided}
-    holder = records[slot]
+        return {"state": "free", "term": newest_record.decided_term}
+    holder_record = records[slot]
     state = "held"
-    if isinstance(holder, Record):
+    if isinstance(holder_record, Record):
         # `released` is the highest term that the holder has released
-        if holder.released >= newest_record.decided:
+        if holder_record.released_term >= newest_record.decided_term:
             state = "given back"
-        elif holder.boot != newest_record.holder.boot:  # the holder has rebooted since it took the lock
+        elif holder_record.boot != newest_record.holder.boot:  # the holder has rebooted since it took the lock
             state = "held by a former boot"
     return {
         "state": state,
-        "term": newest_record.decided,
+        "term": newest_record.decided_term,
         "holder": context.node_name(header.nodes[slot]),
         # a counter that grows each time the holder renews its lease
-        "claims": holder.renewal if isinstance(holder, Record) else None,
-        "lease_ms": holder.lease_ms if isinstance(holder, Record) else None,
+        "claims": holder_record.renewal if isinstance(holder_record, Record) else None,
+        "lease_ms": holder_record.lease_ms if isinstance(holder_record, Record) else None,
         "epoch": newest_record.holder.epoch,
         "lineage": newest_record.holder.lineage,
     }
@@ -201,8 +203,8 @@ def _slot_state(
     slot_state["boot"] = record.boot.hex()[:8]
     slot_state["age_ms"] = max(0, clock.wall() * 1000 - record.wall_ms) if record.wall_ms else None
     slot_state["sees"] = [
-        context.node_name(other)
-        for other_slot, other in enumerate(quorum_disk.header.nodes)
+        context.node_name(other_node_id)
+        for other_slot, other_node_id in enumerate(quorum_disk.header.nodes)
         # `sees` has one bit for each slot whose node is in this node's membership
         if record.sees >> other_slot & 1
     ]
@@ -243,16 +245,16 @@ def _format_disk_state(state: dict[str, Any]) -> list[str]:
 
 
 def _format_slot(slot: dict[str, Any]) -> str:
-    head = f"slot {slot['slot']}: {slot['node']} (id {slot['id']}), {slot['state']}"
+    prefix = f"slot {slot['slot']}: {slot['node']} (id {slot['id']}), {slot['state']}"
     if slot["state"] in ("unusable", "never written"):
-        return f"{head}: {slot['cause']}" if "cause" in slot else head
+        return f"{prefix}: {slot['cause']}" if "cause" in slot else prefix
     age = "" if slot["age_ms"] is None else f", written {slot['age_ms'] / 1000:.0f} s ago by its clock"
     manager = f"sees {' '.join(slot['sees']) or 'nobody'}" if slot["manager"] else "its manager is silent"
     watchdog = f"watchdog {slot['watchdog_ms']} ms" if slot["watchdog_ms"] else "no watchdog is armed"
     pill_note = ""
     if slot.get("letter", {}).get("open"):
         pill_note = f"; a poison pill from {slot['letter']['by']} waits: {slot['letter']['how']}"
-    return f"{head}, sequence {slot['sequence']}{age}, {manager}, {watchdog}{pill_note}"
+    return f"{prefix}, sequence {slot['sequence']}{age}, {manager}, {watchdog}{pill_note}"
 
 
 @disk.command()
@@ -372,7 +374,7 @@ def _evict(
     if slot is None:
         return False, f"{context.path}: has no slot for {node}; fence it in another way, or see `quorate disk show`"
     record = quorum_disk.read_records()[slot]
-    refusal = Eviction.refusal_reason(node, record)
+    refusal = PoisonPillEviction.refusal_reason(node, record)
     if refusal is not None or isinstance(record, Fault):
         return False, f"{context.path}: {in_words(refusal or '')}"
     poison_pill = Letter(
@@ -385,7 +387,7 @@ def _evict(
     )
     # the assumed maximum drift between the nodes' clocks
     drift_ppm = context.arbiter.drift_ppm if context.arbiter is not None else 10_000
-    eviction = Eviction(
+    eviction = PoisonPillEviction(
         node,
         record,
         poison_pill,
@@ -393,7 +395,7 @@ def _evict(
         drift_ppm=drift_ppm,
         pill_timeout_ms=pill_timeout_ms,
         # the caller has named the target's boot id, so it was not just taken from the disk
-        is_named=bool(boot),
+        is_boot_named=bool(boot),
     )
     while True:
         if eviction.needs_rewrite:
@@ -404,5 +406,5 @@ def _evict(
         )
         if outcome is not None:
             quorum_disk.file.close()
-            return outcome.off, outcome.text
+            return outcome.is_off, outcome.text
         time.sleep(_POLL_SECONDS)

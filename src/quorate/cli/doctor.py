@@ -11,14 +11,14 @@ import shutil
 import click
 
 from quorate.base.locations import config_path
-from quorate.core.doctor import CODES, examine, explanation_of
+from quorate.core.doctor import FINDING_CODES, examine_cluster, explanation_of
 from quorate.model.cib import Cib, CibError
 from quorate.model.masked_urls import mask_urls
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
 from quorate.tools.doctor import text
-from quorate.tools.doctor.gathering import gather
-from quorate.tools.invocation import from_process
+from quorate.tools.doctor.gathering import gather_facts
+from quorate.tools.invocation import invocation_from_process
 from quorate.tools.staging import CONFIG_HELP
 from quorate.tools.terminal import colourize
 
@@ -44,11 +44,11 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
     You can run it before the first start, too. If you decide to live with a finding, write its code and your reason under
     [doctor.accepted] in quorate.toml."""
     if codes:
-        width = max(map(len, CODES))
-        click.echo("\n".join(f"{code:<{width}}  {in_words(explanation_of(code))}" for code in CODES))
+        width = max(map(len, FINDING_CODES))
+        click.echo("\n".join(f"{code:<{width}}  {in_words(explanation_of(code))}" for code in FINDING_CODES))
         return 0
     try:
-        collected_data = gather(config_path(config), None if file is None else _read_cib(file), os.environ)
+        collected_data = gather_facts(config_path(config), None if file is None else _read_cib(file), os.environ)
     except SettingsError as error:
         for setting_error in error.problems:
             click.echo(f"error: {setting_error}", err=True)
@@ -63,15 +63,19 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
         )
         click.echo("UNKNOWN: there is no configuration to judge")
         return text.EXIT_UNKNOWN
-    diagnosis = examine(collected_data.facts)
+    diagnosis = examine_cluster(collected_data.facts)
     if as_json:
         click.echo(mask_urls(text.format_json(diagnosis, collected_data)))
     elif brief:
         codes_found = " ".join(dict.fromkeys(finding.code for finding in diagnosis.findings))
         click.echo(text.format_verdict(diagnosis, collected_data) + (f" ({codes_found})" if codes_found else ""))
     else:
-        invocation = from_process("quorate", [])
-        width = min(140, shutil.get_terminal_size((text.WIDTH, 24)).columns) if invocation.out_is_tty else text.WIDTH
+        invocation = invocation_from_process("quorate", [])
+        width = (
+            min(140, shutil.get_terminal_size((text.REPORT_WIDTH, 24)).columns)
+            if invocation.out_is_tty
+            else text.REPORT_WIDTH
+        )
         report = text.format_report(diagnosis, collected_data, width)
         report = mask_urls(report)
         click.echo(colourize(report, text.COLOURS) if invocation.uses_colour else report)
@@ -80,4 +84,4 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
 
 def _read_cib(file: str) -> Cib:
     """Read a CIB from a file. Raises OSError, CibError."""
-    return Cib.parse(from_process("quorate", []).read_file(file))
+    return Cib.parse(invocation_from_process("quorate", []).read_file(file))

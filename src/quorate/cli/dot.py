@@ -15,10 +15,10 @@ import click
 
 from quorate.core.scheduler import schedule
 from quorate.model.graph import Action, ActionKind, Graph
-from quorate.tools.explain.command import evaluation_time, read_cib
+from quorate.tools.explain.command import evaluation_time, read_cib_from_file_or_cluster
 from quorate.tools.failure import CommandFailed
-from quorate.tools.invocation import from_process
-from quorate.tools.simulate.summary import format_dot as for_graphviz
+from quorate.tools.invocation import invocation_from_process
+from quorate.tools.simulate.summary import format_dot
 from quorate.tools.staging import print_document
 
 ACTIONS_MAX = 2000  # a larger graph is unreadable as a picture
@@ -26,7 +26,7 @@ _CHAR_WIDTH, _BOX_HEIGHT, _GAP, _ROW_HEIGHT = 7, 26, 16, 70
 _FILL_COLOURS = {ActionKind.RESOURCE: "#dff0d8", ActionKind.PSEUDO: "#f5f5f5", ActionKind.CLUSTER: "#f2dede"}
 
 
-def label(action: Action) -> str:
+def action_label(action: Action) -> str:
     return f"{action.key} {action.node}" if action.node else action.key
 
 
@@ -35,30 +35,34 @@ def direct_prerequisites(graph: Graph) -> dict[int, tuple[int, ...]]:
 
     This relies on a transition graph having no cycles.
     """
-    inputs: dict[int, tuple[int, ...]] = {}
+    prerequisites_by_action: dict[int, tuple[int, ...]] = {}
     known_ids = {action.id for synapse in graph.synapses for action in synapse.actions}
     for synapse in graph.synapses:
         for action in synapse.actions:
-            inputs[action.id] = tuple(sorted({action_id for action_id in synapse.inputs if action_id in known_ids}))
-    order = _topological_order(inputs)
+            prerequisites_by_action[action.id] = tuple(
+                sorted({action_id for action_id in synapse.inputs if action_id in known_ids})
+            )
+    order = _topological_order(prerequisites_by_action)
     all_prerequisites: dict[int, set[int]] = {}
-    direct_inputs: dict[int, tuple[int, ...]] = {}
+    direct_by_action: dict[int, tuple[int, ...]] = {}
     for action_id in order:
-        indirect_inputs: set[int] = set()
-        for prerequisite in inputs[action_id]:
-            indirect_inputs |= all_prerequisites[prerequisite]
-        direct_inputs[action_id] = tuple(
-            prerequisite for prerequisite in inputs[action_id] if prerequisite not in indirect_inputs
+        indirect_prerequisites: set[int] = set()
+        for prerequisite in prerequisites_by_action[action_id]:
+            indirect_prerequisites |= all_prerequisites[prerequisite]
+        direct_by_action[action_id] = tuple(
+            prerequisite
+            for prerequisite in prerequisites_by_action[action_id]
+            if prerequisite not in indirect_prerequisites
         )
-        all_prerequisites[action_id] = indirect_inputs | set(inputs[action_id])
-    return direct_inputs
+        all_prerequisites[action_id] = indirect_prerequisites | set(prerequisites_by_action[action_id])
+    return direct_by_action
 
 
-def _topological_order(inputs: dict[int, tuple[int, ...]]) -> list[int]:
+def _topological_order(prerequisites_by_action: dict[int, tuple[int, ...]]) -> list[int]:
     """Return the action ids so that each comes after all of its prerequisites."""
-    unmet_counts = {action_id: len(prerequisites) for action_id, prerequisites in inputs.items()}
+    unmet_counts = {action_id: len(prerequisites) for action_id, prerequisites in prerequisites_by_action.items()}
     dependents: dict[int, list[int]] = {}
-    for action_id, prerequisites in inputs.items():
+    for action_id, prerequisites in prerequisites_by_action.items():
         for prerequisite in prerequisites:
             dependents.setdefault(prerequisite, []).append(action_id)
     ready_ids = sorted(action_id for action_id, count in unmet_counts.items() if not count)
@@ -75,28 +79,31 @@ def _topological_order(inputs: dict[int, tuple[int, ...]]) -> list[int]:
 
 def render_svg(graph: Graph) -> str:
     actions = {action.id: action for synapse in graph.synapses for action in synapse.actions}
-    arrows = direct_prerequisites(graph)
-    row_of: dict[int, int] = {}
-    for action_id in arrows:
-        row_of[action_id] = max((row_of[prerequisite] + 1 for prerequisite in arrows[action_id]), default=0)
-    rows: list[list[int]] = [[] for _ in range(max(row_of.values(), default=-1) + 1)]
-    for action_id in arrows:
-        rows[row_of[action_id]].append(action_id)
+    prerequisites_by_action = direct_prerequisites(graph)
+    row_by_action: dict[int, int] = {}
+    for action_id in prerequisites_by_action:
+        row_by_action[action_id] = max(
+            (row_by_action[prerequisite] + 1 for prerequisite in prerequisites_by_action[action_id]), default=0
+        )
+    rows: list[list[int]] = [[] for _ in range(max(row_by_action.values(), default=-1) + 1)]
+    for action_id in prerequisites_by_action:
+        rows[row_by_action[action_id]].append(action_id)
     centre_x: dict[int, float] = {}
     boxes: dict[int, tuple[float, float, float]] = {}  # x, y, width
     total_width = 200.0
     for depth, row in enumerate(rows):
         row.sort(
             key=lambda action_id: (
-                sum(centre_x[prerequisite] for prerequisite in arrows[action_id]) / len(arrows[action_id])
-                if arrows[action_id]
+                sum(centre_x[prerequisite] for prerequisite in prerequisites_by_action[action_id])
+                / len(prerequisites_by_action[action_id])
+                if prerequisites_by_action[action_id]
                 else 0.0,
-                label(actions[action_id]),
+                action_label(actions[action_id]),
             )
         )
         x = float(_GAP)
         for action_id in row:
-            width = float(_CHAR_WIDTH * len(label(actions[action_id])) + 14)
+            width = float(_CHAR_WIDTH * len(action_label(actions[action_id])) + 14)
             boxes[action_id] = (x, depth * _ROW_HEIGHT + _GAP, width)
             centre_x[action_id] = x + width / 2
             x += width + _GAP
@@ -107,21 +114,21 @@ def render_svg(graph: Graph) -> str:
         '<defs><marker id="a" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" orient="auto">'
         '<path d="M0,0 L8,4 L0,8 z" fill="#777"/></marker></defs>',
     ]
-    for action_id, prerequisites in arrows.items():
-        tx, ty, tw = boxes[action_id]
+    for action_id, prerequisites in prerequisites_by_action.items():
+        to_x, to_y, to_width = boxes[action_id]
         for prerequisite in prerequisites:
-            fx, fy, fw = boxes[prerequisite]
+            from_x, from_y, from_width = boxes[prerequisite]
             parts.append(
-                f'<path d="M{fx + fw / 2:.1f},{fy + _BOX_HEIGHT:.1f} L{tx + tw / 2:.1f},{ty:.1f}" stroke="#777" fill="none" '
+                f'<path d="M{from_x + from_width / 2:.1f},{from_y + _BOX_HEIGHT:.1f} L{to_x + to_width / 2:.1f},{to_y:.1f}" stroke="#777" fill="none" '
                 'marker-end="url(#a)"/>'
             )
     for action_id, (x, y, width) in boxes.items():
         action = actions[action_id]
-        dashed = ' stroke-dasharray="4"' if action.kind is ActionKind.PSEUDO else ""
+        dash_attribute = ' stroke-dasharray="4"' if action.kind is ActionKind.PSEUDO else ""
         parts.append(
-            f'<g><title>{escape(label(action))}</title><rect x="{x:.1f}" y="{y:.1f}" width="{width}" height="{_BOX_HEIGHT}" '
-            f'rx="5" fill="{_FILL_COLOURS[action.kind]}" stroke="#555"{dashed}/>'
-            f'<text x="{x + 7:.1f}" y="{y + 17:.1f}">{escape(label(action))}</text></g>'
+            f'<g><title>{escape(action_label(action))}</title><rect x="{x:.1f}" y="{y:.1f}" width="{width}" height="{_BOX_HEIGHT}" '
+            f'rx="5" fill="{_FILL_COLOURS[action.kind]}" stroke="#555"{dash_attribute}/>'
+            f'<text x="{x + 7:.1f}" y="{y + 17:.1f}">{escape(action_label(action))}</text></g>'
         )
     return "\n".join([*parts, "</svg>"]) + "\n"
 
@@ -134,13 +141,13 @@ def render_svg(graph: Graph) -> str:
 @click.option("-o", "--output", help="Write to this file instead of standard output.")
 def dot(as_svg: bool, file: str | None, output: str | None) -> None:
     """Draw the actions that the cluster would run now, as Graphviz text or as SVG."""
-    call = from_process("quorate", [])
+    invocation = invocation_from_process("quorate", [])
     try:
-        root = read_cib(call, file)
+        root = read_cib_from_file_or_cluster(invocation, file)
     except CommandFailed as failure:
         click.echo(f"quorate: {failure.message}", err=True)
         sys.exit(failure.code)
-    result = schedule(root, evaluation_time(call, root, file))
+    result = schedule(root, evaluation_time(invocation, root, file))
     if as_svg and len(result.graph.synapses) > ACTIONS_MAX:
         click.echo(
             f"quorate: {len(result.graph.synapses)} actions are too many for a picture (at most {ACTIONS_MAX}); without --svg the "
@@ -148,12 +155,12 @@ def dot(as_svg: bool, file: str | None, output: str | None) -> None:
             err=True,
         )
         sys.exit(1)
-    text = render_svg(result.graph) if as_svg else for_graphviz(result)
+    text = render_svg(result.graph) if as_svg else format_dot(result)
     try:
         if output is None:
             print_document(text.encode())
         else:
-            with open(call.resolve_path(output), "w", encoding="utf-8") as stream:
+            with open(invocation.resolve_path(output), "w", encoding="utf-8") as stream:
                 stream.write(text)
     except BrokenPipeError:
         os._exit(141)  # 128 + SIGPIPE

@@ -21,17 +21,17 @@ import click
 import msgspec
 
 from quorate.analysis.drill import text
-from quorate.analysis.drill.check import CheckResult, check_readiness, store_result
+from quorate.analysis.drill.check import ReadinessCheckResult, check_readiness, store_result
 from quorate.analysis.drill.services import (
     DrilledService,
     current_node,
+    drill_objections,
     find_services,
     move_objections,
-    objections,
     possible_targets,
     power_cut_objections,
 )
-from quorate.analysis.drill.trial import DOWN, DrillPlan, ProbingClient, Trial
+from quorate.analysis.drill.trial import OUTAGE_STAYS_DOWN, DrillPlan, DrillRunner, ProbingClient
 from quorate.base import atomic_file
 from quorate.base.locations import config_path
 from quorate.checks.programs import NotChecked, require_trusted
@@ -45,13 +45,13 @@ from quorate.model.state import fencings as fencing_record
 from quorate.model.state.drills import Drill, DrillRecord
 from quorate.tools import drills
 from quorate.tools.backends import Backend, open_backend
-from quorate.tools.commands.constraints import clear
+from quorate.tools.commands.constraints import clear_move_constraints
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.invocation import from_process
+from quorate.tools.invocation import invocation_from_process
 from quorate.tools.node_files import read_settings
 from quorate.tools.staging import ask_confirmation
 
-LIMIT_SECONDS, HARD_LIMIT_SECONDS = 300, 900
+DEFAULT_LIMIT_SECONDS, POWER_CUT_LIMIT_SECONDS = 300, 900
 EXIT_REFUSED, EXIT_NOT_DONE = 1, 2
 
 
@@ -127,16 +127,16 @@ def drill(
         with _connect() as cluster:
             if is_check:
                 return _run_check(cluster, names, is_json)
-            limit = limit_s or (HARD_LIMIT_SECONDS if is_hard else LIMIT_SECONDS)
+            limit = limit_s or (POWER_CUT_LIMIT_SECONDS if is_hard else DEFAULT_LIMIT_SECONDS)
             return _run_drill(
                 cluster,
                 names[0],
                 is_hard=is_hard,
                 target=target,
                 limit_s=limit,
-                program=program or "",
-                file=file,
-                yes=yes,
+                probe_command=program or "",
+                report_path=file,
+                skip_confirmation=yes,
             )
     except CommandFailed as failure:
         click.echo(f"quorate: {failure.message}", err=True)
@@ -145,58 +145,61 @@ def drill(
 
 @contextmanager
 def _connect() -> Iterator[ClusterSnapshot]:
-    call = from_process("quorate", sys.argv[1:])
+    invocation = invocation_from_process("quorate", sys.argv[1:])
     try:
         settings = read_settings(config_path(None))
     except SettingsError as error:
         raise CommandFailed(Exit.CONFIG, str(error.problems[0])) from None
-    call.environ = {**call.environ, "QUORATE_RUN": call.environ.get("QUORATE_RUN") or settings.run_dir}
-    with closing(open_backend(call)) as backend:
+    invocation.environ = {
+        **invocation.environ,
+        "QUORATE_RUN": invocation.environ.get("QUORATE_RUN") or settings.run_dir,
+    }
+    with closing(open_backend(invocation)) as backend:
         if not backend.live:
             raise CommandFailed(
                 Exit.UNIMPLEMENT_FEATURE, "A drill needs the running cluster: unset CIB_file and CIB_shadow"
             )
         status = backend.status()
         try:
-            yield ClusterSnapshot(backend, dict(call.environ), settings, status, Cib.parse(status.cib or b""))
+            yield ClusterSnapshot(backend, dict(invocation.environ), settings, status, Cib.parse(status.cib or b""))
         except CibError as error:
             raise CommandFailed(Exit.DATAERR, f"The configuration cannot be read: {error}") from None
 
 
 def _run_check(cluster: ClusterSnapshot, names: tuple[str, ...], is_json: bool) -> int:
     check_result = check_readiness(cluster.environ, cluster.status, cluster.cib, names)
-    failed_nodes = store_result(cluster.environ, check_result) if check_result.services else ()
+    nodes_without_result = store_result(cluster.environ, check_result) if check_result.services else ()
     if is_json:
         click.echo(text.format_json(check_result))
     else:
         for line in text.format_check(check_result):
             click.echo(escape_one_line(line))
-    if failed_nodes:
-        click.echo(f"The doctor on {', '.join(failed_nodes)} will not know this result", err=True)
+    if nodes_without_result:
+        click.echo(f"The doctor on {', '.join(nodes_without_result)} will not know this result", err=True)
     return text.exit_code(check_result)
 
 
 def _run_drill(
     cluster: ClusterSnapshot,
-    name: str,
+    service_name: str,
     *,
     is_hard: bool,
     target: str | None,
     limit_s: int,
-    program: str,
-    file: str | None,
-    yes: bool,
+    probe_command: str,
+    report_path: str | None,
+    skip_confirmation: bool,
 ) -> int:
     """Check the preconditions, plan the drill, ask for confirmation and execute it. Return the exit code."""
     now = int(time.time())
-    (service,) = find_services(cluster.cib, now, (name,))
+    (service,) = find_services(cluster.cib, now, (service_name,))
     # remove the expired constraints that an earlier drill has left
-    clear(cluster.backend, unpack(cluster.cib.root, now), service.id, expired=True)
+    clear_move_constraints(cluster.backend, unpack(cluster.cib.root, now), service.id, only_expired=True)
     cib = cluster.backend.cib()
     obstacles = _obstacles(cluster, cluster.status, cib, service, is_hard)
-    home = service.active[0] if service.active else ""
-    if target is not None and not obstacles and target not in service.nodes:
-        obstacles.append(f"{target} may not run {service.id}; {' or '.join(service.nodes)} may")
+    home = service.active_nodes[0] if service.active_nodes else ""
+    if target is not None and not obstacles and target not in service.allowed_nodes:
+        obstacles.append(f"{target} may not run {service.id}; {' or '.join(service.allowed_nodes)} may")
     if target is not None and not obstacles and target == home:
         obstacles.append(f"{service.id} runs on {target} already")
     if obstacles:
@@ -210,19 +213,19 @@ def _run_drill(
             click.echo(escape_one_line(line))
         return _refuse([f"{service.id} might not start on {target or 'any other node'}; fix the problems above"])
     plan = _with_predictions(
-        cluster, DrillPlan(service=service, home=home, target=destination, is_hard=is_hard, limit_s=limit_s)
+        cluster, DrillPlan(service=service, home=home, target=destination, is_hard=is_hard, time_limit_s=limit_s)
     )
-    if DOWN in (plan.failover_ms, plan.failback_ms):
+    if OUTAGE_STAYS_DOWN in (plan.failover_ms, plan.failback_ms):
         return _refuse([f"in the simulation {service.id} stays down; `quorate prove` says why"])
     for line in _format_plan(plan):
         click.echo(escape_one_line(line))
-    if not yes and not ask_confirmation("Begin", "Nothing was moved"):
+    if not skip_confirmation and not ask_confirmation("Begin", "Nothing was moved"):
         return EXIT_REFUSED
     status = cluster.backend.status()  # the check and the prompt took time, so the status may be stale
     cluster = msgspec.structs.replace(cluster, status=status, cib=Cib.parse(status.cib or b""))
     if stale_reasons := _stale_plan_reasons(cluster, plan):
         return _refuse(stale_reasons)
-    return _execute_drill(cluster, plan, check_result, program, file)
+    return _execute_drill(cluster, plan, check_result, probe_command, report_path)
 
 
 def _obstacles(
@@ -230,8 +233,8 @@ def _obstacles(
 ) -> list[str]:
     """Return the reasons why the service must not be drilled now."""
     now = int(time.time())
-    obstacles = list(objections(service, status, cib, now))
-    home = service.active[0] if service.active else ""
+    obstacles = list(drill_objections(service, status, cib, now))
+    home = service.active_nodes[0] if service.active_nodes else ""
     if is_hard and not obstacles:
         obstacles += power_cut_objections(home, status.node, _read_fencing_record(cluster), now)
     if not obstacles and current_node(cib, now, service) is None:
@@ -262,21 +265,25 @@ def _refuse(reasons: list[str]) -> int:
 
 
 def _choose_target(
-    nodes: tuple[str, ...], service: DrilledService, requested: str | None, check_result: CheckResult
+    nodes: tuple[str, ...], service: DrilledService, requested: str | None, check_result: ReadinessCheckResult
 ) -> str | None:
     """Return the node to move the service to: the requested one of `nodes`, or else the first.
 
     Nodes that could not start the service are excluded.
     """
     ready_nodes = [
-        node for node in nodes if not any(lack.severity == "error" for lack in check_result.problems_of(service, node))
+        node
+        for node in nodes
+        if not any(problem.severity == "error" for problem in check_result.problems_of(service, node))
     ]
     return next((node for node in ready_nodes if requested in (None, node) and node in check_result.nodes), None)
 
 
 def _read_fencing_record(cluster: ClusterSnapshot) -> dict[str, fencing_record.FencingAttempts]:
     try:
-        return fencing_record.parse(Path(cluster.settings.state_dir, fencing_record.FILE_NAME).read_bytes()) or {}
+        return (
+            fencing_record.parse_record(Path(cluster.settings.state_dir, fencing_record.FILE_NAME).read_bytes()) or {}
+        )
     except FileNotFoundError:
         return {}
     except OSError as error:
@@ -287,7 +294,7 @@ def _read_fencing_record(cluster: ClusterSnapshot) -> dict[str, fencing_record.F
 
 def _with_predictions(cluster: ClusterSnapshot, plan: DrillPlan) -> DrillPlan:
     """Return the plan with the outage times that the simulator predicts."""
-    from quorate.analysis.drill.predicted import move_step, power_cut_step, predicted_ms
+    from quorate.analysis.drill.predicted import move_step, power_cut_step, predicted_outage_ms
     from quorate.analysis.proof.inputs import NothingToProve, read_inputs
 
     click.echo("Simulating it ...")
@@ -295,9 +302,9 @@ def _with_predictions(cluster: ClusterSnapshot, plan: DrillPlan) -> DrillPlan:
         inputs = read_inputs(None, None)
     except (NothingToProve, SettingsError):
         return plan
-    move_ms = predicted_ms(inputs, plan.service, move_step(plan.service, plan.home, plan.target))
+    move_ms = predicted_outage_ms(inputs, plan.service, move_step(plan.service, plan.home, plan.target))
     outbound_ms = (
-        predicted_ms(inputs, plan.service, power_cut_step(plan.home, plan.target), (plan.home,))
+        predicted_outage_ms(inputs, plan.service, power_cut_step(plan.home, plan.target), (plan.home,))
         if plan.is_hard
         else move_ms
     )
@@ -315,7 +322,7 @@ def _format_plan(plan: DrillPlan) -> Iterator[str]:
         f"Predicted: no answer for {text.format_seconds(plan.failover_ms)} on the way there, "
         f"{text.format_seconds(plan.failback_ms)} on the way back."
     )
-    yield f"After {plan.limit_s} s it goes back to {home} by itself. Ctrl-C and `crm resource clear {name}` end the drill."
+    yield f"After {plan.time_limit_s} s it goes back to {home} by itself. Ctrl-C and `crm resource clear {name}` end the drill."
 
 
 @contextmanager
@@ -342,56 +349,63 @@ def _print_line(line: str) -> None:
 
 
 def _execute_drill(
-    cluster: ClusterSnapshot, plan: DrillPlan, check_result: CheckResult, program: str, file: str | None
+    cluster: ClusterSnapshot,
+    plan: DrillPlan,
+    check_result: ReadinessCheckResult,
+    probe_command: str,
+    report_path: str | None,
 ) -> int:
     root = cluster.cib.root
     record = Drill(
         id=secrets.token_hex(6),
         service=plan.service.id,
         at=int(time.time()),
-        is_hard=plan.is_hard,
+        cuts_power=plan.is_hard,
         user=os.environ.get("SUDO_USER") or os.environ.get("USER") or "root",
-        version=".".join(root.get(attribute) or "0" for attribute in ("admin_epoch", "epoch", "num_updates")),
+        cib_version=".".join(root.get(attribute) or "0" for attribute in ("admin_epoch", "epoch", "num_updates")),
     )
     try:
-        if argv := shlex.split(program):
+        if argv := shlex.split(probe_command):
             require_trusted(argv[0], command_paths(argv))
     except NotChecked as refusal:
         return _refuse([str(refusal)])
-    client = ProbingClient(_virtual_ips(cluster.cib, plan.service), check_result.ports, program)
+    client = ProbingClient(_virtual_ips(cluster.cib, plan.service), check_result.ports, probe_command)
     is_measured = client.start()
-    if not is_measured and program:
+    if not is_measured and probe_command:
         return _refuse(
-            [f"`{program}` fails while {plan.service.id} runs; it must exit with 0 when the service answers"]
+            [f"`{probe_command}` fails while {plan.service.id} runs; it must exit with 0 when the service answers"]
         )
-    record = msgspec.structs.replace(record, client=client.name if is_measured else "")
-    nodes = tuple(node.name for node in cluster.status.nodes if node.manager)
-    drills.broadcast_update(cluster.environ, DrillRecord(drills=(record,)), nodes)
+    record = msgspec.structs.replace(record, probe_target=client.name if is_measured else "")
+    nodes = tuple(node.name for node in cluster.status.nodes if node.has_manager)
+    drills.broadcast_drill_update(cluster.environ, DrillRecord(drills=(record,)), nodes)
     try:
         with _signals_as_interrupt():
-            result = Trial(plan, cluster.backend, client if is_measured else None, _print_line).run(record)
+            result = DrillRunner(plan, cluster.backend, client if is_measured else None, _print_line).run(record)
     except CommandFailed as failure:  # nothing was started
-        drills.broadcast_update(
+        drills.broadcast_drill_update(
             cluster.environ, DrillRecord(drills=(msgspec.structs.replace(record, outcome=failure.message),)), nodes
         )
         raise
     finally:
         client.close()
-    drills.broadcast_update(cluster.environ, DrillRecord(drills=(result,)), nodes)
+    drills.broadcast_drill_update(cluster.environ, DrillRecord(drills=(result,)), nodes)
     for step in result.steps:
-        label, origin, target, predicted, measured, took = text.format_row(step)
+        label, origin, target, predicted_outage, measured_outage, duration = text.format_row(step)
         _print_line(
-            f"{label + ':':<10} {origin} to {target}: no answer for {measured} (predicted {predicted}), complete after {took}"
+            f"{label + ':':<10} {origin} to {target}: no answer for {measured_outage} (predicted {predicted_outage}), complete after {duration}"
         )
     _print_line(f"Done: {plan.service.id} is back on {plan.home}" if result.is_done else f"NOT DONE: {result.outcome}")
-    if file is not None:
-        format_report = text.format_html_report if file.endswith((".html", ".htm")) else text.format_text_report
+    if report_path is not None:
+        format_report = text.format_html_report if report_path.endswith((".html", ".htm")) else text.format_text_report
         try:
             atomic_file.write(
-                Path(file), format_report(result, cluster.status.cluster, check_result).encode(), 0o644, durable=False
+                Path(report_path),
+                format_report(result, cluster.status.cluster, check_result).encode(),
+                0o644,
+                durable=False,
             )
         except OSError as error:
-            click.echo(f"quorate: the report cannot be written to {file}: {error.strerror}", err=True)
+            click.echo(f"quorate: the report cannot be written to {report_path}: {error.strerror}", err=True)
     return 0 if result.is_done else EXIT_NOT_DONE
 
 
@@ -399,7 +413,7 @@ def _virtual_ips(cib: Cib, service: DrilledService) -> list[str]:
     """Return the virtual (floating) IP addresses of the service."""
     addresses = []
     for primitive in cib.root.iter("primitive"):
-        if primitive.get("id") in service.parts and (primitive.get("type") or "").startswith(
+        if primitive.get("id") in service.primitive_ids and (primitive.get("type") or "").startswith(
             ("IPaddr", "SharedAddress")
         ):
             pairs = {pair.get("name"): pair.get("value") for pair in primitive.iterfind("instance_attributes/nvpair")}

@@ -16,7 +16,7 @@ import click
 
 from quorate.tools.failure import CommandFailed, Exit
 
-from .explain_resource import explain as of_resource
+from .explain_resource import explain as explain_resource
 
 if TYPE_CHECKING:
     from quorate.analysis.replay.sources import FoundRecordings, RecordingSegment
@@ -25,7 +25,9 @@ if TYPE_CHECKING:
 LAST = "last"  # the value of --incident if no time is given
 
 
-def find_incident(segments: Sequence[RecordingSegment], at_ns: int | None, resource: str | None) -> Incident | None:
+def find_incident(
+    segments: Sequence[RecordingSegment], at_ns: int | None, resource_name: str | None
+) -> Incident | None:
     """Find an incident in a node's recording segments.
 
     The search starts with the last segment, or with those around `at_ns`. It extends to earlier segments only if
@@ -33,35 +35,40 @@ def find_incident(segments: Sequence[RecordingSegment], at_ns: int | None, resou
     """
     from quorate.analysis.incidents.facts import FactReader
     from quorate.model.ids import SECOND
-    from quorate.tools.history.incidents.grouping import QUIET_NS, incidents, select_incident
+    from quorate.tools.history.incidents.grouping import QUIET_PERIOD_NS, group_into_incidents, select_incident
 
     margin_ns = 600 * SECOND
-    end = len([segment for segment in segments if at_ns is None or segment.opening.wall_ns <= at_ns + margin_ns])
+    end = len([segment for segment in segments if at_ns is None or segment.header.wall_ns <= at_ns + margin_ns])
     start = (
         end - 1
         if at_ns is None
-        else max(0, len([segment for segment in segments if segment.opening.wall_ns <= at_ns - margin_ns]) - 1)
+        else max(0, len([segment for segment in segments if segment.header.wall_ns <= at_ns - margin_ns]) - 1)
     )
     while end:
         reader = FactReader()
-        candidates = incidents(reader.read_all(segments[start:end]))
+        candidates = group_into_incidents(reader.read_all(segments[start:end]))
         incident = select_incident(
-            [candidate for candidate in candidates if resource is None or candidate.involves_resource(resource)], at_ns
+            [
+                candidate
+                for candidate in candidates
+                if resource_name is None or candidate.involves_resource(resource_name)
+            ],
+            at_ns,
         )
         if incident is None:
-            is_complete = at_ns is not None and reader.starts_healthy
+            has_read_far_enough = at_ns is not None and reader.starts_healthy
         else:
-            is_complete = incident.started_at - segments[start].opening.wall_ns > QUIET_NS and (
+            has_read_far_enough = incident.started_at - segments[start].header.wall_ns > QUIET_PERIOD_NS and (
                 reader.starts_healthy or incident.is_ongoing
             )
-        if is_complete or not start:
+        if has_read_far_enough or not start:
             return incident
         start = max(0, start - (end - start))
     return None
 
 
 def select_incident(
-    recordings: FoundRecordings, at: str, resource: str | None, node: str | None
+    recordings: FoundRecordings, time_text: str, resource: str | None, node: str | None
 ) -> tuple[str, Incident]:
     """Return the node whose recording best covers the incident, and the incident. Raises CommandFailed."""
     from quorate.analysis.replay import sources, terminal
@@ -76,11 +83,11 @@ def select_incident(
     }
     # The node whose recording ends last has seen the most.
     candidate_nodes = [node] if node else sorted(end_times_ns, key=lambda name: -end_times_ns[name])
-    at_ns = None if at == LAST else terminal.parse_time_ns(at, end_times_ns[candidate_nodes[0]])
+    at_ns = None if time_text == LAST else terminal.parse_time_ns(time_text, end_times_ns[candidate_nodes[0]])
     fallback: tuple[str, Incident] | None = None
     for recording_node in candidate_nodes:
         incident = find_incident(recordings.segments_by_node[recording_node], at_ns, resource)
-        if incident is not None and not incident.is_truncated and incident.cause is not IncidentCause.UNRECORDED:
+        if incident is not None and not incident.is_truncated and incident.cause is not IncidentCause.RECORDING_GAP:
             return recording_node, incident
         fallback = fallback or (None if incident is None else (recording_node, incident))
     if fallback is None:
@@ -89,13 +96,13 @@ def select_incident(
     return fallback
 
 
-def format_incident(path: Path, at: str, resource: str | None, node: str | None) -> Iterator[str]:
+def format_incident(path: Path, time_text: str, resource: str | None, node: str | None) -> Iterator[str]:
     """Yield the lines of the command's output for an incident. Raises CommandFailed."""
     from quorate.analysis.incidents import text
     from quorate.analysis.replay.sources import find_recordings
 
     recordings = find_recordings(path)
-    recording_node, incident = select_incident(recordings, at, resource, node)
+    recording_node, incident = select_incident(recordings, time_text, resource, node)
     yield from (f"Left out: {problem}" for problem in recordings.problems)
     yield from text.format_incident(incident, recording_node)
 
@@ -137,7 +144,7 @@ def explain(
     if incident is None:
         if recording is not None:
             raise click.UsageError("--recording needs --incident")
-        context.invoke(of_resource, resource=resource, node=node, as_json=as_json, file=file)
+        context.invoke(explain_resource, resource=resource, node=node, as_json=as_json, file=file)
         return
     from quorate.analysis.replay.terminal import print_lines
 

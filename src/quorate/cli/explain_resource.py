@@ -13,9 +13,14 @@ from quorate.model.escaping import escape_one_line
 from quorate.model.sentences import say
 from quorate.model.state import left_running
 from quorate.model.words import in_words
-from quorate.tools.explain.command import evaluation_time, format_explanation, query_status, read_cib
+from quorate.tools.explain.command import (
+    evaluation_time,
+    format_explanation,
+    query_status,
+    read_cib_from_file_or_cluster,
+)
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.invocation import from_process
+from quorate.tools.invocation import invocation_from_process
 
 
 def _resource_and_member_names(root: etree._Element, resource: str) -> list[str]:
@@ -39,14 +44,14 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
     """
     if resource is None and node is not None:
         raise click.UsageError("--node needs a RESOURCE")
-    call = from_process("quorate", [])
+    invocation = invocation_from_process("quorate", [])
     try:
-        root = read_cib(call, file)
-        now, reply = evaluation_time(call, root, file), query_status(call, file)
+        root = read_cib_from_file_or_cluster(invocation, file)
+        now, status = evaluation_time(invocation, root, file), query_status(invocation, file)
         if (
             resource is not None
-            and reply is not None
-            and reply.configuration_synced
+            and status is not None
+            and status.configuration_synced
             and root.find("status/node_state") is None
         ):
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, in_words(say("cluster.nodes-hidden")))
@@ -56,16 +61,18 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
                 format_overview,
             )
 
-            click.echo(format_overview(root, now, reply, as_json))
+            click.echo(format_overview(root, now, status, as_json))
         else:
             click.echo(
-                format_explanation(root, now, resource, node, as_json, reply.waiting if reply is not None else ())
+                format_explanation(
+                    root, now, resource, node, as_json, status.wait_reasons if status is not None else ()
+                )
             )
-            for name, message in reply.slow_actions if reply is not None and not as_json else ():
+            for name, message in status.slow_actions if status is not None and not as_json else ():
                 if matches_resource(resource, name):
                     click.echo(in_words(message))
             for message in (
-                left_running.select_messages(reply.banner_messages) if reply is not None and not as_json else ()
+                left_running.select_messages(status.banner_messages) if status is not None and not as_json else ()
             ):
                 if any(
                     matches_resource(name, str(message.fields["resource"]))
@@ -73,11 +80,11 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
                 ):
                     click.echo(escape_one_line(in_words(message)))
             if (
-                reply is not None
+                status is not None
                 and not as_json
-                and any(matches_resource(resource, name) for name in reply.polled_services)
+                and any(matches_resource(resource, name) for name in status.polled_services)
             ):
-                click.echo(in_words(say("services.polled", resource=resource, node=reply.node)))
+                click.echo(in_words(say("services.polled", resource=resource, node=status.node)))
     except CommandFailed as failure:
         click.echo(f"quorate: {failure.message}", err=True)
         sys.exit(failure.code)

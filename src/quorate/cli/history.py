@@ -22,25 +22,39 @@ from quorate.model.cib import Cib, CibError
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
 from quorate.model.patterns import lazy_pattern
 from quorate.model.settings import SettingsError
-from quorate.model.state.history import DIRECTORY, FORK_NAME, LOST_FORKS_ATTRIBUTE, Fork, TakeFork, decode_fork
+from quorate.model.state.history import (
+    DIRECTORY,
+    FORK_NAME,
+    LOST_FORKS_ATTRIBUTE,
+    FetchForkRequest,
+    ForkContents,
+    decode_fork,
+)
 from quorate.model.update import Updates
 from quorate.tools.backends import open_backend
-from quorate.tools.drills import read_record as read_drills
+from quorate.tools.drills import read_drill_record as read_drills
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.history import restore as restoring
+from quorate.tools.history import restore as restore_module
 from quorate.tools.history import text
 from quorate.tools.history.difference import format_difference
-from quorate.tools.history.reader import ConfigurationHistory, HistoryEntry, local_forks, take_fork
-from quorate.tools.invocation import Invocation, from_process
+from quorate.tools.history.reader import ConfigurationHistory, HistoryEntry, local_forks, read_fork_and_mark_seen
+from quorate.tools.invocation import Invocation, invocation_from_process
 from quorate.tools.node_files import read_settings
 from quorate.tools.peer_requests import ask_peers
-from quorate.tools.staging import CONFIG_HELP, ask_confirmation, echo, print_document, report_failures, show_change
+from quorate.tools.staging import (
+    CONFIG_HELP,
+    ask_confirmation,
+    print_document,
+    print_lines,
+    show_change,
+    with_quorate_error_prefix,
+)
 from quorate.tools.times import parse_time
 
-SHOWN_DEFAULT = 20
+DEFAULT_ENTRY_COUNT = 20
 PEER_TIMEOUT_SECONDS = 15.0
 _ENTRY_NUMBER_PATTERN = lazy_pattern(r"\d+(?:\.\d+)?~*")
-_NOW = "now"
+_CURRENT_CIB_SELECTOR = "now"
 _HELP_SETTINGS = {"help_option_names": ["-h", "--help"]}
 
 
@@ -48,12 +62,12 @@ class HistorySource:
     """Access to this node's history, and to the cluster if it runs here."""
 
     def __init__(self, config: str | None) -> None:
-        self.call: Invocation = from_process("quorate", sys.argv[1:])
+        self.invocation: Invocation = invocation_from_process("quorate", sys.argv[1:])
         try:
             settings = read_settings(config_path(config))
         except SettingsError as error:
             raise CommandFailed(Exit.CONFIG, str(error.problems[0])) from None
-        self.call.environ = {**self.call.environ, "QUORATE_RUN": settings.run_dir}
+        self.invocation.environ = {**self.invocation.environ, "QUORATE_RUN": settings.run_dir}
         self.node = settings.node
         self.state_dir = Path(settings.state_dir)
         self.history = ConfigurationHistory(self.state_dir / DIRECTORY)
@@ -71,22 +85,22 @@ class HistorySource:
         return latest[0].cib
 
     def live_cib(self) -> Cib:
-        with closing(open_backend(self.call)) as backend:
+        with closing(open_backend(self.invocation)) as backend:
             return backend.cib()
 
     def find_entry(self, selector: str) -> HistoryEntry:
         """Find an entry by number or time. Raises CommandFailed, with what is available, if there is no such entry."""
         number_match = _ENTRY_NUMBER_PATTERN.fullmatch(selector)
         if number_match:
-            match = self.history.find_by_number(selector)
+            entry = self.history.find_by_number(selector)
         else:
             try:
-                match = self.history.entry_at_time(parse_time(selector, time.time()))
+                entry = self.history.entry_at_time(parse_time(selector, time.time()))
             except ValueError as error:
                 message = f"{error}; or give an entry's number (`quorate history` lists them) or a fork's name"
                 raise CommandFailed(Exit.USAGE, message) from None
-        if match is not None:
-            return match
+        if entry is not None:
+            return entry
         if not self.history.entries:
             raise CommandFailed(Exit.NOSUCH, f"This node has kept no history yet ({self.state_dir / DIRECTORY})")
         oldest = self.history.entries[0]
@@ -96,44 +110,46 @@ class HistorySource:
             f"{problem}; the history of this node begins at {text.format_time(oldest.at)} with entry {oldest.number or '-'}",
         )
 
-    def fetch_fork(self, name: str) -> Fork:
+    def fetch_fork(self, name: str) -> ForkContents:
         """Fetch a fork from this node or another one. Every node that has it marks it as seen."""
-        request = TakeFork(name=name, reviewer=self.call.environ.get("SUDO_USER", "root"))
-        result = take_fork(self.state_dir, request)
-        other_holders = self._holders(name)
+        request = FetchForkRequest(name=name, reviewer=self.invocation.environ.get("SUDO_USER", "root"))
+        fork = read_fork_and_mark_seen(self.state_dir, request)
+        peers_with_fork = self._peers_with_fork(name)
         problem = ""
-        if other_holders or result is None:
+        if peers_with_fork or fork is None:
             try:
                 outcome = ask_peers(
-                    self.call.environ, request, other_holders or None, timeout_seconds=PEER_TIMEOUT_SECONDS
+                    self.invocation.environ, request, peers_with_fork or None, timeout_seconds=PEER_TIMEOUT_SECONDS
                 )
             except CommandFailed as failure:
                 problem = f"; the other nodes cannot be asked: {failure.message}"
             else:
                 for answer in outcome.answers.values():
-                    result = result or (None if answer.problem else decode_fork(answer.data))
-        if result is None:
+                    fork = fork or (None if answer.problem else decode_fork(answer.data))
+        if fork is None:
             message = f"There is no fork {name}{problem}; `quorate history` lists those of this node, `crm_mon` names all that matter"
             raise CommandFailed(Exit.NOSUCH, message)
-        return result
+        return fork
 
-    def _holders(self, name: str) -> tuple[str, ...]:
+    def _peers_with_fork(self, name: str) -> tuple[str, ...]:
         """Return the other nodes that report this fork in their node attributes."""
         try:
             states = self.live_cib().status.iterchildren("node_state")
         except CommandFailed:
             return ()
-        reports = [
+        fork_attributes = [
             (state.get("uname") or "", pair)
             for state in states
             for pair in state.iter("nvpair")
             if pair.get("name") == LOST_FORKS_ATTRIBUTE
         ]
-        return tuple(node for node, pair in reports if node != self.node and name in (pair.get("value") or "").split())
+        return tuple(
+            node for node, pair in fork_attributes if node != self.node and name in (pair.get("value") or "").split()
+        )
 
     def select_cib(self, selector: str) -> Cib:
         """Return the CIB that `selector` names: "now", a fork, an entry's number or a time."""
-        if selector == _NOW:
+        if selector == _CURRENT_CIB_SELECTOR:
             return self.current_cib()
         return (
             Cib.parse(self.fetch_fork(selector).document)
@@ -145,12 +161,17 @@ class HistorySource:
 @click.group(context_settings=_HELP_SETTINGS, invoke_without_command=True)
 @click.option("--config", type=click.Path(dir_okay=False), help=CONFIG_HELP)
 @click.option(
-    "-n", "count", type=click.IntRange(1), default=SHOWN_DEFAULT, show_default=True, help="How many entries to show."
+    "-n",
+    "count",
+    type=click.IntRange(1),
+    default=DEFAULT_ENTRY_COUNT,
+    show_default=True,
+    help="How many entries to show.",
 )
 @click.option("-a", "--all", "everything", is_flag=True, help="Show all entries.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.pass_context
-@report_failures
+@with_quorate_error_prefix
 def history(context: click.Context, config: str | None, count: int, everything: bool, as_json: bool) -> int:
     """Show who changed the configuration, when, and with which command.
 
@@ -173,7 +194,7 @@ def history(context: click.Context, config: str | None, count: int, everything: 
             json.dumps({"entries": [text.entry_as_dict(entry) for entry in entries], "forks": fork_dicts}, indent=2)
         )
     elif entries or forks:
-        echo(text.format_timeline(entries, forks))
+        print_lines(text.format_timeline(entries, forks))
     else:
         click.echo("This node has kept no history yet")
     return 0
@@ -185,7 +206,7 @@ def history(context: click.Context, config: str | None, count: int, everything: 
     "--xml", "as_xml", is_flag=True, help="Print the whole configuration as XML, for cibadmin and crm_simulate."
 )
 @click.pass_obj
-@report_failures
+@with_quorate_error_prefix
 def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
     """Show what ENTRY changed.
 
@@ -204,10 +225,10 @@ def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
             if fork.base
             else "It differs from the present configuration"
         )
-        echo([f"{heading}:", *lines] if lines else [f"{selector} says the same as the present configuration"])
+        print_lines([f"{heading}:", *lines] if lines else [f"{selector} says the same as the present configuration"])
         return 0
     history_entry = source.find_entry(selector)
-    echo(
+    print_lines(
         [
             text.format_heading(history_entry),
             *(text.format_entry_diff(history_entry) or ["(nothing that can be shown)"]),
@@ -218,16 +239,16 @@ def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
 
 @history.command(context_settings=_HELP_SETTINGS)
 @click.argument("old")
-@click.argument("new", default=_NOW)
+@click.argument("new", default=_CURRENT_CIB_SELECTOR)
 @click.pass_obj
-@report_failures
+@with_quorate_error_prefix
 def diff(config: str | None, old: str, new: str) -> int:
     """Show what changed from entry OLD to entry NEW.
 
     Without NEW, OLD is compared with the present configuration. The exit code is 1 if there is a difference."""
     source = HistorySource(config)
     lines = format_difference(source.select_cib(old), source.select_cib(new))
-    echo(lines or ["Both are the same"])
+    print_lines(lines or ["Both are the same"])
     return 1 if lines else 0
 
 
@@ -243,7 +264,7 @@ def diff(config: str | None, old: str, new: str) -> int:
 @click.option("--dry-run", is_flag=True, help="Only show what would change.")
 @click.option("-y", "--yes", "--force", "yes", is_flag=True, help="Do not ask.")
 @click.pass_obj
-@report_failures
+@with_quorate_error_prefix
 def restore(
     config: str | None, entry: tuple[str, ...], only: tuple[str, ...], whole: bool, dry_run: bool, yes: bool
 ) -> int:
@@ -258,18 +279,18 @@ def restore(
             fork = source.fetch_fork(selector)
             current_cib, old_cib = source.live_cib(), Cib.parse(fork.document)
             if whole or only or not fork.base:
-                target = restoring.with_past_configuration(current_cib, old_cib, only)
+                restored_cib = restore_module.with_past_configuration(current_cib, old_cib, only)
             else:
-                target = restoring.merge_fork(current_cib, Cib.parse(fork.base), old_cib)
+                restored_cib = restore_module.merge_fork(current_cib, Cib.parse(fork.base), old_cib)
         else:
             old_cib = source.find_entry(selector).cib
             current_cib = source.live_cib()
-            target = restoring.with_past_configuration(current_cib, old_cib, only)
-        staged_change = restoring.stage_change(current_cib, target, int(time.time()))
+            restored_cib = restore_module.with_past_configuration(current_cib, old_cib, only)
+        staged_change = restore_module.stage_change(current_cib, restored_cib, int(time.time()))
         if staged_change is None:
             click.echo("Nothing to do: the configuration is like that already")
             return 0
-        planned_actions = restoring.preview_actions(staged_change.result, source.call.now())
+        planned_actions = restore_module.preview_actions(staged_change.new_cib, source.invocation.now())
         show_change(staged_change.diff_lines, planned_actions)
         if dry_run:
             return 0
@@ -284,14 +305,14 @@ def restore(
 
 @history.command(context_settings=_HELP_SETTINGS)
 @click.pass_obj
-@report_failures
+@with_quorate_error_prefix
 def drills(config: str | None) -> int:
     """List the failovers that were tested with `quorate drill`."""
     try:
         past_drills = read_drills(HistorySource(config).state_dir).drills
     except OSError as error:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"The record of drills cannot be read: {error.strerror}") from None
-    echo(
+    print_lines(
         [text.format_drill(drill) for drill in past_drills]
         or ["No failover was tested yet; `quorate drill SERVICE` does it"]
     )
@@ -300,24 +321,24 @@ def drills(config: str | None) -> int:
 
 @history.command(context_settings=_HELP_SETTINGS)
 @click.pass_obj
-@report_failures
+@with_quorate_error_prefix
 def updates(config: str | None) -> int:
     """List the last runs of `quorate update`."""
-    with closing(open_backend(HistorySource(config).call)) as backend:
+    with closing(open_backend(HistorySource(config).invocation)) as backend:
         update_history = backend.status().updates or Updates()
     runs = [
         *update_history.finished_runs,
         *([update_history.run] if update_history.run is not None and update_history.run.is_approved else []),
     ]
-    echo(
-        [line for run in runs for line in text.format_update(run)]
+    print_lines(
+        [line for run in runs for line in text.format_update_run(run)]
         or ["No update has run yet; `quorate update` does it"]
     )
     return 0
 
 
 def _commit(source: HistorySource, patch: bytes) -> None:
-    backend = open_backend(source.call)
+    backend = open_backend(source.invocation)
     try:
         backend.change("patch", xml=patch)
     except CommandFailed as failure:

@@ -17,20 +17,20 @@ import msgspec
 
 from quorate import __version__
 from quorate.base.locations import config_path, corosync_conf_path
-from quorate.core.doctor import Facts, Severity, examine
+from quorate.core.doctor import DoctorFacts, Severity, examine_cluster
 from quorate.model.cib import Cib
-from quorate.model.migration import Difference, MigrationError
+from quorate.model.migration import BehaviourDifference, MigrationError
 from quorate.model.migration.configuration import build_first_cib, configuration_differences
-from quorate.model.migration.corosync import ImportedSettings, convert
-from quorate.model.migration.members import KnownMembers
+from quorate.model.migration.corosync import ImportedSettings, convert_corosync_conf
+from quorate.model.migration.members import NodeLookup
 from quorate.model.sentences import say
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.words import in_words
 from quorate.tools.commands import agents
-from quorate.tools.failure import CommandFailed, Exit, fail
-from quorate.tools.invocation import from_process
+from quorate.tools.failure import CommandFailed, Exit, print_error_and_return
+from quorate.tools.invocation import invocation_from_process
 from quorate.tools.migration import old_cluster, steps
-from quorate.tools.node_files import is_local
+from quorate.tools.node_files import is_local_address
 from quorate.tools.pacemaker_commands.crm_verify import verify_cib
 
 STEPS = {  # the steps of a migration, in order, each with its help text
@@ -49,7 +49,7 @@ class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
     initial_cib: Cib  # The CIB with which quorate starts.
     key_text: str | None  # The text of the key file; None if none is written.
     conf_path: Path  # The path of corosync.conf.
-    notes: tuple[Difference, ...]  # What will be different under quorate.
+    differences: tuple[BehaviourDifference, ...]  # What will be different under quorate.
 
 
 @click.command(
@@ -112,45 +112,47 @@ def import_(
 
     Without a step, the command writes the files of this node.
     """
-    target = config_path(config)
+    settings_path = config_path(config)
     try:
         if step == "files" or dry_run:
             if undo and not dry_run:
-                lines = steps.undo(steps.read_local_settings(target), target)
+                lines = steps.undo_import(steps.read_local_settings(settings_path), settings_path)
             else:
                 options = {"engine": engine, "key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
                 overrides = {name: value for name, value in options.items() if value and value != "heartbeat"}
                 plan = plan_import(
-                    Path(corosync_conf) if corosync_conf else corosync_conf_path(), cib, node, overrides, target
+                    Path(corosync_conf) if corosync_conf else corosync_conf_path(), cib, node, overrides, settings_path
                 )
                 lines = list(format_summary(plan))
-                lines += format_dry_run(plan, target) if dry_run else write_files(plan, target, force)
+                lines += format_dry_run(plan, settings_path) if dry_run else write_files(plan, settings_path, force)
         elif step == "hold":
-            lines = steps.hold(undo)
+            lines = steps.put_pacemaker_in_maintenance(undo)
         elif step == "switch":
-            lines = steps.switch(target, undo)
+            lines = steps.switch_cluster_stack(settings_path, undo)
         else:
-            lines = steps.manage(target, undo, force)
+            lines = steps.start_managing_services(settings_path, undo, force)
     except (CommandFailed, MigrationError) as error:
         code = error.code if isinstance(error, CommandFailed) else Exit.CONFIG
-        return fail(code, str(error))
+        return print_error_and_return(code, str(error))
     click.echo("\n".join(lines))
     return Exit.OK
 
 
-def plan_import(conf: Path, cib: str | None, node: str, overrides: dict[str, str], target: Path) -> ImportPlan:
+def plan_import(
+    conf_path: Path, cib_path: str | None, node: str, overrides: dict[str, str], settings_path: Path
+) -> ImportPlan:
     """Read the files of Corosync and Pacemaker, and derive quorate's from them.
 
     `overrides` holds top-level keys of quorate.toml. Raises CommandFailed, MigrationError.
     """
-    root = old_cluster.read_conf(conf)
-    source = old_cluster.find_cib(from_process("quorate", []), cib)
-    names = {
+    corosync_config = old_cluster.read_corosync_conf(conf_path)
+    source = old_cluster.find_cib(invocation_from_process("quorate", []), cib_path)
+    names_by_id = {
         element.get("id", ""): element.get("uname", "")
         for element in source.cib.configuration.iterfind("nodes/node[@uname]")
     }
-    known_members = KnownMembers(names=names, resolve=old_cluster.resolve, source=str(conf))
-    cluster = next(
+    known_members = NodeLookup(names=names_by_id, resolve_host=old_cluster.resolve_host, source=str(conf_path))
+    cluster_name = next(
         (
             pair.get("value", "")
             for pair in source.cib.configuration.iter("nvpair")
@@ -158,75 +160,88 @@ def plan_import(conf: Path, cib: str | None, node: str, overrides: dict[str, str
         ),
         "",
     )
-    node_name = node or _local_node_name(root, known_members)
-    conversion = convert(root, known_members, node=node_name, cluster=cluster, extra_keys=overrides, target=str(target))
+    node_name = node or _local_node_name(corosync_config, known_members)
+    conversion = convert_corosync_conf(
+        corosync_config,
+        known_members,
+        node=node_name,
+        cluster=cluster_name,
+        extra_keys=overrides,
+        target_file=str(settings_path),
+    )
     engine = conversion.settings.engine
     if engine == "corosync":
-        errors = [problem for problem in check_corosync_conf(conf, conversion) if problem.severity == "error"]
+        errors = [problem for problem in check_corosync_conf(conf_path, conversion) if problem.severity == "error"]
         if errors:
             raise MigrationError(say("migration.corosync-unfit", problem=errors[0].said))
     initial_cib = build_first_cib(
         source.cib, conversion.members, cluster=conversion.settings.cluster, version=__version__, engine=engine
     )
-    key = None if engine == "corosync" else steps.key_text(root, conversion.settings.cluster)
+    key = None if engine == "corosync" else steps.derive_key_file_text(corosync_config, conversion.settings.cluster)
     now = int(time.time())
-    notes = [
+    differences = [
         *conversion.differences,
         *configuration_differences(source.cib, conversion.members, now),
         *_missing_agents(source.cib),
     ]
     return ImportPlan(
-        source=source, conversion=conversion, initial_cib=initial_cib, key_text=key, conf_path=conf, notes=tuple(notes)
+        source=source,
+        conversion=conversion,
+        initial_cib=initial_cib,
+        key_text=key,
+        conf_path=conf_path,
+        differences=tuple(differences),
     )
 
 
-def check_corosync_conf(conf: Path, conversion: ImportedSettings) -> list[corosync_conf.ConfProblem]:
-    return corosync_conf.check(conf.read_text("utf-8", errors="replace"), conversion.settings, str(conf))
+def check_corosync_conf(conf_path: Path, conversion: ImportedSettings) -> list[corosync_conf.ConfProblem]:
+    return corosync_conf.check_conf(conf_path.read_text("utf-8", errors="replace"), conversion.settings, str(conf_path))
 
 
-def _local_node_name(root: corosync_conf.Section, known_members: KnownMembers) -> str:
+def _local_node_name(corosync_config: corosync_conf.Section, known_members: NodeLookup) -> str:
     """Return the name of the local node, identified by the host name or else by a local address."""
-    from quorate.model.migration.members import members_of
+    from quorate.model.migration.members import read_nodes
 
-    members, _ = members_of(root, known_members)
+    members, _ = read_nodes(corosync_config, known_members)
     hostname = os.uname().nodename
     for name in (hostname, hostname.partition(".")[0]):
         if any(member.name == name for member in members):
             return name
     return next(
-        (member.name for member in members if any(is_local(address) for address in member.addresses.values())), ""
+        (member.name for member in members if any(is_local_address(address) for address in member.addresses.values())),
+        "",
     )
 
 
-def _missing_agents(cib: Cib) -> Iterator[Difference]:
+def _missing_agents(cib: Cib) -> Iterator[BehaviourDifference]:
     """Yield one note for each agent that is not installed on this machine."""
-    users_by_agent: dict[str, list[str]] = {}
+    resources_by_agent: dict[str, list[str]] = {}
     for primitive in cib.configuration.iterfind("resources//primitive"):
-        standard, provider, kind = (primitive.get(name, "") for name in ("class", "provider", "type"))
-        if not ((standard == "ocf" and provider) or (standard == "stonith" and kind.startswith("fence_"))):
+        standard, provider, agent_type = (primitive.get(name, "") for name in ("class", "provider", "type"))
+        if not ((standard == "ocf" and provider) or (standard == "stonith" and agent_type.startswith("fence_"))):
             # units and scripts are looked up when needed; a device that is not a fence agent is reported elsewhere
             continue
-        if agents.path_of(os.environ, standard, provider, kind) is None:
-            name = f"{standard}:{provider}:{kind}" if provider else f"{standard}:{kind}"
-            users_by_agent.setdefault(name, []).append(primitive.get("id", ""))
-    for name, users in users_by_agent.items():
-        yield Difference(place=name, consequence=say("migration.agent-missing", resources=tuple(users)))
+        if agents.find_agent_path(os.environ, standard, provider, agent_type) is None:
+            name = f"{standard}:{provider}:{agent_type}" if provider else f"{standard}:{agent_type}"
+            resources_by_agent.setdefault(name, []).append(primitive.get("id", ""))
+    for name, resource_ids in resources_by_agent.items():
+        yield BehaviourDifference(place=name, consequence=say("migration.agent-missing", resources=tuple(resource_ids)))
 
 
 def format_summary(plan: ImportPlan) -> Iterator[str]:
     """Yield the lines that say what was read, what will differ, and what must be fixed."""
     settings = plan.conversion.settings
     names = " ".join(node.name for node in settings.nodes)
-    services = sum(
+    service_count = sum(
         1
         for primitive in plan.source.cib.configuration.iterfind("resources//primitive")
         if primitive.get("class") != "stonith"
     )
-    yield f"Cluster {settings.cluster}: nodes {names}; links: {len(settings.links)}; services: {services}. This is {settings.node}."
+    yield f"Cluster {settings.cluster}: nodes {names}; links: {len(settings.links)}; services: {service_count}. This is {settings.node}."
     yield f"Read: {plan.conf_path}, {plan.source.name}."
-    if plan.notes:
+    if plan.differences:
         yield "\nDifferent here:"
-        yield from (f"  {note}" for note in plan.notes)
+        yield from (f"  {note}" for note in plan.differences)
     problems = [*_configuration_problems(plan)]
     if problems:
         yield "\nTo be fixed, in the old cluster or here:"
@@ -236,17 +251,19 @@ def format_summary(plan: ImportPlan) -> Iterator[str]:
 def _configuration_problems(plan: ImportPlan) -> Iterator[str]:
     errors, _, _ = verify_cib(plan.initial_cib.serialize(), time.time())
     yield from errors
-    facts = Facts(settings=plan.conversion.settings, cib=plan.initial_cib, now=int(time.time()), fencing_attempts=None)
-    for finding in examine(facts).findings:
+    facts = DoctorFacts(
+        settings=plan.conversion.settings, cib=plan.initial_cib, now=int(time.time()), fencing_attempts=None
+    )
+    for finding in examine_cluster(facts).findings:
         if finding.severity >= Severity.UNSAFE:
             yield f"{in_words(finding.problem)}; {in_words(finding.remedy)} ({finding.code})"
 
 
-def format_dry_run(plan: ImportPlan, target: Path) -> Sequence[str]:
+def format_dry_run(plan: ImportPlan, settings_path: Path) -> Sequence[str]:
     """Return the lines of a dry run: what would be written, and all steps."""
     settings = plan.conversion.settings
     return [
-        f"\n{target} would be:",
+        f"\n{settings_path} would be:",
         *(f"  {line}".rstrip() for line in plan.conversion.text.splitlines()),
         f"\n{settings.key_file} would be {'made of the key that Corosync has' if plan.key_text else 'missing: Corosync has none'}.",
         f"{settings.state_dir}/cib would have the configuration of {plan.source.name}, in maintenance mode.",
@@ -255,23 +272,24 @@ def format_dry_run(plan: ImportPlan, target: Path) -> Sequence[str]:
     ]
 
 
-def write_files(plan: ImportPlan, target: Path, force: bool) -> Sequence[str]:
+def write_files(plan: ImportPlan, settings_path: Path, force: bool) -> Sequence[str]:
     """Write the imported files, and return the lines to print. Raises CommandFailed, in which case nothing was written."""
     settings = plan.conversion.settings
-    steps.check_writable(settings, target)
-    conflicts = list(steps.find_conflicts(settings, target, plan.conversion.text, plan.key_text))
+    steps.check_writable(settings, settings_path)
+    conflicts = list(steps.find_conflicts(settings, settings_path, plan.conversion.text, plan.key_text))
     if conflicts and not force:
         raise CommandFailed(Exit.EXISTS, f"{'; '.join(conflicts)}: --force replaces that (and keeps it as *.old)")
     try:
         steps.write_state(settings, plan.source.cib, plan.initial_cib)
-        steps.write_settings(settings, target, plan.conversion.text, plan.key_text)
+        steps.write_settings(settings, settings_path, plan.conversion.text, plan.key_text)
     except OSError as error:
         raise CommandFailed(
-            Exit.CANTCREAT, f"{error.filename or target} cannot be written ({error.strerror}); revert it with --undo"
+            Exit.CANTCREAT,
+            f"{error.filename or settings_path} cannot be written ({error.strerror}); revert it with --undo",
         ) from None
-    key = f", {settings.key_file}" if plan.key_text else ""
+    key_file_mention = f", {settings.key_file}" if plan.key_text else ""
     return [
-        f"\nWritten: {target}{key}, {settings.state_dir}/cib. Nothing was started or stopped.",
+        f"\nWritten: {settings_path}{key_file_mention}, {settings.state_dir}/cib. Nothing was started or stopped.",
         *_format_steps(plan),
     ]
 

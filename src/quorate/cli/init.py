@@ -14,7 +14,7 @@ from quorate.base.locations import config_path
 from quorate.model.files.toml import quote_toml_string
 from quorate.model.settings import BAUD_RATES, SerialLink, Settings, SettingsError, UdpLink
 from quorate.model.words import in_words
-from quorate.tools.failure import Exit, fail
+from quorate.tools.failure import Exit, print_error_and_return
 from quorate.tools.installation.layout import start_command
 from quorate.tools.node_files import write_atomically
 from quorate.tools.setup import corosync
@@ -87,21 +87,25 @@ def init(
 
     With --engine corosync, it also writes Corosync's file and key."""
     if not cluster or not nodes:
-        return fail(Exit.USAGE, f"name the cluster and each node with its address, as in: {USAGE_EXAMPLE}")
-    target = config_path(config)
-    if target.exists() and not force:
-        return fail(Exit.EXISTS, f"{target} exists; use --force to replace it, or --config to write another")
+        return print_error_and_return(
+            Exit.USAGE, f"name the cluster and each node with its address, as in: {USAGE_EXAMPLE}"
+        )
+    settings_path = config_path(config)
+    if settings_path.exists() and not force:
+        return print_error_and_return(
+            Exit.EXISTS, f"{settings_path} exists; use --force to replace it, or --config to write another"
+        )
     try:
         members = [_parse_node(text) for text in nodes]
         serial_links = [_parse_serial(text) for text in serials]
     except ValueError as error:
-        return fail(Exit.USAGE, str(error))
+        return print_error_and_return(Exit.USAGE, str(error))
     names = [name for name, _ in members]
     if this and this not in names:
-        return fail(Exit.USAGE, f"--this {this}: no such node; the nodes are {', '.join(names)}")
+        return print_error_and_return(Exit.USAGE, f"--this {this}: no such node; the nodes are {', '.join(names)}")
     this = this or os.uname().nodename
     if this not in names:
-        return fail(
+        return print_error_and_return(
             Exit.USAGE,
             f"this machine's name, {this}, is not one of the nodes; say which one it is with --this " + "|".join(names),
         )
@@ -118,20 +122,22 @@ def init(
         engine=engine,
     )
     try:
-        settings = Settings.parse(text, str(target))
+        settings = Settings.parse(text, str(settings_path))
     except SettingsError as error:
         for settings_error in error.problems:
-            click.echo(f"error: {settings_error.key}: {in_words(settings_error.advice)}", err=True)
+            click.echo(f"error: {settings_error.key}: {in_words(settings_error.problem_and_remedy)}", err=True)
         return Exit.CONFIG
     if engine == "corosync":
         code = corosync.write_corosync_files(settings, Path(corosync_conf) if corosync_conf else None, force)
         if code:
             return code
     try:
-        write_atomically(target, text, mode=0o644)
+        write_atomically(settings_path, text, mode=0o644)
     except OSError as error:
-        return fail(Exit.CANTCREAT, f"{target} cannot be written ({error.strerror}); run as root or use --config")
-    click.echo(f"{target}: written for node {this} of cluster {cluster}.")
+        return print_error_and_return(
+            Exit.CANTCREAT, f"{settings_path} cannot be written ({error.strerror}); run as root or use --config"
+        )
+    click.echo(f"{settings_path}: written for node {this} of cluster {cluster}.")
     for warning in (*settings.warnings(), *_nonlocal_address_warnings(settings)):
         click.echo(f"warning: {warning}")
     click.echo("Next, in this order:")

@@ -29,9 +29,9 @@ from quorate.tools.enrolment.channel import TIMEOUT_SECONDS, ChannelError, Enrol
 from quorate.tools.enrolment.keys import engine_files, installed_fingerprints, key_path
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import start_command
-from quorate.tools.node_files import is_local, is_running, read_settings, write_atomically
+from quorate.tools.node_files import is_local_address, is_manager_running, read_settings, write_atomically
 
-_LINE_MAX = 1000  # characters of standard input
+_CODE_LINE_CHARS_MAX = 1000  # characters of standard input
 
 
 class JoinPlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -47,7 +47,7 @@ class JoinPlan(msgspec.Struct, frozen=True, kw_only=True):
 class JoinOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The options of `quorate join`."""
 
-    target: Path  # The path of the quorate.toml to write.
+    settings_path: Path  # The path of the quorate.toml to write.
     node: str = ""
     # Overrides for key_file, state_dir and run_dir; otherwise they are as on the inviting node.
     path_overrides: Mapping[str, str]
@@ -55,19 +55,21 @@ class JoinOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def plan_join(
-    offer: enrolment.Configuration, options: JoinOptions, is_local: Callable[[str], bool], hostname: str
+    offer: enrolment.InvitationSettings, options: JoinOptions, is_local: Callable[[str], bool], hostname: str
 ) -> JoinPlan:
     """Validate the offered configuration and plan what to write. Raises CommandFailed with the reason if it cannot be
     used.
     """
     try:
-        source = Settings.parse(offer.text, "quorate.toml of the other node")
-        node = options.node or _local_node_name(source, offer.invited, is_local, hostname)
-        if source.id_of(node) is None:
-            names = ", ".join(member.name for member in source.nodes)
-            raise CommandFailed(Exit.NOSUCH, f"{node} is not a node of cluster {source.cluster}, which has {names}")
+        offered_settings = Settings.parse(offer.text, "quorate.toml of the other node")
+        node = options.node or _local_node_name(offered_settings, offer.invited_nodes, is_local, hostname)
+        if offered_settings.id_of(node) is None:
+            names = ", ".join(member.name for member in offered_settings.nodes)
+            raise CommandFailed(
+                Exit.NOSUCH, f"{node} is not a node of cluster {offered_settings.cluster}, which has {names}"
+            )
         text = enrolment.rewrite_for_node(offer.text, {"node": node, **options.path_overrides})
-        settings = Settings.parse(text, str(options.target))
+        settings = Settings.parse(text, str(options.settings_path))
     except SettingsError as error:
         raise CommandFailed(
             Exit.CONFIG,
@@ -75,22 +77,22 @@ def plan_join(
         ) from None
     except ValueError as error:
         raise CommandFailed(Exit.CONFIG, f"in the other node's quorate.toml {error}; correct it there") from None
-    assert settings.node == node and settings.digest() == source.digest()
-    for path in (options.target, key_path(settings)):
+    assert settings.node == node and settings.digest() == offered_settings.digest()
+    for path in (options.settings_path, key_path(settings)):
         if not _can_be_written(path):
             raise CommandFailed(
                 Exit.CANTCREAT, f"{path} cannot be written by this user; run as root, or name another place"
             )
-    existing_settings = _existing_settings(options.target)
+    existing_settings = _existing_settings(options.settings_path)
     if (
         existing_settings is not None
         and existing_settings.cluster != settings.cluster
-        and is_running(existing_settings)
+        and is_manager_running(existing_settings)
     ):
         raise CommandFailed(
             Exit.EXISTS, f"this node runs in cluster {existing_settings.cluster}; `quorate stop` it first"
         )
-    conflicts = list(_foreign_files(settings, options.target, existing_settings, offer.keys))
+    conflicts = list(_conflicting_files(settings, options.settings_path, existing_settings, offer.key_fingerprints))
     if conflicts and not options.force:
         raise CommandFailed(Exit.EXISTS, f"{'; '.join(conflicts)}: --force replaces that (and keeps it as *.old)")
     return JoinPlan(
@@ -102,7 +104,7 @@ def plan_join(
     )
 
 
-def check_clock(offer: enrolment.Configuration, wall_ms: int) -> None:
+def check_clock(offer: enrolment.InvitationSettings, wall_ms: int) -> None:
     """Compare this machine's clock with the cluster's.
 
     Raises CommandFailed if they differ so much that histories and certificates would make no sense.
@@ -118,10 +120,10 @@ def check_clock(offer: enrolment.Configuration, wall_ms: int) -> None:
 
 
 def _local_node_name(
-    source: Settings, invited_nodes: tuple[str, ...], is_local: Callable[[str], bool], hostname: str
+    offered_settings: Settings, invited_nodes: tuple[str, ...], is_local: Callable[[str], bool], hostname: str
 ) -> str:
     """Return the invited node that has an address of this machine. If there are several, the host name decides."""
-    candidates = enrolment.local_nodes(source, invited_nodes, is_local)
+    candidates = enrolment.local_nodes(offered_settings, invited_nodes, is_local)
     if len(candidates) == 1:
         return candidates[0]
     if hostname in candidates:
@@ -135,23 +137,23 @@ def _local_node_name(
     raise CommandFailed(Exit.USAGE, f"this machine {problem}; say which node it is with --node {names}")
 
 
-def _existing_settings(target: Path) -> Settings | None:
+def _existing_settings(settings_path: Path) -> Settings | None:
     try:
-        return read_settings(target)
+        return read_settings(settings_path)
     except SettingsError:
         return None
 
 
-def _foreign_files(
-    settings: Settings, target: Path, existing_settings: Settings | None, keys: tuple[str, ...]
+def _conflicting_files(
+    settings: Settings, settings_path: Path, existing_settings: Settings | None, key_fingerprints: tuple[str, ...]
 ) -> Iterator[str]:
     """Yield a description of each existing file that does not belong to this cluster."""
     if existing_settings is not None and existing_settings.cluster != settings.cluster:
-        yield f"{target} belongs to cluster {existing_settings.cluster}"
-    elif existing_settings is None and os.path.lexists(target):
-        yield f"{target} exists and is not a usable configuration"
+        yield f"{settings_path} belongs to cluster {existing_settings.cluster}"
+    elif existing_settings is None and os.path.lexists(settings_path):
+        yield f"{settings_path} exists and is not a usable configuration"
     key_file = key_path(settings)
-    if os.path.lexists(key_file) and not set(installed_fingerprints(settings)) & set(keys):
+    if os.path.lexists(key_file) and not set(installed_fingerprints(settings)) & set(key_fingerprints):
         yield f"{key_file} holds another key than the cluster's"
 
 
@@ -160,12 +162,12 @@ def _can_be_written(path: Path) -> bool:
     return directory.is_dir() and os.access(directory, os.W_OK | os.X_OK)
 
 
-def write_files(plan: JoinPlan, key: str, target: Path) -> None:
+def write_files(plan: JoinPlan, key: str, settings_path: Path) -> None:
     """Write the key and then the configuration, so that a configuration never exists without its key.
 
     Raises OSError, and ValueError if `key` is malformed.
     """
-    for path, content, mode in (*engine_files(plan.settings, key), (target, plan.text.encode(), 0o644)):
+    for path, content, mode in (*engine_files(plan.settings, key), (settings_path, plan.text.encode(), 0o644)):
         if path.is_file() and path.read_bytes() != content:
             backup_path = path.with_name(f"{path.name}.old")
             backup_path.unlink(missing_ok=True)
@@ -176,33 +178,37 @@ def write_files(plan: JoinPlan, key: str, target: Path) -> None:
 class _WrongSourceAddress(Exception):
     """The inviting node accepts the code only from certain addresses, and this machine connected from another one."""
 
-    def __init__(self, refusal: enrolment.Refusal) -> None:
+    def __init__(self, refusal: enrolment.InvitationRefusal) -> None:
         super().__init__(refusal.reason)
         self.addresses = refusal.addresses
 
 
 async def fetch_files(
-    address: str, port: int, code: bytes, make_plan: Callable[[enrolment.Configuration], JoinPlan], target: Path
+    address: str,
+    port: int,
+    code: bytes,
+    make_plan: Callable[[enrolment.InvitationSettings], JoinPlan],
+    settings_path: Path,
 ) -> JoinPlan:
     """Fetch and write the files, and return the plan that was executed. Raises CommandFailed.
 
     If the source address is refused, retry from another local address for which the code is valid.
     """
     try:
-        return await _connect_and_fetch(address, port, code, make_plan, target, "")
+        return await _connect_and_fetch(address, port, code, make_plan, settings_path, "")
     except _WrongSourceAddress as refusal:
         source_address = next(
             (
                 candidate
                 for candidate in refusal.addresses
-                if (":" in candidate) == (":" in address) and is_local(candidate)
+                if (":" in candidate) == (":" in address) and is_local_address(candidate)
             ),
             "",
         )
         if not source_address:
             raise CommandFailed(Exit.UNAVAILABLE, str(refusal)) from None
     try:
-        return await _connect_and_fetch(address, port, code, make_plan, target, source_address)
+        return await _connect_and_fetch(address, port, code, make_plan, settings_path, source_address)
     except _WrongSourceAddress as refusal:
         raise CommandFailed(Exit.UNAVAILABLE, str(refusal)) from None
 
@@ -211,8 +217,8 @@ async def _connect_and_fetch(
     address: str,
     port: int,
     code: bytes,
-    make_plan: Callable[[enrolment.Configuration], JoinPlan],
-    target: Path,
+    make_plan: Callable[[enrolment.InvitationSettings], JoinPlan],
+    settings_path: Path,
     source_address: str,
 ) -> JoinPlan:
     """Connect to the inviting node and fetch the files. If `source_address` is "", the kernel chooses it."""
@@ -229,7 +235,7 @@ async def _connect_and_fetch(
                     f"{endpoint} cannot be reached ({error.strerror or error}); is the invitation over? See `quorate invite` there",
                 ) from None
             try:
-                return await _run_exchange(EnrolmentChannel(reader, writer), endpoint, code, make_plan, target)
+                return await _run_exchange(EnrolmentChannel(reader, writer), endpoint, code, make_plan, settings_path)
             finally:
                 writer.close()
     except TimeoutError:
@@ -246,14 +252,14 @@ async def _run_exchange(
     channel: EnrolmentChannel,
     endpoint: str,
     code: bytes,
-    make_plan: Callable[[enrolment.Configuration], JoinPlan],
-    target: Path,
+    make_plan: Callable[[enrolment.InvitationSettings], JoinPlan],
+    settings_path: Path,
 ) -> JoinPlan:
     """Run the joining side of the protocol: authenticate, check the offer, receive the key and write the files."""
     try:
-        await channel.join(code)
+        await channel.handshake_as_joiner(code)
         await channel.send(enrolment.Proof())
-        offer = await channel.receive(enrolment.Configuration)
+        offer = await channel.receive(enrolment.InvitationSettings)
     except VersionMismatchError:
         raise
     except ChannelError:
@@ -261,7 +267,7 @@ async def _run_exchange(
             Exit.INSUFFICIENT_PRIV,
             f"{endpoint} has not accepted the code; type the line again as `quorate invite` shows it there",
         ) from None
-    if isinstance(offer, enrolment.Refusal):
+    if isinstance(offer, enrolment.InvitationRefusal):
         raise _WrongSourceAddress(offer)
     try:
         plan = make_plan(offer)
@@ -269,25 +275,27 @@ async def _run_exchange(
         await _try_send(channel, _refusal(failure.message))
         raise
     await channel.send(enrolment.Choice(node=plan.settings.node))
-    key = await channel.receive(enrolment.Key)
-    if isinstance(key, enrolment.Refusal):
+    key = await channel.receive(enrolment.ClusterKeyMessage)
+    if isinstance(key, enrolment.InvitationRefusal):
         raise CommandFailed(Exit.NOSUCH, key.reason)
     try:
-        write_files(plan, key.text, target)
+        write_files(plan, key.text, settings_path)
     except ValueError as error:
         await _try_send(channel, _refusal(str(error)))
         raise CommandFailed(Exit.PROTOCOL, f"{endpoint}: {error}; nothing was written") from None
     except OSError as error:
-        problem = f"{error.filename2 or error.filename or target} cannot be written ({error.strerror})"
+        problem = f"{error.filename2 or error.filename or settings_path} cannot be written ({error.strerror})"
         await _try_send(channel, _refusal(problem))
         raise CommandFailed(Exit.CANTCREAT, f"{problem}; fix that, and invite this node again") from None
-    await _try_send(channel, enrolment.Written())
+    await _try_send(channel, enrolment.FilesWritten())
     return plan
 
 
-def _refusal(reason: str) -> enrolment.Refusal:
+def _refusal(reason: str) -> enrolment.InvitationRefusal:
     """Build a refusal, with the reason truncated to a size that the inviting node accepts."""
-    return enrolment.Refusal(reason=reason.encode()[: enrolment.REQUEST_BYTES_MAX // 2].decode(errors="ignore"))
+    return enrolment.InvitationRefusal(
+        reason=reason.encode()[: enrolment.REQUEST_BYTES_MAX // 2].decode(errors="ignore")
+    )
 
 
 async def _try_send(channel: EnrolmentChannel, message: enrolment.Message) -> None:
@@ -342,7 +350,7 @@ def join(
     standard input. Do not give it as an argument: every user of this machine could see it."""
     path_options = {"key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
     paths = {name: os.path.abspath(value) for name, value in path_options.items() if value}
-    options = JoinOptions(target=config_path(config), node=node, path_overrides=paths, force=force)
+    options = JoinOptions(settings_path=config_path(config), node=node, path_overrides=paths, force=force)
     try:
         if not address:
             raise CommandFailed(
@@ -358,16 +366,16 @@ def join(
         except ValueError as error:
             raise CommandFailed(Exit.USAGE, str(error)) from None
 
-        def make_plan(offer: enrolment.Configuration) -> JoinPlan:
+        def make_plan(offer: enrolment.InvitationSettings) -> JoinPlan:
             check_clock(offer, int(time.time() * 1000))
-            return plan_join(offer, options, is_local, os.uname().nodename)
+            return plan_join(offer, options, is_local_address, os.uname().nodename)
 
-        plan = asyncio.run(fetch_files(address, port, secret, make_plan, options.target))
+        plan = asyncio.run(fetch_files(address, port, secret, make_plan, options.settings_path))
     except CommandFailed as failure:
         click.echo(f"error: {failure.message}", err=True)
         return failure.code
     click.echo(
-        f"{options.target} and {key_path(plan.settings)}: written for node {plan.settings.node} of cluster {plan.settings.cluster}."
+        f"{options.settings_path} and {key_path(plan.settings)}: written for node {plan.settings.node} of cluster {plan.settings.cluster}."
     )
     click.echo("Next, in this order:")
     for number, step in enumerate(_next_steps(plan), start=1):
@@ -380,7 +388,11 @@ def _prompt_for_code() -> str:
 
     Raises CommandFailed if there is none.
     """
-    code: str = click.prompt("Code", hide_input=True, err=True) if sys.stdin.isatty() else sys.stdin.readline(_LINE_MAX)
+    code: str = (
+        click.prompt("Code", hide_input=True, err=True)
+        if sys.stdin.isatty()
+        else sys.stdin.readline(_CODE_LINE_CHARS_MAX)
+    )
     if not code.strip():
         raise CommandFailed(
             Exit.USAGE,

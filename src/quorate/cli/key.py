@@ -22,7 +22,7 @@ _TIMEOUT_SECONDS = 10
 _FRAME_BYTES_MAX = 1 << 20
 
 
-class _NoAnswer(Exception):
+class _EngineNoAnswerError(Exception):
     """The engine did not answer. The message is one sentence."""
 
 
@@ -36,13 +36,13 @@ def key(what: str, config: str | None) -> int:
     except (places.PlaceError, settings.SettingsError) as error:
         click.echo(str(error), err=True)
         return ExitCode.CONFIG
-    request = engine_control.KeysReload() if what == "reload" else engine_control.KeysAsked()
+    request = engine_control.ReloadKeysRequest() if what == "reload" else engine_control.KeyStatusRequest()
     try:
         answer = _send_request(paths.engine_socket, request)
-    except _NoAnswer as error:
+    except _EngineNoAnswerError as error:
         click.echo(str(error), err=True)
         return ExitCode.ERROR
-    if isinstance(answer, engine_control.Unsupported):
+    if isinstance(answer, engine_control.UnsupportedRequestReply):
         click.echo(answer.cause, err=True)
         return ExitCode.ERROR
     for line in format_status(answer):
@@ -95,7 +95,7 @@ def _send_request(path: Path, request: engine_control.ControlRequest) -> engine_
         if answer is not None:
             return engine_control.decode_answer(answer)
     except NotRunning as error:
-        raise _NoAnswer(str(error)) from None
+        raise _EngineNoAnswerError(str(error)) from None
     except (OSError, ValueError) as error:
-        raise _NoAnswer(f"{path}: the engine did not answer ({error}); see its log") from None
-    raise _NoAnswer(f"{path}: the engine closed the connection; is this user root?")
+        raise _EngineNoAnswerError(f"{path}: the engine did not answer ({error}); see its log") from None
+    raise _EngineNoAnswerError(f"{path}: the engine closed the connection; is this user root?")

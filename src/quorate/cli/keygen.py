@@ -16,8 +16,8 @@ import click
 from quorate.base.locations import config_path
 from quorate.model.files import authkey
 from quorate.model.settings import SettingsError
-from quorate.tools.failure import Exit, fail
-from quorate.tools.node_files import read_keys, read_settings, running_status, write_atomically
+from quorate.tools.failure import Exit, print_error_and_return
+from quorate.tools.node_files import query_manager_status, read_keys, read_settings, write_atomically
 
 
 @click.command()
@@ -32,11 +32,13 @@ def keygen(path: str | None, force: bool, rotate: bool, finish: bool) -> int:
 
     PATH is the file to write. Default: the key file that quorate.toml names, else /etc/quorate/authkey."""
     if force + rotate + finish > 1:
-        return fail(Exit.USAGE, "--force, --rotate and --finish do different things: give one of them")
+        return print_error_and_return(
+            Exit.USAGE, "--force, --rotate and --finish do different things: give one of them"
+        )
     try:
-        target = Path(path) if path else _key_path()
+        key_file = Path(path) if path else _key_path()
         if not path and _is_corosync():
-            return fail(
+            return print_error_and_return(
                 Exit.USAGE,
                 "the engine of this node is Corosync, whose key is its own: make it with corosync-keygen (`quorate init` has made "
                 "one), the same for all nodes; change it while it runs with `corosync-cfgtool -R`",
@@ -44,71 +46,77 @@ def keygen(path: str | None, force: bool, rotate: bool, finish: bool) -> int:
     except SettingsError as error:
         for settings_error in error.problems:
             click.echo(f"error: {settings_error}", err=True)
-        return fail(Exit.CONFIG, "so the place of the key is not known: correct that, or name the key file as PATH")
+        return print_error_and_return(
+            Exit.CONFIG, "so the place of the key is not known: correct that, or name the key file as PATH"
+        )
     if rotate or finish:
-        return _change_key(target, finish)
+        return _rotate_key(key_file, finish)
     epoch = 1
-    if target.exists() or target.is_symlink():
+    if key_file.exists() or key_file.is_symlink():
         if not force:
-            return fail(
+            return print_error_and_return(
                 Exit.EXISTS,
-                f"{target} exists; every node needs the same key, so keep it, change it with --rotate, or replace it on all "
+                f"{key_file} exists; every node needs the same key, so keep it, change it with --rotate, or replace it on all "
                 "nodes after --force",
             )
-        epoch = _next_epoch(target)
+        epoch = _next_epoch(key_file)
     key = authkey.AuthKey(epoch=epoch, secret=secrets.token_bytes(authkey.SECRET_BYTES))
     return _write_keys(
-        target,
+        key_file,
         [key],
-        f"{target}: new key, epoch {epoch}. Every node needs it: `quorate invite` gives it to the others.",
+        f"{key_file}: new key, epoch {epoch}. Every node needs it: `quorate invite` gives it to the others.",
     )
 
 
-def _change_key(target: Path, finish: bool) -> int:
+def _rotate_key(key_file: Path, finish: bool) -> int:
     """Begin a key rotation by adding the next key to the file, or finish it by removing the older key."""
     try:
-        keys = read_keys(target)
+        keys = read_keys(key_file)
     except authkey.AuthKeyError as error:
-        return fail(Exit.CONFIG, str(error))
+        return print_error_and_return(Exit.CONFIG, str(error))
     epochs = " and ".join(str(key.epoch) for key in keys)
     if finish:
         if len(keys) < 2:
-            return fail(Exit.USAGE, f"{target}: no change is under way, there is one key, epoch {epochs}")
-        obstacle = _reason_to_keep_old_key(target, keys[0].epoch)
+            return print_error_and_return(
+                Exit.USAGE, f"{key_file}: no change is under way, there is one key, epoch {epochs}"
+            )
+        obstacle = _reason_to_keep_old_key(key_file, keys[0].epoch)
         if obstacle:
-            return fail(Exit.TEMPFAIL, f"{target}: {obstacle}")
+            return print_error_and_return(Exit.TEMPFAIL, f"{key_file}: {obstacle}")
         return _write_keys(
-            target,
+            key_file,
             [keys[0]],
-            f"{target}: epoch {keys[0].epoch} only. Copy it to every node and run `quorate key reload` there; `quorate key "
+            f"{key_file}: epoch {keys[0].epoch} only. Copy it to every node and run `quorate key reload` there; `quorate key "
             "status` shows when the former key is refused.",
         )
     if len(keys) > 1:
-        return fail(
+        return print_error_and_return(
             Exit.EXISTS,
-            f"{target}: a change is under way, there are keys of epoch {epochs}; copy the file to every node, `quorate key "
+            f"{key_file}: a change is under way, there are keys of epoch {epochs}; copy the file to every node, `quorate key "
             "reload` on each, and end it with --finish",
         )
     epoch = authkey.next_epoch(keys[0].epoch)
     key = authkey.AuthKey(epoch=epoch, secret=secrets.token_bytes(authkey.SECRET_BYTES))
     return _write_keys(
-        target,
+        key_file,
         [key, keys[0]],
-        f"{target}: next key, epoch {epoch}, beside epoch {keys[0].epoch}. Bring it to every node (`quorate invite NODE`, "
+        f"{key_file}: next key, epoch {epoch}, beside epoch {keys[0].epoch}. Bring it to every node (`quorate invite NODE`, "
         "or copy it) and run `quorate key reload` there; when `quorate key status` says that all send with it, `quorate keygen --finish`.",
     )
 
 
-def _write_keys(target: Path, keys: Sequence[authkey.AuthKey], success_message: str) -> int:
+def _write_keys(key_file: Path, keys: Sequence[authkey.AuthKey], success_message: str) -> int:
     try:
-        write_atomically(target, authkey.format_key_file(keys), mode=0o600)
+        write_atomically(key_file, authkey.format_key_file(keys), mode=0o600)
     except OSError as error:
-        return fail(Exit.CANTCREAT, f"{target} cannot be written ({error.strerror}); run as root or name another place")
+        return print_error_and_return(
+            Exit.CANTCREAT, f"{key_file} cannot be written ({error.strerror}); run as root or name another place"
+        )
     click.echo(success_message)
     return Exit.OK
 
 
-def _reason_to_keep_old_key(target: Path, newest_epoch: int) -> str:
+def _reason_to_keep_old_key(key_file: Path, newest_epoch: int) -> str:
     """Return why the older key cannot be removed yet, or "" if it can.
 
     Nodes that lack the newer key still need the file with both keys. Nothing is checked if this node is not running or
@@ -118,15 +126,15 @@ def _reason_to_keep_old_key(target: Path, newest_epoch: int) -> str:
         settings = read_settings(config_path(None))
     except SettingsError:
         return ""
-    if os.path.realpath(settings.key_file) != os.path.realpath(target):
+    if os.path.realpath(settings.key_file) != os.path.realpath(key_file):
         return ""
-    status = running_status(settings)
+    status = query_manager_status(settings)
     if status is None or not status.key_epoch:
         return ""
     if status.key_epoch != newest_epoch:
         return f"the engine has epoch {status.key_epoch} and not {newest_epoch}: run `quorate key reload` here, then wait for the others"
     online_nodes = {node.name for node in status.nodes if node.in_view}
-    lagging_nodes = [name for name in status.keys_behind if name in online_nodes]
+    lagging_nodes = [name for name in status.nodes_with_old_key if name in online_nodes]
     if not lagging_nodes:
         return ""
     return (
@@ -151,9 +159,9 @@ def _key_path() -> Path:
     return Path(read_settings(config_file).key_file) if config_file.exists() else Path("/etc/quorate/authkey")
 
 
-def _next_epoch(target: Path) -> int:
+def _next_epoch(key_file: Path) -> int:
     try:
-        newest_epoch = authkey.parse(target.read_text("ascii", "replace"), str(target))[0].epoch
+        newest_epoch = authkey.parse_key_file(key_file.read_text("ascii", "replace"), str(key_file))[0].epoch
     except (OSError, authkey.AuthKeyError):
         return 1
     return authkey.next_epoch(newest_epoch)

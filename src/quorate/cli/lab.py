@@ -1,6 +1,6 @@
 """`quorate lab`: runs test clusters on this machine, to rehearse failures with one's own configuration.
 
-Each test cluster is a `Laboratory`, whose nodes are Linux namespaces. A `Plan` describes its nodes and networks, and a
+Each test cluster is a `Laboratory`, whose nodes are Linux namespaces. A `LabPlan` describes its nodes and networks, and a
 *stack* is the cluster software that runs on them.
 """
 
@@ -16,11 +16,11 @@ import click
 from lxml import etree
 
 from quorate.lab import demonstration, own_root
-from quorate.lab.lab import Laboratory, controls, left_up, needs, typed
+from quorate.lab.lab import Laboratory, control_socket_paths, missing_prerequisite, quorate_command, running_lab_names
 from quorate.lab.machine import LaboratoryError
-from quorate.lab.plan import Plan
+from quorate.lab.plan import LabPlan
 from quorate.lab.stacks import StackError
-from quorate.lab.stacks.configuration import FLOATING, first_configuration, nvpairs
+from quorate.lab.stacks.configuration import VIRTUAL_IP, initial_configuration_xml, nvpairs
 
 # Pure functions that adapt an administrator's configuration for the lab: the emulated fence device replaces the real
 # ones, and dummy agents replace the services.
@@ -37,27 +37,27 @@ _KEPT_FENCE_PARAMETERS = (
 )
 
 
-class RehearsalError(Exception):
+class LabConfigurationError(Exception):
     """The configuration cannot be run in the lab. The message is one sentence."""
 
 
 def configuration_of(tree: etree._Element) -> etree._Element:
     configuration = tree if tree.tag == "configuration" else tree.find("configuration")
     if configuration is None:
-        raise RehearsalError(
+        raise LabConfigurationError(
             f"There is no <configuration> in the file, but <{tree.tag}>: make one with `cibadmin --query > FILE`"
         )
     return configuration
 
 
-def nodes_of(tree: etree._Element | None) -> tuple[str, ...]:
+def cluster_node_names(tree: etree._Element | None) -> tuple[str, ...]:
     """Return the names of the cluster nodes in a configuration."""
     if tree is None:
         return ()
-    return tuple(node.get("uname", "") for node in _members(configuration_of(tree)))
+    return tuple(node.get("uname", "") for node in _member_elements(configuration_of(tree)))
 
 
-def _members(configuration: etree._Element) -> list[etree._Element]:
+def _member_elements(configuration: etree._Element) -> list[etree._Element]:
     return [node for node in configuration.findall("nodes/node") if node.get("type", "member") == "member"]
 
 
@@ -67,9 +67,9 @@ def adapt_for_lab(tree: etree._Element, nodes: Sequence[str], real_agents: bool)
     Dummy agents replace the services unless `real_agents` is set.
     """
     configuration = etree.fromstring(etree.tostring(configuration_of(tree)))
-    for member in _members(configuration):
+    for member in _member_elements(configuration):
         if member.get("uname") not in nodes:
-            raise RehearsalError(
+            raise LabConfigurationError(
                 f"The configuration has a node {member.get('uname')}, but --nodes does not: name them all"
             )
         member.set("id", str(list(nodes).index(member.get("uname", "")) + 1))
@@ -132,7 +132,7 @@ def _replace_parameters(primitive: etree._Element, values: dict[str, str]) -> No
         primitive.insert(0, new_set)
 
 
-NAME_DEFAULT = "lab"
+DEFAULT_LAB_NAME = "lab"
 T = TypeVar("T")
 # Options that several subcommands share.
 engine_option = click.option(
@@ -142,10 +142,12 @@ engine_option = click.option(
     show_default=True,
     help="The group layer: the built-in one, or Corosync if it is installed.",
 )
-name_option = click.option("--name", default=NAME_DEFAULT, show_default=True, help="The name of the test cluster.")
+name_option = click.option("--name", default=DEFAULT_LAB_NAME, show_default=True, help="The name of the test cluster.")
 # --name for commands that act on an existing lab.
 existing_name_option = click.option(
-    "--name", default=NAME_DEFAULT, help=f"The test cluster. Default: {NAME_DEFAULT}, else the only one that is up."
+    "--name",
+    default=DEFAULT_LAB_NAME,
+    help=f"The test cluster. Default: {DEFAULT_LAB_NAME}, else the only one that is up.",
 )
 
 
@@ -153,7 +155,7 @@ class _RootCommand(click.Command):
     """A command that runs as root, in a user namespace if necessary. Showing its help needs no privileges."""
 
     def invoke(self, ctx: click.Context) -> object:
-        fail_on_problem(own_root.enter(controls()))
+        fail_on_problem(own_root.enter_user_namespace(control_socket_paths()))
         return super().invoke(ctx)
 
 
@@ -194,30 +196,32 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
     but cannot change them. Each node has its own /etc, /var/lib, /var/log, /run and /tmp.
     """
     configuration = _call_or_fail(lambda: etree.parse(str(cib)).getroot()) if cib else None
-    names = tuple(nodes.split(",")) if nodes else nodes_of(configuration) or ("n1", "n2", "n3")
+    names = tuple(nodes.split(",")) if nodes else cluster_node_names(configuration) or ("n1", "n2", "n3")
     stack = demonstration.STACKS[engine]()
-    # `needs()` says what this machine lacks to run a lab, if anything
-    fail_on_problem(needs() or stack.missing())
+    # `missing_prerequisite()` says what this machine lacks to run a lab, if anything
+    fail_on_problem(missing_prerequisite() or stack.missing_prerequisite())
 
     def start() -> None:
-        text = None if configuration is None else adapt_for_lab(configuration, names, real_agents)
+        configuration_xml = None if configuration is None else adapt_for_lab(configuration, names, real_agents)
         plan = dataclasses.replace(
             # in a guarded lab, the nodes cannot change the files of this machine
-            stack.plan(names, two_node=len(names) == 2, as_real=True),
+            stack.plan(names, two_node=len(names) == 2, like_production=True),
             is_guarded=not real_agents,
         )
         laboratory = Laboratory(plan, detached=True, name=name)
         try:
             click.echo(f"Starting {', '.join(names)}")
             laboratory.power_on()
-            stack.all_online(laboratory)
-            if text is not None:
+            stack.wait_until_online(laboratory)
+            if configuration_xml is not None:
                 laboratory.run(
-                    names[0], ["cibadmin", "--replace", "--scope", "configuration", "--xml-pipe"], input=text
+                    names[0],
+                    ["cibadmin", "--replace", "--scope", "configuration", "--xml-pipe"],
+                    input=configuration_xml,
                 )
             else:
                 laboratory.run(
-                    names[0], ["cibadmin", "--modify", "--allow-create", "--xml-text", first_configuration(names)]
+                    names[0], ["cibadmin", "--modify", "--allow-create", "--xml-text", initial_configuration_xml(names)]
                 )
         except BaseException:
             laboratory.close()
@@ -227,44 +231,44 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
     _call_or_fail(start)
 
 
-def _print_next_steps(name: str, plan: Plan) -> None:
+def _print_next_steps(name: str, plan: LabPlan) -> None:
     addresses = ", ".join(f"{node} is {plan.address(node)}" for node in plan.nodes)
     # FLOATING is the lab's virtual IP
-    click.echo(f"The laboratory {name} is up: {addresses}, and {FLOATING} is free for a service. Look around with:")
-    option, first_node = "" if name == NAME_DEFAULT else f" --name {name}", plan.nodes[0]
+    click.echo(f"The laboratory {name} is up: {addresses}, and {VIRTUAL_IP} is free for a service. Look around with:")
+    name_argument, first_node = "" if name == DEFAULT_LAB_NAME else f" --name {name}", plan.nodes[0]
     hints = (
-        (f"enter{option} {first_node}", "a shell on the node: crm status, crm configure edit, ..."),
+        (f"enter{name_argument} {first_node}", "a shell on the node: crm status, crm configure edit, ..."),
         (
-            f"enter{option} {first_node} curl {FLOATING}",
+            f"enter{name_argument} {first_node} curl {VIRTUAL_IP}",
             "asks a web server at that address, which only the nodes reach",
         ),
-        (f"cut{option} {first_node}", "its network cables; heal: plugged in again"),
-        (f"off{option} {first_node}", "its power is cut; on: it boots"),
-        (f"down{option}", "ends the laboratory"),
+        (f"cut{name_argument} {first_node}", "its network cables; heal: plugged in again"),
+        (f"off{name_argument} {first_node}", "its power is cut; on: it boots"),
+        (f"down{name_argument}", "ends the laboratory"),
     )
     width = max(len(arguments) for arguments, _ in hints)
     for arguments, explanation in hints:
-        # `typed()` is how the user invokes quorate
-        click.echo(f"  {typed()} lab {arguments:<{width}}  # {explanation}")
+        # `quorate_command()` is how the user invokes quorate
+        click.echo(f"  {quorate_command()} lab {arguments:<{width}}  # {explanation}")
 
 
 @lab.command("list")
 def list_() -> None:
     """List the running test clusters and their nodes."""
-    fail_on_problem(needs())
-    running_labs = left_up()  # the names of the labs that are running
+    fail_on_problem(missing_prerequisite())
+    running_labs = running_lab_names()  # the names of the labs that are running
     for name in running_labs:
-        laboratory = _call_or_fail(lambda name=name: Laboratory.named(name))  # type: ignore[misc]
-        states = laboratory.order("state")["nodes"]
+        laboratory = _call_or_fail(lambda name=name: Laboratory.connect_by_name(name))  # type: ignore[misc]
+        states = laboratory.send_command("state")["nodes"]
         click.echo(
             f"{name}: " + ", ".join(f"{node} {_format_state(state, laboratory.plan)}" for node, state in states.items())
         )
-        laboratory.leave()  # disconnect from the lab, and leave it running
+        laboratory.disconnect()  # disconnect from the lab, and leave it running
     if not running_labs:
-        click.echo(f"No laboratory is up: start one with `{typed()} lab up`", err=True)
+        click.echo(f"No laboratory is up: start one with `{quorate_command()} lab up`", err=True)
 
 
-def _format_state(state: dict[str, Any], plan: Plan) -> str:
+def _format_state(state: dict[str, Any], plan: LabPlan) -> str:
     unplugged_networks = " and ".join(plan.networks[number] for number in state["cut"])
     return ("on" if state["on"] else "off") + (f" (unplugged: {unplugged_networks})" if unplugged_networks else "")
 
@@ -309,19 +313,22 @@ _add_node_command(
     "off",
     "Cut the power of each NODE, as if somebody pulled its plug. It stays off until `on`.",
     "{node} has no power. It stays off until you switch it on, also if the cluster orders a reboot.",
-    Laboratory.unplug,
+    Laboratory.unplug_power,
 )
 _add_node_command(
     "on", "Switch on the power of each NODE, so that it boots.", "{node} has power, and boots.", Laboratory.power_on
 )
 _add_node_command(
-    "cut", "Unplug all network cables of each NODE.", "The network cables of {node} are unplugged.", Laboratory.cut
+    "cut",
+    "Unplug all network cables of each NODE.",
+    "The network cables of {node} are unplugged.",
+    Laboratory.cut_network,
 )
 _add_node_command(
     "heal",
     "Plug the network cables of each NODE in again.",
     "The network cables of {node} are plugged in.",
-    Laboratory.heal,
+    Laboratory.restore_network,
 )
 
 
@@ -334,11 +341,11 @@ def down(name: str) -> None:
 
 
 def _open_laboratory(name: str, *nodes: str) -> Laboratory:
-    fail_on_problem(needs())
-    running_labs = left_up()
-    if nodes and name == NAME_DEFAULT and len(running_labs) == 1:
+    fail_on_problem(missing_prerequisite())
+    running_labs = running_lab_names()
+    if nodes and name == DEFAULT_LAB_NAME and len(running_labs) == 1:
         name = running_labs[0]  # only one lab is running, so the user must mean that one
-    laboratory = _call_or_fail(lambda: Laboratory.named(name))
+    laboratory = _call_or_fail(lambda: Laboratory.connect_by_name(name))
     if unknown_node := next((node for node in nodes if node not in laboratory.plan.nodes), None):
         raise click.UsageError(
             f"there is no node {unknown_node} in the laboratory {name}, but {', '.join(laboratory.plan.nodes)}"
@@ -355,5 +362,5 @@ def _call_or_fail(function: Callable[[], T]) -> T:
     """Call `function`, and turn the errors that it is expected to raise into command-line errors."""
     try:
         return function()
-    except (LaboratoryError, StackError, RehearsalError, etree.XMLSyntaxError, OSError) as error:
+    except (LaboratoryError, StackError, LabConfigurationError, etree.XMLSyntaxError, OSError) as error:
         raise click.ClickException(str(error)) from None

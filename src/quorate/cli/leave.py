@@ -20,15 +20,15 @@ from quorate.core.doctor import impact_of_leaving
 from quorate.model.cib import Cib
 from quorate.model.cib.node_names import node_references
 from quorate.model.messages import peer_requests
-from quorate.model.messages.peer_requests import SeeOut
+from quorate.model.messages.peer_requests import RemoveNodeRequest
 from quorate.model.settings import changes as change
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import in_words
 from quorate.tools.changes.cluster import SettingsClient
-from quorate.tools.changes.fitness import environment_of
-from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, change_command, propose
+from quorate.tools.changes.fitness import client_environment
+from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, propose_settings, settings_change_command
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.node_files import LEAVE_TIMEOUT_S, has_exited, wait_for_nodes_to_leave
+from quorate.tools.node_files import LEAVE_TIMEOUT_S, has_stack_exited, wait_for_nodes_to_leave
 from quorate.tools.peer_requests import ask_peers
 
 _LEFT_SUFFIX = ".left"  # appended to the names of quorate.toml and the key file after leaving
@@ -36,7 +36,7 @@ _LEFT_SUFFIX = ".left"  # appended to the names of quorate.toml and the key file
 
 @click.command()
 @click.option("--forget", is_flag=True, help="Required: it confirms that the node leaves for good.")
-@change_command
+@settings_change_command
 def leave(cluster: SettingsClient, options: ChangeOptions, forget: bool) -> int:
     """Remove this node from the cluster for good.
 
@@ -46,19 +46,19 @@ def leave(cluster: SettingsClient, options: ChangeOptions, forget: bool) -> int:
         raise CommandFailed(
             Exit.USAGE, "`quorate stop` leaves until the next start; `quorate leave --forget` leaves for good"
         )
-    new_settings = change.remove_node(cluster.agreed, local_node)
+    new_settings = change.remove_node(cluster.shared_settings, local_node)
     other_nodes = [name for name in cluster.online_nodes if name != local_node]
     if not other_nodes:
         raise CommandFailed(
             Exit.TEMPFAIL, f"no other node is up that could take {local_node} out of the list; start one first"
         )
     # a dry run, because the peer makes the real change
-    propose(cluster, msgspec.structs.replace(options, dry_run=True), new_settings)
+    propose_settings(cluster, msgspec.structs.replace(options, dry_run=True), new_settings)
     _check_impact(cluster, local_node, options.force)
     if options.dry_run or not ask_confirmation(options, f"Does {local_node} leave the cluster for good?"):
         return Exit.OK
     click.echo(f"{other_nodes[0]} empties and stops {local_node}, and takes it out of the list ...")
-    _request_removal(cluster, SeeOut(node=local_node, force=options.force), other_nodes[0])
+    _request_removal(cluster, RemoveNodeRequest(node=local_node, force=options.force), other_nodes[0])
     for path in (cluster.path, Path(cluster.settings.key_file)):
         if path.exists():
             os.replace(path, path.with_name(path.name + _LEFT_SUFFIX))
@@ -75,33 +75,33 @@ def _check_impact(cluster: SettingsClient, local_node: str, force: bool) -> None
     """
     status = cluster.status()
     cib = Cib.parse(status.cib or b"")
-    cost = impact_of_leaving(cib, status, cluster.settings, [local_node], int(time.time()))
-    if cost.services and not force:
-        raise CommandFailed(Exit.UNSAFE, f"{in_words(cost.message)}; nothing was done; --force leaves all the same")
-    if cost.services:
-        click.echo(f"warning: {in_words(cost.message)}", err=True)
-    for mention in node_references(cib, local_node):
-        if mention.is_certain:
-            click.echo(f"warning: {in_words(mention.what)} {mention.id} still names {local_node}", err=True)
+    impact = impact_of_leaving(cib, status, cluster.settings, [local_node], int(time.time()))
+    if impact.lost_services and not force:
+        raise CommandFailed(Exit.UNSAFE, f"{in_words(impact.message)}; nothing was done; --force leaves all the same")
+    if impact.lost_services:
+        click.echo(f"warning: {in_words(impact.message)}", err=True)
+    for reference in node_references(cib, local_node):
+        if reference.is_certain:
+            click.echo(f"warning: {in_words(reference.description)} {reference.id} still names {local_node}", err=True)
 
 
-def _request_removal(cluster: SettingsClient, request: SeeOut, peer: str) -> None:
+def _request_removal(cluster: SettingsClient, request: RemoveNodeRequest, peer: str) -> None:
     """Ask `peer` to remove this node, and wait until the cluster stack has stopped here.
 
     Raises CommandFailed with the peer's objection, if it has one.
     """
     try:
-        outcome = ask_peers(environment_of(cluster.settings), request, (peer,), timeout_seconds=LEAVE_TIMEOUT_S)
+        outcome = ask_peers(client_environment(cluster.settings), request, (peer,), timeout_seconds=LEAVE_TIMEOUT_S)
     except CommandFailed as failure:
         if failure.code in (Exit.INSUFFICIENT_PRIV, Exit.UNAVAILABLE):
             raise
     else:
         answer = outcome.answers.get(peer, peer_requests.NodeAnswer())
         objection = decode_msgpack(answer.data, str) if answer.data else ""
-        if answer.reason == peer_requests.NOT_UP.code:
+        if answer.message_code == peer_requests.NODE_OFFLINE_PROBLEM.code:
             objection = answer.problem
         if objection:
             raise CommandFailed(Exit.ERROR, f"{peer}: {objection}")
     # any other outcome means that the connection was cut because this node is leaving
-    if wait_for_nodes_to_leave((request.node,), lambda: () if has_exited(cluster.settings) else (request.node,)):
+    if wait_for_nodes_to_leave((request.node,), lambda: () if has_stack_exited(cluster.settings) else (request.node,)):
         raise CommandFailed(Exit.TIMEOUT, f"{request.node} has not stopped yet; `crm_mon -1` shows what holds it")

@@ -1,6 +1,6 @@
 """`quorate link`: list, add, change or remove heartbeat links while the cluster runs.
 
-Each change builds a modified copy of `cluster.agreed`, the part of quorate.toml that all nodes share, and `propose`
+Each change builds a modified copy of `cluster.agreed`, the part of quorate.toml that all nodes share, and `propose_settings`
 asks the cluster to commit it. `options` holds the common options, such as --dry-run and --force.
 """
 
@@ -13,7 +13,12 @@ import click
 from quorate.model.settings import SerialLink
 from quorate.model.settings import changes as change
 from quorate.tools.changes.cluster import SettingsClient, link_endpoint, load_settings_and_status, show_table
-from quorate.tools.changes.proposal import ChangeOptions, change_command, propose, run_reporting_errors
+from quorate.tools.changes.proposal import (
+    ChangeOptions,
+    propose_settings,
+    run_reporting_errors,
+    settings_change_command,
+)
 from quorate.tools.failure import Exit
 from quorate.tools.staging import config_option
 
@@ -32,10 +37,10 @@ def link() -> None:
 @config_option
 def list_links(as_json: bool, config: str | None) -> int:
     """Show the kind, the port and the addresses of each link. `quorate links` shows which links are up."""
-    return run_reporting_errors(lambda: show_table(_rows(config), as_json))
+    return run_reporting_errors(lambda: show_table(_link_rows(config), as_json))
 
 
-def _rows(config: str | None) -> list[dict[str, object]]:
+def _link_rows(config: str | None) -> list[dict[str, object]]:
     cluster_settings, _ = load_settings_and_status(config)
     return [
         {
@@ -51,31 +56,31 @@ def _rows(config: str | None) -> list[dict[str, object]]:
 @link.command("add")
 @click.argument("name")
 @click.argument("ends", metavar="NODE=ADDRESS... [port=NUMBER ...]", nargs=-1, required=True)
-@change_command
+@settings_change_command
 def add_link(cluster: SettingsClient, options: ChangeOptions, name: str, ends: Sequence[str]) -> int:
     """Add the link NAME.
 
     Give an address (or a serial device) for each node. You can also set port=, kind=, group=, ttl= and baud=."""
-    propose(cluster, options, change.add_link(cluster.agreed, name, *_parse_link_args(ends)))
+    propose_settings(cluster, options, change.add_link(cluster.shared_settings, name, *_parse_link_args(ends)))
     return Exit.OK
 
 
 @link.command("change")
 @click.argument("name")
 @click.argument("ends", metavar="NODE=ADDRESS... [port=NUMBER ...]", nargs=-1, required=True)
-@change_command
+@settings_change_command
 def change_link(cluster: SettingsClient, options: ChangeOptions, name: str, ends: Sequence[str]) -> int:
     """Change the addresses or the port of the link NAME."""
-    propose(cluster, options, change.change_link(cluster.agreed, name, *_parse_link_args(ends)))
+    propose_settings(cluster, options, change.change_link(cluster.shared_settings, name, *_parse_link_args(ends)))
     return Exit.OK
 
 
 @link.command("remove")
 @click.argument("name")
-@change_command
+@settings_change_command
 def remove_link(cluster: SettingsClient, options: ChangeOptions, name: str) -> int:
     """Remove the link NAME."""
-    propose(cluster, options, change.remove_link(cluster.agreed, name))
+    propose_settings(cluster, options, change.remove_link(cluster.shared_settings, name))
     return Exit.OK
 
 

@@ -8,12 +8,12 @@ import click
 
 from quorate.tools.overview import format_links
 
-from .status import colorize, fetch_status
+from .status import colour_if_enabled, fetch_status
 
 
 @click.command()
 def links() -> None:
     """Show the state of the heartbeat links to each other node."""
     reply = fetch_status()
-    click.echo(colorize(format_links(reply.links)), nl=False)
+    click.echo(colour_if_enabled(format_links(reply.links)), nl=False)
     sys.exit(0 if all(link.up for link in reply.links) else 1)

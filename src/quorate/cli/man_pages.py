@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.model.patterns import lazy_pattern
-from quorate.tools.invocation import COMMANDS
+from quorate.tools.invocation import COMPAT_COMMANDS
 from quorate.tools.options import CommandOption, OptionTable
 from quorate.tools.pacemaker_commands import command_module
 from quorate.tools.shell import levels
@@ -37,7 +37,7 @@ ENVIRONMENT = (
 )
 
 
-class Page(msgspec.Struct, frozen=True, kw_only=True):
+class CommandDoc(msgspec.Struct, frozen=True, kw_only=True):
     """The data for one command's man page and completions."""
 
     name: str
@@ -46,23 +46,23 @@ class Page(msgspec.Struct, frozen=True, kw_only=True):
     options: tuple[CommandOption, ...]
     subcommands: dict[str, str]  # first-level subcommands: name -> summary
     nested_subcommands: dict[str, dict[str, str]]  # second-level subcommands: first-level name -> name -> summary
-    details: tuple[tuple[str, str], ...] = ()  # paragraphs of the COMMANDS section, as (heading, text)
+    command_paragraphs: tuple[tuple[str, str], ...] = ()  # paragraphs of the COMMANDS section, as (heading, text)
     notes: str = ""
 
 
-def pages() -> list[Page]:
+def all_command_docs() -> list[CommandDoc]:
     """Return the pages of all commands, sorted by name."""
-    return sorted([*(_page(name) for name in COMMANDS), _quorate_page()], key=lambda page: page.name)
+    return sorted([*(_command_doc(name) for name in COMPAT_COMMANDS), _quorate_doc()], key=lambda page: page.name)
 
 
-def _page(name: str) -> Page:
+def _command_doc(name: str) -> CommandDoc:
     if name == "crm":
-        return _crm_page()
+        return _crm_doc()
     module = command_module(name)
     table = getattr(module, "TABLE", None)
     if isinstance(table, OptionTable):
         visible_options = tuple(option for option in table.options if not option.hidden)
-        return Page(
+        return CommandDoc(
             name=name,
             summary=table.summary,
             usage=table.usage,
@@ -71,7 +71,7 @@ def _page(name: str) -> Page:
             nested_subcommands={},
             notes=table.notes,
         )
-    return Page(
+    return CommandDoc(
         name=name,
         summary="What the group layer knows, in Corosync's words",
         usage="[options]",
@@ -94,7 +94,7 @@ def _usage_options(text: str) -> Iterator[CommandOption]:
             yield CommandOption(names=(flag,), help_text=f"See the usage, -{flag}")
 
 
-def _crm_page() -> Page:
+def _crm_doc() -> CommandDoc:
     from quorate.tools.shell.main import USAGE
 
     root = levels.load_level(levels.ROOT)
@@ -111,45 +111,45 @@ def _crm_page() -> Page:
         for command in visible_commands:
             example = f" Example: crm {command.example}" if command.example else ""
             details.append((f"{name} {command.name} {command.usage}".rstrip(), f"{command.summary}.{example}"))
-    return Page(
+    return CommandDoc(
         name="crm",
         summary="The shell of the cluster",
         usage="[OPTION ...] [LEVEL ...] [COMMAND [ARGUMENT ...]]",
         options=tuple(_usage_options(USAGE)),
         subcommands=subcommands,
         nested_subcommands=nested_subcommands,
-        details=tuple(details),
+        command_paragraphs=tuple(details),
     )
 
 
-def _quorate_page() -> Page:
+def _quorate_doc() -> CommandDoc:
     commands = SUBCOMMANDS
     subcommands = {name: text for name, (_, _, text) in commands.items()}
     nested_subcommands = {
-        name: children
+        name: subcommand
         for name, (module, attribute, _) in commands.items()
-        if (children := _subcommands_of(module, attribute))
+        if (subcommand := _subcommands_of(module, attribute))
     }
     details = [
         detail
         for name, text in subcommands.items()
         for detail in (
             (name, text),
-            *((f"{name} {children}", help) for children, help in nested_subcommands.get(name, {}).items()),
+            *((f"{name} {subcommand}", summary) for subcommand, summary in nested_subcommands.get(name, {}).items()),
         )
     ]
     options = (
         CommandOption(names=("h", "help"), help_text="Show help options"),
         CommandOption(names=("V", "version"), help_text="Display the version"),
     )
-    return Page(
+    return CommandDoc(
         name="quorate",
         summary="Run and administer a high-availability cluster",
         usage="[OPTION ...] COMMAND [ARGUMENT ...]",
         options=options,
         subcommands=subcommands,
         nested_subcommands=nested_subcommands,
-        details=tuple(details),
+        command_paragraphs=tuple(details),
     )
 
 
@@ -159,7 +159,7 @@ def _subcommands_of(module: str, attribute: str) -> dict[str, str]:
     return {name: subcommand.get_short_help_str(200) for name, subcommand in getattr(command, "commands", {}).items()}
 
 
-def format_man_page(page: Page) -> str:
+def format_man_page(page: CommandDoc) -> str:
     first_line, _, rest = page.summary.partition("\n")
     lines = [
         f'.TH {_escape_roff(page.name).upper()} {MAN_SECTION} "" quorate "Cluster administration"',
@@ -171,9 +171,9 @@ def format_man_page(page: Page) -> str:
     ]
     if rest.strip():
         lines += [".SH DESCRIPTION", _escape_roff(" ".join(rest.split()))]
-    if page.details:
+    if page.command_paragraphs:
         lines.append(".SH COMMANDS")
-        for heading, text in page.details:
+        for heading, text in page.command_paragraphs:
             lines += [".TP", f".B {_escape_roff(heading)}", _escape_roff(text)]
     lines.append(".SH OPTIONS")
     group = ""
@@ -202,9 +202,13 @@ def format_man_page(page: Page) -> str:
 
 def _format_spellings(option: CommandOption) -> list[str]:
     """Return the option as in `-N NODE` and `--node=NODE`, without legacy aliases."""
-    shorts = [f"-{n}" + (f" {option.metavar}" if option.metavar else "") for n in option.names if len(n) == 1][:1]
-    longs = [f"--{n}" + (f"={option.metavar}" if option.metavar else "") for n in option.names if len(n) > 1][:1]
-    return [*shorts, *longs]
+    short_spellings = [f"-{n}" + (f" {option.metavar}" if option.metavar else "") for n in option.names if len(n) == 1][
+        :1
+    ]
+    long_spellings = [f"--{n}" + (f"={option.metavar}" if option.metavar else "") for n in option.names if len(n) > 1][
+        :1
+    ]
+    return [*short_spellings, *long_spellings]
 
 
 def _escape_roff(text: str) -> str:
@@ -212,22 +216,27 @@ def _escape_roff(text: str) -> str:
     return f"\\&{escaped}" if escaped.startswith((".", "'")) else escaped
 
 
-def _flags(page: Page) -> list[str]:
+def _completion_flags(page: CommandDoc) -> list[str]:
     """Return the current spellings of all options, without values."""
-    return [f"--{n}" if len(n) > 1 else f"-{n}" for option in page.options for n in _names(option)]
+    return [f"--{n}" if len(n) > 1 else f"-{n}" for option in page.options for n in _completable_names(option)]
 
 
-def _names(option: CommandOption) -> list[str]:
+def _completable_names(option: CommandOption) -> list[str]:
     """Return the option's names that can be typed in every shell, which excludes `-$` and `-?`."""
     return [name for name in option.names[:2] if name[0].isalnum()]
 
 
-def format_bash_completion(page: Page) -> str:
-    function = "_quorate_" + page.name.replace("-", "_")
-    lines = [f"# Completion of {page.name} for bash", f"{function}()", "{", "    local cur=${COMP_WORDS[COMP_CWORD]}"]
+def format_bash_completion(page: CommandDoc) -> str:
+    function_name = "_quorate_" + page.name.replace("-", "_")
+    lines = [
+        f"# Completion of {page.name} for bash",
+        f"{function_name}()",
+        "{",
+        "    local cur=${COMP_WORDS[COMP_CWORD]}",
+    ]
     lines += [
         "    case $cur in",
-        f'        -*) COMPREPLY=($(compgen -W "{" ".join(_flags(page))}" -- "$cur")); return ;;',
+        f'        -*) COMPREPLY=($(compgen -W "{" ".join(_completion_flags(page))}" -- "$cur")); return ;;',
         "    esac",
     ]
     if page.subcommands:
@@ -245,11 +254,11 @@ def format_bash_completion(page: Page) -> str:
                 f'        {name}) [ $COMP_CWORD -eq $((i + 1)) ] && COMPREPLY=($(compgen -W "{" ".join(subcommands)}" -- "$cur")) ;;'
             )
         lines.append("    esac")
-    lines += ["}", f"complete -o default -F {function} {page.name}"]
+    lines += ["}", f"complete -o default -F {function_name} {page.name}"]
     return "\n".join(lines) + "\n"
 
 
-def format_zsh_completion(page: Page) -> str:
+def format_zsh_completion(page: CommandDoc) -> str:
     lines = [f"#compdef {page.name}", ""]
     if page.subcommands:
         lines += [
@@ -267,7 +276,7 @@ def format_zsh_completion(page: Page) -> str:
         ]
     if page.nested_subcommands:
         lines.append("fi")
-    specs = [_zsh_option(option, name) for option in page.options for name in _names(option)]
+    specs = [_zsh_option(option, name) for option in page.options for name in _completable_names(option)]
     lines.append("_arguments \\\n    " + " \\\n    ".join([*specs, "'*:file:_files'"]))
     return "\n".join(lines) + "\n"
 
@@ -287,7 +296,7 @@ def _strip_special_chars(text: str) -> str:
     return text.replace("'", "").replace(":", "").replace("\\", "")
 
 
-def format_fish_completion(page: Page) -> str:
+def format_fish_completion(page: CommandDoc) -> str:
     lines = [f"# Completion of {page.name} for fish"]
     for name, text in page.subcommands.items():
         lines.append(f"complete -c {page.name} -n __fish_use_subcommand -f -a {name} -d '{_strip_special_chars(text)}'")
@@ -296,7 +305,7 @@ def format_fish_completion(page: Page) -> str:
             condition = f"'__fish_seen_subcommand_from {parent}'"
             lines.append(f"complete -c {page.name} -n {condition} -f -a {name} -d '{_strip_special_chars(text)}'")
     for option in page.options:
-        names = [f"-l {n}" if len(n) > 1 else f"-s {n}" for n in _names(option)]
+        names = [f"-l {n}" if len(n) > 1 else f"-s {n}" for n in _completable_names(option)]
         text = _strip_special_chars(" ".join(option.help_text.split()))
         lines.append(
             f"complete -c {page.name} {' '.join(names)}{' -r' if option.metavar and not option.optional else ''} -d '{text}'"
@@ -307,7 +316,7 @@ def format_fish_completion(page: Page) -> str:
 def generate_files() -> dict[str, str]:
     """Return the contents of all generated files, by path relative to `share`."""
     contents: dict[str, str] = {}
-    for page in pages():
+    for page in all_command_docs():
         contents[f"man/man{MAN_SECTION}/{page.name}.{MAN_SECTION}"] = format_man_page(page)
         contents[f"bash-completion/completions/{page.name}"] = format_bash_completion(page)
         contents[f"zsh/site-functions/_{page.name}"] = format_zsh_completion(page)

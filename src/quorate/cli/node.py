@@ -1,6 +1,6 @@
 """`quorate node`: list the cluster's nodes, and add, replace, remove or rename them while it runs.
 
-`Agreed` is the part of quorate.toml that all nodes share. Each command builds a changed copy of it, and `propose` asks
+`AgreedSettings` is the part of quorate.toml that all nodes share. Each command builds a changed copy of it, and `propose_settings` asks
 the cluster to commit that. `options` holds the common options, such as --dry-run and --force.
 """
 
@@ -16,17 +16,17 @@ from quorate.model.cib.node_names import node_references
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.settings import Settings, decode_file
 from quorate.model.settings import changes as change
-from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.text import update_text
+from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.settings.text import update_settings_text
 from quorate.model.words import in_words
 from quorate.tools.changes.cluster import SettingsClient, link_endpoint, load_settings_and_status, show_table
 from quorate.tools.changes.proposal import (
     ChangeOptions,
     ask_confirmation,
-    change_command,
     check_removable,
-    propose,
+    propose_settings,
     run_reporting_errors,
+    settings_change_command,
 )
 from quorate.tools.enrolment.invite import run_invitation
 from quorate.tools.failure import CommandFailed, Exit
@@ -49,10 +49,10 @@ def node() -> None:
 @config_option
 def list_nodes(as_json: bool, config: str | None) -> int:
     """Show each node with its id, votes, addresses and state."""
-    return run_reporting_errors(lambda: show_table(_rows(config), as_json))
+    return run_reporting_errors(lambda: show_table(_node_rows(config), as_json))
 
 
-def _rows(config: str | None) -> list[dict[str, object]]:
+def _node_rows(config: str | None) -> list[dict[str, object]]:
     cluster_settings, status = load_settings_and_status(config)
     states = {} if status is None else {member.name: format_node_state(member) for member in status.nodes}
     return [
@@ -72,20 +72,20 @@ def _rows(config: str | None) -> list[dict[str, object]]:
 @click.argument("addresses", metavar="ADDRESS[,ADDRESS...]")
 @click.option("--votes", type=int, default=1, show_default=True, help="How many votes the node has.")
 @_invite_option
-@change_command
+@settings_change_command
 def add(cluster: SettingsClient, options: ChangeOptions, name: str, addresses: str, votes: int, invite: bool) -> int:
     """Add the node NAME.
 
     Give its address on each link. The command prints what to type on the new node."""
-    new_settings = change.add_node(cluster.agreed, name, addresses.split(","), votes)
-    if propose(cluster, options, new_settings, warnings=_fencing_warnings(cluster, new_settings, name)):
+    new_settings = change.add_node(cluster.shared_settings, name, addresses.split(","), votes)
+    if propose_settings(cluster, options, new_settings, warnings=_fencing_warnings(cluster, new_settings, name)):
         _invite_node(cluster, new_settings, name, invite)
     return Exit.OK
 
 
-def _fencing_warnings(cluster: SettingsClient, new_settings: Agreed, name: str) -> Iterator[str]:
+def _fencing_warnings(cluster: SettingsClient, new_settings: AgreedSettings, name: str) -> Iterator[str]:
     """Yield a warning if no fence device covers the new node, with the commands that fix it."""
-    cib = _cib(cluster)
+    cib = _fetch_cib(cluster)
     nodes = cib.section("nodes")
     assert nodes is not None
     cib_node_names = {element.get("uname") for element in nodes.iterchildren("node")}
@@ -101,16 +101,16 @@ def _fencing_warnings(cluster: SettingsClient, new_settings: Agreed, name: str) 
             )
 
 
-def _cib(cluster: SettingsClient) -> Cib:
+def _fetch_cib(cluster: SettingsClient) -> Cib:
     return Cib.parse(cluster.status().cib or b"")
 
 
-def _invite_node(cluster: SettingsClient, new_settings: Agreed, name: str, invite: bool) -> None:
+def _invite_node(cluster: SettingsClient, new_settings: AgreedSettings, name: str, invite: bool) -> None:
     """Wait for the new machine to fetch its files or, if `invite` is false, print how to invite it later."""
     if not invite:
         click.echo(f"Next: `quorate invite {name}` prints the line for the new machine.")
     else:
-        text = update_text(decode_file(cluster.path.read_bytes(), str(cluster.path)), new_settings)
+        text = update_settings_text(decode_file(cluster.path.read_bytes(), str(cluster.path)), new_settings)
         run_invitation(Settings.parse(text, str(cluster.path)), text, [name], _INVITATION_MINUTES)
 
 
@@ -118,28 +118,28 @@ def _invite_node(cluster: SettingsClient, new_settings: Agreed, name: str, invit
 @click.argument("name")
 @click.argument("addresses", metavar="[ADDRESS[,ADDRESS...]]", required=False)
 @_invite_option
-@change_command
+@settings_change_command
 def replace(cluster: SettingsClient, options: ChangeOptions, name: str, addresses: str | None, invite: bool) -> int:
     """Replace the machine of the node NAME with a new one that has an empty disk."""
-    new_settings = cluster.agreed
+    new_settings = cluster.shared_settings
     _require_node(new_settings, name)
     if name in cluster.online_nodes:
         raise CommandFailed(Exit.TEMPFAIL, f"{name} is up; stop it first: quorate stop --node {name}")
     cluster.check_replaceable(name, options.force)
     if addresses:
         new_settings = change.set_node_addresses(new_settings, name, addresses.split(","))
-    if new_settings.is_equivalent(cluster.agreed):
+    if new_settings.is_equivalent(cluster.shared_settings):
         click.echo(f"A new machine takes the place of {name}, with its name, id and addresses.")
         click.echo("The former one must never be started again: it has the cluster's key, and this name.")
         if options.dry_run or not ask_confirmation(options, f"Invite the new {name}?"):
             return Exit.OK
-    elif not propose(cluster, options, new_settings):
+    elif not propose_settings(cluster, options, new_settings):
         return Exit.OK
     _invite_node(cluster, new_settings, name, invite)
     return Exit.OK
 
 
-def _require_node(cluster_settings: Agreed, name: str) -> None:
+def _require_node(cluster_settings: AgreedSettings, name: str) -> None:
     names = [node.name for node in cluster_settings.nodes]
     if name not in names:
         raise CommandFailed(Exit.NOSUCH, f"there is no node {name}; there are {', '.join(names)}")
@@ -148,58 +148,62 @@ def _require_node(cluster_settings: Agreed, name: str) -> None:
 @node.command()
 @click.argument("name")
 @click.option("--stop", is_flag=True, help="If the node runs, move its services away and stop it first.")
-@change_command
+@settings_change_command
 def remove(cluster: SettingsClient, options: ChangeOptions, name: str, stop: bool) -> int:
     """Remove the node NAME from the cluster for good."""
-    new_settings = change.remove_node(cluster.agreed, name)
+    new_settings = change.remove_node(cluster.shared_settings, name)
     if name == cluster.settings.node:
-        others = ", ".join(node.name for node in new_settings.nodes)
-        remedy = f"type this on one that stays ({others}), or `quorate leave --forget` here"
+        remaining_nodes = ", ".join(node.name for node in new_settings.nodes)
+        remedy = f"type this on one that stays ({remaining_nodes}), or `quorate leave --forget` here"
         raise CommandFailed(Exit.USAGE, f"{name} is this very node; {remedy}")
     is_up = name in cluster.online_nodes
     if is_up and not stop:
         raise CommandFailed(Exit.TEMPFAIL, f"{name} is up; --stop empties and stops it first")
     if is_up:
         check_removable(cluster, name)
-    references = node_references(_cib(cluster), name)
-    if not propose(cluster, options, new_settings, before_change=(lambda: _stop(cluster, name)) if is_up else None):
+    references = node_references(_fetch_cib(cluster), name)
+    if not propose_settings(
+        cluster, options, new_settings, before_change=(lambda: _evacuate_and_stop(cluster, name)) if is_up else None
+    ):
         return Exit.OK
-    definite_references = [mention for mention in references if mention.is_certain]
+    definite_references = [reference for reference in references if reference.is_certain]
     if definite_references:
         click.echo(f"These still name {name}; `crm configure edit` shows them:")
-        for mention in definite_references:
-            click.echo(f"  {in_words(mention.what)} {mention.id}")
+        for reference in definite_references:
+            click.echo(f"  {in_words(reference.description)} {reference.id}")
     return Exit.OK
 
 
-def _stop(cluster: SettingsClient, name: str) -> None:
+def _evacuate_and_stop(cluster: SettingsClient, name: str) -> None:
     click.echo(f"Emptying and stopping {name} ...")
-    cluster.stop(name)
+    cluster.stop_node(name)
 
 
 @node.command()
 @click.argument("former", metavar="OLD")
 @click.argument("name", metavar="NEW")
-@change_command
+@settings_change_command
 def rename(cluster: SettingsClient, options: ChangeOptions, former: str, name: str) -> int:
     """Rename the node OLD to NEW. The node must be stopped."""
-    new_settings = change.rename_node(cluster.agreed, former, name)
+    new_settings = change.rename_node(cluster.shared_settings, former, name)
     if former in cluster.online_nodes:
         raise CommandFailed(Exit.TEMPFAIL, f"{former} is up; stop it first: quorate stop --node {former}")
-    uncertain_references = [mention for mention in node_references(_cib(cluster), former) if not mention.is_certain]
+    uncertain_references = [
+        reference for reference in node_references(_fetch_cib(cluster), former) if not reference.is_certain
+    ]
     warnings = [
-        f"{mention.id}: {in_words(mention.what)} is left as it is; see whether the node is meant"
-        for mention in uncertain_references
+        f"{reference.id}: {in_words(reference.description)} is left as it is; see whether the node is meant"
+        for reference in uncertain_references
     ]
     warnings += _lock_owner_warnings(new_settings, former, name)
-    if propose(cluster, options, new_settings, warnings=warnings):
+    if propose_settings(cluster, options, new_settings, warnings=warnings):
         click.echo(
             f"{former} is {name} from its next start on; give the machine that name, too: hostnamectl set-hostname {name}"
         )
     return Exit.OK
 
 
-def _lock_owner_warnings(new_settings: Agreed, old_name: str, name: str) -> Iterator[str]:
+def _lock_owner_warnings(new_settings: AgreedSettings, old_name: str, new_name: str) -> Iterator[str]:
     """Yield a warning for each lock service (an arbiter of the kind "lock") that knows the node by its old name.
 
     A lock service grants its lock only to the names in its own configuration file. The renamed node might first request
@@ -207,4 +211,4 @@ def _lock_owner_warnings(new_settings: Agreed, old_name: str, name: str) -> Iter
     """
     for arbiter in new_settings.arbiters:
         if arbiter.kind == "lock":
-            yield f"arbiter {arbiter.name}: its service knows the node as {old_name}; add {name} to the `owners` of this client in its file"
+            yield f"arbiter {arbiter.name}: its service knows the node as {old_name}; add {new_name} to the `owners` of this client in its file"

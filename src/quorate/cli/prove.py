@@ -1,7 +1,7 @@
 """`quorate prove [--config FILE] [--cib FILE] [-v | --json | --show CASE | --against OLD]`.
 
 The command simulates faults on a cluster's configuration. A *case* is one fault, and a *run* is one simulation of it
-with one random seed. The result is a `Proof`, with one `Verdict` (outcome) for each case. A verdict is *grave* if
+with one random seed. The result is a `Proof`, with one `FaultVerdict` (outcome) for each case. A verdict is *grave* if
 services do not recover by themselves, or run twice.
 """
 
@@ -17,14 +17,14 @@ import msgspec
 from quorate.analysis.proof import pictures
 from quorate.analysis.proof.cases import all_cases, pair_cases
 from quorate.analysis.proof.children import run_forked
-from quorate.analysis.proof.configured import guests
-from quorate.analysis.proof.inputs import Inputs, NothingToProve, read_inputs, with_cib_from_file
-from quorate.analysis.proof.proof import NO_FAULT, Proof, form_cluster, prove
+from quorate.analysis.proof.configured import guest_names_by_service
+from quorate.analysis.proof.inputs import NothingToProve, ProofInputs, read_inputs, with_cib_from_file
+from quorate.analysis.proof.proof import NO_FAULT_KEY, Proof, form_cluster, prove
 from quorate.analysis.proof.remedies import Remedy, find_remedies
 from quorate.analysis.proof.runs import CaseRun, decode_run, encode_run, simulate_case
-from quorate.analysis.proof.text import detail_message, differences, format_comparison, format_proof, format_row
+from quorate.analysis.proof.text import changed_verdicts, detail_message, format_comparison, format_proof, format_row
 from quorate.analysis.proof.times import ActionDurations
-from quorate.analysis.proof.verdicts import FaultOutcome, Verdict, store_effects
+from quorate.analysis.proof.verdicts import FaultOutcome, FaultVerdict, store_effects
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.escaping import escape_one_line
 from quorate.model.settings import SettingsError
@@ -33,7 +33,7 @@ from quorate.model.words import in_words
 EXIT_SAFE, EXIT_WARNING, EXIT_UNSAFE, EXIT_INCOMPLETE = 0, 1, 2, 3  # exit codes, the same as those of `quorate doctor`
 
 
-def exit_code(inputs: Inputs, proof: Proof) -> int:
+def exit_code(inputs: ProofInputs, proof: Proof) -> int:
     """Return the exit code for a proof.
 
     The result is unsafe if a service runs twice, or if a single fault has a grave verdict. It is also unsafe if, after
@@ -45,7 +45,7 @@ def exit_code(inputs: Inputs, proof: Proof) -> int:
         verdict.outcome is FaultOutcome.UNSAFE
         or (
             verdict.fault_count == 1
-            and (verdict.is_grave or verdict.worst_run.unfenced or verdict.worst_run.wrongly_fenced)
+            and (verdict.is_grave or verdict.worst_run.unfenced_nodes or verdict.worst_run.wrongly_fenced)
         )
         for verdict in verdicts
     ):
@@ -114,7 +114,7 @@ def command(
             proof, run, output = show_case(inputs, case)
             _write_picture(picture, lambda: pictures.draw_timeline(proof, run))
         elif old is not None:
-            return _compare(inputs, with_cib_from_file(inputs, old))
+            return _compare_configurations(inputs, with_cib_from_file(inputs, old))
         else:
             proof = prove(inputs.settings, inputs.cib, in_pairs=in_pairs, recorded_durations=inputs.recorded_durations)
             remedies = {} if in_pairs else find_remedies(inputs, proof)
@@ -143,18 +143,18 @@ def _write_picture(file: str | None, render: Callable[[], bytes]) -> None:
         raise NothingToProve(f"{file}: {error.strerror}") from None
 
 
-def _compare(new_inputs: Inputs, old_inputs: Inputs) -> int:
+def _compare_configurations(new_inputs: ProofInputs, old_inputs: ProofInputs) -> int:
     proofs = [
         prove(inputs.settings, inputs.cib, recorded_durations=inputs.recorded_durations)
         for inputs in (old_inputs, new_inputs)
     ]
     click.echo("\n".join(map(escape_one_line, format_comparison(*proofs))))
-    worse, _ = differences(*proofs)
-    if any(verdict.is_grave and verdict.fault_count == 1 for verdict in worse):
+    worsened_verdicts, _ = changed_verdicts(*proofs)
+    if any(verdict.is_grave and verdict.fault_count == 1 for verdict in worsened_verdicts):
         return EXIT_UNSAFE
     if not all(verdict.is_simulated for proof in proofs for verdict in proof.verdicts):
         return EXIT_INCOMPLETE
-    return EXIT_WARNING if worse else EXIT_SAFE
+    return EXIT_WARNING if worsened_verdicts else EXIT_SAFE
 
 
 def _report_errors(messages: Iterable[str]) -> int:
@@ -163,14 +163,14 @@ def _report_errors(messages: Iterable[str]) -> int:
     return EXIT_INCOMPLETE
 
 
-def show_case(inputs: Inputs, case: str) -> tuple[Proof, CaseRun, list[str]]:
+def show_case(inputs: ProofInputs, case: str) -> tuple[Proof, CaseRun, list[str]]:
     """Simulate one case, and return its proof, its worst run and the output lines. Raises NothingToProve for an unknown
     case.
     """
     proof = prove(
         inputs.settings,
         inputs.cib,
-        select=lambda fault: fault.id == case,
+        is_selected=lambda fault: fault.id == case,
         in_pairs="-" in case,  # the id of a pair of faults contains "-"
         recorded_durations=inputs.recorded_durations,
     )
@@ -178,14 +178,14 @@ def show_case(inputs: Inputs, case: str) -> tuple[Proof, CaseRun, list[str]]:
     if not matching_verdicts:
         raise NothingToProve(f"there is no fault {case!r} here; `quorate prove --json` lists them")
     verdict = matching_verdicts[0]
-    run = verdict.worst_run if verdict.text == NO_FAULT else _rerun_with_timeline(inputs, verdict)
+    run = verdict.worst_run if verdict.text == NO_FAULT_KEY else _rerun_with_timeline(inputs, verdict)
     return proof, run, [*_format_case(inputs, verdict, run, proof)]
 
 
-def _rerun_with_timeline(inputs: Inputs, verdict: Verdict) -> CaseRun:
+def _rerun_with_timeline(inputs: ProofInputs, verdict: FaultVerdict) -> CaseRun:
     """Simulate the worst run of a verdict again, this time recording its timeline."""
 
-    def work() -> bytes:
+    def simulate_in_child() -> bytes:
         cluster, _ = form_cluster(inputs.settings, inputs.cib, inputs.recorded_durations)
         single_faults = all_cases(cluster)
         fault = next(
@@ -193,27 +193,27 @@ def _rerun_with_timeline(inputs: Inputs, verdict: Verdict) -> CaseRun:
             for fault in (pair_cases(single_faults, cluster.nodes) if "-" in verdict.id else single_faults)
             if fault.id == verdict.id
         )
-        return encode_run(simulate_case(cluster, fault, verdict.worst_run.seed, traced=True))
+        return encode_run(simulate_case(cluster, fault, verdict.worst_run.seed, record_timeline=True))
 
-    return next(decode_run(data) for _, data in run_forked([work], 1))
+    return next(decode_run(data) for _, data in run_forked([simulate_in_child], 1))
 
 
-def _format_case(inputs: Inputs, verdict: Verdict, run: CaseRun, proof: Proof) -> Iterator[str]:
+def _format_case(inputs: ProofInputs, verdict: FaultVerdict, run: CaseRun, proof: Proof) -> Iterator[str]:
     yield format_row(verdict, proof)
     digests = f"configuration {inputs.cib.config_digest()[:12]}, settings {inputs.settings.digest()[:12]}"
     yield f"{verdict.id}, seed {run.seed}, {digests}, run {run.digest:08x}"
     width = max((len(line.source) for line in run.timeline), default=0)
     for line in run.timeline:
-        yield f"{line.ms / 1000:+8.1f} s  {line.source:<{width}}  {line.text}"
+        yield f"{line.elapsed_ms / 1000:+8.1f} s  {line.source:<{width}}  {line.text}"
 
 
-def format_json(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], exit_code: int) -> str:
+def format_json(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy], exit_code: int) -> str:
     durations = ActionDurations(inputs.cib, inputs.recorded_durations)
     return json.dumps(
         {
             "cluster": inputs.settings.cluster,
             "nodes": [node.name for node in inputs.settings.nodes],
-            "remote_nodes": [*remote_nodes(inputs.cib), *guests(inputs.cib).values()],
+            "remote_nodes": [*remote_nodes(inputs.cib), *guest_names_by_service(inputs.cib).values()],
             "exit_code": exit_code,
             "services": [
                 {"name": name, "times": "measured" if durations.is_measured(name) else "assumed"}
@@ -222,7 +222,7 @@ def format_json(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], exit_
             "faults": [_fault_to_json(verdict, proof, remedies.get(verdict.id)) for verdict in proof.verdicts],
             "store": [  # the outages of a primary that is elected through the two-node key-value store
                 {
-                    "fault": effect.fault.id,
+                    "fault": effect.verdict.id,
                     "lost": effect.lost_node,
                     "seconds": None if effect.outage_ms is None else round(effect.outage_ms / 1000, 1),
                 }
@@ -233,14 +233,15 @@ def format_json(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], exit_
             "not_simulated": list(inputs.not_simulated),
             "too_full": [node.to_dict() for node in inputs.memory_shortages],
             "powerless_devices": [
-                {"devices": list(broken.devices), "why": broken.text} for broken in inputs.broken_devices
+                {"devices": list(device_problem.devices), "why": device_problem.reason}
+                for device_problem in inputs.broken_devices
             ],
         },
         indent=2,
     )
 
 
-def _fault_to_json(verdict: Verdict, proof: Proof, remedy: Remedy | None) -> dict[str, Any]:
+def _fault_to_json(verdict: FaultVerdict, proof: Proof, remedy: Remedy | None) -> dict[str, Any]:
     return {
         "id": verdict.id,
         "fault": verdict.text,
@@ -248,10 +249,10 @@ def _fault_to_json(verdict: Verdict, proof: Proof, remedy: Remedy | None) -> dic
         "faults_at_once": verdict.fault_count,
         "verdict": verdict.outcome.name.lower().replace("_", "-") if verdict.is_simulated else "not-played",
         "seconds": round(verdict.outage_seconds, 1),
-        "services": list(verdict.services),
+        "services": list(verdict.affected_services),
         "outages": {name: round(ms / 1000, 1) for name, ms in verdict.worst_run.outage_ms.items()},
-        "fenced": sorted(verdict.worst_run.fenced),
-        "self_fenced": list(verdict.worst_run.self_fenced),
+        "fenced": sorted(verdict.worst_run.fenced_by),
+        "self_fenced": list(verdict.worst_run.self_fenced_nodes),
         "runs": verdict.run_count,
         "runs_so": verdict.outcome_count,  # how many of the runs had this verdict
         "why": in_words(detail_message(verdict, proof)),

@@ -26,7 +26,7 @@ from quorate.model.settings import Mistake, SettingsError
 from .wrapper import load_or_exit, run_and_exit
 
 EXPIRY_WARNING_DAYS = 30
-VALID_DAYS = 3650  # the validity of the certificate that `init` creates
+CERTIFICATE_VALID_DAYS = 3650  # the validity of the certificate that `init` creates
 
 
 def load_config(path: Path) -> ArbiterConfig:
@@ -83,8 +83,8 @@ def run(path: Path) -> int:
 def check(path: Path) -> int:
     """Explain what is wrong with the configuration file on this machine."""
     configuration = load_or_exit(load_config, path)
-    errors = list(_errors(configuration))
-    warnings = [] if errors else list(_warnings(configuration))
+    errors = list(_config_errors(configuration))
+    warnings = [] if errors else list(_config_warnings(configuration))
     for text in errors:
         click.echo(f"error: {path}: {text}", err=True)
     for text in warnings:
@@ -101,12 +101,12 @@ def check(path: Path) -> int:
     return 0
 
 
-def _errors(configuration: ArbiterConfig) -> Iterator[str]:
+def _config_errors(configuration: ArbiterConfig) -> Iterator[str]:
     from quorate.arbiter_servers.lock_service import server
     from quorate.arbiter_servers.lock_service.store import StoreError
 
     try:
-        server.server_context(configuration.listen)
+        server.server_tls_context(configuration.listen)
     except tls.TlsError as error:
         yield f"listen: {error}"
     if configuration.store == "etcd":
@@ -128,7 +128,7 @@ def _errors(configuration: ArbiterConfig) -> Iterator[str]:
         yield f"state_dir: {state_dir} cannot be made or written; run as its owner or choose another"
 
 
-def _warnings(configuration: ArbiterConfig) -> Iterator[str]:
+def _config_warnings(configuration: ArbiterConfig) -> Iterator[str]:
     listen = configuration.listen
     if listen.certificate and not tls.validity_problem(listen.certificate):
         problem = tls.validity_problem(listen.certificate, soon_days=EXPIRY_WARNING_DAYS)
@@ -208,7 +208,7 @@ def init(path: Path, client: str, address: str, state_dir: str, names: tuple[str
         click.echo(f"error: {path}: cannot be made: {error.strerror}", err=True)
         return ExitCode.CANTCREAT
     try:
-        SqliteStore(Path(configuration.state_dir), is_first=True).close()
+        SqliteStore(Path(configuration.state_dir), is_first_use=True).close()
     except StoreError as error:
         click.echo(f"warning: {error}", err=True)
     click.echo(f"{path}: written. {_ensure_certificate(configuration.listen, names)}", err=True)
@@ -243,11 +243,11 @@ def write_certificate(certificate: Path, key: Path, names: Sequence[str]) -> Non
     """
     from quorate.host.web.certificate import create_certificate  # the running service needs no X.509 library
 
-    pair = create_certificate(
-        "quorate-arbiter", VALID_DAYS, clock.wall(), names=names, is_authority=True
+    certificate_and_key = create_certificate(
+        "quorate-arbiter", CERTIFICATE_VALID_DAYS, clock.wall(), names=names, is_authority=True
     )  # clients also use it as their certificate authority
-    atomic_file.create(key, pair.key.encode(), 0o600)
-    atomic_file.create(certificate, pair.certificate.encode(), 0o644)
+    atomic_file.create(key, certificate_and_key.key.encode(), 0o600)
+    atomic_file.create(certificate, certificate_and_key.certificate.encode(), 0o644)
 
 
 @arbiter.command()

@@ -89,24 +89,24 @@ def run(path: Path) -> int:
 def check(path: Path) -> int:
     """Explain what is wrong with the configuration file on this machine."""
     configuration = load_or_exit(load_config, path)
-    errors = list(_errors(configuration))
+    errors = list(_config_errors(configuration))
     for text in errors:
         click.echo(f"error: {path}: {text}", err=True)
     if errors:
         return ExitCode.CONFIG
-    for text in _warnings(configuration):
+    for text in _config_warnings(configuration):
         click.echo(f"warning: {path}: {text}")
     node_count = sum(len(cluster.nodes) for cluster in configuration.clusters)
     click.echo(f"{path}: {len(configuration.clusters)} cluster(s), {node_count} nodes: can be used")
     return 0
 
 
-def _errors(configuration: WitnessConfig) -> Iterator[str]:
+def _config_errors(configuration: WitnessConfig) -> Iterator[str]:
     from quorate.arbiter_servers.lock_service import server
     from quorate.arbiter_servers.witness import power
 
     try:
-        server.server_context(configuration.listen)
+        server.server_tls_context(configuration.listen)
     except tls.TlsError as error:
         yield f"listen: {error}"
     try:
@@ -119,17 +119,17 @@ def _errors(configuration: WitnessConfig) -> Iterator[str]:
                 yield f"cluster {cluster.name}, node {node.name}, {agent}: {text}"
 
 
-def _warnings(configuration: WitnessConfig) -> Iterator[str]:
+def _config_warnings(configuration: WitnessConfig) -> Iterator[str]:
     for cluster in configuration.clusters:
-        without_device = [node.name for node in cluster.nodes if not node.power]
-        if without_device:
-            yield f"cluster {cluster.name}: no fence device for {', '.join(without_device)}: the witness cannot cut them"
+        nodes_without_device = [node.name for node in cluster.nodes if not node.power]
+        if nodes_without_device:
+            yield f"cluster {cluster.name}: no fence device for {', '.join(nodes_without_device)}: the witness cannot cut them"
 
 
 @witness.command()
 def example() -> int:
     """Print an example configuration."""
-    click.echo(config.EXAMPLE, nl=False)
+    click.echo(config.EXAMPLE_CONFIG, nl=False)
     return 0
 
 
@@ -163,8 +163,8 @@ def show(path: Path) -> int:
         try:
             entry = decode_json(line)
             timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(entry.pop("at")))
-            head = f"{timestamp} {entry.pop('cluster')} {entry.pop('what')}"
-            click.echo(escape_one_line(f"{head} " + " ".join(f"{key}={value}" for key, value in entry.items())))
+            prefix = f"{timestamp} {entry.pop('cluster')} {entry.pop('what')}"
+            click.echo(escape_one_line(f"{prefix} " + " ".join(f"{key}={value}" for key, value in entry.items())))
         except (ValueError, KeyError, AttributeError, TypeError):
             click.echo(escape_one_line(line))
     return 0

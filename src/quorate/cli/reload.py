@@ -68,7 +68,7 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
         reload_lock = ReloadLock(
             places.places(checked_settings), checked_settings, lambda text: click.echo(text, err=True)
         )
-        reload_lock.claim() if force else reload_lock.acquire(timeout_s)
+        reload_lock.force_claim() if force else reload_lock.acquire(timeout_s)
         try:
             problems = _request_reload(run_dir, reload_status.pid)
             reload_lock.wait_for_probes()

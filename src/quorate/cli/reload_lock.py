@@ -52,7 +52,7 @@ class ReloadLock:
     def __init__(self, paths: places.Places, node_settings: settings.Settings, report: Callable[[str], None]) -> None:
         self._paths, self._settings, self._report = paths, node_settings, report
         self._members = {node.name for node in node_settings.nodes}
-        self._last_objection = ""
+        self._last_wait_reason = ""
 
     def acquire(self, timeout_s: int) -> None:
         """Wait until a reload is safe, and set the claim. Other nodes then wait until `release` is called.
@@ -60,16 +60,16 @@ class ReloadLock:
         Raises TimeoutError with the reason for waiting.
         """
         deadline = clock.now() + timeout_s * SECOND
-        while objection := self._objection() or self._try_claim():
+        while wait_reason := self._wait_reason() or self._try_claim():
             if clock.now() > deadline:
-                raise TimeoutError(f"There was no good moment within {timeout_s} s: {objection}")
-            if objection != self._last_objection:
-                self._last_objection = objection
-                self._report(f"Waits: {objection}")
+                raise TimeoutError(f"There was no good moment within {timeout_s} s: {wait_reason}")
+            if wait_reason != self._last_wait_reason:
+                self._last_wait_reason = wait_reason
+                self._report(f"Waits: {wait_reason}")
             # a different delay on each node, so that two nodes do not collide again
             time.sleep(_RETRY_SECONDS + 0.1 * self._settings.node_id)
 
-    def claim(self) -> None:
+    def force_claim(self) -> None:
         """Set this node's claim, regardless of other nodes."""
         self._set_claim(str(clock.wall()))
 
@@ -92,17 +92,17 @@ class ReloadLock:
 
     def _try_claim(self) -> str:
         """Set the claim, and keep it only if no other member has one. Return the reason for failure, or "" on success."""
-        self.claim()
+        self.force_claim()
         reply = self._send_request(protocol.AttributeQuery(serial=1, name=RELOAD_ATTRIBUTE, node=""))
         if not isinstance(reply, protocol.AttributeReply):
             return "the manager of this node does not answer"
-        names = [
+        claimants = [
             value.node for value in reply.values if value.node in self._members
         ]  # members only: a remote node could otherwise block all others forever
-        if names == [self._settings.node]:
+        if claimants == [self._settings.node]:
             return ""
         self._set_claim(None)
-        other_claimants = [name for name in names if name != self._settings.node]
+        other_claimants = [name for name in claimants if name != self._settings.node]
         if not other_claimants:
             return "this node is not in the cluster"
         return (
@@ -110,24 +110,24 @@ class ReloadLock:
             f"{'; '.join(map(_release_command, other_claimants))}"
         )
 
-    def _objection(self) -> str:
+    def _wait_reason(self) -> str:
         """Return the reason why this node should not be reloaded now, or "" if there is none."""
         status = self._send_request(protocol.StatusQuery(serial=1))
         if not isinstance(status, protocol.StatusReply) or status.cib is None:
             return "this node is not in the cluster yet"
-        reload_status, old_nodes = (
+        reload_status, older_version_nodes = (
             reloading.read_status(self._paths.run),
-            [node.name for node in status.nodes if node.manager and not node.supports_handovers],
+            [node.name for node in status.nodes if node.has_manager and not node.supports_handovers],
         )
         if (
-            old_nodes
+            older_version_nodes
             and reload_status is not None
             and reload_status.engine_replaced_at
             and clock.now() < reload_status.engine_replaced_at + ENGINE_UPTIME_MIN_NS
         ):
             return (
                 "the engine of this node was started again a moment ago, "
-                f"and {' '.join(old_nodes)} runs an older version, which takes an engine "
+                f"and {' '.join(older_version_nodes)} runs an older version, which takes an engine "
                 f"for faulty if it does not run for {ENGINE_UPTIME_MIN_NS // SECOND} s"
             )
         return (
@@ -146,9 +146,9 @@ class ReloadLock:
 
     def _set_claim(self, value: str | None) -> bool:
         """Set the claim attribute, or delete it if `value` is None. Return whether that succeeded."""
-        request = f"reload-{os.urandom(8).hex()}"
+        request_key = f"reload-{os.urandom(8).hex()}"
         reply = self._send_request(
-            protocol.AttributeSet(serial=1, request=request, name=RELOAD_ATTRIBUTE, value=value, private=True)
+            protocol.AttributeSet(serial=1, request=request_key, name=RELOAD_ATTRIBUTE, value=value, private=True)
         )
         return isinstance(reply, protocol.Reply) and reply.rc == 0
 

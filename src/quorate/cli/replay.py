@@ -2,7 +2,7 @@
 
 Terms:
 - manager: a node's main daemon, a deterministic state machine that turns events into effects.
-- segment: one file of a recording. Its header (`opening`) has a saved state of the manager, from which a `Player`
+- segment: one file of a recording. Its header (`opening`) has a saved state of the manager, from which a `SegmentPlayer`
   replays the events.
 - engine: the membership and messaging layer. A *view* is one membership that it reports.
 - arbiter: a third party that helps to decide which partition may continue.
@@ -21,18 +21,18 @@ import click
 
 from quorate import __version__
 from quorate.analysis.replay import sources, terminal
-from quorate.analysis.replay.player import CheckpointError, Player, ReplayedEvent
+from quorate.analysis.replay.player import CheckpointError, ReplayedEvent, SegmentPlayer
 from quorate.analysis.replay.sources import FoundRecordings, RecordingSegment, find_recordings
 from quorate.analysis.replay.terminal import format_time_of_day, print_lines
 from quorate.base.locations import config_file
 from quorate.core import effects as fx
-from quorate.core.events import Situation
+from quorate.core.events import ClusterSituation
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state.recording import DIRECTORY
 from quorate.model.words.reports import format_report
 from quorate.tools import overview, pacemaker_commands
-from quorate.tools.client import ANSWER_SECONDS, AnswerT, raw_settings
+from quorate.tools.client import REPLY_TIMEOUT_SECONDS, AnswerT, raw_settings
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import Invocation
 
@@ -60,7 +60,7 @@ _DENIED_PERMISSIONS = {  # What a node may not do, by the name of the permission
     "write": "may not change the configuration",
     "take-over": "may not take over services",
 }
-_REASONS = {  # Why a node lacks a permission, by the manager's reason code. "It" is the node.
+_DENIAL_REASONS = {  # Why a node lacks a permission, by the manager's reason code. "It" is the node.
     "no-view": "it is in no group",  # it has no membership yet
     "not-synced": "it has not agreed with the others on a state yet",
     "votes": "too few votes",
@@ -73,7 +73,7 @@ _REASONS = {  # Why a node lacks a permission, by the manager's reason code. "It
     "epoch-not-durable": "not enough nodes have the state on their disks yet",
 }
 # Reason codes of the form "KIND:NAME,NAME". The names of the nodes or arbiters follow the text.
-_REASONS_WITH_NAMES = {"unsettled": "services may still run on", "unheard": "no answer yet from the arbiter"}
+_DENIAL_REASONS_WITH_NAMES = {"unsettled": "services may still run on", "unheard": "no answer yet from the arbiter"}
 
 
 class ReplayConnection:
@@ -82,7 +82,7 @@ class ReplayConnection:
     client = "quorate"
     user = "root"
 
-    def __init__(self, player: Player) -> None:
+    def __init__(self, player: SegmentPlayer) -> None:
         self._player = player
         self._serial = 0
 
@@ -93,50 +93,54 @@ class ReplayConnection:
         self._serial += 1
         return self._serial
 
-    def ask(self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = ANSWER_SECONDS) -> AnswerT:
+    def ask(
+        self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = REPLY_TIMEOUT_SECONDS
+    ) -> AnswerT:
         reply = self._player.ask(request)
         if not isinstance(reply, answer):
             raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, "a recording can be looked at, not changed")
         return reply
 
-    def change(self, request: protocol.Request, request_key: str, *, timeout: float = ANSWER_SECONDS) -> protocol.Reply:
+    def change(
+        self, request: protocol.Request, request_key: str, *, timeout: float = REPLY_TIMEOUT_SECONDS
+    ) -> protocol.Reply:
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, "a recording can be looked at, not changed")
 
     def close(self) -> None:
         return
 
 
-def run_command(player: Player, argv: Sequence[str]) -> tuple[int, str]:
+def run_command(player: SegmentPlayer, argv: Sequence[str]) -> tuple[int, str]:
     """Run a command such as crm_mon as if it had been typed on the node at the replayed moment. Return its exit code
     and output.
     """
-    if argv[0] not in READ_ONLY_COMMANDS or any(map(_is_active_option, argv)):
+    if argv[0] not in READ_ONLY_COMMANDS or any(map(_is_long_running_option, argv)):
         raise CommandFailed(
             Exit.USAGE, f"{' '.join(argv)!r} is not read-only; these commands are: {', '.join(READ_ONLY_COMMANDS)}"
         )
     output = io.StringIO()
-    wall = player.wall_ns / SECOND
-    call = Invocation(
+    wall_seconds = player.wall_ns / SECOND
+    invocation = Invocation(
         name=argv[0],
         args=list(argv[1:]),
         out=output,
         err=output,
         user="root",
-        wall_clock=lambda: wall,
-        wire=ReplayConnection(player),
+        wall_clock=lambda: wall_seconds,
+        manager_transport=ReplayConnection(player),
         may_run_agents=False,
     )
-    return pacemaker_commands.execute(call), output.getvalue()
+    return pacemaker_commands.execute(invocation), output.getvalue()
 
 
-def _is_active_option(argument: str) -> bool:
+def _is_long_running_option(argument: str) -> bool:
     """Return whether the argument is an option, possibly abbreviated, that runs agents on this machine or waits."""
     name = argument[2:].partition("=")[0] if argument.startswith("--") else ""
     return bool(name) and any(option.startswith(name) for option in pacemaker_commands.LONG_RUNNING_OPTIONS)
 
 
-def _format_node_state(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator[str]:
-    """Yield lines that describe what the manager knew at this moment. `steps` are the most recent events."""
+def _format_node_state(player: SegmentPlayer, recent_events: Sequence[ReplayedEvent]) -> Iterator[str]:
+    """Yield lines that describe what the manager knew at this moment. `recent_events` are the most recent events."""
     connection = ReplayConnection(player)
     reply = connection.ask(protocol.StatusQuery(serial=connection.next_serial(), cib=False), protocol.StatusReply)
     yield from overview.format_status(reply).splitlines()
@@ -146,19 +150,19 @@ def _format_node_state(player: Player, steps: Sequence[ReplayedEvent]) -> Iterat
         "",
         *run_command(player, ("crm_mon", "-1", "-r", "--include=none,resources"))[1].strip("\n").splitlines(),
     )
-    log_lines = list(_format_recent_log(player, steps))
+    log_lines = list(_format_recent_log(player, recent_events))
     if log_lines:
         yield from ("", "What it logged in the last seconds:", *log_lines[-LOG_LINES_MAX:])
 
 
-def _format_denied_permissions(situation: Situation) -> Iterator[str]:
+def _format_denied_permissions(situation: ClusterSituation) -> Iterator[str]:
     # the permissions that the node lacks, each with its reason code
-    for permission, reason in situation.rights.why:
+    for permission, reason in situation.rights.denial_reasons:
         kind, _, names = reason.partition(":")
         explanation = (
-            f"{_REASONS_WITH_NAMES[kind]} {names.replace(',', ', ')}"
-            if kind in _REASONS_WITH_NAMES
-            else _REASONS.get(reason, f"the arbiter objects: {reason}")
+            f"{_DENIAL_REASONS_WITH_NAMES[kind]} {names.replace(',', ', ')}"
+            if kind in _DENIAL_REASONS_WITH_NAMES
+            else _DENIAL_REASONS.get(reason, f"the arbiter objects: {reason}")
         )
         yield f"It {_DENIED_PERMISSIONS.get(permission, permission)}: {explanation}"
 
@@ -169,20 +173,20 @@ def _format_pending_fencings(fences: Sequence[protocol.FenceRecord]) -> Iterator
             yield f"Fencing: {fence.action} of {fence.target} by {fence.executor or 'nobody yet'} is under way; cause: {fence.cause}"
 
 
-def _format_recent_log(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator[str]:
-    for step in steps:
-        for effect in step.effects:
+def _format_recent_log(player: SegmentPlayer, recent_events: Sequence[ReplayedEvent]) -> Iterator[str]:
+    for event in recent_events:
+        for effect in event.effects:
             if (
                 isinstance(effect, fx.Report)
                 and effect.severity != "debug"
-                and step.wall_ns > player.wall_ns - LOG_WINDOW_NS
+                and event.wall_ns > player.wall_ns - LOG_WINDOW_NS
             ):
-                yield f"  {format_time_of_day(step.wall_ns)} {effect.severity}: {format_report(effect.code, effect.fields)}"
+                yield f"  {format_time_of_day(event.wall_ns)} {effect.severity}: {format_report(effect.code, effect.fields)}"
 
 
 STATE_DIR_DEFAULT = "/var/lib/quorate"
-SILENT_NS = 30 * SECOND  # a recording that ends this long before the requested moment gets a warning
-_STEPS_KEPT = 2_000
+RECORDING_GAP_WARNING_NS = 30 * SECOND  # a recording that ends this long before the requested moment gets a warning
+_RECENT_EVENTS_MAX = 2_000
 
 
 def local_recording_dir(environ: Mapping[str, str]) -> Path:
@@ -194,7 +198,7 @@ def local_recording_dir(environ: Mapping[str, str]) -> Path:
     return Path(str(settings.get("state_dir") or STATE_DIR_DEFAULT)) / DIRECTORY
 
 
-def format_replay(path: Path, at: str | None, only_node: str | None, command: str | None) -> Iterator[str]:
+def format_replay(path: Path, time_text: str | None, only_node: str | None, command: str | None) -> Iterator[str]:
     """Yield the lines of the command's output. Raises CommandFailed."""
     recordings = find_recordings(path)
     if only_node is not None and only_node not in recordings.segments_by_node:
@@ -203,16 +207,16 @@ def format_replay(path: Path, at: str | None, only_node: str | None, command: st
             f"there is no recording of {only_node}; there are: {', '.join(sorted(recordings.segments_by_node))}",
         )
     yield from (f"Left out: {problem}" for problem in recordings.problems)
-    reference, at_ns = _resolve_time(recordings, at, only_node)
-    start_ns = min(segments[0].opening.wall_ns for segments in recordings.segments_by_node.values())
+    reference_node, at_ns = _resolve_time(recordings, time_text, only_node)
+    start_ns = min(segments[0].header.wall_ns for segments in recordings.segments_by_node.values())
     if at_ns < start_ns:
         raise CommandFailed(
             Exit.NOSUCH,
             f"the recording begins at {terminal.format_date_time(start_ns)}, after {terminal.format_date_time(at_ns)}",
         )
-    yield f"{terminal.format_date_time(at_ns)} by the clock of {reference}"
+    yield f"{terminal.format_date_time(at_ns)} by the clock of {reference_node}"
     replay_results: list[bool] = []
-    for node, segment, moment_ns in _segments_at(recordings, reference, at_ns, only_node):
+    for node, segment, moment_ns in _segments_at(recordings, reference_node, at_ns, only_node):
         yield ""
         if segment is None:
             yield f"== {node}: nothing is recorded of that time"
@@ -230,7 +234,7 @@ def format_replay(path: Path, at: str | None, only_node: str | None, command: st
         )
 
 
-def _resolve_time(recordings: FoundRecordings, at: str | None, only_node: str | None) -> tuple[str, int]:
+def _resolve_time(recordings: FoundRecordings, time_text: str | None, only_node: str | None) -> tuple[str, int]:
     """Return the reference node and the moment to show, by that node's clock.
 
     Clocks may differ, so the reference is the first node whose recording covers that time.
@@ -239,28 +243,32 @@ def _resolve_time(recordings: FoundRecordings, at: str | None, only_node: str | 
         node: sources.end_time_ns(segments[-1]) for node, segments in sorted(recordings.segments_by_node.items())
     }
     latest_node = only_node or max(end_times_ns, key=lambda node: end_times_ns[node])
-    if at is None:
+    if time_text is None:
         return latest_node, end_times_ns[latest_node]
-    at_ns = terminal.parse_time_ns(at, end_times_ns[latest_node])
+    at_ns = terminal.parse_time_ns(time_text, end_times_ns[latest_node])
     covering_nodes = (
         node
         for node in end_times_ns
         if only_node in (None, node)
-        and recordings.segments_by_node[node][0].opening.wall_ns <= at_ns <= end_times_ns[node] + SECOND
+        and recordings.segments_by_node[node][0].header.wall_ns <= at_ns <= end_times_ns[node] + SECOND
     )
     return next(covering_nodes, latest_node), at_ns
 
 
 def _segments_at(
-    recordings: FoundRecordings, reference: str, at_ns: int, only_node: str | None
+    recordings: FoundRecordings, reference_node: str, at_ns: int, only_node: str | None
 ) -> Iterator[tuple[str, RecordingSegment | None, int]]:
     """Yield each node with its segment that covers a moment, and with that moment by the node's own clock."""
-    reference_segment = sources.segment_at(recordings.segments_by_node[reference], at_ns)
-    reference_messages = sources.delivery_times(reference_segment) if reference_segment is not None else {}
+    reference_segment = sources.segment_at(recordings.segments_by_node[reference_node], at_ns)
+    reference_delivery_times = sources.delivery_times(reference_segment) if reference_segment is not None else {}
     for node, segments in sorted(recordings.segments_by_node.items()):
         if only_node is not None and node != only_node:
             continue
-        moment_ns = at_ns if node == reference else at_ns + sources.clock_offset_ns(reference_messages, segments, at_ns)
+        moment_ns = (
+            at_ns
+            if node == reference_node
+            else at_ns + sources.clock_offset_ns(reference_delivery_times, segments, at_ns)
+        )
         yield node, sources.segment_at(segments, moment_ns), moment_ns
 
 
@@ -268,24 +276,24 @@ def _format_node(
     segment: RecordingSegment, until_ns: int, command: str | None, *, is_last: bool
 ) -> Generator[str, None, bool]:
     """Yield the output for one node, and return whether its recording could be replayed."""
-    opening = segment.opening
-    if opening.release != __version__:
-        yield f"== {opening.node}: recorded by release {opening.release}, replayed by {__version__}: what it would do may differ"
+    header = segment.header
+    if header.release != __version__:
+        yield f"== {header.node}: recorded by release {header.release}, replayed by {__version__}: what it would do may differ"
     try:
-        player = Player(segment)
+        player = SegmentPlayer(segment)
     except CheckpointError as error:
-        yield f"== {opening.node}: {segment.name} cannot be replayed: {error}"
+        yield f"== {header.node}: {segment.name} cannot be replayed: {error}"
         return False
-    steps: deque[ReplayedEvent] = deque(player.steps(until_ns), maxlen=_STEPS_KEPT)
-    yield f"== {opening.node} at {terminal.format_time_of_day(player.wall_ns)}: {format_exactness(player)}"
+    recent_events: deque[ReplayedEvent] = deque(player.replay_events(until_ns), maxlen=_RECENT_EVENTS_MAX)
+    yield f"== {header.node} at {terminal.format_time_of_day(player.wall_ns)}: {format_exactness(player)}"
     if player.problem:
         yield f"! {player.problem}"
-    elif is_last and until_ns - player.wall_ns > SILENT_NS:
+    elif is_last and until_ns - player.wall_ns > RECORDING_GAP_WARNING_NS:
         yield f"! nothing of it is recorded after {terminal.format_time_of_day(player.wall_ns)}: perhaps it had lost its power"
     if player.is_between_views:
         yield "! the membership is changing: the node has not agreed on a state with the others yet, so quorum and DC are not final"
     if command is None:
-        yield from _format_node_state(player, list(steps))
+        yield from _format_node_state(player, list(recent_events))
     else:
         yield from run_command(player, _split_command(command))[1].rstrip("\n").split("\n")
     return player.event_count > 0 or not player.problem
@@ -301,12 +309,10 @@ def _split_command(command: str) -> list[str]:
     return argv
 
 
-def format_exactness(player: Player) -> str:
+def format_exactness(player: SegmentPlayer) -> str:
     """Return a line that says whether the replay had the same effects as the recorded run."""
-    if player.differing_count:
-        return (
-            f"NOT EXACT: {player.differing_count} of {player.event_count} events have other effects than they had then"
-        )
+    if player.differing_event_count:
+        return f"NOT EXACT: {player.differing_event_count} of {player.event_count} events have other effects than they had then"
     return f"exact, each of {player.event_count} events has the effects that it had then"
 
 

@@ -1,6 +1,6 @@
 """`quorate set`: change an option that all nodes share.
 
-The command builds a changed copy of `cluster.agreed`, the shared part of quorate.toml, and `propose` asks the cluster
+The command builds a changed copy of `cluster.agreed`, the shared part of quorate.toml, and `propose_settings` asks the cluster
 to commit it. `options` holds the common options, such as --dry-run and --force.
 """
 
@@ -12,9 +12,9 @@ import click
 
 from quorate.model.settings import changes as change
 from quorate.model.settings.options import SETTABLE_KEY_NAMES
-from quorate.model.settings.raw import ChangeError
+from quorate.model.settings.raw import SettingsChangeError
 from quorate.tools.changes.cluster import SettingsClient
-from quorate.tools.changes.proposal import ChangeOptions, change_command, propose
+from quorate.tools.changes.proposal import ChangeOptions, propose_settings, settings_change_command
 from quorate.tools.failure import Exit
 
 
@@ -24,16 +24,16 @@ def parse_pairs(args: Sequence[str]) -> dict[str, str]:
     for arg in args:
         name, equals, value = arg.partition("=")
         if not equals or not name:
-            raise ChangeError(f"{arg!r} is not of the form NAME=VALUE")
+            raise SettingsChangeError(f"{arg!r} is not of the form NAME=VALUE")
         if name in pairs:
-            raise ChangeError(f"{name} is given twice")
+            raise SettingsChangeError(f"{name} is given twice")
         pairs[name] = value
     return pairs
 
 
 @click.command("set", help=f"Set {', '.join(SETTABLE_KEY_NAMES)}, votes.NODE, or an option of [quorum] on all nodes.")
 @click.argument("values", metavar="NAME=VALUE...", nargs=-1, required=True)
-@change_command
+@settings_change_command
 def set_options(cluster: SettingsClient, options: ChangeOptions, values: Sequence[str]) -> int:
-    propose(cluster, options, change.set_options(cluster.agreed, parse_pairs(values)))
+    propose_settings(cluster, options, change.set_options(cluster.shared_settings, parse_pairs(values)))
     return Exit.OK

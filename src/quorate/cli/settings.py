@@ -10,16 +10,16 @@ from __future__ import annotations
 import click
 import msgspec
 
-from quorate.model.settings.agreed import differences
+from quorate.model.settings.agreed import describe_differences
 from quorate.model.settings.text import format_shared_part
 from quorate.model.words import in_words
 from quorate.tools.changes.cluster import SettingsClient
 from quorate.tools.changes.proposal import (
     ChangeOptions,
     ask_confirmation,
-    change_command,
-    propose,
+    propose_settings,
     run_reporting_errors,
+    settings_change_command,
 )
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.staging import config_option
@@ -31,18 +31,18 @@ def settings(context: click.Context) -> int:
     """Show the settings that the nodes share, and compare them with each quorate.toml.
 
     If somebody has edited a quorate.toml, you can adopt or discard the edit."""
-    return run_reporting_errors(lambda: _show(None)) if context.invoked_subcommand is None else Exit.OK
+    return run_reporting_errors(lambda: _print_shared_settings(None)) if context.invoked_subcommand is None else Exit.OK
 
 
 @settings.command()
 @config_option
 def show(config: str | None) -> int:
     """Print the settings that the nodes share, in the format of quorate.toml."""
-    return run_reporting_errors(lambda: _show(config))
+    return run_reporting_errors(lambda: _print_shared_settings(config))
 
 
-def _show(config: str | None) -> int:
-    cluster_settings = SettingsClient(config).agreed
+def _print_shared_settings(config: str | None) -> int:
+    cluster_settings = SettingsClient(config).shared_settings
     click.echo(f"# agreed by all nodes, change number {cluster_settings.epoch}")
     click.echo(format_shared_part(cluster_settings), nl=False)
     return Exit.OK
@@ -52,22 +52,22 @@ def _show(config: str | None) -> int:
 @config_option
 def diff(config: str | None) -> int:
     """Show where a quorate.toml differs from the shared settings. The exit code is 1 if one differs."""
-    return run_reporting_errors(lambda: _diff(config))
+    return run_reporting_errors(lambda: _print_differences(config))
 
 
-def _diff(config: str | None) -> int:
+def _print_differences(config: str | None) -> int:
     """Print how each node's quorate.toml differs from the agreed settings, and return the exit code."""
     cluster = SettingsClient(config)
     # each node's report, which includes the settings in its own file
-    answers = cluster.query_fitness(cluster.agreed)
+    answers = cluster.check_settings_on_nodes(cluster.shared_settings)
     has_differences = False
     for name, report in answers.by_node.items():
         changes = (
             ("it cannot be used",)
-            if report.file is None
+            if report.file_settings is None
             else ()
-            if report.is_behind  # the file only has an older version of the agreed settings
-            else differences(cluster.agreed.without_bookkeeping, report.file)
+            if report.is_file_outdated  # the file only has an older version of the agreed settings
+            else describe_differences(cluster.shared_settings.without_change_state, report.file_settings)
         )
         has_differences |= bool(changes)
         for text in changes:
@@ -83,37 +83,37 @@ def _diff(config: str | None) -> int:
 
 @settings.command()
 @click.argument("node", required=False)
-@change_command
+@settings_change_command
 def adopt(cluster: SettingsClient, options: ChangeOptions, node: str | None) -> int:
     """Use the quorate.toml of NODE (default: this node) as the settings of all nodes."""
     name = node or cluster.settings.node
-    answers = cluster.query_fitness(cluster.agreed)
+    answers = cluster.check_settings_on_nodes(cluster.shared_settings)
     report = answers.by_node.get(name)
     if report is None:
         raise CommandFailed(Exit.NOSUCH, f"{name}: {answers.problems.get(name, 'there is no such node that is up')}")
-    file = report.file
-    if file is None:
+    file_settings = report.file_settings
+    if file_settings is None:
         raise CommandFailed(Exit.CONFIG, "\n".join(f"{name}: {objection}" for objection in report.objections))
-    current_settings = cluster.agreed
-    propose(
+    current_settings = cluster.shared_settings
+    propose_settings(
         cluster,
         options,
-        msgspec.structs.replace(file, epoch=current_settings.epoch, identity=current_settings.identity),
-        ignore_files=True,
+        msgspec.structs.replace(file_settings, epoch=current_settings.epoch, cluster_id=current_settings.cluster_id),
+        allow_edited_files=True,
     )
     return Exit.OK
 
 
 @settings.command()
-@change_command
+@settings_change_command
 def discard(cluster: SettingsClient, options: ChangeOptions) -> int:
     """Write the shared settings into quorate.toml on all online nodes. The old file is kept as *.old."""
-    code = _diff(str(cluster.path))
-    if code == Exit.OK:
+    exit_code = _print_differences(str(cluster.path))
+    if exit_code == Exit.OK:
         click.echo("Nothing to do: every file says what was agreed.")
         return Exit.OK
     if options.dry_run or not ask_confirmation(options, "Rewrite these files?"):
         return Exit.OK
-    cluster.write_files()
+    cluster.write_settings_files()
     click.echo("Written.")
     return Exit.OK

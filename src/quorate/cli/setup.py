@@ -15,8 +15,8 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate.tools.failure import Exit, fail
-from quorate.tools.installation import prefix
+from quorate.tools.failure import Exit, print_error_and_return
+from quorate.tools.installation import installation_prefix
 from quorate.tools.installation.accounts import create_account, missing_accounts
 from quorate.tools.installation.layout import (
     GENERATED_HEADER,
@@ -24,10 +24,10 @@ from quorate.tools.installation.layout import (
     OWN_COMMANDS,
     PACKAGE_UNIT_DIRS,
     Symlink,
-    Unit,
-    links,
+    UnitFile,
     path_in_root,
-    units,
+    required_symlinks,
+    unit_files,
 )
 from quorate.tools.node_files import write_atomically
 
@@ -48,7 +48,7 @@ class Installer(msgspec.Struct, frozen=True):
     root: Path = Path("/")
     dry_run: bool = False
 
-    def install(self, links: Iterable[Symlink], units: Iterable[Unit]) -> SetupResult:
+    def install(self, links: Iterable[Symlink], units: Iterable[UnitFile]) -> SetupResult:
         result = SetupResult()
         for link in links:
             path = path_in_root(self.root, link.path)
@@ -58,18 +58,18 @@ class Installer(msgspec.Struct, frozen=True):
                 result.conflicts.append(link.path)
             else:  # the path is free, or is a dangling link
                 result.changed_paths.append(link.path)
-                self._link(path, link.target)
+                self._create_link(path, link.target)
         for unit in units:
             self._install_unit(unit, result)
         return result
 
-    def _link(self, path: Path, target: Path) -> None:
+    def _create_link(self, path: Path, target: Path) -> None:
         if not self.dry_run:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.unlink(missing_ok=True)
             path.symlink_to(target)
 
-    def _install_unit(self, unit: Unit, result: SetupResult) -> None:
+    def _install_unit(self, unit: UnitFile, result: SetupResult) -> None:
         path = path_in_root(self.root, unit.path)
         if (
             path.exists()
@@ -86,18 +86,18 @@ class Installer(msgspec.Struct, frozen=True):
             if not self.dry_run:
                 write_atomically(path, unit.text, 0o644)
 
-    def _packaged_unit_path(self, unit: Unit) -> Path | None:
+    def _packaged_unit_path(self, unit: UnitFile) -> Path | None:
         """Return the path of a packaged unit of the same name, if there is one."""
         paths = (directory / unit.path.name for directory in PACKAGE_UNIT_DIRS)
         return next((path for path in paths if path_in_root(self.root, path).exists()), None)
 
-    def remove(self, links: Iterable[Symlink], units: Iterable[Unit]) -> SetupResult:
+    def remove(self, links: Iterable[Symlink], units: Iterable[UnitFile]) -> SetupResult:
         result = SetupResult()
-        for path, is_own in (
+        for path, is_installed_by_quorate in (
             *((link.path, _is_link_to(path_in_root(self.root, link.path), link.target)) for link in links),
             *((unit.path, _is_written_by_setup(path_in_root(self.root, unit.path))) for unit in units),
         ):
-            if is_own:
+            if is_installed_by_quorate:
                 result.changed_paths.append(path)
                 if not self.dry_run:
                     path_in_root(self.root, path).unlink()
@@ -140,30 +140,30 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
 
     You need it after an installation with pip, pipx or uv. It starts nothing, and does not change files of other programs."""
     try:
-        install_prefix = prefix()
+        install_prefix = installation_prefix()
         if not remove and not (prefix_in_root := path_in_root(root, install_prefix)).joinpath("share/quorate").is_dir():
-            return fail(
+            return print_error_and_return(
                 Exit.ERROR,
                 f"{prefix_in_root}: quorate is not installed there; install it first, because this only links it",
             )
-        symlinks, services = links(install_prefix, root), units(install_prefix, root)
-        if remove and not dry_run and (running_service := _running_service(services, root)):
-            return fail(
+        symlinks, systemd_units = required_symlinks(install_prefix, root), unit_files(install_prefix, root)
+        if remove and not dry_run and (running_service := _running_service(systemd_units, root)):
+            return print_error_and_return(
                 Exit.ERROR,
                 f"{running_service} runs, and nothing was removed: stop it first, with `systemctl stop {running_service}`",
             )
         installer = Installer(root=root.absolute(), dry_run=dry_run)
         if not dry_run and _is_read_only(root, symlinks, remove):
-            return fail(Exit.ERROR, READ_ONLY_MESSAGE.format(program=install_prefix / "bin/quorate"))
-        result = installer.remove(symlinks, services) if remove else installer.install(symlinks, services)
+            return print_error_and_return(Exit.ERROR, READ_ONLY_MESSAGE.format(program=install_prefix / "bin/quorate"))
+        result = installer.remove(symlinks, systemd_units) if remove else installer.install(symlinks, systemd_units)
         if any(path.parent == LOCAL_UNIT_DIR for path in result.changed_paths) and not dry_run:
             _reload_systemd(root)
         accounts_to_create = [] if remove else missing_accounts(root)
     except PermissionError as error:
         message = f"{error.filename}: cannot be changed by this user; run it as root (`--dry-run` needs no privileges)"
-        return fail(Exit.INSUFFICIENT_PRIV, message)
+        return print_error_and_return(Exit.INSUFFICIENT_PRIV, message)
     except (OSError, subprocess.CalledProcessError) as error:
-        return fail(Exit.ERROR, f"{error}")
+        return print_error_and_return(Exit.ERROR, f"{error}")
     for account in accounts_to_create:
         if not dry_run and (problem := create_account(account, root)):
             click.echo(
@@ -171,11 +171,11 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
                 err=True,
             )
         elif not quiet:
-            click.echo(f"{'would make' if dry_run else 'made'} in {account.file}: {account.name}")
+            click.echo(f"{'would make' if dry_run else 'made'} in {account.account_file}: {account.name}")
     if not quiet:
         _print_changes(result, install_prefix, dry_run, remove)
     _print_conflicts(result, install_prefix, root)
-    if not remove and services and str(install_prefix).startswith(_HOME_PREFIXES):
+    if not remove and systemd_units and str(install_prefix).startswith(_HOME_PREFIXES):
         click.echo(
             f"warning: {install_prefix} is in a home directory, where the lock service and the witness cannot read it, because they run as "
             "users of their own; for them, install into /opt (pipx: PIPX_HOME=/opt/pipx; uv: UV_TOOL_DIR=/opt/uv)",
@@ -257,11 +257,11 @@ def _owners_by_rpm(paths: list[Path], root: Path) -> dict[Path, str]:
     return {path: f"the package {name}" for path, name in zip(paths, lines, strict=True) if " " not in name}
 
 
-def _running_service(services: Iterable[Unit], root: Path) -> str:
+def _running_service(systemd_units: Iterable[UnitFile], root: Path) -> str:
     """Return the name of one of the units that is running, or ""."""
     if root != Path("/") or not os.path.isdir("/run/systemd/system"):
         return ""
-    names = {unit.path.stem for unit in services} or set(OWN_COMMANDS)
+    names = {unit.path.stem for unit in systemd_units} or set(OWN_COMMANDS)
     active_names = (
         name
         for name in sorted(names)

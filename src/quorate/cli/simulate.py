@@ -9,11 +9,11 @@ import gc
 
 import click
 
-DAILY = "--daily"
-LIFE = "--life"
-SERVICES = "--services"
-STORAGE = "--storage"
-STORE = "--store"
+DAILY_OPTION = "--daily"
+LIFE_OPTION = "--life"
+SERVICES_OPTION = "--services"
+STORAGE_OPTION = "--storage"
+STORE_OPTION = "--store"
 
 
 @click.command(
@@ -25,28 +25,28 @@ def simulate(arguments: tuple[str, ...]) -> None:
     """Run simulated clusters with random faults, in virtual time. The same seed gives the same run."""
     # This saves a tenth of the run time: a simulated cluster has many objects, and few of them are in reference cycles.
     gc.set_threshold(50_000, 20, 50)
-    if DAILY in arguments:
+    if DAILY_OPTION in arguments:
         from quorate.analysis.shell import run_crm
         from quorate.simulation.campaigns.daily import campaign as daily
         from quorate.simulation.campaigns.daily.mutants import BUGS
 
-        raise SystemExit(daily.main([argument for argument in arguments if argument != DAILY], run_crm, BUGS))
-    if LIFE in arguments:
+        raise SystemExit(daily.main([argument for argument in arguments if argument != DAILY_OPTION], run_crm, BUGS))
+    if LIFE_OPTION in arguments:
         from quorate.simulation.campaigns.life import campaign as life
 
-        raise SystemExit(life.main([argument for argument in arguments if argument != LIFE]))
-    if SERVICES in arguments:
+        raise SystemExit(life.main([argument for argument in arguments if argument != LIFE_OPTION]))
+    if SERVICES_OPTION in arguments:
         from quorate.simulation.campaigns.watching import campaign as services
 
-        raise SystemExit(services.main([argument for argument in arguments if argument != SERVICES]))
-    if STORAGE in arguments:
+        raise SystemExit(services.main([argument for argument in arguments if argument != SERVICES_OPTION]))
+    if STORAGE_OPTION in arguments:
         from quorate.simulation.campaigns.storage import campaign as storage
 
-        raise SystemExit(storage.main([argument for argument in arguments if argument != STORAGE]))
-    if STORE in arguments:
+        raise SystemExit(storage.main([argument for argument in arguments if argument != STORAGE_OPTION]))
+    if STORE_OPTION in arguments:
         from quorate.simulation.campaigns.store import campaign as store
 
-        raise SystemExit(store.main([argument for argument in arguments if argument != STORE]))
+        raise SystemExit(store.main([argument for argument in arguments if argument != STORE_OPTION]))
     from quorate.simulation.campaigns.random_faults import command
 
     raise SystemExit(command.main(list(arguments)))

@@ -9,25 +9,25 @@ import click
 
 from quorate.model.messages import protocol
 from quorate.tools.failure import CommandFailed
-from quorate.tools.invocation import from_process
+from quorate.tools.invocation import invocation_from_process
 from quorate.tools.overview import format_json, format_status, query_status
-from quorate.tools.terminal import ALARM, GREEN, RED, YELLOW, colourize, make_colour_rule
+from quorate.tools.terminal import BOLD_RED, GREEN, RED, YELLOW, colourize, make_colour_rule
 
 COLOURS = (
-    make_colour_rule(r"^!! .*", ALARM),
-    make_colour_rule(r"^Quorum: +(NO,.*)", ALARM),
-    make_colour_rule(r"^(?:DC|Rights): +(none)$", ALARM),
+    make_colour_rule(r"^!! .*", BOLD_RED),
+    make_colour_rule(r"^Quorum: +(NO,.*)", BOLD_RED),
+    make_colour_rule(r"^(?:DC|Rights): +(none)$", BOLD_RED),
     make_colour_rule(r"^Links: +(.*); see", RED),
     make_colour_rule(r"^ +\d+  \S+ +(absent|up, manager absent)  votes", RED),
     make_colour_rule(r"^ +\d+  \S+ +(member, joining)  votes", YELLOW),
     make_colour_rule(r"^ +\d+  \S+ +(member)  votes", GREEN),
-    make_colour_rule(r"  (DOWN)$", ALARM),  # in the output of `quorate links`
+    make_colour_rule(r"  (DOWN)$", BOLD_RED),  # in the output of `quorate links`
     make_colour_rule(r"  (up)$", GREEN),
 )
 
 
-def colorize(text: str) -> str:
-    return colourize(text, COLOURS) if from_process("quorate", []).uses_colour else text
+def colour_if_enabled(text: str) -> str:
+    return colourize(text, COLOURS) if invocation_from_process("quorate", []).uses_colour else text
 
 
 def fetch_status(*, cib: bool = False) -> protocol.StatusReply:
@@ -43,5 +43,5 @@ def fetch_status(*, cib: bool = False) -> protocol.StatusReply:
 def status(as_data: bool) -> None:
     """Show the members of the cluster, the quorum, and what this node may do."""
     reply = fetch_status(cib=True)
-    click.echo(format_json(reply) if as_data else colorize(format_status(reply)), nl=False)
+    click.echo(format_json(reply) if as_data else colour_if_enabled(format_status(reply)), nl=False)
     sys.exit(0 if reply.quorate and all(link.up for link in reply.links) else 1)

@@ -52,7 +52,9 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
         if not confirm_stop(paths.manager_socket, node_settings, node or node_settings.node, force, timeout_s):
             click.echo("nothing was done; to stop all the same: quorate stop --force", err=True)
             return ExitCode.UNSAFE
-        reply = ask(paths.manager_socket, protocol.Shutdown(serial=1, request=_request_id(), node=node), timeout_s)
+        reply = ask(
+            paths.manager_socket, protocol.ShutdownRequest(serial=1, request=_request_id(), node=node), timeout_s
+        )
     except (places.PlaceError, settings.SettingsError) as error:
         click.echo(str(error), err=True)
         return ExitCode.CONFIG
@@ -86,20 +88,20 @@ def confirm_stop(
     if not isinstance(status, protocol.StatusReply) or status.cib is None:
         return True  # the manager is exiting, or has nothing to lose yet
     cib = Cib.parse(status.cib)
-    cost = impact_of_leaving(cib, status, node_settings, [node], clock.wall())
-    if cost.arbiters:
-        from .arbiters import find_problems
+    impact = impact_of_leaving(cib, status, node_settings, [node], clock.wall())
+    if impact.needed_arbiters:
+        from .arbiters import find_arbiter_problems
 
-        cost = impact_of_leaving(
-            cib, status, node_settings, [node], clock.wall(), silent_arbiters=find_problems(node_settings)
+        impact = impact_of_leaving(
+            cib, status, node_settings, [node], clock.wall(), silent_arbiters=find_arbiter_problems(node_settings)
         )
-    if cost.is_harmless:
-        if cost.arbiters:
-            click.echo(f"note: {in_words(cost.message)}", err=True)
+    if impact.is_harmless:
+        if impact.needed_arbiters:
+            click.echo(f"note: {in_words(impact.message)}", err=True)
         return True
     if not force and sys.stdin.isatty():
-        return click.confirm(f"{in_words(cost.message)}; go on", err=True)
-    click.echo(f"warning: {in_words(cost.message)}", err=True)
+        return click.confirm(f"{in_words(impact.message)}; go on", err=True)
+    click.echo(f"warning: {in_words(impact.message)}", err=True)
     return force
 
 

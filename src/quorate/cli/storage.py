@@ -13,18 +13,24 @@ from typing import TYPE_CHECKING
 
 import click
 
-from quorate.model.storage_sets import Share
+from quorate.model.storage_sets import NfsShare
 from quorate.tools.backends import open_backend
 from quorate.tools.commands import resources
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.monitor.storage_sets import CacheMode, SetLocation, SetState, VolumePath, storage_set_states
-from quorate.tools.staging import echo
+from quorate.tools.monitor.storage_sets import (
+    CacheMode,
+    StorageSetLocation,
+    StorageSetState,
+    VolumePath,
+    storage_set_states,
+)
+from quorate.tools.staging import print_lines
 from quorate.tools.storage import arguments
 from quorate.tools.storage.create import create_set as create_set
-from quorate.tools.storage.give_back import give_back as give_sets_back
+from quorate.tools.storage.give_back import give_back as give_back_sets
 
 from . import storage_changes
-from .storage_changes import HELP_SETTINGS, current_invocation, reports_failures
+from .storage_changes import HELP_SETTINGS, current_invocation, with_error_reporting
 
 if TYPE_CHECKING:
     _Choice = click.Choice[str]
@@ -45,29 +51,29 @@ _CACHE_DESCRIPTIONS = {
 }
 
 
-def format_status(set_states: Sequence[SetState]) -> list[str]:
+def format_status(set_states: Sequence[StorageSetState]) -> list[str]:
     if not set_states:
         return ["There is no storage set; `quorate storage create --help` says how to make one"]
     width = max(len(state.storage_set.name) for state in set_states)
     return [line for state in set_states for line in _format_set(state, width)]
 
 
-def _format_set(state: SetState, width: int) -> list[str]:
+def _format_set(state: StorageSetState, width: int) -> list[str]:
     """Return the status lines of one set. `width` is the width of the name column."""
     indent = " " * (width + 2)
     details = [
         f"{volume}: {_format_paths(paths, volume in state.uncertain_volumes)}" for volume, paths in state.paths.items()
     ]
     details += [f"{share.name}: {_format_share(share, state)}" for share in state.storage_set.shares]
-    details += [f"port {port}: {_format_links(links)}" for port, links in state.ports.items()]
-    details.append(_CACHE_DESCRIPTIONS[state.cache].format(state.storage_set.journal))
+    details += [f"port {port}: {_format_port_states(links)}" for port, links in state.port_links.items()]
+    details.append(_CACHE_DESCRIPTIONS[state.cache_mode].format(state.storage_set.journal))
     details += [f"! {state.degraded_reason}"] if state.degraded_reason else []
-    if state.location is SetLocation.AWAY:
+    if state.location is StorageSetLocation.FAILED_OVER:
         details.append(f"give it back: quorate storage give-back {state.storage_set.name}")
     return [f"{state.storage_set.name:<{width}}  {state.location_text}", *(f"{indent}{line}" for line in details)]
 
 
-def _format_share(share: Share, state: SetState) -> str:
+def _format_share(share: NfsShare, state: StorageSetState) -> str:
     stopped_resources = state.missing_resources[share.name]
     if stopped_resources:
         return f"no client reaches the files, because {stopped_resources[0]} does not run; see why: quorate explain {stopped_resources[0]}"
@@ -76,9 +82,9 @@ def _format_share(share: Share, state: SetState) -> str:
     return f"clients ({share.clients or 'all'}) reach the files in {share.directory}"
 
 
-def _format_paths(paths: Sequence[VolumePath], is_unsure: bool) -> str:
+def _format_paths(paths: Sequence[VolumePath], is_uncertain: bool) -> str:
     """Describe the controllers through which clients reach an iSCSI volume."""
-    if is_unsure:
+    if is_uncertain:
         return "not known whether clients reach it"
     if not paths:
         return "no client reaches it"
@@ -90,16 +96,16 @@ def _format_path(path: VolumePath) -> str:
     return f"{path.node} ({remark})" if remark else path.node
 
 
-def _format_links(links: Mapping[str, bool | None]) -> str:
+def _format_port_states(is_up_by_node: Mapping[str, bool | None]) -> str:
     labels = {True: "up", False: "DOWN", None: "not known"}
-    return ", ".join(f"{labels[link]} on {node}" for node, link in links.items())
+    return ", ".join(f"{labels[is_up]} on {node}" for node, is_up in is_up_by_node.items())
 
 
 def _path_as_json(path: VolumePath) -> dict[str, object]:
     return {"node": path.node, "best": path.is_direct, "worry": path.degraded_reason or None}
 
 
-def status_as_json(set_states: Sequence[SetState]) -> dict[str, object]:
+def status_as_json(set_states: Sequence[StorageSetState]) -> dict[str, object]:
     """Return the document that `quorate storage status --json` prints."""
     return {
         "sets": [
@@ -108,13 +114,13 @@ def status_as_json(set_states: Sequence[SetState]) -> dict[str, object]:
                 "resource": state.storage_set.resource,
                 "state": state.location.value,
                 "node": state.node or None,
-                "home": state.storage_set.home or None,
+                "home": state.storage_set.home_node or None,
                 "said": state.location_text,
                 "disks": list(state.storage_set.disks),
                 "journal": state.storage_set.journal or None,
-                "cache": state.cache.value,
+                "cache": state.cache_mode.value,
                 "worry": state.degraded_reason or None,
-                "ports": {port: dict(links) for port, links in state.ports.items()},
+                "ports": {port: dict(links) for port, links in state.port_links.items()},
                 "unsure": sorted(state.uncertain_volumes),
                 "volumes": {name: [_path_as_json(path) for path in paths] for name, paths in state.paths.items()},
                 "files": {
@@ -195,7 +201,7 @@ for subcommand in storage_changes.COMMANDS:
 )
 @click.option("--dry-run", is_flag=True, help="Only show what would change.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask.")
-@reports_failures
+@with_error_reporting
 def create(
     name: str,
     disks: tuple[str, ...],
@@ -221,7 +227,7 @@ def create(
     if export_type is arguments.ExportProtocol.DRBD:
         warning = "moves of such a set were never tested while somebody writes to it; test them before you rely on it"
         click.echo(f"warning: --export drbd is no longer offered: {warning}", err=True)
-    request = arguments.SetRequest(
+    request = arguments.CreateSetRequest(
         name=arguments.parse_set_name(name),
         disks=arguments.parse_disks(disks),
         volumes=arguments.parse_volumes(volumes),
@@ -239,19 +245,19 @@ def create(
 
 @storage.command(context_settings=HELP_SETTINGS)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@reports_failures
+@with_error_reporting
 def status(as_json: bool) -> int:
     """Show each set: where it runs, its home controller, its ports, its exports and its write cache."""
-    call = current_invocation()
-    backend = open_backend(call)
+    invocation = current_invocation()
+    backend = open_backend(invocation)
     try:
-        set_states = storage_set_states(resources.load_working_set(backend, call.now()))
+        set_states = storage_set_states(resources.load_working_set(backend, invocation.now()))
     finally:
         backend.close()
     if as_json:
         click.echo(json.dumps(status_as_json(set_states), indent=2))
     else:
-        echo(format_status(set_states))
+        print_lines(format_status(set_states))
     return Exit.OK
 
 
@@ -264,7 +270,7 @@ def status(as_json: bool) -> int:
     help="Give back all sets that do not run on their home controller, one after the other.",
 )
 @click.option("--dry-run", is_flag=True, help="Only check, and show what would change.")
-@reports_failures
+@with_error_reporting
 def give_back(name: str | None, everything: bool, dry_run: bool) -> int:
     """Move SET back to its home controller.
 
@@ -273,9 +279,9 @@ def give_back(name: str | None, everything: bool, dry_run: bool) -> int:
     """
     if (name is None) == (not everything):
         raise CommandFailed(Exit.USAGE, "name one set, or all with --all; `quorate storage status` shows them")
-    call = current_invocation()
-    backend = open_backend(call)
+    invocation = current_invocation()
+    backend = open_backend(invocation)
     try:
-        return give_sets_back(backend, name, call.now, dry_run=dry_run)
+        return give_back_sets(backend, name, invocation.now, dry_run=dry_run)
     finally:
         backend.close()

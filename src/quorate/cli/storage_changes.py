@@ -23,14 +23,14 @@ from quorate.tools.backends import Backend, open_backend
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.difference import format_difference
 from quorate.tools.history.restore import preview_actions
-from quorate.tools.invocation import Invocation, from_process
-from quorate.tools.monitor.storage_sets import SetState
+from quorate.tools.invocation import Invocation, invocation_from_process
+from quorate.tools.monitor.storage_sets import StorageSetState
 from quorate.tools.shell.session import Session
-from quorate.tools.staging import echo, show_change
+from quorate.tools.staging import print_lines, show_change
 from quorate.tools.storage import access, disks, layout, renaming, volumes
 from quorate.tools.storage.arguments import parse_volumes, refusal_error
-from quorate.tools.storage.create import check_names
-from quorate.tools.storage.devices import Devices
+from quorate.tools.storage.create import check_volume_names
+from quorate.tools.storage.devices import LocalDevices
 from quorate.tools.storage.removal import remove_resources, with_dependents
 from quorate.tools.storage.steps import find_set_state, require_local_set, run_steps
 
@@ -41,7 +41,7 @@ HELP_SETTINGS = {"help_option_names": ["-h", "--help"]}
 _P = ParamSpec("_P")
 
 
-def reports_failures(command: Callable[_P, int]) -> Callable[_P, int]:
+def with_error_reporting(command: Callable[_P, int]) -> Callable[_P, int]:
     """Decorate a command so that a CommandFailed is printed to stderr and becomes its exit code.
 
     Each reason gets its own `error:` line.
@@ -60,7 +60,7 @@ def reports_failures(command: Callable[_P, int]) -> Callable[_P, int]:
 
 
 def current_invocation() -> Invocation:
-    return from_process("quorate", sys.argv[1:])
+    return invocation_from_process("quorate", sys.argv[1:])
 
 
 _dry_run_option = click.option("--dry-run", is_flag=True, help="Only show what would be done.")
@@ -68,18 +68,18 @@ _yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask.")
 
 
 @contextmanager
-def _backend(call: Invocation) -> Iterator[Backend]:
-    backend = open_backend(call)
+def _opened_backend(invocation: Invocation) -> Iterator[Backend]:
+    backend = open_backend(invocation)
     try:
         yield backend
     finally:
         backend.close()
 
 
-def _local_set_state(call: Invocation, name: str) -> SetState:
+def _local_set_state(invocation: Invocation, name: str) -> StorageSetState:
     """Return the state of a set, which must be running on this controller. Raises CommandFailed."""
-    with _backend(call) as backend:
-        return require_local_set(backend, name, call.now())
+    with _opened_backend(invocation) as backend:
+        return require_local_set(backend, name, invocation.now())
 
 
 @click.command(context_settings=HELP_SETTINGS)
@@ -88,14 +88,16 @@ def _local_set_state(call: Invocation, name: str) -> SetState:
 @click.argument("new", metavar="NEW-DISK")
 @_dry_run_option
 @_yes_option
-@reports_failures
+@with_error_reporting
 def replace(name: str, old: str, new: str, dry_run: bool, yes: bool) -> int:
     """Replace OLD-DISK with NEW-DISK.
 
     If OLD-DISK still works, it stays in use until its data is copied. Run this on the controller that serves SET.
     """
-    call = current_invocation()
-    steps, final_notes = disks.plan_replacement(_local_set_state(call, name), old, new, Devices(), call.environ)
+    invocation = current_invocation()
+    steps, final_notes = disks.plan_replacement(
+        _local_set_state(invocation, name), old, new, LocalDevices(), invocation.environ
+    )
     return run_steps(steps, final_notes, dry_run=dry_run, yes=yes)
 
 
@@ -104,11 +106,11 @@ def replace(name: str, old: str, new: str, dry_run: bool, yes: bool) -> int:
 @click.argument("new", metavar="DISK")
 @_dry_run_option
 @_yes_option
-@reports_failures
+@with_error_reporting
 def spare(name: str, new: str, dry_run: bool, yes: bool) -> int:
     """Add DISK to SET as a spare, which takes the place of a disk that fails."""
-    call = current_invocation()
-    steps, final_notes = disks.plan_spare(_local_set_state(call, name), new, Devices(), call.environ)
+    invocation = current_invocation()
+    steps, final_notes = disks.plan_spare(_local_set_state(invocation, name), new, LocalDevices(), invocation.environ)
     return run_steps(steps, final_notes, dry_run=dry_run, yes=yes)
 
 
@@ -117,7 +119,7 @@ def spare(name: str, new: str, dry_run: bool, yes: bool) -> int:
 @click.argument("new", metavar="[DISK...]", nargs=-1)
 @_dry_run_option
 @_yes_option
-@reports_failures
+@with_error_reporting
 def grow(name: str, new: tuple[str, ...], dry_run: bool, yes: bool) -> int:
     """Make SET larger by one or more disks.
 
@@ -126,8 +128,8 @@ def grow(name: str, new: tuple[str, ...], dry_run: bool, yes: bool) -> int:
     If the command was interrupted, or SET has moved, run it again without DISK on the controller that serves SET. It
     finishes the remaining steps.
     """
-    call = current_invocation()
-    steps, final_notes = disks.plan_growth(_local_set_state(call, name), new, Devices(), call.environ)
+    invocation = current_invocation()
+    steps, final_notes = disks.plan_growth(_local_set_state(invocation, name), new, LocalDevices(), invocation.environ)
     return run_steps(
         steps,
         final_notes,
@@ -143,11 +145,11 @@ def grow(name: str, new: tuple[str, ...], dry_run: bool, yes: bool) -> int:
 @click.argument("size", metavar="[+]SIZE")
 @_dry_run_option
 @_yes_option
-@reports_failures
+@with_error_reporting
 def extend(name: str, volume: str, size: str, dry_run: bool, yes: bool) -> int:
     """Extend VOLUME to SIZE, or by +SIZE. Clients can work meanwhile."""
-    call = current_invocation()
-    steps, final_notes = volumes.plan_extension(_local_set_state(call, name), volume, size, Devices())
+    invocation = current_invocation()
+    steps, final_notes = volumes.plan_volume_extension(_local_set_state(invocation, name), volume, size, LocalDevices())
     return run_steps(steps, final_notes, dry_run=dry_run, yes=yes)
 
 
@@ -156,28 +158,31 @@ def extend(name: str, volume: str, size: str, dry_run: bool, yes: bool) -> int:
 @click.argument("volume", metavar="NAME[:SIZE]")
 @_dry_run_option
 @_yes_option
-@reports_failures
+@with_error_reporting
 def add_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
     """Add a volume to SET, and export it by iSCSI or NFS like the existing ones.
 
     With NFS, clients pause for a few seconds. A volume that was removed with `remove-volume` comes back with its data.
     """
-    call = current_invocation()
-    state, (new_volume,) = _local_set_state(call, name), parse_volumes([volume])
-    steps = volumes.plan_creation(state, new_volume, Devices())
-    session = Session(call)
+    invocation = current_invocation()
+    state, (new_volume,) = _local_set_state(invocation, name), parse_volumes([volume])
+    steps = volumes.plan_volume_creation(state, new_volume, LocalDevices())
+    session = Session(invocation)
 
     def commit() -> None:
         if not state.storage_set.shares:
             access.copy_password(
-                call, staged, state.storage_set.volumes[0].front, f"front-{state.storage_set.name}-{new_volume.name}"
+                invocation,
+                staged_cib,
+                state.storage_set.volumes[0].export_resource,
+                f"front-{state.storage_set.name}-{new_volume.name}",
             )
-        staged.commit()
+        staged_cib.commit()
 
     try:
-        staged = session.staged  # a working copy of the CIB, whose changes take effect at `commit`
-        check_names(
-            storage_of(staged.original.root),
+        staged_cib = session.staged  # a working copy of the CIB, whose changes take effect at `commit`
+        check_volume_names(
+            storage_of(staged_cib.original.root),
             state.storage_set.name,
             [new_volume.name],
             is_iscsi=not state.storage_set.shares,
@@ -185,21 +190,23 @@ def add_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
         if state.storage_set.shares:
             steps += (
                 volumes.plan_file_system(
-                    state, new_volume, volumes.file_system_type(staged, state.storage_set.shares[-1])
+                    state, new_volume, volumes.file_system_type(staged_cib, state.storage_set.shares[-1])
                 )
                 if steps
                 else []
             )
-            volumes.stage_nfs_volume(staged, state, new_volume)
+            volumes.stage_nfs_volume(staged_cib, state, new_volume)
             final_notes = f"Clients mount it as {layout.mount_point(state.storage_set.name, new_volume.name)}."
         else:
-            sibling_export = staged.cib.find_id(state.storage_set.volumes[0].front)
+            sibling_export = staged_cib.cib.find_id(state.storage_set.volumes[0].export_resource)
             assert sibling_export is not None
-            nodes = [node.get("uname", "") for node in staged.configuration.iterfind("nodes/node")]
+            nodes = [node.get("uname", "") for node in staged_cib.configuration.iterfind("nodes/node")]
             for line in volumes.iscsi_export_definition(state, new_volume, sibling_export, nodes):
-                staged.create(line)
+                staged_cib.create(line)
             final_notes = f"Clients find the volume at both controllers as {state.storage_set.name}-{iscsi_name(new_volume.name)}."
-        show_change(format_difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
+        show_change(
+            format_difference(staged_cib.original, staged_cib.cib), preview_actions(staged_cib.cib, invocation.now())
+        )
         return run_steps(steps, [final_notes], dry_run=dry_run, yes=yes, commit=commit)
     finally:
         session.close()
@@ -210,12 +217,12 @@ def add_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
 @click.argument("volume", metavar="VOLUME")
 @_dry_run_option
 @_yes_option
-@reports_failures
+@with_error_reporting
 def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
     """Stop exporting VOLUME to clients. Its data stays on SET."""
-    call = current_invocation()
-    with _backend(call) as backend:
-        state = find_set_state(backend, name, call.now())
+    invocation = current_invocation()
+    with _opened_backend(invocation) as backend:
+        state = find_set_state(backend, name, invocation.now())
     final_notes = [
         f"The data is still there. To bring it back: quorate storage add-volume {state.storage_set.name} {volume}",
         f"To delete it permanently, on the controller that serves {state.storage_set.name}: "
@@ -223,7 +230,7 @@ def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
     ]
     if share := next((share for share in state.storage_set.shares if share.name == volume), None):
         names, extra_change = volumes.plan_nfs_removal(state, share)
-        return remove_resources(call, names, final_notes, dry_run=dry_run, yes=yes, extra_change=extra_change)
+        return remove_resources(invocation, names, final_notes, dry_run=dry_run, yes=yes, extra_change=extra_change)
     iscsi_volume = next((candidate for candidate in state.storage_set.volumes if candidate.name == volume), None)
     if iscsi_volume is None:
         raise refusal_error(
@@ -233,7 +240,9 @@ def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
         raise refusal_error(
             f"{volume} is the last volume of {state.storage_set.name}: remove the set, quorate storage delete {state.storage_set.name}"
         )
-    return remove_resources(call, [iscsi_volume.clone or iscsi_volume.front], final_notes, dry_run=dry_run, yes=yes)
+    return remove_resources(
+        invocation, [iscsi_volume.clone or iscsi_volume.export_resource], final_notes, dry_run=dry_run, yes=yes
+    )
 
 
 @click.command(context_settings=HELP_SETTINGS)
@@ -247,7 +256,7 @@ def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
 )
 @_dry_run_option
 @_yes_option
-@reports_failures
+@with_error_reporting
 def clients(name: str, chosen: tuple[str, ...], everybody: bool, dry_run: bool, yes: bool) -> int:
     """Allow only these clients to use the volumes of SET, or show which clients are allowed.
 
@@ -255,13 +264,13 @@ def clients(name: str, chosen: tuple[str, ...], everybody: bool, dry_run: bool, 
     one network, such as 10.0.1.0/24. Clients that stay on the list keep working. With iSCSI, the others lose their
     connections at once. With NFS, all clients pause for a few seconds.
     """
-    call = current_invocation()
-    with _backend(call) as backend:
-        state = find_set_state(backend, name, call.now())
+    invocation = current_invocation()
+    with _opened_backend(invocation) as backend:
+        state = find_set_state(backend, name, invocation.now())
     if not chosen and not everybody:
-        echo(access.format_access(state))
+        print_lines(access.format_access(state))
         return 0
-    return access.set_allowed_clients(call, state, () if everybody else chosen, dry_run=dry_run, yes=yes)
+    return access.set_allowed_clients(invocation, state, () if everybody else chosen, dry_run=dry_run, yes=yes)
 
 
 @click.command(context_settings=HELP_SETTINGS)
@@ -270,7 +279,7 @@ def clients(name: str, chosen: tuple[str, ...], everybody: bool, dry_run: bool, 
 @click.option("--none", "nobody", is_flag=True, help="Clients need no password any more.")
 @_dry_run_option
 @_yes_option
-@reports_failures
+@with_error_reporting
 def password(name: str, user: str | None, nobody: bool, dry_run: bool, yes: bool) -> int:
     """Let clients log in to the iSCSI volumes of SET as USER, with a password (CHAP).
 
@@ -279,10 +288,10 @@ def password(name: str, user: str | None, nobody: bool, dry_run: bool, yes: bool
     """
     if (not user) == (not nobody):
         raise refusal_error("give the user's name, or --none for no password")
-    call = current_invocation()
-    with _backend(call) as backend:
-        state = find_set_state(backend, name, call.now())
-    return access.set_chap_credentials(call, state, user or "", dry_run=dry_run, yes=yes)
+    invocation = current_invocation()
+    with _opened_backend(invocation) as backend:
+        state = find_set_state(backend, name, invocation.now())
+    return access.set_chap_credentials(invocation, state, user or "", dry_run=dry_run, yes=yes)
 
 
 @click.command(context_settings=HELP_SETTINGS)
@@ -290,37 +299,39 @@ def password(name: str, user: str | None, nobody: bool, dry_run: bool, yes: bool
 @click.argument("new", metavar="NEW-NAME")
 @_dry_run_option
 @_yes_option
-@reports_failures
+@with_error_reporting
 def rename(name: str, new: str, dry_run: bool, yes: bool) -> int:
     """Give SET another name, such as md12. Its RAID, its volume group and its resources are renamed too.
 
     The set stops and starts again, so clients pause for a few seconds. They continue with the names and addresses that
     they know. Run this on the controller that serves SET.
     """
-    call = current_invocation()
-    return renaming.rename_set(call, _local_set_state(call, name), new, Devices(), dry_run=dry_run, yes=yes)
+    invocation = current_invocation()
+    return renaming.rename_set(
+        invocation, _local_set_state(invocation, name), new, LocalDevices(), dry_run=dry_run, yes=yes
+    )
 
 
 @click.command(context_settings=HELP_SETTINGS)
 @click.argument("name", metavar="SET")
 @_dry_run_option
 @_yes_option
-@reports_failures
+@with_error_reporting
 def delete(name: str, dry_run: bool, yes: bool) -> int:
     """Stop SET and remove it from the configuration. Its data stays on the disks.
 
     The set comes back if you create it with the same disks and volumes.
     """
-    call = current_invocation()
-    with _backend(call) as backend:
-        state, root = find_set_state(backend, name, call.now()), backend.cib().root
+    invocation = current_invocation()
+    with _opened_backend(invocation) as backend:
+        state, root = find_set_state(backend, name, invocation.now()), backend.cib().root
     volumes.check_can_stop(state)
     final_notes = [
         "The data is still on the disks. The set comes back if you create it with the same disks and volumes.",
         f"To erase it permanently: mdadm --zero-superblock {' '.join(state.storage_set.disks)}",
     ]
     return remove_resources(
-        call, with_dependents(root, state.storage_set.resource), final_notes, dry_run=dry_run, yes=yes
+        invocation, with_dependents(root, state.storage_set.resource), final_notes, dry_run=dry_run, yes=yes
     )
 
 

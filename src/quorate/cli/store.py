@@ -16,14 +16,14 @@ from quorate.model.settings import Settings
 from quorate.model.store import requests
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.monitor.formatting import format_count
-from quorate.tools.node_files import has_exited, read_settings
-from quorate.tools.staging import config_option, report_errors
+from quorate.tools.node_files import has_stack_exited, read_settings
+from quorate.tools.staging import config_option, with_error_reporting
 from quorate.tools.store import backups, patroni
 from quorate.tools.store.client import StoreConnection, format_refusal, reply_error
 
 _HELP_SETTINGS = {"help_option_names": ["-h", "--help"]}
-RELEASE_SECONDS = 15.0  # how long `leave` waits for the other node to continue alone
-ACCEPT_SECONDS = 15.0  # how long `accept-loss` waits for the decision to reach the disk
+LEAVE_TIMEOUT_SECONDS = 15.0  # how long `leave` waits for the other node to continue alone
+ACCEPT_LOSS_TIMEOUT_SECONDS = 15.0  # how long `accept-loss` waits for the decision to reach the disk
 
 
 @click.group(context_settings=_HELP_SETTINGS)
@@ -34,15 +34,15 @@ def store() -> None:
 @store.command(context_settings=_HELP_SETTINGS)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.option("--patroni", "for_patroni", is_flag=True, help="Print the lines that patroni.yml needs.")
-@report_errors
+@with_error_reporting
 def status(as_json: bool, for_patroni: bool) -> int:
     """Show whether the store works, and why not. Exit code 0: values can be changed; 75: not now."""
     if for_patroni:
-        return patroni.show_config()
+        return patroni.show_patroni_config()
     with StoreConnection(os.environ) as connection:
         state = connection.query_state()
         problem = (
-            format_refusal(requests.Unavailable(state.why, about=state.other, because=state.because))
+            format_refusal(requests.UnavailableReply(state.why, subject=state.other, because=state.because))
             if state.why  # `why` is the reason why the store accepts no changes; "" if it does
             else ""
         )
@@ -54,8 +54,8 @@ def status(as_json: bool, for_patroni: bool) -> int:
             f"works on {state.node} and {state.other}" if state.mode == "both" else f"works on {state.node} alone"
         )
         click.echo(f"The store {'does not accept changes: ' + problem if problem else mode_text}")
-        keys = f"{format_count(state.keys, 'key')}, {state.claims} of them by quorate claim"
-        click.echo(f"{keys}; {format_count(state.leases, 'lease')}; revision {state.revision}")
+        key_summary = f"{format_count(state.keys, 'key')}, {state.claims} of them by quorate claim"
+        click.echo(f"{key_summary}; {format_count(state.leases, 'lease')}; revision {state.revision}")
         for path in state.kept:  # files with values that the store has set aside
             click.echo(
                 f"Values that do not count any more are in {path}. Look whether something is missing, then delete it"
@@ -65,7 +65,7 @@ def status(as_json: bool, for_patroni: bool) -> int:
 
 @store.command(context_settings=_HELP_SETTINGS)
 @click.argument("file")
-@report_errors
+@with_error_reporting
 def backup(file: str) -> int:
     """Write the values of the store into FILE ("-": standard output), as JSON.
 
@@ -84,7 +84,7 @@ def backup(file: str) -> int:
 @store.command(context_settings=_HELP_SETTINGS)
 @click.argument("file", type=click.Path(path_type=Path))
 @config_option
-@report_errors
+@with_error_reporting
 def restore(file: Path, config: str | None) -> int:
     """Restore the values in FILE, written by `quorate store backup`, atomically on both nodes.
 
@@ -96,14 +96,14 @@ def restore(file: Path, config: str | None) -> int:
         data, _ = backups.create_backup(connection, time.time())
         previous_backup = state_dir / f"store-before-{int(time.time())}.json"
         backups.write_backup_file(previous_backup, data)
-        backups.restore(connection, values)
+        backups.restore_values(connection, values)
     click.echo(f"{format_count(len(values), 'key')} restored from {file}. The previous values are in {previous_backup}")
     return 0
 
 
 @store.command(name="accept-loss", context_settings=_HELP_SETTINGS)
 @click.argument("node")
-@report_errors
+@with_error_reporting
 def accept_loss(node: str) -> int:
     """Open the store with the values of this node, although NODE may have had newer ones.
 
@@ -112,11 +112,11 @@ def accept_loss(node: str) -> int:
     """
     with StoreConnection(os.environ) as connection:
         start_time = time.clock_gettime(time.CLOCK_BOOTTIME)
-        old_state = connection.ask(requests.Accept(node))
+        old_state = connection.send_request(requests.AcceptLossRequest(node))
         if not isinstance(old_state, requests.StoreState):
             raise reply_error(old_state)
         while connection.query_state().generation == old_state.generation:  # wait until the decision is on the disk
-            if time.clock_gettime(time.CLOCK_BOOTTIME) - start_time > ACCEPT_SECONDS:
+            if time.clock_gettime(time.CLOCK_BOOTTIME) - start_time > ACCEPT_LOSS_TIMEOUT_SECONDS:
                 click.echo("The decision is not on the disk of this node yet. See: quorate store status", err=True)
                 return Exit.TEMPFAIL
             time.sleep(0.1)
@@ -125,7 +125,7 @@ def accept_loss(node: str) -> int:
 
 
 @store.command(context_settings=_HELP_SETTINGS)
-@report_errors
+@with_error_reporting
 def leave() -> int:
     """Take this node out of the store, so that the other node continues alone. Do this before another node replaces
     this one in [store], and before this node is downgraded to an older release of quorate.
@@ -133,7 +133,7 @@ def leave() -> int:
     with StoreConnection(os.environ) as connection:
         start_time = time.clock_gettime(time.CLOCK_BOOTTIME)
         while True:
-            state = connection.ask(requests.Part())  # the request to leave the store
+            state = connection.send_request(requests.LeaveStoreRequest())  # the request to leave the store
             if not isinstance(state, requests.StoreState):
                 raise reply_error(state)
             if state.is_released:  # the other node continues alone
@@ -141,7 +141,7 @@ def leave() -> int:
                     f"{state.other} goes on alone. Now remove {state.node} from [store] in quorate.toml on all nodes"
                 )
                 return 0
-            if time.clock_gettime(time.CLOCK_BOOTTIME) - start_time > RELEASE_SECONDS:
+            if time.clock_gettime(time.CLOCK_BOOTTIME) - start_time > LEAVE_TIMEOUT_SECONDS:
                 click.echo(
                     f"This node has left the store, but {state.other} does not go on yet. On {state.other}: quorate store status",
                     err=True,
@@ -152,7 +152,7 @@ def leave() -> int:
 
 @store.command(context_settings=_HELP_SETTINGS)
 @config_option
-@report_errors
+@with_error_reporting
 def forget(config: str | None) -> int:
     """Move the store's files on this node aside, so that it starts with the values of the other node.
 
@@ -179,7 +179,7 @@ def _move_files_aside(settings: Settings) -> str:
 
     Raises CommandFailed while quorate is running, because the store would keep writing to the files.
     """
-    if not has_exited(settings):
+    if not has_stack_exited(settings):
         raise CommandFailed(Exit.UNSAFE, "quorate runs on this node. First: quorate stop")
     directory = Path(settings.state_dir) / STORE_DIRECTORY
     new_path = directory.with_name(f"{STORE_DIRECTORY}.forgotten-{int(time.time())}")

@@ -36,7 +36,7 @@ def takeover(said: tuple[str, str], force: bool, config: str | None) -> int:  # 
     does not replace fencing or an arbiter: they must still allow the failover.
     """
     decision, node = said
-    request = protocol.TakeoverAsked(
+    request = protocol.FailoverDecisionRequest(
         serial=1,
         request=f"takeover-{os.urandom(8).hex()}",
         node=node,

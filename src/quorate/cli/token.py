@@ -12,12 +12,12 @@ import click
 from quorate.host.web.access import random_token, token_hash
 from quorate.model.messages import peer_requests
 from quorate.model.secrets import Secret
-from quorate.model.state.console import DAY, TOKEN_NAME, TOKENS_RESOURCE, Scope, Token, tokens_of
+from quorate.model.state.console import DAY, TOKEN_NAME_PATTERN, TOKENS_RESOURCE, ApiToken, TokenScope, tokens_of
 from quorate.model.untrusted import decode_msgpack
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.peer_requests import ask_peers
 
-from .console import check_user, distribute_secret, reporting_errors
+from .console import distribute_secret, require_local_user, with_config_and_error_handling
 
 TOKEN_PREFIX = "qc_"
 
@@ -34,34 +34,38 @@ def token() -> None:
 @click.argument("name")
 @click.option("--user", required=True, help="The program has the permissions of this user.")
 @click.option(
-    "--scope", type=click.Choice(get_args(Scope)), default="read", show_default=True, help="Allow no more than this."
+    "--scope",
+    type=click.Choice(get_args(TokenScope)),
+    default="read",
+    show_default=True,
+    help="Allow no more than this.",
 )
 @click.option(
     "--days", type=click.IntRange(1, DAYS_MAX), default=90, show_default=True, help="For how long the token is valid."
 )
-@reporting_errors
-def create(name: str, user: str, scope: Scope, days: int) -> int:
+@with_config_and_error_handling
+def create(name: str, user: str, scope: TokenScope, days: int) -> int:
     """Create the token NAME and print it. It cannot be shown again.
 
     Programs send it as `Authorization: Bearer TOKEN`. The cluster keeps only a hash."""
-    if not TOKEN_NAME.fullmatch(name):
+    if not TOKEN_NAME_PATTERN.fullmatch(name):
         raise CommandFailed(
             Exit.USAGE, f"{name!r} cannot be the name of a token: up to 63 letters, digits, _ and - are allowed"
         )
-    check_user(user)
-    now = time.time_ns()
-    if any(stored_token.name == name and stored_token.expires_at > now // 10**9 for stored_token in _fetch_tokens()):
+    require_local_user(user)
+    now_ns = time.time_ns()
+    if any(stored_token.name == name and stored_token.expires_at > now_ns // 10**9 for stored_token in _fetch_tokens()):
         raise CommandFailed(
             Exit.EXISTS, f"There is a token {name} already; revoke it first: quorate token revoke {name}"
         )
-    text = random_token(TOKEN_PREFIX)
-    new_token = Token(
+    token_text = random_token(TOKEN_PREFIX)
+    new_token = ApiToken(
         name=name,
         user=user,
         scope=scope,
-        sha256=token_hash(text),
-        created_at=now // 10**9,
-        expires_at=now // 10**9 + days * DAY,
+        sha256=token_hash(token_text),
+        created_at=now_ns // 10**9,
+        expires_at=now_ns // 10**9 + days * DAY,
     )
     try:
         distribute_secret(new_token.to_secret(0))
@@ -73,12 +77,12 @@ def create(name: str, user: str, scope: Scope, days: int) -> int:
         f"The token {name}, for {days} day{'s' if days > 1 else ''}. Keep it now: it is not shown again.", err=True
     )
     sys.stderr.flush()
-    click.echo(text)
+    click.echo(token_text)
     return 0
 
 
 @token.command("list")
-@reporting_errors
+@with_config_and_error_handling
 def list_() -> int:
     """List the tokens: name, user, scope, and the day on which each expires."""
     now = time.time()
@@ -93,7 +97,7 @@ def list_() -> int:
 
 @token.command()
 @click.argument("name")
-@reporting_errors
+@with_config_and_error_handling
 def revoke(name: str) -> int:
     """Revoke the token NAME, on all nodes."""
     names = [stored_token.name for stored_token in _fetch_tokens()]
@@ -106,16 +110,16 @@ def revoke(name: str) -> int:
     return 0
 
 
-def _fetch_tokens() -> tuple[Token, ...]:
+def _fetch_tokens() -> tuple[ApiToken, ...]:
     # A request with an empty list of recipients is sent only to learn the local node's name.
-    node = ask_peers(os.environ, peer_requests.AllSecrets(), ()).node
-    answer = ask_peers(os.environ, peer_requests.AllSecrets(), (node,)).answers[node]
+    node = ask_peers(os.environ, peer_requests.ListSecretsRequest(), ()).node
+    answer = ask_peers(os.environ, peer_requests.ListSecretsRequest(), (node,)).answers[node]
     if answer.problem:
         raise CommandFailed(Exit.ERROR, answer.problem)
     return tokens_of(decode_msgpack(answer.data, list[Secret]))
 
 
-def _is_stored(new_token: Token) -> bool:
+def _is_stored(new_token: ApiToken) -> bool:
     try:
         return any(stored_token.sha256 == new_token.sha256 for stored_token in _fetch_tokens())
     except CommandFailed:

@@ -22,7 +22,7 @@ import click
 from msgspec.structs import replace
 
 from quorate.analysis.update.cluster import UpdateClient
-from quorate.core.update.status_text import cause_of, format_status
+from quorate.core.update.status_text import format_status, last_stop_cause
 from quorate.host import clock
 from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_nodes
@@ -30,22 +30,22 @@ from quorate.model.escaping import escape_one_line
 from quorate.model.ids import SECOND
 from quorate.model.node_names import canonical_name
 from quorate.model.settings import SettingsError
-from quorate.model.update import PAUSED_STEPS, Options, Reboot, Turn, UpdateRun, UpdateStep
+from quorate.model.update import PAUSED_STEPS, NodeUpdateTurn, RebootPolicy, UpdateOptions, UpdateRun, UpdateStep
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.staging import ask_confirmation
 
 if TYPE_CHECKING:
     from quorate.analysis.update.plan import UpdatePlan
-    from quorate.analysis.update.predicted import Prediction
+    from quorate.analysis.update.predicted import UpdatePrediction
 
 # exit codes: nothing was done; the run has stopped; the run is still in progress
 EXIT_REFUSED, EXIT_STOPPED, EXIT_STILL_RUNNING = 1, 2, 3
 # the interval between status queries; the interval between checks while a replica may be catching up
-POLL_SECONDS, CATCH_UP_SECONDS = 0.5, 5.0
+POLL_SECONDS, CATCH_UP_POLL_SECONDS = 0.5, 5.0
 WINDOW_MINUTES_MIN = 10
 _HELP_SETTINGS = {"help_option_names": ["-h", "--help"]}
-_DEFAULTS = Options()
+_DEFAULT_OPTIONS = UpdateOptions()
 _P = ParamSpec("_P")
 
 
@@ -107,7 +107,7 @@ def _echo(lines: Iterable[str]) -> None:
 @click.option(
     "--reboot",
     type=click.Choice(["never", "when-needed", "always"]),
-    default=_DEFAULTS.reboot,
+    default=_DEFAULT_OPTIONS.reboot,
     show_default=True,
     help="Whether a node reboots after its packages are installed.",
 )
@@ -137,7 +137,7 @@ def _echo(lines: Iterable[str]) -> None:
     "--timeout",
     "timeout_s",
     type=click.IntRange(10, 86_400),
-    default=_DEFAULTS.timeout_s,
+    default=_DEFAULT_OPTIONS.timeout_s,
     show_default=True,
     metavar="SECONDS",
     help="How long a step may take. To install and to reboot is one step.",
@@ -146,7 +146,7 @@ def _echo(lines: Iterable[str]) -> None:
     "--watch",
     "watch_s",
     type=click.IntRange(0, 86_400),
-    default=_DEFAULTS.watch_s,
+    default=_DEFAULT_OPTIONS.watch_s,
     show_default=True,
     metavar="SECONDS",
     help="How long services must run on a patched node before the next one follows.",
@@ -162,7 +162,7 @@ def _echo(lines: Iterable[str]) -> None:
 def update(
     context: click.Context,
     only_plans: bool,
-    reboot: Reboot,
+    reboot: RebootPolicy,
     only: tuple[str, ...],
     between: tuple[int, int] | None,
     hold_after: int | None,
@@ -188,18 +188,20 @@ def update(
                 f"options of a new update do not go with `{context.invoked_subcommand}`: a run keeps those that it has"
             )
         return 0
-    options = Options(
+    options = UpdateOptions(
         reboot=reboot,
-        program=program,
-        check=check,
+        install_command=program,
+        check_command=check,
         window=between,
-        hold_after=hold_after or 0,
+        pause_after_nodes=hold_after or 0,
         timeout_s=timeout_s,
         watch_s=watch_s,
-        may_stop=may_stop,
+        stoppable_primitives=may_stop,
         checks_readiness=not without_drill,
     )
-    return _run_update(options, only, only_plans=only_plans, waits=not no_wait, is_verbose=verbose, yes=yes)
+    return _run_update(
+        options, only, is_plan_only=only_plans, should_wait=not no_wait, is_verbose=verbose, skip_confirmation=yes
+    )
 
 
 def _raise_interrupt(signal_number: int, frame: object) -> None:
@@ -209,21 +211,21 @@ def _raise_interrupt(signal_number: int, frame: object) -> None:
 @_with_cluster
 def _run_update(
     cluster: UpdateClient,
-    options: Options,
-    only: tuple[str, ...],
+    options: UpdateOptions,
+    selected_nodes: tuple[str, ...],
     *,
-    only_plans: bool,
-    waits: bool,
+    is_plan_only: bool,
+    should_wait: bool,
     is_verbose: bool,
-    yes: bool,
+    skip_confirmation: bool,
 ) -> int:
     cluster.settings()  # This call and the next are made only for the errors that they raise.
-    cluster.updates()
+    cluster.query_updates()
     status, cib = cluster.status_and_cib()
     node_names = [*(node.name for node in status.nodes), *remote_nodes(cib)]
     turns = tuple(
-        Turn(node=canonical_name(name, node_names))
-        for name in [name for argument in only for name in argument.split(",")] or node_names
+        NodeUpdateTurn(node=canonical_name(name, node_names))
+        for name in [name for argument in selected_nodes for name in argument.split(",")] or node_names
     )
     run_id = secrets.token_hex(6)
     for signal_number in (signal.SIGTERM, signal.SIGHUP):
@@ -234,9 +236,9 @@ def _run_update(
     has_started = False
     try:
         plan = _make_and_show_plan(cluster, run_id, is_verbose)
-        if plan is None or only_plans or not plan.turns_with_work:
+        if plan is None or is_plan_only or not plan.turns_with_work:
             return EXIT_REFUSED if plan is None else 0
-        if not yes and not ask_confirmation("Begin", "Nothing was installed or moved"):
+        if not skip_confirmation and not ask_confirmation("Begin", "Nothing was installed or moved"):
             return EXIT_REFUSED
         cluster.request_change("begin", run_id, plan.turns)
         has_started = True
@@ -246,20 +248,25 @@ def _run_update(
     finally:
         if not has_started:
             _abandon_plan(cluster, run_id)
-    return _follow_run(cluster, run_id) if waits else _detach()
+    return _follow_run(cluster, run_id) if should_wait else _detach()
 
 
-def _expand_may_stop(options: Options, cib: Cib) -> Options:
-    """Replace each group in `may_stop` with its primitives. Raises CommandFailed for an unknown name."""
+def _expand_may_stop(options: UpdateOptions, cib: Cib) -> UpdateOptions:
+    """Replace each group in `stoppable_primitives` with its primitives. Raises CommandFailed for an unknown name."""
     from quorate.analysis.drill.services import find_services
 
-    services = find_services(cib, int(time.time()), options.may_stop) if options.may_stop else ()
-    return replace(options, may_stop=tuple(part for service in services for part in service.parts))
+    services = (
+        find_services(cib, int(time.time()), options.stoppable_primitives) if options.stoppable_primitives else ()
+    )
+    return replace(
+        options,
+        stoppable_primitives=tuple(primitive_id for service in services for primitive_id in service.primitive_ids),
+    )
 
 
 def _abandon_plan(cluster: UpdateClient, run_id: str) -> None:
     try:
-        if (current_run := cluster.updates().run) is not None and current_run.id == run_id:
+        if (current_run := cluster.query_updates().run) is not None and current_run.id == run_id:
             cluster.request_change("abandon", run_id)
     except CommandFailed as failure:
         click.echo(
@@ -275,16 +282,20 @@ def _make_and_show_plan(cluster: UpdateClient, run_id: str, is_verbose: bool) ->
     from quorate.analysis.update.plan import make_plan, readiness_problems
 
     click.echo("Asking the nodes what they would install ...")
-    while (run := cluster.updates().run) is not None and run.id == run_id and run.step is UpdateStep.SURVEYING:
+    while (run := cluster.query_updates().run) is not None and run.id == run_id and run.step is UpdateStep.SURVEYING:
         time.sleep(POLL_SECONDS)
     if run is None or run.id != run_id or run.step is not UpdateStep.PLANNED:
         return _refuse(
-            [in_words(cause_of(run)) if run is not None and run.id == run_id else "somebody has abandoned this update"]
+            [
+                in_words(last_stop_cause(run))
+                if run is not None and run.id == run_id
+                else "somebody has abandoned this update"
+            ]
         )
     surveys = {
         node: result.survey
-        for node, result in cluster.order_results().items()
-        if result.survey is not None and result.key.startswith(run_id)
+        for node, result in cluster.query_updater_results().items()
+        if result.survey is not None and result.order_key.startswith(run_id)
     }
     if missing_nodes := [turn.node for turn in run.turns if turn.node not in surveys]:
         return _refuse([f"{' and '.join(missing_nodes)} has left the cluster meanwhile; begin again"])
@@ -305,15 +316,15 @@ def _make_and_show_plan(cluster: UpdateClient, run_id: str, is_verbose: bool) ->
     return _refuse(objections) if objections else plan
 
 
-def _prediction(plan: UpdatePlan) -> Prediction:
+def _prediction(plan: UpdatePlan) -> UpdatePrediction:
     from quorate.analysis.proof.inputs import NothingToProve, read_inputs
-    from quorate.analysis.update.predicted import Prediction, predict_update
+    from quorate.analysis.update.predicted import UpdatePrediction, predict_update
 
     click.echo("Simulating the run ...")
     try:
         return predict_update(read_inputs(None, None), plan, int(time.time()))
     except (NothingToProve, SettingsError) as error:
-        return Prediction(problem=f"the cluster cannot be simulated: {error}")
+        return UpdatePrediction(problem=f"the cluster cannot be simulated: {error}")
 
 
 def _refuse(reasons: Iterable[str]) -> UpdatePlan | None:
@@ -341,7 +352,7 @@ def _follow_run(cluster: UpdateClient, run_id: str) -> int:
     try:
         while True:
             try:
-                updates = cluster.updates()
+                updates = cluster.query_updates()
             except CommandFailed as failure:
                 if failure.code not in (Exit.DISCONNECT, Exit.TIMEOUT):
                     raise
@@ -392,14 +403,18 @@ def status(cluster: UpdateClient, waits: bool, is_json: bool) -> int:
 
     if waits and is_json:
         raise click.UsageError("--wait prints lines for people; with --json ask again and again")
-    updates = cluster.updates()
+    updates = cluster.query_updates()
     run = updates.run or next(reversed(updates.finished_runs), None)
     if is_json:
         click.echo(json.dumps(text.to_json_values(updates.run, updates.finished_runs), indent=2))
     elif waits and updates.run is not None:
         return _follow_run(cluster, updates.run.id)
     else:
-        _echo([f"{updates.rebooting.node} reboots, as its system has asked"] if updates.rebooting is not None else [])
+        _echo(
+            [f"{updates.reboot_permit.node} reboots, as its system has asked"]
+            if updates.reboot_permit is not None
+            else []
+        )
         _echo(
             text.format_run(run)
             if run is not None
@@ -416,7 +431,7 @@ def resume(cluster: UpdateClient, no_wait: bool) -> int:
 
     A node that had a problem checks for packages again, and repeats all steps.
     """
-    run = cluster.updates().run
+    run = cluster.query_updates().run
     cluster.request_change("resume", run.id if run is not None else "")
     return _detach() if no_wait or run is None else _follow_run(cluster, run.id)
 
@@ -431,7 +446,7 @@ def abandon(cluster: UpdateClient) -> int:
     from quorate.analysis.update import text
 
     cluster.request_change("abandon")
-    updates = cluster.updates()
+    updates = cluster.query_updates()
     if updates.run is not None:
         click.echo(f"The update ends when {updates.run.node} is back; `quorate update status --wait` follows it")
         return EXIT_STILL_RUNNING
@@ -439,7 +454,7 @@ def abandon(cluster: UpdateClient) -> int:
     last_run = next(reversed(updates.finished_runs), None)
     _echo(
         text.format_turns(last_run)
-        if last_run is not None and last_run.step is UpdateStep.ABANDONED and time.time() - last_run.step_at < 60
+        if last_run is not None and last_run.step is UpdateStep.ABANDONED and time.time() - last_run.step_began_at < 60
         else ()
     )
     return 0
@@ -460,7 +475,7 @@ def look(cluster: UpdateClient, what: str, node: str) -> int:
 
     reply, cib = cluster.status_and_cib()
     run = reply.updates.run if reply.updates is not None else None
-    options = run.options if run is not None else _DEFAULTS
+    options = run.options if run is not None else _DEFAULT_OPTIONS
     is_member = any(member.name == node for member in reply.nodes)
     # a remote node has no quorate.toml and no peer RPC service
     settings = cluster.settings() if is_member else None
@@ -470,21 +485,28 @@ def look(cluster: UpdateClient, what: str, node: str) -> int:
         may_be_catching_up = run is not None and any(turn.ended_at for turn in run.turns)
         deadline = clock.now() + (options.timeout_s // 2 * SECOND if may_be_catching_up else 0)
         while problem := in_words(
-            objection_to_leaving(cib, reply, settings, node, int(time.time()), options.may_stop, unavailable_arbiters)
+            objection_to_leaving(
+                cib, reply, settings, node, int(time.time()), options.stoppable_primitives, unavailable_arbiters
+            )
         ):
             if clock.now() >= deadline:
                 break
-            time.sleep(CATCH_UP_SECONDS)
+            time.sleep(CATCH_UP_POLL_SECONDS)
             reply, cib = cluster.status_and_cib()
             # stop waiting if the run has moved on or ended
-            if run is None or reply.updates is None or reply.updates.run is None or reply.updates.run.key != run.key:
+            if (
+                run is None
+                or reply.updates is None
+                or reply.updates.run is None
+                or reply.updates.run.order_key != run.order_key
+            ):
                 break
     else:
         unchecked_lines: list[str] = []
-        is_drilled = settings is not None and options.checks_readiness
+        checks_readiness = settings is not None and options.checks_readiness
         problem = (
             next(readiness_problems(cluster.environ, reply, cib, node, report=unchecked_lines.append), "")
-            if is_drilled
+            if checks_readiness
             else ""
         )
         if unchecked_lines and not problem:  # the updater uses the last lines of a failure's output as the reason

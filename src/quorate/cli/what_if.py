@@ -1,7 +1,7 @@
 """`quorate what-if`: re-enact a recorded incident in the simulator with another setting, and compare the outcomes.
 
 The incident is read from a node's recording as a list of events (`Fact`). Those that came from outside the cluster
-software form the `Script` that the simulator executes.
+software form the `IncidentScript` that the simulator executes.
 """
 
 from __future__ import annotations
@@ -13,19 +13,19 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate.analysis.replay.player import CheckpointError, Player
+from quorate.analysis.replay.player import CheckpointError, SegmentPlayer
 from quorate.analysis.replay.sources import find_recordings, segment_at
 from quorate.analysis.replay.terminal import format_date_time, print_lines
 from quorate.analysis.whatif import changes
 from quorate.analysis.whatif.reenactment import FOREVER_NS, AssumedDurations, ReenactmentError, reenact
-from quorate.analysis.whatif.script import ExternalEventKind, Script, build_script
+from quorate.analysis.whatif.script import ExternalEventKind, IncidentScript, build_script
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.state import durations
-from quorate.model.state.durations import ActionStats, Durations
+from quorate.model.state.durations import ActionStats, DurationsByAction
 from quorate.simulation.services import primitive_id
 from quorate.tools.doctor import stored
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.history.incidents.availability import Interruption, interruptions
+from quorate.tools.history.incidents.availability import Interruption, find_interruptions
 from quorate.tools.history.incidents.entries import Fact, FactKind
 
 from .explain import LAST, select_incident
@@ -62,17 +62,17 @@ def outcome_from_facts(facts: Sequence[Fact], interruptions: Iterable[Interrupti
         failed_actions=frozenset(
             (fact.operation, primitive_id(fact.resource), fact.node)
             for fact in facts
-            if fact.kind is FactKind.FAILED and fact.operation != "monitor" and not fact.is_device
+            if fact.kind is FactKind.ACTION_FAILED and fact.operation != "monitor" and not fact.is_device
         ),
         final_nodes=final_nodes,
         outages_ns=outages,
     )
 
 
-def differences(real: IncidentOutcome, simulated: IncidentOutcome) -> Iterator[str]:
+def outcome_differences(real: IncidentOutcome, simulated: IncidentOutcome) -> Iterator[str]:
     """Describe the differences between the real outcome and the simulated one."""
     if real.fenced_nodes != simulated.fenced_nodes:
-        yield f"{_format_subject(real.fenced_nodes)} fenced, and in the simulator {_format_subject(simulated.fenced_nodes)}"
+        yield f"{_format_nodes_with_verb(real.fenced_nodes)} fenced, and in the simulator {_format_nodes_with_verb(simulated.fenced_nodes)}"
     for operation, resource, node in sorted(real.failed_actions ^ simulated.failed_actions):
         qualifier = (
             "only in the simulator"
@@ -86,7 +86,7 @@ def differences(real: IncidentOutcome, simulated: IncidentOutcome) -> Iterator[s
             yield f"{resource} {_format_placement(real_node)}, and in the simulator it {_format_placement(simulated_node)}"
 
 
-def _format_subject(nodes: Sequence[str]) -> str:
+def _format_nodes_with_verb(nodes: Sequence[str]) -> str:
     return f"{', '.join(nodes)} {'was' if len(nodes) == 1 else 'were'}" if nodes else "nobody was"
 
 
@@ -96,7 +96,7 @@ def _format_placement(node: str | None) -> str:
 
 def format_outcome(result: IncidentOutcome) -> tuple[str, str]:
     """Return the texts for the outages and for the fenced nodes."""
-    parts = [f"{name} {_format_outage(length)}" for name, length in result.outages_ns.items()]
+    parts = [f"{name} {_format_outage(outage_ns)}" for name, outage_ns in result.outages_ns.items()]
     return ", ".join(parts) or "nothing", ", then ".join(result.fenced_nodes) or "none"
 
 
@@ -113,36 +113,42 @@ def _format_outage(outage_ns: tuple[int, int] | None) -> str:
 TIMEOUT_OVERRUN_NS = SECOND  # a timed-out action is assumed to have needed at least this much longer
 
 
-class Row(msgspec.Struct, frozen=True):
+class OutcomeRow(msgspec.Struct, frozen=True):
     """A row of the result table: an option value, and the outcome with it."""
 
     value: str
     outcome: IncidentOutcome
 
 
-def format_what_if(path: Path, change: str, at: str, past_durations: Durations | None = None) -> Iterator[str]:
+def format_what_if(
+    path: Path, change: str, time_text: str, past_durations: DurationsByAction | None = None
+) -> Iterator[str]:
     """Yield the lines of the command's output. Raises CommandFailed.
 
     `past_durations` has the durations of agent actions at other times.
     """
     recordings = find_recordings(path)
-    recording_node, incident = select_incident(recordings, at, None, None)
+    recording_node, incident = select_incident(recordings, time_text, None, None)
     segment = segment_at(recordings.segments_by_node[recording_node], incident.started_at - 1)
     if segment is None:
         raise CommandFailed(Exit.NOSUCH, f"the recording of {recording_node} begins in the middle of the incident")
     try:
-        player = Player(segment)
+        player = SegmentPlayer(segment)
     except CheckpointError as error:
         raise CommandFailed(Exit.DATAERR, f"{segment.name} cannot be replayed: {error}") from None
-    for _ in player.steps(incident.started_at - 1):
+    for _ in player.replay_events(incident.started_at - 1):
         pass
     if player.problem:
         raise CommandFailed(Exit.DATAERR, player.problem)
     scenario = build_script(incident, player.manager)
     variant = changes.make_variant(change, scenario.configuration, scenario.cib)
-    assumed_ns = {key: _minimum_duration_ns(scenario, key, past_durations or {}) for key in scenario.timed_out_actions}
-    original_outcome = _simulate(scenario, assumed_ns)
-    if mismatches := list(differences(outcome_from_facts(incident.facts, incident.interruptions), original_outcome)):
+    assumed_durations_ns = {
+        key: _minimum_duration_ns(scenario, key, past_durations or {}) for key in scenario.timed_out_actions
+    }
+    original_outcome = _simulate(scenario, assumed_durations_ns)
+    if mismatches := list(
+        outcome_differences(outcome_from_facts(incident.facts, incident.interruptions), original_outcome)
+    ):
         raise CommandFailed(
             Exit.UNSATISFIED,
             f"the incident of {format_date_time(incident.started_at)} cannot be re-enacted: {'; '.join(mismatches)}",
@@ -150,23 +156,30 @@ def format_what_if(path: Path, change: str, at: str, past_durations: Durations |
     yield f"The incident of {format_date_time(incident.started_at)} was re-enacted in the simulator, with the outcome that it had."
     yield ""
     modified_scenario = msgspec.structs.replace(scenario, configuration=variant.configuration, cib=variant.cib)
-    rows = [Row(f"{variant.old_value or 'default'} (was)", original_outcome)]
-    best_outcome = _simulate(modified_scenario, assumed_ns)
-    worst_outcome = _simulate(modified_scenario, dict.fromkeys(assumed_ns, FOREVER_NS)) if assumed_ns else best_outcome
+    rows = [OutcomeRow(f"{variant.old_value or 'default'} (was)", original_outcome)]
+    best_outcome = _simulate(modified_scenario, assumed_durations_ns)
+    worst_outcome = (
+        _simulate(modified_scenario, dict.fromkeys(assumed_durations_ns, FOREVER_NS))
+        if assumed_durations_ns
+        else best_outcome
+    )
     if format_outcome(best_outcome) == format_outcome(worst_outcome):
-        rows.append(Row(variant.value, best_outcome))
+        rows.append(OutcomeRow(variant.value, best_outcome))
     else:
-        rows += [Row(f"{variant.value}, at best", best_outcome), Row(f"{variant.value}, at worst", worst_outcome)]
+        rows += [
+            OutcomeRow(f"{variant.value}, at best", best_outcome),
+            OutcomeRow(f"{variant.value}, at worst", worst_outcome),
+        ]
     yield from _format_table(variant.option, rows)
-    for node, resource, operation in assumed_ns:
-        seconds = assumed_ns[node, resource, operation] / SECOND
+    for node, resource, operation in assumed_durations_ns:
+        seconds = assumed_durations_ns[node, resource, operation] / SECOND
         yield f"{operation} of {resource} on {node} was cut off by its timeout. At best it needs {seconds:.0f} s, at worst it never ends."
     for event in scenario.external_events:
-        if event.kind is ExternalEventKind.LOST:
+        if event.kind is ExternalEventKind.NODE_LOST:
             yield f"It is assumed that {event.node} had lost its power. A node that is only cut off goes on serving until it is fenced."
 
 
-def _minimum_duration_ns(scenario: Script, key: tuple[str, str, str], past_durations: Durations) -> int:
+def _minimum_duration_ns(scenario: IncidentScript, key: tuple[str, str, str], past_durations: DurationsByAction) -> int:
     """Return the shortest time that a timed-out action may have needed.
 
     That is the time after which it timed out plus `TIMEOUT_OVERRUN_NS`, or the longest time that it has taken on other
@@ -174,18 +187,18 @@ def _minimum_duration_ns(scenario: Script, key: tuple[str, str, str], past_durat
     """
     _, resource, operation = key
     past_ns = past_durations.get(durations.action_key(resource, operation), ActionStats()).longest_ms * MILLISECOND
-    return max(max(result.duration_ns for result in scenario.results[key]) + TIMEOUT_OVERRUN_NS, past_ns)
+    return max(max(result.duration_ns for result in scenario.action_results[key]) + TIMEOUT_OVERRUN_NS, past_ns)
 
 
-def _simulate(scenario: Script, assumed_ns: AssumedDurations) -> IncidentOutcome:
+def _simulate(scenario: IncidentScript, assumed_durations_ns: AssumedDurations) -> IncidentOutcome:
     try:
-        facts = reenact(scenario, assumed_ns)
+        facts = reenact(scenario, assumed_durations_ns)
     except ReenactmentError as error:
         raise CommandFailed(Exit.UNSATISFIED, f"the incident cannot be re-enacted: {error}") from None
-    return outcome_from_facts(facts, interruptions(facts))
+    return outcome_from_facts(facts, find_interruptions(facts))
 
 
-def _format_table(option: str, rows: list[Row]) -> Iterator[str]:
+def _format_table(option: str, rows: list[OutcomeRow]) -> Iterator[str]:
     cells = [(option, "not served", "fenced"), *((row.value, *format_outcome(row.outcome)) for row in rows)]
     widths = [max(len(row[column]) for row in cells) for column in range(3)]
     for row in cells:

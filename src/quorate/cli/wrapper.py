@@ -26,7 +26,7 @@ config_option = click.option(
 )
 
 
-class TextStream:
+class EscapingStream:
     """Wraps a standard stream and escapes the text written to it, which is meant for people.
 
     Documents for programs are written as bytes and pass unchanged.
@@ -56,7 +56,10 @@ def run_and_exit(
         os.umask(os.umask(0o077) | 0o022)
     set_output_encoding(sys.stdout, sys.stderr)
     # A stream is None if it is closed.
-    with redirect_stdout(sys.stdout and TextStream(sys.stdout)), redirect_stderr(sys.stderr and TextStream(sys.stderr)):
+    with (
+        redirect_stdout(sys.stdout and EscapingStream(sys.stdout)),
+        redirect_stderr(sys.stderr and EscapingStream(sys.stderr)),
+    ):
         _run(command, arguments)
 
 

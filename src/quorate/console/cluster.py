@@ -13,14 +13,14 @@ from typing import Literal, Protocol
 import msgspec
 
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.sentences import Said, Sentence
+from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed
 
 from .values import Change, ConsoleAction, Done, Effects, Fencing, Incident, Proof, Status, Text, TimeLine, Why
 
 Scope = Literal["read", "operate", "configure"]
-ANSWERS_BY_LINK = ("now", "no")  # The answers that may be given through the signed link in an alert.
+ALERT_LINK_ANSWERS = ("now", "no")  # The answers that may be given through the signed link in an alert.
 
 
 class Principal(msgspec.Struct, frozen=True):
@@ -37,17 +37,17 @@ class Principal(msgspec.Struct, frozen=True):
     is_restricted: bool = True  # Whether ACLs can restrict this user.
     # The credential that the client sent. The peer RPC service checks it again for every request
     # (`model/messages/visits`).
-    proof: str = ""
+    credential: str = msgspec.field(default="", name="proof")
 
 
-class Refused(Exception):
+class RequestRefused(Exception):
     """A request was refused, and nothing was done.
 
     `status` is the HTTP status code, and `rc` is Pacemaker's exit code. `said` is one sentence for the user; if pages
     show it, it is a localized message with a code. `remedy` says what the user can do.
     """
 
-    def __init__(self, status: int, code: str, said: Said, *, remedy: Said = "", rc: int = 1) -> None:
+    def __init__(self, status: int, code: str, said: LocalizedText, *, remedy: LocalizedText = "", rc: int = 1) -> None:
         text = in_words(said)
         super().__init__(text)
         self.status = status
@@ -61,17 +61,17 @@ class Refused(Exception):
 class Cluster(Protocol):
     """The queries and actions that the pages and the API can use on a cluster.
 
-    Every method may raise `Refused`, with status 403 if the user lacks permission, 404 if the object does not exist,
+    Every method may raise `RequestRefused`, with status 403 if the user lacks permission, 404 if the object does not exist,
     409 if the request cannot be executed now, 412 if the cluster has changed since `etag`, and 503 if the manager does
     not answer.
     """
 
     async def status(self, principal: Principal) -> Status: ...
-    async def why(self, principal: Principal, resource: str) -> Why:
+    async def explain_placement(self, principal: Principal, resource: str) -> Why:
         """Return the scheduler's explanation of why a resource runs where it does."""
 
-    async def fencing(self, principal: Principal) -> tuple[Fencing, ...]: ...
-    async def incident(self, principal: Principal, name: str) -> TimeLine: ...
+    async def fencing_history(self, principal: Principal) -> tuple[Fencing, ...]: ...
+    async def incident_timeline(self, principal: Principal, name: str) -> TimeLine: ...
     async def incidents(self) -> tuple[Incident, ...]:
         """Return all incidents, so that the caller can find the one that an alert refers to."""
         ...
@@ -79,7 +79,7 @@ class Cluster(Protocol):
     async def configuration(self, principal: Principal) -> bytes: ...
 
     async def effects(self, principal: Principal, action: ConsoleAction) -> Effects: ...
-    async def do(
+    async def run_action(
         self, principal: Principal, action: ConsoleAction, *, etag: str = "", request: str = "", wait_s: float = 0
     ) -> Done:
         """Execute an action.
@@ -88,10 +88,10 @@ class Cluster(Protocol):
         long to wait afterwards for the cluster to become idle.
         """
 
-    async def stage(self, principal: Principal, configuration: bytes) -> Change: ...
-    async def change(self, principal: Principal, name: str) -> Change: ...
-    async def commit(self, principal: Principal, name: str, *, etag: str = "", wait_s: float = 0) -> Done: ...
-    async def drop(self, principal: Principal, name: str) -> None: ...
+    async def stage_change(self, principal: Principal, configuration: bytes) -> Change: ...
+    async def staged_change(self, principal: Principal, name: str) -> Change: ...
+    async def commit_change(self, principal: Principal, name: str, *, etag: str = "", wait_s: float = 0) -> Done: ...
+    async def drop_change(self, principal: Principal, name: str) -> None: ...
 
     async def proofs(self, principal: Principal) -> tuple[Proof, ...]: ...
     async def prove(self, principal: Principal, change: str = "") -> Proof:
@@ -105,7 +105,7 @@ class Cluster(Protocol):
         """
         ...
 
-    async def reply(self) -> StatusReply:
+    async def raw_status(self) -> StatusReply:
         """Return the manager's raw status reply for the metrics. Its CIB has no secrets, and it is at most a quarter of
         a second old.
         """
@@ -115,6 +115,6 @@ class Cluster(Protocol):
 class CommandRefused(CommandFailed):
     """A command failure that keeps its localized message, so that it can be shown in the user's language."""
 
-    def __init__(self, code: int, reason: Said) -> None:
+    def __init__(self, code: int, reason: LocalizedText) -> None:
         super().__init__(code, in_words(reason))
         self.said = reason

@@ -17,15 +17,15 @@ from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.tools.masks import SecretMasker
 
-from .actions.changes import StagedStore
-from .cluster import ANSWERS_BY_LINK, Principal, Refused
-from .live.actions import ActionService, Submitter
+from .actions.changes import StagedChangeFile
+from .cluster import ALERT_LINK_ANSWERS, Principal, RequestRefused
+from .live.actions import ActionService, RequestSubmitter
 from .live.connection import ManagerConnection
 from .live.visible_status import StatusViewer, incident_only_error, monotonic_seconds
 from .live.workers import Workers
-from .reading import status as reading
+from .reading import status as status_reading
 from .reading.incidents import incident_records, timeline
-from .reading.resources import explain_placement, resources
+from .reading.resources import explain_placement, top_level_resources
 from .reading.snapshot import ClusterSnapshot
 from .values import Change, ConsoleAction, Done, Effects, Fencing, Incident, Proof, Status, TimeLine, Why
 
@@ -46,79 +46,91 @@ class LiveCluster:
         self,
         socket: Path,
         *,
-        consoles: Mapping[str, str] | None = None,
+        console_urls: Mapping[str, str] | None = None,
         settings: Settings | None = None,
-        store: StagedStore | None = None,
+        store: StagedChangeFile | None = None,
         workers: Workers | None = None,
     ) -> None:
-        self._consoles = consoles or {}
+        self._console_urls = console_urls or {}
         self._change_event = asyncio.Event()
         self._changed_at = 0.0
         self._connection = ManagerConnection(socket, self._on_change)
         self._viewer = StatusViewer(self._connection)
         self._actions = ActionService(
-            self._viewer, Submitter(self._connection), settings, store or StagedStore(), workers or Workers()
+            self._viewer,
+            RequestSubmitter(self._connection),
+            settings,
+            store or StagedChangeFile(),
+            workers or Workers(),
         )
 
     async def close(self) -> None:
         await self._actions.close()
         await self._connection.close()
 
-    async def reply(self) -> StatusReply:
-        return await self._viewer.reply()
+    async def raw_status(self) -> StatusReply:
+        return await self._viewer.console_status()
 
     async def status(self, principal: Principal) -> Status:
-        return await self._viewer.read(principal, "status", lambda snapshot: reading.status(snapshot, self._consoles))
+        return await self._viewer.derive_for_user(
+            principal, "status", lambda snapshot: status_reading.build_console_status(snapshot, self._console_urls)
+        )
 
-    async def why(self, principal: Principal, resource: str) -> Why:
-        explanation = await self._viewer.read(
+    async def explain_placement(self, principal: Principal, resource: str) -> Why:
+        explanation = await self._viewer.derive_for_user(
             principal, ("why", resource), lambda snapshot: explain_placement(snapshot, resource), runs_scheduler=True
         )
         if explanation is None:
-            raise Refused(404, "nosuch", say("reasons.no-resource", resource=resource), rc=105)
+            raise RequestRefused(404, "nosuch", say("reasons.no-resource", resource=resource), rc=105)
         return explanation
 
-    async def fencing(self, principal: Principal) -> tuple[Fencing, ...]:
-        return await self._viewer.read(principal, "fencing", lambda snapshot: reading.fencing(snapshot.reply))
+    async def fencing_history(self, principal: Principal) -> tuple[Fencing, ...]:
+        return await self._viewer.derive_for_user(
+            principal, "fencing", lambda snapshot: status_reading.fencing_history(snapshot.reply)
+        )
 
-    async def incident(self, principal: Principal, name: str) -> TimeLine:
+    async def incident_timeline(self, principal: Principal, name: str) -> TimeLine:
         if principal.incident and name != principal.incident:
             raise incident_only_error(principal)
-        time_line = (await self._viewer.read(principal, "incidents", _timelines, allow_alert_link=True)).get(name)
+        time_line = (await self._viewer.derive_for_user(principal, "incidents", _timelines, allow_alert_link=True)).get(
+            name
+        )
         if time_line is None:
-            raise Refused(404, "nosuch", say("reasons.no-incident", incident=name), rc=105)
+            raise RequestRefused(404, "nosuch", say("reasons.no-incident", incident=name), rc=105)
         return _for_alert_link(time_line) if principal.incident else time_line
 
     async def incidents(self) -> tuple[Incident, ...]:
         return (
-            await self._viewer.read_all("status", lambda snapshot: reading.status(snapshot, self._consoles))
+            await self._viewer.derive_for_console(
+                "status", lambda snapshot: status_reading.build_console_status(snapshot, self._console_urls)
+            )
         ).incidents
 
     async def configuration(self, principal: Principal) -> bytes:
         """Return the CIB as the user may see it, with secrets masked."""
-        return await self._viewer.read(
+        return await self._viewer.derive_for_user(
             principal, "configuration", lambda snapshot: SecretMasker().mask_xml(snapshot.reply.cib or b"")
         )
 
     async def effects(self, principal: Principal, action: ConsoleAction) -> Effects:
         return await self._actions.effects(principal, action)
 
-    async def do(
+    async def run_action(
         self, principal: Principal, action: ConsoleAction, *, etag: str = "", request: str = "", wait_s: float = 0
     ) -> Done:
-        return await self._actions.run_action(principal, action, etag=etag, request=request, wait_s=wait_s)
+        return await self._actions.run_action(principal, action, etag=etag, idempotency_key=request, wait_s=wait_s)
 
-    async def stage(self, principal: Principal, configuration: bytes) -> Change:
-        return await self._actions.stage(principal, configuration)
+    async def stage_change(self, principal: Principal, configuration: bytes) -> Change:
+        return await self._actions.stage_change(principal, configuration)
 
-    async def change(self, principal: Principal, name: str) -> Change:
-        return await self._actions.change(principal, name)
+    async def staged_change(self, principal: Principal, name: str) -> Change:
+        return await self._actions.staged_change(principal, name)
 
-    async def commit(self, principal: Principal, name: str, *, etag: str = "", wait_s: float = 0) -> Done:
-        return await self._actions.commit(principal, name, etag=etag, wait_s=wait_s)
+    async def commit_change(self, principal: Principal, name: str, *, etag: str = "", wait_s: float = 0) -> Done:
+        return await self._actions.commit_change(principal, name, etag=etag, wait_s=wait_s)
 
-    async def drop(self, principal: Principal, name: str) -> None:
-        await self._actions.drop(principal, name)
+    async def drop_change(self, principal: Principal, name: str) -> None:
+        await self._actions.drop_change(principal, name)
 
     async def proofs(self, principal: Principal) -> tuple[Proof, ...]:
         return await self._actions.proofs(principal)
@@ -135,9 +147,9 @@ class LiveCluster:
         while True:
             change_event = self._change_event  # Any change from here on wakes the loop again.
             try:
-                await self._viewer.reply_for(principal, self._changed_at)
+                await self._viewer.status_for(principal, self._changed_at)
                 etag = (await self.status(principal)).etag
-            except Refused as refusal:
+            except RequestRefused as refusal:
                 if refusal.status != 503:
                     raise
                 etag = ""
@@ -154,7 +166,7 @@ def _for_alert_link(time_line: TimeLine) -> TimeLine:
     """Return the timeline with only those answers that may be given through the signed link in an alert."""
     questions = (
         msgspec.structs.replace(
-            question, choices=tuple(choice for choice in question.choices if choice.word in ANSWERS_BY_LINK)
+            question, choices=tuple(choice for choice in question.choices if choice.word in ALERT_LINK_ANSWERS)
         )
         for question in time_line.questions
     )
@@ -164,5 +176,5 @@ def _for_alert_link(time_line: TimeLine) -> TimeLine:
 def _timelines(snapshot: ClusterSnapshot) -> dict[str, TimeLine]:
     return {
         record.incident.id: timeline(snapshot, record)
-        for record in incident_records(snapshot, tuple(resources(snapshot)))
+        for record in incident_records(snapshot, tuple(top_level_resources(snapshot)))
     }

@@ -18,8 +18,8 @@ _LAZY_MODULES = ("_strptime", "anyio._backends._asyncio", "uvicorn.lifespan.off"
 
 
 def _load() -> None:
-    files.load()
-    language.load()
+    files.preload_files()
+    language.preload_tables()
     ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)  # OpenSSL builds large tables for the first context.
     for module in _LAZY_MODULES:
         with contextlib.suppress(ImportError):  # Other releases of the library may not have this module.

@@ -28,7 +28,7 @@ from starlette.types import Message, Scope
 from quorate import __version__
 from quorate.host import clock, places, unprivileged
 from quorate.host.arbiters import tls
-from quorate.host.listening import METRICS, PAGES
+from quorate.host.listening import CONSOLE_LISTENER, METRICS_LISTENER
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
 from quorate.host.places import Places
@@ -46,11 +46,11 @@ from quorate.model.settings import SerialLink, Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE_FILE, USER
 
 from .access import alert_links
-from .access.entry import SessionGate, make_sender
+from .access.entry import SessionAuthenticator, make_sender
 from .access.entry import routes as entry_routes
-from .actions.changes import StagedStore
+from .actions.changes import StagedChangeFile
 from .api.routes import routes as api
-from .cluster import Refused
+from .cluster import RequestRefused
 from .live.connection import ManagerConnection
 from .live.workers import Workers
 from .manager import LiveCluster
@@ -78,22 +78,24 @@ class Console:
         self._log = log
         self._last_error = ""
         rpc = make_sender(ManagerConnection(paths.console_socket, lambda: None))
-        self.gate = SessionGate(rpc, settings.node, is_plain=settings.console.is_plain_http)
+        self.authenticator = SessionAuthenticator(rpc, settings.node, is_plain=settings.console.is_plain_http)
         self.host_names = console_names(settings)
 
     def log_file_error(self, text: str) -> None:
         """Log a problem with a file."""
         self._log.write("error", "internal-error", {"at": f"the console: {text}"})
 
-    def application(self, routes: list[BaseRoute]) -> Guard:
+    def build_application(self, routes: list[BaseRoute]) -> Guard:
         """Return the application, wrapped in the guard. `routes` are those that require a login."""
         login_routes = allowed_routes(
-            access.CONSOLE, Role.AUTHENTICATED, entry_routes(self.gate, self._paths.console / AUTHORITY_FILE)
+            access.CONSOLE,
+            Role.AUTHENTICATED,
+            entry_routes(self.authenticator, self._paths.console_dir / AUTHORITY_FILE),
         )
-        handlers = {Refused: _on_refused, HTTPException: _on_http_error, Exception: self._on_internal_error}
+        handlers = {RequestRefused: _on_refused, HTTPException: _on_http_error, Exception: self._on_internal_error}
         return Guard(
             Starlette(routes=[*login_routes, *routes], exception_handlers=handlers),
-            self.gate,
+            self.authenticator,
             self.host_names,
             clock.now,
         )
@@ -104,34 +106,40 @@ class Console:
         )
         return refusal_response(
             request,
-            Refused(500, "internal-error", "The console had an internal error. The log of this node says more.", rc=70),
+            RequestRefused(
+                500, "internal-error", "The console had an internal error. The log of this node says more.", rc=70
+            ),
         )
 
     async def serve(
-        self, sockets: Mapping[str, socket.socket], pages: Guard, metrics: Starlette, logs: LogForOthers
+        self, sockets: Mapping[str, socket.socket], pages: Guard, metrics: Starlette, log_channel: LogForOthers
     ) -> None:
-        """Serve pages and metrics until cancelled. `sockets` has the bound sockets under the keys `PAGES` and
-        `METRICS`.
+        """Serve pages and metrics until cancelled. `sockets` has the bound sockets under the keys `CONSOLE_LISTENER` and
+        `METRICS_LISTENER`.
         """
         # the supervisor sends the log file's descriptor over this socket
-        asyncio.get_running_loop().add_reader(logs.fileno(), logs.take, self._log)
+        asyncio.get_running_loop().add_reader(log_channel.fileno(), log_channel.take, self._log)
         await asyncio.gather(
-            self._serve_pages(sockets.get(PAGES), pages),
-            self._serve_metrics(sockets.get(METRICS), metrics),
+            self._serve_pages(sockets.get(CONSOLE_LISTENER), pages),
+            self._serve_metrics(sockets.get(METRICS_LISTENER), metrics),
             keep_alive(),
         )
 
     async def _serve_pages(self, bound_socket: socket.socket | None, pages: Guard) -> None:
         if bound_socket is None:
             return
-        path = str(self._paths.console / CERTIFICATE_FILE)
+        path = str(self._paths.console_dir / CERTIFICATE_FILE)
         context = (
-            None if self.gate.is_plain else await self._retry(lambda: tls.server_context(path, path, checks_time=False))
+            None
+            if self.authenticator.is_plain
+            else await self._retry(lambda: tls.server_context(path, path, checks_time=False))
         )
         self._log.write("notice", "started", {"process": f"The console at {self.base_url}", "version": __version__})
         # wraps the socket to enforce the connection limits
         listener = web.let_in(bound_socket, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)
-        await web.make_server(pages, context, (path, path), self._log_start_error, checks_time=False).serve([listener])
+        await web.make_server(pages, context, (path, path), self._log_start_error, checks_validity_period=False).serve(
+            [listener]
+        )
 
     async def _serve_metrics(self, bound_socket: socket.socket | None, metrics: Starlette) -> None:
         if bound_socket is not None:
@@ -179,16 +187,17 @@ async def keep_alive() -> None:
 
 
 async def _on_refused(request: Request, error: Exception) -> Response:
-    assert isinstance(error, Refused)
+    assert isinstance(error, RequestRefused)
     return refusal_response(request, error)
 
 
 async def _on_http_error(request: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
     if error.status_code == 404:
-        return refusal_response(request, Refused(404, "no-such-page", say("entry.no-page"), rc=105))
+        return refusal_response(request, RequestRefused(404, "no-such-page", say("entry.no-page"), rc=105))
     response = refusal_response(
-        request, Refused(error.status_code, "not-so", f"{HTTPStatus(error.status_code).phrase}: {request.method}.")
+        request,
+        RequestRefused(error.status_code, "not-so", f"{HTTPStatus(error.status_code).phrase}: {request.method}."),
     )
     if error.status_code == 405:
         response.headers["Allow"] = allow_header(request)
@@ -222,50 +231,56 @@ async def _warm_up(pages: Guard) -> None:
     await asyncio.to_thread(int)
 
 
-def run(settings: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
+def run(settings: Settings, log_channel: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
     """Run the console in a child of the supervisor. It exits when its parent does, or on a signal."""
     # the loaded objects are never freed, and scanning them would only cause shared pages to be copied
     gc.freeze()
     gc.enable()
     # close all other files that were inherited from the supervisor
-    unprivileged.let_go(logs.fileno(), *(listener.fileno() for listener in sockets.values()))
+    unprivileged.let_go(log_channel.fileno(), *(listener.fileno() for listener in sockets.values()))
     paths = places.places(settings)
     log = Log(settings.node, "console", settings.log_file)
     console = Console(settings, paths, log)
     workers = Workers()
-    store = StagedStore(paths.state / STAGED_FILE, console.log_file_error)
-    routes, metrics = build_routes(console.gate, settings, paths, _peer_console_urls(settings), store, workers)
-    pages = console.application(routes)
+    store = StagedChangeFile(paths.state_dir / STAGED_FILE, console.log_file_error)
+    routes, metrics = build_routes(console.authenticator, settings, paths, _peer_console_urls(settings), store, workers)
+    pages = console.build_application(routes)
     asyncio.run(_warm_up(pages))
     try:
-        unprivileged.drop_privileges(USER, paths.console)
+        unprivileged.drop_privileges(USER, paths.console_dir)
     except OSError as error:
         log.write("error", "cannot-start", {"error": f"the console: root privileges cannot be dropped: {error}"})
         while True:  # Wait until the settings change. A restart would fail in the same way.
             signal.pause()
     # the paths that the process may still use under SELinux or AppArmor
-    needs = [Need("run", str(paths.run)), Need("run", str(paths.console)), Need("read", str(places.config_path(None)))]
-    unprivileged.confine("console", [*needs, Need("state", str(paths.state), store.descriptor)], log)
+    allowed_paths = [
+        Need("run", str(paths.run)),
+        Need("run", str(paths.console_dir)),
+        Need("read", str(places.config_path(None))),
+    ]
+    unprivileged.confine("console", [*allowed_paths, Need("state", str(paths.state_dir), store.descriptor)], log)
     workers.start()
-    asyncio.run(console.serve(sockets, pages, Starlette(routes=metrics), logs))
+    asyncio.run(console.serve(sockets, pages, Starlette(routes=metrics), log_channel))
     return 0
 
 
 def build_routes(
-    gate: SessionGate,
+    authenticator: SessionAuthenticator,
     settings: Settings,
     paths: Places,
-    consoles: dict[str, str],
-    store: StagedStore | None = None,
+    console_urls: dict[str, str],
+    store: StagedChangeFile | None = None,
     workers: Workers | None = None,
 ) -> tuple[list[BaseRoute], list[BaseRoute]]:
     """Return the routes that require a login, and the routes for Prometheus.
 
-    `consoles` has the URLs of the other nodes' consoles. `store` persists staged changes.
+    `console_urls` has the URLs of the other nodes' consoles. `store` persists staged changes.
     """
-    cluster = LiveCluster(paths.console_socket, consoles=consoles, settings=settings, store=store, workers=workers)
+    cluster = LiveCluster(
+        paths.console_socket, console_urls=console_urls, settings=settings, store=store, workers=workers
+    )
     metrics_routes = metrics(cluster, settings)
-    alert_routes = alert_links.routes(gate, cluster, paths.console_socket)
+    alert_routes = alert_links.routes(authenticator, cluster, paths.console_socket)
     routes = [*alert_routes, *map(_restrict_to_root, metrics_routes), *api(cluster), *pages(cluster)]
     return allowed_routes(access.CONSOLE, Role.AUTHENTICATED, routes), allowed_routes(
         access.METRICS, Role.OTHER, metrics_routes
@@ -280,7 +295,7 @@ def _restrict_to_root(route: BaseRoute) -> BaseRoute:
     async def root_only_endpoint(request: Request) -> Response:
         if request.state.visitor.user not in acl.UNRESTRICTED_USERS:  # `visitor` is the authenticated user
             text = "The metrics show the whole cluster, so only root and hacluster see them here."
-            raise Refused(403, "insufficient-priv", text, rc=4)
+            raise RequestRefused(403, "insufficient-priv", text, rc=4)
         return cast(Response, await endpoint(request))
 
     return Route(route.path, root_only_endpoint)

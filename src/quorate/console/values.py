@@ -17,7 +17,7 @@ from typing import Literal
 
 import msgspec
 
-from quorate.model.sentences import Said
+from quorate.model.sentences import LocalizedText
 
 Level = Literal["ok", "notice", "warning", "error"]
 
@@ -32,7 +32,7 @@ class Text(msgspec.Struct, frozen=True, kw_only=True):
     text: str
     level: Level = "notice"
     code: str = ""
-    said: Said | None = None
+    said: LocalizedText | None = None
     command: str = ""  # The command that helps, if there is one.
 
 
@@ -85,7 +85,7 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
     # "granted": this partition has the arbiter's votes or consent. "silent": the arbiter does not answer.
     state: Literal["granted", "free", "refused", "silent", "unknown"]
     text: str = ""
-    said: Said | None = None  # `text` as a localized message, if there is one.
+    said: LocalizedText | None = None  # `text` as a localized message, if there is one.
 
 
 class Failure(msgspec.Struct, frozen=True, kw_only=True):
@@ -106,8 +106,8 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True):
     reason: str
     said: str = ""  # The agent's exit reason.
     at: int | None = None
-    said_reason: Said | None = None
-    told: Said | None = None  # `said` as a localized message.
+    said_reason: LocalizedText | None = None
+    told: LocalizedText | None = None  # `said` as a localized message.
 
 
 class Place(msgspec.Struct, frozen=True, kw_only=True):
@@ -170,8 +170,8 @@ class Fencing(msgspec.Struct, frozen=True, kw_only=True):
     reason: str = ""
     began_at: int
     ended_at: int | None = None
-    said_cause: Said | None = None
-    said_reason: Said | None = None
+    said_cause: LocalizedText | None = None
+    said_reason: LocalizedText | None = None
 
 
 class Incident(msgspec.Struct, frozen=True, kw_only=True):
@@ -387,8 +387,8 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
     remedy: tuple[str, ...] = ()  # Commands.
     change: Literal["", "better", "worse"] = ""
     was: str = ""
-    said: Said | None = None  # `text` as a localized message.
-    said_why: Said | None = None  # `why` as a localized message.
+    said: LocalizedText | None = None  # `text` as a localized message.
+    said_why: LocalizedText | None = None  # `why` as a localized message.
 
 
 class Proof(msgspec.Struct, frozen=True, kw_only=True):
@@ -411,5 +411,5 @@ class Proof(msgspec.Struct, frozen=True, kw_only=True):
     powerless: tuple[str, ...] = ()
     is_maintained: bool = False
     problem: str = ""
-    said_problem: Said | None = None  # `problem` as a localized message.
+    said_problem: LocalizedText | None = None  # `problem` as a localized message.
     is_stale: bool = False  # The configuration has changed since the proof.

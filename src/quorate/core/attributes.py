@@ -19,27 +19,27 @@ from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import ManagerPart, Moment
+from quorate.core.parts import EventContext, ManagerPart
 from quorate.model import entries
 from quorate.model.ids import MILLISECOND
 
 NAMES_MAX = 1_000
-TIMER = "attribute:"
+TIMER_PREFIX = "attribute:"
 RETRY_MS = 50  # delay before resubmitting an update for which the messaging engine's queue had no space
 
 
-class Attributes(ManagerPart):
+class AttributeDampener(ManagerPart):
     """The component of the manager (a node's main cluster process) that holds back attribute updates that have a delay,
     and resubmits lost ones.
     """
 
-    TIMERS = (TIMER,)
+    TIMERS = (TIMER_PREFIX,)
 
     def __init__(self) -> None:
         self._delayed: dict[str, entries.AttributeUpdate] = {}
         self._in_flight: dict[str, entries.AttributeUpdate] = {}  # submitted to the log, not applied yet
 
-    def handle(self, event: ev.Routed, moment: Moment) -> Sequence[fx.Effect]:
+    def handle(self, event: ev.RoutedEvent, moment: EventContext) -> Sequence[fx.Effect]:
         return self.on_timer(event.name) if isinstance(event, ev.TimerFired) else ()
 
     def pending_update(
@@ -70,7 +70,7 @@ class Attributes(ManagerPart):
         if delay_ms <= 0 or len(self._delayed) >= NAMES_MAX:
             return [self._submit(update)]
         self._delayed[key] = update
-        return [fx.SetTimer(name=TIMER + key, at=now + delay_ms * MILLISECOND)]
+        return [fx.SetTimer(name=TIMER_PREFIX + key, at=now + delay_ms * MILLISECOND)]
 
     def submit_preceding(self, update: entries.AttributeUpdate) -> Sequence[fx.Effect]:
         """Submit the delayed updates that must precede `update`, which is about to be logged without a delay.
@@ -84,8 +84,8 @@ class Attributes(ManagerPart):
         )
         effects: list[fx.Effect] = []
         for key in keys:
-            log_effects = self.on_timer(TIMER + key)
-            effects += [fx.CancelTimer(name=TIMER + key), *log_effects] if log_effects else []
+            log_effects = self.on_timer(TIMER_PREFIX + key)
+            effects += [fx.CancelTimer(name=TIMER_PREFIX + key), *log_effects] if log_effects else []
         return effects
 
     def on_applied(self, update: entries.AttributeUpdate) -> None:
@@ -100,7 +100,7 @@ class Attributes(ManagerPart):
         replace it by then.
         """
         if not is_queue_full:
-            return [fx.Log(entry=update)]
+            return [fx.SubmitEntry(entry=update)]
         self.on_applied(update)  # it is no longer in flight
         if _key_of(update) in self._delayed:
             return []
@@ -111,8 +111,8 @@ class Attributes(ManagerPart):
         return self.set(update, RETRY_MS, now)
 
     def on_timer(self, name: str) -> Sequence[fx.Effect]:
-        """Submit the update whose delay has expired. `name` begins with `TIMER`."""
-        update = self._delayed.pop(name.removeprefix(TIMER), None)
+        """Submit the update whose delay has expired. `name` begins with `TIMER_PREFIX`."""
+        update = self._delayed.pop(name.removeprefix(TIMER_PREFIX), None)
         return [] if update is None else [self._submit(update)]
 
     def flush(self) -> Sequence[fx.Effect]:
@@ -120,14 +120,14 @@ class Attributes(ManagerPart):
         delayed_updates, self._delayed = self._delayed, {}
         effects: list[fx.Effect] = []
         for key, update in delayed_updates.items():
-            effects += [fx.CancelTimer(name=TIMER + key), self._submit(update)]
+            effects += [fx.CancelTimer(name=TIMER_PREFIX + key), self._submit(update)]
         return effects
 
     def _submit(self, update: entries.AttributeUpdate) -> fx.Effect:
         key = _key_of(update)
         if key in self._in_flight or len(self._in_flight) < NAMES_MAX:
             self._in_flight[key] = update
-        return fx.Log(entry=update)
+        return fx.SubmitEntry(entry=update)
 
 
 def _key(node: str, name: str, set_type: str) -> str:

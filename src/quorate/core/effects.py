@@ -1,7 +1,7 @@
 """Effects: the actions that the manager's state machines ask their driver to perform, in list order.
 
 The manager is a node's main cluster process, and the driver is the daemon or the simulator that runs it. Every effect
-that takes time is answered by an event of `core/events` with the same key. Only `Log` does not go to the driver:
+that takes time is answered by an event of `core/events` with the same key. Only `SubmitEntry` does not go to the driver:
 `core/manager` turns it into traffic for the engine (the membership and messaging process).
 
 Terms:
@@ -25,7 +25,7 @@ from quorate.model.arbiters import Question
 from quorate.model.engine import group
 from quorate.model.messages import protocol, remote
 from quorate.model.promises import FeederTerms
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.state.history import Lineages, format_lineages_comment
 
 if TYPE_CHECKING:
@@ -51,7 +51,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     fields: dict[str, str] = msgspec.field(default_factory=dict)  # values for the message text
 
 
-class Log(msgspec.Struct, frozen=True, kw_only=True):
+class SubmitEntry(msgspec.Struct, frozen=True, kw_only=True):
     """Submit an entry to the replicated log (inside the manager only). A lost entry comes back as `EntryLost`."""
 
     entry: entries.Entry
@@ -67,7 +67,7 @@ class SaveState(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     key: int
-    promised: int
+    promised_epoch: int = msgspec.field(name="promised")
     position: entries.Position
     cib: Cib  # the driver serializes it before it returns, so the machine may go on changing it
     lineages: Lineages = ()  # the lineages in this configuration's history
@@ -88,29 +88,31 @@ class AppendJournal(msgspec.Struct, frozen=True, kw_only=True):
     records: tuple[tuple[entries.Position, bytes], ...]
 
 
-class SavePromise(msgspec.Struct, frozen=True, kw_only=True):
+class SavePromisedEpoch(msgspec.Struct, frozen=True, kw_only=True):
     """Durably store the promised epoch, and the lineage that the stored state belongs to from now on. Answer:
     `Saved(key)`.
 
-    `dirty` and `forked` remain valid until the next `SavePromise`.
+    `is_dirty` and `fork_name` remain valid until the next `SavePromisedEpoch`.
     """
 
     key: int
-    promised: int
+    promised_epoch: int = msgspec.field(name="promised")
     lineage: int
-    dirty: bool = False  # the stored configuration holds changes that were never committed
-    forked: str = ""  # set if the stored configuration is a fork; otherwise ""
+    is_dirty: bool = msgspec.field(
+        default=False, name="dirty"
+    )  # the stored configuration holds changes that were never committed
+    fork_name: str = msgspec.field(default="", name="forked")  # set if the stored configuration is a fork; otherwise ""
 
 
-class SavePromiseTable(msgspec.Struct, frozen=True, kw_only=True):
+class SaveSelfFencePromises(msgspec.Struct, frozen=True, kw_only=True):
     """Durably store the table of the nodes' promises to self-fence within a known time. Answer: `Saved(key)`. The next
-    start gets the table in `StoredState.promises`.
+    start gets the table in `StoredState.self_fence_promises`.
     """
 
     key: int
     data: bytes
     # if true, a quorate version that does not know such promises must refuse to run with this state directory
-    binds_release: bool
+    refuses_older_versions: bool = msgspec.field(name="binds_release")
 
 
 class SaveFork(msgspec.Struct, frozen=True, kw_only=True):
@@ -121,11 +123,13 @@ class SaveFork(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     cib: Cib
     # it has changes that the cluster lacks, so operators are warned until one has reviewed it
-    lost: bool = False
-    base: entries.Position | None = None  # the last position that both had in common, if known
+    has_lost_changes: bool = msgspec.field(default=False, name="lost")
+    common_position: entries.Position | None = msgspec.field(
+        default=None, name="base"
+    )  # the last position that both had in common, if known
 
 
-class SaveFacts(msgspec.Struct, frozen=True, kw_only=True):
+class SaveRestartFacts(msgspec.Struct, frozen=True, kw_only=True):
     """Store what a restarted manager must know in the run directory, which a reboot clears. It is returned in
     `Started.facts`.
     """
@@ -140,23 +144,23 @@ class SaveSettings(msgspec.Struct, frozen=True, kw_only=True):
     them to everything on this node that uses settings.
     """
 
-    agreed: Agreed  # the settings on which the nodes have agreed
+    agreed_settings: AgreedSettings = msgspec.field(name="agreed")  # the settings on which the nodes have agreed
     # A local edit of the settings file that is now obsolete, for `ManagerConfiguration.obsolete_edit`.
-    obsolete_edit: Agreed | None = msgspec.field(
-        default=None, name="passed"
-    )
+    obsolete_edit: AgreedSettings | None = msgspec.field(default=None, name="passed")
 
 
 class SwitchEngine(msgspec.Struct, frozen=True, kw_only=True):
     """Replace the running engine with `engine`, while the manager keeps running. All nodes do this.
 
-    Nothing happens if that engine is already running. Answer: `EngineGone` and then a view, as after any other exit of
+    Nothing happens if that engine is already running. Answer: `EngineDied` and then a view, as after any other exit of
     an engine.
     """
 
     engine: str
     at: int  # when to switch, in BOOTTIME ns
-    meet_by: int = 0  # until then, no view that lacks one of the nodes is reported
+    rejoin_deadline: int = msgspec.field(
+        default=0, name="meet_by"
+    )  # until then, no view that lacks one of the nodes is reported
     # The old and the new engine, for `ManagerConfiguration.engine_change` at the next start. This is written to disk first;
     # if that fails, the engine is not switched.
     engine_change: tuple[str, ...] = msgspec.field(default=(), name="between")
@@ -212,8 +216,8 @@ class JournalAlert(msgspec.Struct, frozen=True, kw_only=True):
     There is no answer. The records are returned in `Started.alert_records`.
     """
 
-    record: alerts.Record
-    replaces: bool = False  # replace the whole journal with this record
+    record: alerts.JournalRecord
+    replaces_journal: bool = msgspec.field(default=False, name="replaces")  # replace the whole journal with this record
 
 
 class RunAlert(msgspec.Struct, frozen=True, kw_only=True):
@@ -265,7 +269,7 @@ class RunScheduler(msgspec.Struct, frozen=True, kw_only=True):
     cib: Cib
 
 
-class Answer(msgspec.Struct, frozen=True, kw_only=True):
+class AnswerClient(msgspec.Struct, frozen=True, kw_only=True):
     """A reply to a client's request. `client` is the driver's number for the connection."""
 
     client: int
@@ -295,30 +299,32 @@ class SetFeederTerms(msgspec.Struct, frozen=True, kw_only=True):
 class StopNode(msgspec.Struct, frozen=True, kw_only=True):
     """Stop this node, which must not continue.
 
-    `how` is one of:
+    `mode` is one of:
 
     * "reboot" or "off": self-fence, by sysrq or similar.
     * "exit": the manager exits.
     * "left": the whole stack stops, after a clean departure or one that took too long.
     """
 
-    how: str
+    mode: str = msgspec.field(name="how")
     cause: str
-    is_emptied: bool = False  # no service runs here any more, so the watchdog may be disarmed
+    is_drained: bool = msgspec.field(
+        default=False, name="is_emptied"
+    )  # no service runs here any more, so the watchdog may be disarmed
 
 
 Effect = Union[
     SetTimer,
     CancelTimer,
     Report,
-    Log,
+    SubmitEntry,
     ToEngine,
     SaveState,
     AppendJournal,
-    SavePromise,
-    SavePromiseTable,
+    SavePromisedEpoch,
+    SaveSelfFencePromises,
     SaveFork,
-    SaveFacts,
+    SaveRestartFacts,
     SaveSettings,
     SwitchEngine,
     RunAgent,
@@ -331,7 +337,7 @@ Effect = Union[
     ToRemote,
     HangUp,
     RunScheduler,
-    Answer,
+    AnswerClient,
     AskArbiter,
     SetFeederTerms,
     StopNode,
@@ -342,7 +348,7 @@ class Effects(list[Effect]):
     """The effects of one event, in order. A machine and its parts append to the same list."""
 
     def log(self, entry: entries.Entry) -> None:
-        self.append(Log(entry=entry))
+        self.append(SubmitEntry(entry=entry))
 
     def report(self, severity: str, code: str, **fields: str) -> None:
         self.append(Report(severity=severity, code=code, fields=fields))
@@ -372,4 +378,4 @@ def agent_reports(errors: str, *, failed: bool, **agent_fields: str) -> list[Rep
 
 
 # Everything that the manager's machines emit. `AgentExited` comes from a connection to a remote node.
-Output = Effect | ev.InternalEvent | ev.AgentExited
+ManagerOutput = Effect | ev.InternalEvent | ev.AgentExited

@@ -28,8 +28,8 @@ class ManagerGone(msgspec.Struct, frozen=True):
     cause: str
 
 
-class ManagerBack(msgspec.Struct, frozen=True):
-    """The event that a manager whose liveness timestamp had expired is alive again. It is sent `EngineGone` and must
+class ManagerRevived(msgspec.Struct, frozen=True):
+    """The event that a manager whose liveness timestamp had expired is alive again. It is sent `EngineDied` and must
     join again.
     """
 

@@ -10,7 +10,7 @@ Terms:
 - engine: the process that provides membership and messaging.
 - view: an agreed membership. Its *epoch* is a number that grows with each view.
 - arbiter: an external tie-breaker. Its *grant* is a lease on its votes.
-- `Said`, `Sentence`: localized messages.
+- `LocalizedText`, `Sentence`: localized messages.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ from quorate.model.engine import group
 from quorate.model.graph import Graph
 from quorate.model.messages import protocol, remote
 from quorate.model.promises import FeederReport
-from quorate.model.sentences import Said, Sentence
-from quorate.model.settings.agreed import Agreed
+from quorate.model.sentences import LocalizedText, Sentence
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.zones import UTC, Zone
 
 
@@ -35,28 +35,34 @@ class StoredState(msgspec.Struct, frozen=True, kw_only=True):
     """The state that was on disk at startup."""
 
     # The highest epoch that this node has agreed to take part in, as in Paxos.
-    promised: int
+    promised_epoch: int = msgspec.field(name="promised")
     position: entries.Position  # the log position after all entries of `journal`
     cib: bytes | None  # None if nothing was stored
-    report: str = ""  # names a damaged file that was skipped
+    damage_report: str = msgspec.field(default="", name="report")  # names a damaged file that was skipped
     # The changes since `cib`, as encoded `entries.Change`, each with the log position after it.
     journal: tuple[tuple[entries.Position, bytes], ...] = ()
     # the lowest possible position if unknown
-    base: entries.Position = entries.Position(0, 0)
-    dirty: bool = False  # the stored configuration has changes that were never committed
-    forked: str = ""  # set if the stored configuration has diverged from the cluster's; otherwise ""
-    promises: bytes = b""  # the nodes' promises to self-fence, as stored by `SavePromiseTable`
+    cib_position: entries.Position = msgspec.field(default=entries.Position(0, 0), name="base")
+    is_dirty: bool = msgspec.field(
+        default=False, name="dirty"
+    )  # the stored configuration has changes that were never committed
+    fork_name: str = msgspec.field(
+        default="", name="forked"
+    )  # set if the stored configuration has diverged from the cluster's; otherwise ""
+    self_fence_promises: bytes = msgspec.field(
+        default=b"", name="promises"
+    )  # the nodes' promises to self-fence, as stored by `SaveSelfFencePromises`
 
 
-class Started(msgspec.Struct, frozen=True, kw_only=True):
+class ManagerStarted(msgspec.Struct, frozen=True, kw_only=True):
     """The manager has started."""
 
     boot_id: str  # of the machine
     incarnation: int  # a random number that identifies this run of the manager
     stored: StoredState
-    wall: int  # the current wall-clock time, in seconds
-    facts: bytes = b""  # what `SaveFacts` stored during this boot; empty if nothing
-    alert_records: tuple[alerts.Record, ...] = ()  # what `JournalAlert` stored, in order
+    wall_time: int = msgspec.field(name="wall")  # the current wall-clock time, in seconds
+    facts: bytes = b""  # what `SaveRestartFacts` stored during this boot; empty if nothing
+    alert_records: tuple[alerts.JournalRecord, ...] = ()  # what `JournalAlert` stored, in order
     zone: Zone = UTC
 
 
@@ -67,7 +73,7 @@ class WallClock(msgspec.Struct, frozen=True, kw_only=True):
     never used for safety decisions.
     """
 
-    wall: int
+    wall_time: int = msgspec.field(name="wall")
     zone: Zone = UTC
 
 
@@ -79,27 +85,29 @@ class TimerFired(msgspec.Struct, frozen=True, kw_only=True):
     name: str
 
 
-class Saved(msgspec.Struct, frozen=True, kw_only=True):
-    """A `SaveState`, `SavePromise` or `AppendJournal` has finished. The data is durable unless `error` is set."""
+class SaveFinished(msgspec.Struct, frozen=True, kw_only=True):
+    """A `SaveState`, `SavePromisedEpoch` or `AppendJournal` has finished. The data is durable unless `error` is set."""
 
     key: int
     error: str = ""  # why it failed, such as a full disk; this node must then not acknowledge
-    shortage: str = ""  # set while the disk has only the space that is reserved for such writes
+    disk_space_warning: str = msgspec.field(
+        default="", name="shortage"
+    )  # set while the disk has only the space that is reserved for such writes
 
 
 class AgentExited(msgspec.Struct, frozen=True, kw_only=True):
     """An agent's action has finished. There is exactly one for each `RunAgent` or `RunFenceAgent`, except as noted at
-    `alive`.
+    `is_still_alive`.
     """
 
     key: str
     rc: int  # the OCF exit code; LSB and systemd results are already mapped
     timed_out: bool = False  # it was killed at its timeout
     killed: bool = False  # it was killed by `KillAgent`
-    missing: bool = False  # the agent is not installed
+    is_not_installed: bool = msgspec.field(default=False, name="missing")  # the agent is not installed
     # The agent's process group could not be killed within the grace period, so it may still be acting. Another
     # `AgentExited` follows when it is finally gone.
-    alive: bool = False
+    is_still_alive: bool = msgspec.field(default=False, name="alive")
     reason: str = ""  # the last ocf-exit-reason
     output: str = ""  # standard output, bounded (fence lists, metadata)
     errors: str = ""  # standard error, bounded
@@ -129,7 +137,7 @@ class ServiceStopHint(msgspec.Struct, frozen=True, kw_only=True):
     its agent's monitor and nothing else, because these events may be lost, duplicated, late or false.
     """
 
-    about: Literal["service", "address", "mount"]
+    subject_kind: Literal["service", "address", "mount"] = msgspec.field(name="about")
     name: str  # the resource, the address or the mount point
     is_supervised: bool = False  # a parent of the exited process is alive and may restart it
     has_crashed: bool = False  # the exit is known to be unintended
@@ -164,7 +172,7 @@ class MetadataLoaded(msgspec.Struct, frozen=True, kw_only=True):
     error: str = ""
 
 
-class Scheduled(msgspec.Struct, frozen=True, kw_only=True):
+class SchedulerFinished(msgspec.Struct, frozen=True, kw_only=True):
     """The answer to `RunScheduler`: the transition graph, or None and an `error`."""
 
     key: int
@@ -203,10 +211,10 @@ class FeederReported(msgspec.Struct, frozen=True, kw_only=True):
     report: FeederReport
 
 
-class FileRead(msgspec.Struct, frozen=True, kw_only=True):
-    """This node's quorate.toml has changed. `file` holds the cluster-wide settings in it."""
+class SettingsFileChanged(msgspec.Struct, frozen=True, kw_only=True):
+    """This node's quorate.toml has changed. `file_settings` holds the cluster-wide settings in it."""
 
-    file: Agreed
+    file_settings: AgreedSettings = msgspec.field(name="file")
 
 
 class StopRequested(msgspec.Struct, frozen=True, kw_only=True):
@@ -218,25 +226,25 @@ class StopRequested(msgspec.Struct, frozen=True, kw_only=True):
     signal: entries.StopSignal | None = None
 
 
-class Applied(msgspec.Struct, frozen=True, kw_only=True):
+class EntryApplied(msgspec.Struct, frozen=True, kw_only=True):
     """An entry has its place in the agreed order and was applied to the replicated state. It is not committed yet."""
 
     entry: entries.Entry
     view_index: int  # its number in this view
-    mine: bool  # this node submitted it
+    is_own: bool = msgspec.field(name="mine")  # this node submitted it
     rc: int = 0
-    message: Said = ""
+    message: LocalizedText = ""
     changed: bool = True  # False if the state already had this content, so that nothing follows from it
 
 
-class Committed(msgspec.Struct, frozen=True, kw_only=True):
-    """An entry is committed. This comes once for each such entry, in order. Side effects may run now, if `Rights`
+class EntryCommitted(msgspec.Struct, frozen=True, kw_only=True):
+    """An entry is committed. This comes once for each such entry, in order. Side effects may run now, if `PartitionRights`
     allows them.
     """
 
     entry: entries.Entry
     view_index: int
-    mine: bool
+    is_own: bool = msgspec.field(name="mine")
 
 
 class EntryLost(msgspec.Struct, frozen=True, kw_only=True):
@@ -248,27 +256,29 @@ class EntryLost(msgspec.Struct, frozen=True, kw_only=True):
     cause: str
 
 
-class Rights(msgspec.Struct, frozen=True, kw_only=True):
+class PartitionRights(msgspec.Struct, frozen=True, kw_only=True):
     """What this node's partition is permitted to do now (see core/quorum)."""
 
-    keep: bool  # keep its services running
-    fence: bool  # fence other nodes
-    write: bool  # change the configuration
-    take_over: bool  # start services that an absent node may have been running
+    may_keep_services: bool = msgspec.field(name="keep")  # keep its services running
+    may_fence: bool = msgspec.field(name="fence")  # fence other nodes
+    may_write: bool = msgspec.field(name="write")  # change the configuration
+    may_take_over: bool = msgspec.field(name="take_over")  # start services that an absent node may have been running
     quorate: bool  # as in have-quorum
     policy: str  # effective no-quorum-policy
-    why: tuple[tuple[str, str], ...] = ()  # (permission, reason code) for each missing permission
+    denial_reasons: tuple[tuple[str, str], ...] = msgspec.field(
+        default=(), name="why"
+    )  # (permission, reason code) for each missing permission
     # Nothing is started or stopped for now: an arbiter's decision is awaited, the other nodes are ahead in an engine
     # switch, or the nodes' settings files disagree on the voters.
-    deliberating: bool = False
+    is_decision_pending: bool = msgspec.field(default=False, name="deliberating")
 
     @property
-    def is_disputed(self) -> bool:
+    def are_voters_disputed(self) -> bool:
         """Whether the nodes' settings files disagree on the voters."""
-        return ("fence", "files") in self.why
+        return ("fence", "files") in self.denial_reasons
 
 
-class Situation(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterSituation(msgspec.Struct, frozen=True, kw_only=True):
     """The membership and permissions after a synchronization. Every machine of the manager receives it when any field
     changes.
 
@@ -281,26 +291,30 @@ class Situation(msgspec.Struct, frozen=True, kw_only=True):
     dc: str | None  # None while synchronizing
     online: tuple[str, ...]  # synchronized members
     # live nodes whose manager is gone but within its grace period; they count as online, and nothing moves
-    graced: tuple[str, ...]
+    nodes_in_grace_period: tuple[str, ...] = msgspec.field(name="graced")
     absent: tuple[str, ...]  # known nodes that are not members
-    rights: Rights
+    rights: PartitionRights
     boot_ids: tuple[tuple[str, str], ...]  # of every node ever seen in this cluster's life
     incarnation: int  # the random number that identifies this run of the manager
     # No other partition can have permission to fence now. This takes a majority or an arbiter's grant; two_node and
     # no-quorum-policy=ignore do not give it.
-    exclusive: bool = False
+    has_exclusive_fencing: bool = msgspec.field(default=False, name="exclusive")
     # absent nodes against which nothing is done until a timeout or an operator's decision
-    postponed: tuple[str, ...] = ()
+    postponed_nodes: tuple[str, ...] = msgspec.field(default=(), name="postponed")
     # (lost node, ms): how long this partition waits for that node's promise to expire
-    lapses: tuple[tuple[str, int], ...] = ()
-    lapsed_at: tuple[tuple[str, int], ...] = ()  # (lost node, BOOTTIME ns) at which that wait ends
+    self_fence_waits_ms: tuple[tuple[str, int], ...] = msgspec.field(default=(), name="lapses")
+    self_fence_deadlines: tuple[tuple[str, int], ...] = msgspec.field(
+        default=(), name="lapsed_at"
+    )  # (lost node, BOOTTIME ns) at which that wait ends
     # Lost nodes that do not count as stopped although fencing is disabled, because no self-fencing wait proves that
     # they have stopped.
-    unproven: tuple[str, ...] = ()
+    unproven_off_nodes: tuple[str, ...] = msgspec.field(default=(), name="unproven")
     # In a cluster whose nodes self-fence: the lost nodes that count as stopped merely because `stonith-enabled=false`.
     # Other lost nodes do not. None in other clusters.
     presumed_off: tuple[str, ...] | None = None
-    watchdogs: tuple[str, ...] = ()  # nodes whose watchdog may count as a fence device
+    watchdog_nodes: tuple[str, ...] = msgspec.field(
+        default=(), name="watchdogs"
+    )  # nodes whose watchdog may count as a fence device
 
 
 class RemoteHeard(msgspec.Struct, frozen=True, kw_only=True):
@@ -326,12 +340,12 @@ class HeartbeatRefused(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SituationChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """The situation has just changed. This is delivered immediately, whereas the `Situation` itself goes through the
+    """The situation has just changed. This is delivered immediately, whereas the `ClusterSituation` itself goes through the
     manager's internal queue.
     """
 
-    before: Situation
-    after: Situation
+    before: ClusterSituation
+    after: ClusterSituation
 
 
 class LeaveGranted(msgspec.Struct, frozen=True):
@@ -340,50 +354,50 @@ class LeaveGranted(msgspec.Struct, frozen=True):
     """
 
 
-class Drained(msgspec.Struct, frozen=True):
+class QueueDrained(msgspec.Struct, frozen=True):
     """The internal queue is empty and the situation is stable. The manager's parts can now begin work on their own
     initiative.
     """
 
 
 class AnswersDue(msgspec.Struct, frozen=True):
-    """All parts have handled `Drained`, so clients that wait for a cluster state can be answered."""
+    """All parts have handled `QueueDrained`, so clients that wait for a cluster state can be answered."""
 
 
-class Handled(msgspec.Struct, frozen=True):
-    """Everything that follows from a driver event is done. A part may still set timers through `Outputs.emit`, but
+class DriverEventHandled(msgspec.Struct, frozen=True):
+    """Everything that follows from a driver event is done. A part may still set timers through `OutputCollector.emit`, but
     returns nothing.
     """
 
 
 Event = Union[
-    Started,
+    ManagerStarted,
     WallClock,
     FromEngine,
     TimerFired,
-    Saved,
+    SaveFinished,
     AgentExited,
     ServiceStopHint,
     AgentSlow,
     AlertExited,
     MetadataLoaded,
-    Scheduled,
+    SchedulerFinished,
     Asked,
     ClientGone,
     ArbiterAnswered,
     StopRequested,
 ]
-Outer = Union[Event, FeederReported, FileRead, RemoteHeard, RemoteLost]  # what a driver sends to the manager
-InternalEvent = Union[Applied, Committed, EntryLost, Situation]  # what arises inside the manager
+Outer = Union[Event, FeederReported, SettingsFileChanged, RemoteHeard, RemoteLost]  # what a driver sends to the manager
+InternalEvent = Union[EntryApplied, EntryCommitted, EntryLost, ClusterSituation]  # what arises inside the manager
 # what a part of the manager can receive; engine events arrive without their `FromEngine` wrapper
-Routed = Union[
+RoutedEvent = Union[
     Outer,
     InternalEvent,
     group.EngineEvent,
     HeartbeatRefused,
     SituationChanged,
     LeaveGranted,
-    Drained,
+    QueueDrained,
     AnswersDue,
-    Handled,
+    DriverEventHandled,
 ]

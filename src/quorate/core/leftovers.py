@@ -28,14 +28,14 @@ class ServiceProcess(msgspec.Struct, frozen=True, kw_only=True):
     """A process that a service has started, or one of its main processes that has exited."""
 
     pid: int
-    parent: int = 1
+    parent_pid: int = 1
     session: int = 0  # 0 if it is not known
     program: str = ""  # the name of its executable, without the directory
     is_main: bool = False  # an action of the agent has left it running, and its parent is not part of the service
     has_exited: bool = False  # only for a main process
     # it was seen as a descendant of a main process that has exited, or this stop has begun to kill it
-    is_member: bool = False
-    was_left: bool = False  # it has already been left running on purpose
+    is_known_service_process: bool = False
+    was_left_running: bool = False  # it has already been left running on purpose
     has_pid_file: bool = False  # a pid file still names it
     has_own_pid_file: bool = False  # that file is named after the agent, or after a file in the resource's parameters
     has_crashed_child: bool = False  # one of its descendants has crashed, and no monitor has succeeded since
@@ -51,12 +51,18 @@ def service_pids(processes: Sequence[ServiceProcess], own_programs: Collection[s
     """
     live_by_pid = {process.pid: process for process in processes if not process.has_exited}
     exited_processes = [process for process in processes if process.has_exited]
-    roots = [process for process in live_by_pid.values() if process.parent not in live_by_pid and not process.was_left]
-    mains = _service_mains(
+    roots = [
+        process
+        for process in live_by_pid.values()
+        if process.parent_pid not in live_by_pid and not process.was_left_running
+    ]
+    main_processes = _service_mains(
         [root for root in roots if root.is_main], own_programs, has_main_exited=bool(exited_processes)
     )
-    orphans = [root for root in roots if not root.is_main and _is_orphan_of(root, (*exited_processes, *mains))]
-    service_root_pids = {root.pid for root in (*mains, *orphans, *(root for root in roots if root.is_member))}
+    orphans = [root for root in roots if not root.is_main and _is_orphan_of(root, (*exited_processes, *main_processes))]
+    service_root_pids = {
+        root.pid for root in (*main_processes, *orphans, *(root for root in roots if root.is_known_service_process))
+    }
     return frozenset(pid for pid in live_by_pid if _root_pid(pid, live_by_pid) in service_root_pids)
 
 
@@ -82,8 +88,8 @@ def _is_orphan_of(orphan: ServiceProcess, mains: Sequence[ServiceProcess]) -> bo
     """Return whether a process whose parent is gone descends from one of these main processes."""
     if orphan.program and not _is_interpreter(orphan) and any(orphan.program == main.program for main in mains):
         return True
-    is_attached = bool(orphan.session) and any(orphan.session == main.session for main in mains)
-    return is_attached and not _is_shared(orphan)
+    shares_session = bool(orphan.session) and any(orphan.session == main.session for main in mains)
+    return shares_session and not _is_shared(orphan)
 
 
 def _is_shared(process: ServiceProcess) -> bool:
@@ -96,7 +102,7 @@ def _is_interpreter(process: ServiceProcess) -> bool:
 
 def _root_pid(pid: int, live_by_pid: Mapping[int, ServiceProcess]) -> int:
     for _ in live_by_pid:  # bounded, because a reused PID can make the parents a cycle
-        if live_by_pid[pid].parent not in live_by_pid:
+        if live_by_pid[pid].parent_pid not in live_by_pid:
             break
-        pid = live_by_pid[pid].parent
+        pid = live_by_pid[pid].parent_pid
     return pid

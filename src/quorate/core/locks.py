@@ -93,11 +93,11 @@ class LockContext(msgspec.Struct, frozen=True, kw_only=True):
 
     now: int
     last_token: int  # the highest token ever issued
-    settled_at: int  # no new lease is granted before then
+    restart_wait_ends_at: int  # no new lease is granted before then
     is_in_doubt: bool = False  # the recorded state may be outdated
 
 
-def decide(lock: Lock, request: LockRequest, context: LockContext) -> LockReply:
+def decide_lock_request(lock: Lock, request: LockRequest, context: LockContext) -> LockReply:
     """Return the reply to a request. Its `lock` is the new state, or the same object if nothing changed."""
     if request.operation is Operation.ACQUIRE:
         return _acquire(lock, request, context)
@@ -107,9 +107,9 @@ def decide(lock: Lock, request: LockRequest, context: LockContext) -> LockReply:
         return _release(lock, request, context)
     if lock.is_leased(context.now):
         return LockReply(outcome=LockOutcome.HELD, lock=lock, wait_ms=_remaining_ms(lock.expires_at, context.now))
-    if context.now < context.settled_at:
+    if context.now < context.restart_wait_ends_at:
         return LockReply(
-            outcome=LockOutcome.SETTLING, lock=lock, wait_ms=_remaining_ms(context.settled_at, context.now)
+            outcome=LockOutcome.SETTLING, lock=lock, wait_ms=_remaining_ms(context.restart_wait_ends_at, context.now)
         )
     return LockReply(outcome=LockOutcome.FREE, lock=lock)
 
@@ -138,9 +138,9 @@ def _acquire(lock: Lock, request: LockRequest, context: LockContext) -> LockRepl
     if lock.is_leased(context.now) and (not context.is_in_doubt or _has_current_token(lock, request)):
         if lock.owner != request.owner:
             return LockReply(outcome=LockOutcome.HELD, lock=lock, wait_ms=_remaining_ms(lock.expires_at, context.now))
-    elif context.now < context.settled_at:
+    elif context.now < context.restart_wait_ends_at:
         return LockReply(
-            outcome=LockOutcome.SETTLING, lock=lock, wait_ms=_remaining_ms(context.settled_at, context.now)
+            outcome=LockOutcome.SETTLING, lock=lock, wait_ms=_remaining_ms(context.restart_wait_ends_at, context.now)
         )
     return LockReply(outcome=LockOutcome.GRANTED, lock=grant_lease(lock, request, context, new_token=True))
 
@@ -197,7 +197,7 @@ class LockTable:
         longest_lease_ms = max((lock.lease_ms for lock in self._locks.values()), default=0)
         self._now = now
         self.last_token = max([last_token, *(lock.token for lock in self._locks.values())])
-        self.settled_at = now + max(longest_lease_ms, settle_ms) * NS_PER_MS
+        self.restart_wait_ends_at = now + max(longest_lease_ms, settle_ms) * NS_PER_MS
         self._may_be_outdated = settle_ms > 0
         self.locks_max = locks_max
         self._previous_states: dict[str, Lock] = {}  # the previous state of each lock that has changed
@@ -205,9 +205,12 @@ class LockTable:
     def context_at(self, now: int) -> LockContext:
         """Advance the table's clock to `now`, never backwards, and return the context for a decision."""
         self._now = max(self._now, now)
-        is_in_doubt = self._may_be_outdated and self._now < self.settled_at
+        is_in_doubt = self._may_be_outdated and self._now < self.restart_wait_ends_at
         return LockContext(
-            now=self._now, last_token=self.last_token, settled_at=self.settled_at, is_in_doubt=is_in_doubt
+            now=self._now,
+            last_token=self.last_token,
+            restart_wait_ends_at=self.restart_wait_ends_at,
+            is_in_doubt=is_in_doubt,
         )
 
     def lock(self, name: str) -> Lock:
@@ -215,19 +218,19 @@ class LockTable:
         return self._locks.get(name) or Lock(name=name)
 
     def handle(self, request: LockRequest, now: int) -> LockReply:
-        reply = decide(self.lock(request.lock), request, self.context_at(now))
+        reply = decide_lock_request(self.lock(request.lock), request, self.context_at(now))
         if self.put(reply.lock):
             return reply
         return LockReply(outcome=LockOutcome.FULL, lock=Lock(name=request.lock))
 
     def put(self, lock: Lock) -> bool:
         """Store a lock's new state. Return False if the table has no room for it."""
-        previous = self.lock(lock.name)
-        if lock == previous:
+        previous_lock = self.lock(lock.name)
+        if lock == previous_lock:
             return True
-        if not previous.owner and len(self._locks) >= self.locks_max and not self._evict_free_lock():
+        if not previous_lock.owner and len(self._locks) >= self.locks_max and not self._evict_free_lock():
             return False
-        self._previous_states.setdefault(lock.name, previous)
+        self._previous_states.setdefault(lock.name, previous_lock)
         self._locks[lock.name] = lock
         self.last_token = max(self.last_token, lock.token)
         return True
@@ -237,7 +240,7 @@ class LockTable:
 
         All tokens come from one counter, so future tokens of the evicted lock are still higher than its past ones.
         """
-        if self._now < self.settled_at:
+        if self._now < self.restart_wait_ends_at:
             return False
         for lock in self._locks.values():
             if not lock.is_leased(self._now) and not lock.epoch and not lock.lineage:

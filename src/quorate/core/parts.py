@@ -14,12 +14,12 @@ from typing import ClassVar
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.state.optional_parts import OptionalPart
 
 
-class Moment(msgspec.Struct, frozen=True):
+class EventContext(msgspec.Struct, frozen=True):
     """The time of an event, in BOOTTIME ns. The executor, which also runs on remote nodes, needs no more context than
     this.
     """
@@ -27,7 +27,7 @@ class Moment(msgspec.Struct, frozen=True):
     now: int
 
 
-class ClusterMoment(Moment, frozen=True):
+class ClusterEventContext(EventContext, frozen=True):
     """The time of an event, and the state of the cluster at that time."""
 
     wall: int  # the wall-clock time in seconds, as last reported by the manager's I/O loop
@@ -43,10 +43,10 @@ class ManagerPart(ABC):
     - If `OPTIONAL` is set, an exception disables only that optional part instead of the whole manager.
     """
 
-    EVENTS: ClassVar[tuple[type[ev.Routed], ...]] = ()
+    EVENTS: ClassVar[tuple[type[ev.RoutedEvent], ...]] = ()
     TIMERS: ClassVar[tuple[str, ...]] = ()
     OPTIONAL: ClassVar[OptionalPart | None] = None
 
     @abstractmethod
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         """Handle one event. The returned outputs are added to the manager's internal queue."""

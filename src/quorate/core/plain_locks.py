@@ -63,8 +63,8 @@ def _decide_plain(
         return UPDATED, grant_lease(lock, request, context, new_token=False)
     if operation is PlainOperation.UPDATE:
         return (HELD_BY_OTHER if is_recorded else NOT_HELD), lock
-    # `settled_at` is the end of the wait after a restart, before which no new lease is granted
-    if lock.is_leased(context.now) or context.now < context.settled_at:
+    # `restart_wait_ends_at` is the end of the wait after a restart, before which no new lease is granted
+    if lock.is_leased(context.now) or context.now < context.restart_wait_ends_at:
         return HELD_BY_OTHER, lock
     return (GRABBED if is_recorded else OK), grant_lease(lock, request, context, new_token=True)
 

@@ -8,7 +8,7 @@ These fields of a `ProcessSample` are used throughout:
 - `states`: one letter per sample, as in /proc (R, S, D, T), or "-" if the process did not exist at that time.
 - `part`: what the process belongs to: the "operation" (the agent), the "service" that it manages, or "other".
 - `call`: the system call that the process was in for the whole window, or "".
-- `sleeps_s`: the duration of the sleep that it requested.
+- `requested_sleep_s`: the duration of the sleep that it requested.
 
 Each cause has a code, such as "disk-silent", which is the key of its text in `model/words/english/slowness`.
 """
@@ -22,7 +22,7 @@ import msgspec
 from quorate.model.agents.waits import NamedProcess, ProcessSample, Socket, WaitSample
 from quorate.model.cib import Cib
 from quorate.model.cib.meta import find_meta
-from quorate.model.sentences import Field, Said, Sentence, say
+from quorate.model.sentences import Field, LocalizedText, Sentence, say
 
 
 def _format_process(name: str, pid: int) -> Sentence:
@@ -44,12 +44,12 @@ class WaitCause(msgspec.Struct, frozen=True):
         message = say(f"slowness.{code}", process=_format_process(process.name, process.pid), **fields)
         return cls(code, (code, subject or str(process.pid)), message)
 
-    def as_cause_of(self, other: WaitCause | None) -> WaitCause:
+    def as_cause_of(self, dependent_wait: WaitCause | None) -> WaitCause:
         """Return this cause, worded as the reason for another wait that depends on it."""
         return (
             self
-            if other is None
-            else WaitCause(self.code, self.subject, say("slowness.behind", what=other.said, why=self.said))
+            if dependent_wait is None
+            else WaitCause(self.code, self.subject, say("slowness.behind", what=dependent_wait.said, why=self.said))
         )
 
     def with_full_file_systems(self, file_systems: tuple[str, ...]) -> WaitCause:
@@ -85,9 +85,9 @@ def _without_idle_wait(process: ProcessSample) -> ProcessSample:
     child, a terminal or a control connection, while a worker hangs. The explanation must not blame such a wait. A wait
     for a disk, a file system or a lock is never idle, and is kept.
     """
-    is_server = process.part != "operation"
+    is_server = process.belongs_to != "operation"
     if process.active_threads or (is_server and process.threads > 1):
-        process = msgspec.structs.replace(process, sleeps_s=0)
+        process = msgspec.structs.replace(process, requested_sleep_s=0)
     if process.active_threads and is_server:
         listening_sockets = tuple(socket for socket in process.sockets if socket.state == "listening")
         call = "" if process.call in (*_WAIT_CALLS, "read") else process.call
@@ -124,7 +124,7 @@ class _WaitAnalyzer:
         causes = [
             wait_cause
             for process in self._sample.processes
-            if process.part == "service" and (wait_cause := self._direct_cause(process)) is not None
+            if process.belongs_to == "service" and (wait_cause := self._direct_cause(process)) is not None
         ]
         return _common_cause([candidate for candidate in causes if candidate.code != "sleeps"])
 
@@ -140,7 +140,11 @@ class _WaitAnalyzer:
         if process.sockets:
             return self._server_cause(process, depth)
         awaited_processes = list(self._awaited_processes(process))
-        causes = [cause for other in awaited_processes if (cause := self._follow_waits(other, depth)) is not None]
+        causes = [
+            cause
+            for awaited_process in awaited_processes
+            if (cause := self._follow_waits(awaited_process, depth)) is not None
+        ]
         if any(candidate.code == "sleeps" for candidate in causes) and any(
             self._is_unexplained(candidate, depth) for candidate in awaited_processes
         ):
@@ -153,7 +157,7 @@ class _WaitAnalyzer:
 
     def _is_unexplained(self, process: ProcessSample, depth: int) -> bool:
         """Return whether the process waits for something unknown and is not a server that the agent has started."""
-        is_server = process.part == "service" or any(socket.state == "listening" for socket in process.sockets)
+        is_server = process.belongs_to == "service" or any(socket.state == "listening" for socket in process.sockets)
         return not is_server and self._follow_waits(process, depth) is None
 
     def _direct_cause(self, process: ProcessSample) -> WaitCause | None:
@@ -177,13 +181,13 @@ class _WaitAnalyzer:
             return None
         if process.has_waiting_title:  # Its command line says that it waits for a lock, as with PostgreSQL.
             return WaitCause.of("database-lock", process)
-        if process.is_lock:  # It waits for a file lock.
-            holders = tuple(_format_named_process(holder) for holder in process.holders)
+        if process.waits_for_lock:  # It waits for a file lock.
+            holders = tuple(_format_named_process(holder) for holder in process.lock_holders)
             return WaitCause.of(
                 "lock" if holders else "lock-of-unknown", process, process.file, file=process.file, holders=holders
             )
-        if process.sleeps_s >= self._sample.window_ms / 1000:
-            return WaitCause.of("sleeps", process, time=f"{process.sleeps_s:.10g}s")
+        if process.requested_sleep_s >= self._sample.window_ms / 1000:
+            return WaitCause.of("sleeps", process, time=f"{process.requested_sleep_s:.10g}s")
         return _sleeping_file_cause(process) or remote_peer_cause(process)
 
     def _awaited_processes(self, process: ProcessSample) -> Iterator[ProcessSample]:
@@ -198,7 +202,10 @@ class _WaitAnalyzer:
     def _server_cause(self, process: ProcessSample, depth: int) -> WaitCause | None:
         """Return the cause for a process that waits for a server, on this machine or on another."""
         servers = [
-            self._by_pid[end] for socket in _peer_sockets(process) for end in socket.peer_pids if end in self._by_pid
+            self._by_pid[peer_pid]
+            for socket in _peer_sockets(process)
+            for peer_pid in socket.peer_pids
+            if peer_pid in self._by_pid
         ]
         causes = [wait_cause for server in servers if (wait_cause := self._follow_waits(server, depth)) is not None]
         # A sleeping server may be the idle parent of workers that share its socket.
@@ -219,12 +226,12 @@ class _WaitAnalyzer:
         processes = [
             process
             for process in self._sample.processes
-            if process.part == "operation" and len(process.states) == sample_count
+            if process.belongs_to == "operation" and len(process.states) == sample_count
         ]
         window_ms = max(1, self._sample.window_ms)
         ran_ms, waited_ms = (
-            sum(process.ran_ms for process in processes),
-            sum(process.waited_ms for process in processes),
+            sum(process.cpu_ms for process in processes),
+            sum(process.runqueue_wait_ms for process in processes),
         )
         if all(
             any(process.states[sample_index] == "R" for process in processes) for sample_index in range(sample_count)
@@ -254,7 +261,7 @@ class _WaitAnalyzer:
         sleepers = [
             process
             for process in processes
-            if 0 < process.sleeps_s < window_ms / 1000 or process.sleeps_s and "-" in process.states
+            if 0 < process.requested_sleep_s < window_ms / 1000 or process.requested_sleep_s and "-" in process.states
         ]
         if (
             2
@@ -266,7 +273,9 @@ class _WaitAnalyzer:
             retrying_process = (
                 sleepers[0] if "-" not in sleepers[0].states else self._by_pid.get(sleepers[0].parent, main_process)
             )
-            return WaitCause.of("repeats", retrying_process, time=f"{min(process.sleeps_s for process in sleepers):g}s")
+            return WaitCause.of(
+                "repeats", retrying_process, time=f"{min(process.requested_sleep_s for process in sleepers):g}s"
+            )
         return None
 
 
@@ -275,16 +284,22 @@ def _common_cause(causes: list[WaitCause]) -> WaitCause | None:
     return causes[0] if len({wait_cause.subject for wait_cause in causes}) == 1 else None
 
 
-def _idle_peer_cause(process: ProcessSample, awaited: ProcessSample) -> WaitCause | None:
+def _idle_peer_cause(process: ProcessSample, awaited_process: ProcessSample) -> WaitCause | None:
     """Return the cause for a process that waits for another one that is itself idle."""
-    if awaited.states.strip("S"):
+    if awaited_process.states.strip("S"):
         return None
     if process.call not in _WAIT_CALLS and process.awaited_pids:
-        return WaitCause.of("output", process, str(awaited.pid), of=_format_process(awaited.name, awaited.pid))
-    return WaitCause.of("serves", awaited) if any(socket.state == "listening" for socket in awaited.sockets) else None
+        return WaitCause.of(
+            "output", process, str(awaited_process.pid), of=_format_process(awaited_process.name, awaited_process.pid)
+        )
+    return (
+        WaitCause.of("serves", awaited_process)
+        if any(socket.state == "listening" for socket in awaited_process.sockets)
+        else None
+    )
 
 
-def _format_named_process(process: NamedProcess) -> Said:
+def _format_named_process(process: NamedProcess) -> LocalizedText:
     return _format_process(process.name, process.pid) if process.name else say("slowness.nameless", pid=process.pid)
 
 
@@ -292,15 +307,20 @@ def _format_named_process(process: NamedProcess) -> Said:
 # Kernel function names change between versions, so they are used only to choose between messages or to suppress one.
 # Except for memory, no message is produced without a file, device or mount that the kernel names.
 
-_CGROUP_MEMORY_LIMIT = (
+_CGROUP_MEMORY_LIMIT_FUNCTIONS = (
     "mem_cgroup_oom_synchronize",
     "mem_cgroup_handle_over_high",
     "__mem_cgroup_handle_over_high",
     "try_to_free_mem_cgroup_pages",
 )
-_NO_MEMORY = ("throttle_direct_reclaim", "try_to_free_pages", "__alloc_pages_direct_compact", "oom_killer_disable")
-_SWAPPED = ("do_swap_page", "swap_readpage", "swap_read_folio")
-_PAGE_FAULT = ("filemap_fault", "__do_fault")
+_OUT_OF_MEMORY_FUNCTIONS = (
+    "throttle_direct_reclaim",
+    "try_to_free_pages",
+    "__alloc_pages_direct_compact",
+    "oom_killer_disable",
+)
+_SWAP_IN_FUNCTIONS = ("do_swap_page", "swap_readpage", "swap_read_folio")
+_PAGE_FAULT_FUNCTIONS = ("filemap_fault", "__do_fault")
 # These wait for a kernel lock, not for the disk itself.
 _KERNEL_LOCKS = ("rwsem_", "__mutex_lock", "mutex_lock", "percpu_rwsem_wait", "__percpu_down_read")
 _FROZEN_FILE_SYSTEM = ("percpu_rwsem_wait", "__percpu_down_read")  # Writers block here while a file system is frozen.
@@ -311,11 +331,11 @@ _FIFO_WAITS = ("wait_for_partner", "fifo_open")
 
 def _storage_cause(process: ProcessSample, sample: WaitSample) -> WaitCause | None:
     """Return what a process in state D (uninterruptible sleep) waits for, or None if no rule fits."""
-    if _is_in_kernel_function(process, *_CGROUP_MEMORY_LIMIT):
+    if _is_in_kernel_function(process, *_CGROUP_MEMORY_LIMIT_FUNCTIONS):
         return WaitCause.of("no-memory-in-group", process, "memory")
-    if _is_in_kernel_function(process, *_SWAPPED):
+    if _is_in_kernel_function(process, *_SWAP_IN_FUNCTIONS):
         return WaitCause.of("swapped", process, "memory")
-    if _is_in_kernel_function(process, *_NO_MEMORY):
+    if _is_in_kernel_function(process, *_OUT_OF_MEMORY_FUNCTIONS):
         return WaitCause.of("no-memory", process, "memory")
     if process.call in ("mount", "umount2"):
         return _mount_cause(process)
@@ -324,7 +344,7 @@ def _storage_cause(process: ProcessSample, sample: WaitSample) -> WaitCause | No
     if process.file_system is None:
         return (
             WaitCause.of("page", process)
-            if not process.call and _is_in_kernel_function(process, *_PAGE_FAULT)
+            if not process.call and _is_in_kernel_function(process, *_PAGE_FAULT_FUNCTIONS)
             else None
         )
     return _file_system_cause(process) or _device_cause(process, sample)
@@ -364,12 +384,14 @@ def _file_system_cause(process: ProcessSample) -> WaitCause | None:
         # "server-of-files": a file server. "file-system": a FUSE daemon.
         code = "server-of-files" if mount.type in _NETWORK_FILE_SYSTEMS else "file-system"
         return (
-            WaitCause.of(code, process, mount.point, point=mount.point, source=mount.source, type=mount.type)
+            WaitCause.of(
+                code, process, mount.mount_point, point=mount.mount_point, source=mount.source, type=mount.type
+            )
             if is_waiting
             else None
         )
     if _is_in_kernel_function(process, *_FROZEN_FILE_SYSTEM) and (mount.device or mount.source.startswith("/dev/")):
-        return WaitCause.of("file-system-frozen", process, mount.point, point=mount.point)
+        return WaitCause.of("file-system-frozen", process, mount.mount_point, point=mount.mount_point)
     return None
 
 
@@ -383,7 +405,7 @@ def _device_cause(process: ProcessSample, sample: WaitSample) -> WaitCause | Non
     fields = {"device": device.name, "file": process.file}
     if device.is_suspended:
         return WaitCause.of("disk-suspended", process, device.name, **fields)
-    if not device.completed:
+    if not device.completed_requests:
         return WaitCause.of("disk-silent", process, device.name, time=f"{sample.window_ms / 1000:.1f}s", **fields)
     return (
         None
@@ -394,7 +416,7 @@ def _device_cause(process: ProcessSample, sample: WaitSample) -> WaitCause | Non
 
 def _is_in_kernel_function(process: ProcessSample, *names: str) -> bool:
     """Return whether a function on the process's kernel stack begins with one of `names`."""
-    return any(function.startswith(names) for function in process.functions)
+    return any(function.startswith(names) for function in process.kernel_stack)
 
 
 # Waits for another program, on this machine or on another.
@@ -439,10 +461,10 @@ def _open_socket_cause(process: ProcessSample, socket: Socket, servers: Sequence
     if socket.kind in ("icmp", "raw"):
         return WaitCause.of("echo", process, socket.peer)  # The process waits for the reply to a ping.
     if servers or socket.peer:
-        peer: Said = _format_process(servers[0].name, servers[0].pid) if len(servers) == 1 else socket.peer
+        peer: LocalizedText = _format_process(servers[0].name, servers[0].pid) if len(servers) == 1 else socket.peer
         if not peer:
             return None
-        if socket.kind == "tcp" and socket.unsent and socket.retransmissions:
+        if socket.kind == "tcp" and socket.unacknowledged_bytes and socket.retransmissions:
             # The peer does not acknowledge the data.
             return WaitCause.of("not-confirmed", process, socket.peer, peer=peer)
         # "takes-nothing": the peer is not reading.
@@ -469,7 +491,7 @@ def _format_peers(sockets: Sequence[Socket]) -> str:
 # failure. Stalled storage is a failure even if the service keeps answering from memory, because another node could
 # serve and this one cannot.
 
-ANSWERED_MS = 5_000  # The service must have answered a client within this time.
+LAST_ANSWER_AGE_MAX_MS = 5_000  # The service must have answered a client within this time.
 # With `on-slow=tell`, a monitor of a merely slow service is only reported.
 ON_SLOW_OPTION, REPORT_ONLY = "on-slow", "tell"
 _SLOW_CODES = frozenset(
@@ -494,7 +516,7 @@ _STALLED_STORAGE_CODES = frozenset(
 
 def is_merely_slow(sample: WaitSample, wait_cause: WaitCause) -> bool:
     """Return whether the service is slow but working, given the cause of its monitor's wait."""
-    if wait_cause.code not in _SLOW_CODES or not 0 <= sample.answered_ms <= ANSWERED_MS:
+    if wait_cause.code not in _SLOW_CODES or not 0 <= sample.last_reply_age_ms <= LAST_ANSWER_AGE_MAX_MS:
         return False
     storage_causes = [
         _storage_cause(process, sample)

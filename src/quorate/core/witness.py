@@ -33,42 +33,42 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from quorate.model.ids import SECOND
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 
 RECENT_POWER_OFF_NS = 30 * SECOND
 
 
-class PowerOff(msgspec.Struct, frozen=True, kw_only=True):
+class PowerOffOrder(msgspec.Struct, frozen=True, kw_only=True):
     """An order to power off a node."""
 
     node: str
     boot_id: str  # The boot that is meant, or "" if unknown.
-    why: Said  # One sentence for the record.
+    reason: LocalizedText  # One sentence for the record.
 
 
 class ContestResult(msgspec.Struct, frozen=True, kw_only=True):
     """The outcome of a contest for the partition that asks."""
 
     wins: bool | None  # None if the contest is still open.
-    at: int = 0  # Set while the contest is open.
-    why: Said = ""
+    deadline: int = 0  # Set while the contest is open.
+    reason: LocalizedText = ""
 
 
-class Permission(msgspec.Struct, frozen=True, kw_only=True):
+class PowerOffPermission(msgspec.Struct, frozen=True, kw_only=True):
     """The answer to a request to power off a node."""
 
     is_allowed: bool
     is_already_off: bool = False
-    why: Said = ""  # One sentence.
+    reason: LocalizedText = ""  # One sentence.
 
 
 class _NodeReport(msgspec.Struct):
     """A node's last report, and the time at which it arrived."""
 
     state: NodeState
-    at: int
+    received_at: int
     was_member: bool = False  # It has been in the cluster during this boot, and since it last left cleanly.
-    has_lost: bool = False  # It has lost a contest since this report.
+    has_lost_contest: bool = False  # It has lost a contest since this report.
 
 
 class _Contest(msgspec.Struct):
@@ -80,23 +80,23 @@ class _Contest(msgspec.Struct):
 
 class _Grant(msgspec.Struct, frozen=True, kw_only=True):
     partition: Partition
-    until: int
+    expires_at: int
 
 
 class Witness:
     """The witness's state for one cluster."""
 
     def __init__(
-        self, nodes: tuple[str, ...], *, settle_ns: int, silent_ns: int, powers_off_losers: bool = True
+        self, nodes: tuple[str, ...], *, settle_ns: int, stale_after_ns: int, powers_off_losers: bool = True
     ) -> None:
         """Start with no knowledge of the nodes.
 
-        Reports older than `silent_ns` are stale. With `powers_off_losers`, losing nodes are powered off without a
+        Reports older than `stale_after_ns` are stale. With `powers_off_losers`, losing nodes are powered off without a
         request.
         """
         self.nodes = nodes
         self._settle_ns = settle_ns
-        self._silent_ns = silent_ns
+        self._stale_after_ns = stale_after_ns
         self._powers_off_losers = powers_off_losers
         self._reports: dict[str, _NodeReport] = {}
         self._contest: _Contest | None = None
@@ -124,12 +124,12 @@ class Witness:
         return {
             name: last_report.state
             for name, last_report in sorted(self._reports.items())
-            if now - last_report.at <= self._silent_ns
+            if now - last_report.received_at <= self._stale_after_ns
         }
 
     def last_report_at(self, node: str) -> int | None:
         last_report = self._reports.get(node)
-        return last_report.at if last_report else None
+        return last_report.received_at if last_report else None
 
     def enter_contest(self, partition: Partition, now: int) -> None:
         """Register a partition that asks for the grant while nobody holds it."""
@@ -139,42 +139,42 @@ class Witness:
         if not contest.winner:
             contest.partitions[partition.holder] = partition
 
-    def outcome(self, holder: str, now: int) -> ContestResult:
+    def contest_result(self, holder: str, now: int) -> ContestResult:
         """Return the contest's result for the partition led by `holder`, deciding the contest if it is due."""
         contest = self._contest
         if contest is None:
-            return ContestResult(wins=False, why=say("witness.no-contest"))
+            return ContestResult(wins=False, reason=say("witness.no-contest"))
         if not contest.winner:
             deadline = contest.opened_at + self._settle_ns
             if now < deadline and not self._all_have_asked(contest, now):
-                return ContestResult(wins=None, at=deadline)
+                return ContestResult(wins=None, deadline=deadline)
             contest.winner = rank_partitions(contest.partitions.values(), self.fresh_states(now))[0].holder
             contest.decided_at = now
         if contest.winner == holder:
             return ContestResult(wins=True)
-        return ContestResult(wins=False, why=say("witness.preferred", holder=contest.winner))
+        return ContestResult(wins=False, reason=say("witness.preferred", holder=contest.winner))
 
     def _all_have_asked(self, contest: _Contest, now: int) -> bool:
         fresh_reports = self.fresh_states(now)
         asking_nodes = {name for partition in contest.partitions.values() for name in partition.members}
-        return all(rivals(partition, fresh_reports) <= asking_nodes for partition in contest.partitions.values())
+        return all(rival_nodes(partition, fresh_reports) <= asking_nodes for partition in contest.partitions.values())
 
-    def on_granted(self, partition: Partition, until: int, now: int) -> tuple[PowerOff, ...]:
+    def on_granted(self, partition: Partition, expires_at: int, now: int) -> tuple[PowerOffOrder, ...]:
         """Record that the lock has given or extended the grant. Return the nodes to power off now."""
-        self._grant = _Grant(partition=partition, until=until)
+        self._grant = _Grant(partition=partition, expires_at=expires_at)
         contest, self._contest = self._contest, None
         if not self._powers_off_losers:
             return ()
         for name in {name for rival in (contest.partitions.values() if contest else ()) for name in rival.members}:
             if name in self._reports:
-                self._reports[name].has_lost = name not in partition.members
+                self._reports[name].has_lost_contest = name not in partition.members
         return tuple(self._power_off_orders(partition, now))
 
     def on_released(self, holder: str) -> None:
         if self._grant is not None and self._grant.partition.holder == holder:
             self._grant = None
 
-    def _power_off_orders(self, partition: Partition, now: int) -> list[PowerOff]:
+    def _power_off_orders(self, partition: Partition, now: int) -> list[PowerOffOrder]:
         orders = []
         for name in self.nodes:
             last_report = self._reports.get(name)
@@ -187,54 +187,59 @@ class Witness:
                 continue
             if name in self._powering_off or name in self._powered_off:
                 continue
-            is_reporting = now - last_report.at <= self._silent_ns
-            if is_reporting and partition.holder in last_report.state.members and not last_report.has_lost:
+            is_reporting = now - last_report.received_at <= self._stale_after_ns
+            if is_reporting and partition.holder in last_report.state.members and not last_report.has_lost_contest:
                 continue
             self._powering_off.add(name)
             last_status = say("witness.silent")
             if is_reporting:
-                fellow_members = tuple(other for other in last_report.state.members if other != name)
+                fellow_members = tuple(member for member in last_report.state.members if member != name)
                 last_status = (
                     say("witness.is-with", nodes=fellow_members) if fellow_members else say("witness.is-alone")
                 )
-            why = say(
+            reason = say(
                 "witness.goes-on-without",
                 holder=partition.holder,
                 members=partition.members,
                 node=name,
                 said=last_status,
             )
-            orders.append(PowerOff(node=name, boot_id=last_report.state.boot_id, why=why))
+            orders.append(PowerOffOrder(node=name, boot_id=last_report.state.boot_id, reason=reason))
         return orders
 
-    def power_off_permission(self, requester: str, target: str, now: int, *, is_settled: bool) -> Permission:
+    def power_off_permission(
+        self, requester: str, target: str, now: int, *, is_startup_wait_over: bool
+    ) -> PowerOffPermission:
         """Return whether the node `requester` may have the target powered off."""
         if target == requester:
-            return Permission(is_allowed=False, why=say("witness.own-power"))
+            return PowerOffPermission(is_allowed=False, reason=say("witness.own-power"))
         if self.is_powered_off(target, now):
             # Its power was cut already.
-            return Permission(is_allowed=True, is_already_off=True, why=say("witness.cut-already", node=target))
+            return PowerOffPermission(
+                is_allowed=True, is_already_off=True, reason=say("witness.cut-already", node=target)
+            )
         grant = self._grant
-        if grant is not None and now < grant.until:
+        if grant is not None and now < grant.expires_at:
             if requester not in grant.partition.members:
-                return Permission(
+                return PowerOffPermission(
                     # The requester is outside the partition that has the grant.
-                    is_allowed=False, why=say("witness.not-of-side", holder=grant.partition.holder, node=requester)
+                    is_allowed=False,
+                    reason=say("witness.not-of-side", holder=grant.partition.holder, node=requester),
                 )
-            return Permission(is_allowed=True, why=say("witness.by-holder", node=requester))
-        if not is_settled:
-            return Permission(is_allowed=False, why=say("witness.just-started"))
+            return PowerOffPermission(is_allowed=True, reason=say("witness.by-holder", node=requester))
+        if not is_startup_wait_over:
+            return PowerOffPermission(is_allowed=False, reason=say("witness.just-started"))
         last_report = self._reports.get(requester)
-        if last_report is None or now - last_report.at > self._silent_ns:
+        if last_report is None or now - last_report.received_at > self._stale_after_ns:
             # The requester's partition is unknown.
-            return Permission(is_allowed=False, why=say("witness.side-unknown", node=requester))
+            return PowerOffPermission(is_allowed=False, reason=say("witness.side-unknown", node=requester))
         members = last_report.state.members
         if target in members:
             # The target is in the requester's own partition.
-            return Permission(is_allowed=True, why=say("witness.of-its-side", node=requester, target=target))
+            return PowerOffPermission(is_allowed=True, reason=say("witness.of-its-side", node=requester, target=target))
         if 2 * len(set(members) & set(self.nodes)) > len(self.nodes):
-            return Permission(is_allowed=True, why=say("witness.by-majority", node=requester))
-        return Permission(is_allowed=False, why=say("witness.no-grant", node=requester))
+            return PowerOffPermission(is_allowed=True, reason=say("witness.by-majority", node=requester))
+        return PowerOffPermission(is_allowed=False, reason=say("witness.no-grant", node=requester))
 
     def begin_power_off(self, node: str) -> bool:
         """Record that a node's power-off begins. Return False if one is already in flight."""
@@ -260,10 +265,10 @@ class Witness:
         """Return whether the node was powered off recently and has not been heard from since, so that it need not be
         powered off again.
         """
-        _, at = self._powered_off.get(node, ("", 0))
-        return node in self._powered_off and now - at <= RECENT_POWER_OFF_NS
+        _, powered_off_at = self._powered_off.get(node, ("", 0))
+        return node in self._powered_off and now - powered_off_at <= RECENT_POWER_OFF_NS
 
-    def boot_of(self, node: str) -> str:
+    def boot_id_of(self, node: str) -> str:
         last_report = self._reports.get(node)
         return last_report.state.boot_id if last_report else ""
 
@@ -320,7 +325,7 @@ def _rank(partition: Partition, fresh_reports: Mapping[str, NodeState]) -> Rank:
     )
 
 
-def rivals(partition: Partition, fresh_reports: Mapping[str, NodeState]) -> frozenset[str]:
+def rival_nodes(partition: Partition, fresh_reports: Mapping[str, NodeState]) -> frozenset[str]:
     """Return the reporting nodes outside this partition that are not leaving, and so may want to continue too."""
     return frozenset(
         name for name, state in fresh_reports.items() if name not in partition.members and not state.leaving

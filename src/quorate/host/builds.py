@@ -25,12 +25,12 @@ from types import ModuleType
 from quorate import _build
 
 FREE_BYTES_MIN = 256 * 1024 * 1024  # a copy takes about 30 MB, and must not take the last space from the node's state
-_BYTECODE = "__pycache__"
-_UNFINISHED = "unfinished"  # the name of a copy's directory while it is being written
+_BYTECODE_DIRECTORY = "__pycache__"
+_STAGING_DIRECTORY = "unfinished"  # the name of a copy's directory while it is being written
 # These errors mean a read-only installation, a user who may not write there, or no site-packages. None of them deserves
 # a warning.
-_NOT_WRITABLE = (errno.EROFS, errno.EACCES, errno.EPERM, errno.ENOTDIR)
-_MAIN = """\
+_NOT_WRITABLE_ERRORS = (errno.EROFS, errno.EACCES, errno.EPERM, errno.ENOTDIR)
+_MAIN_SCRIPT = """\
 import os, runpy, sys
 from quorate import _build
 
@@ -52,7 +52,7 @@ def pin_to_copy() -> str:
     try:
         copy = _acquire_copy(package_dir, _copies_directory(package_dir))
     except OSError as error:
-        if error.errno in _NOT_WRITABLE:
+        if error.errno in _NOT_WRITABLE_ERRORS:
             return ""
         return (
             f"{package_dir} cannot be copied ({error.strerror or error}), so this process runs from the installed files; "
@@ -69,11 +69,11 @@ def _copies_directory(package_dir: Path) -> Path:
     already run code in this process.
     """
     if package_dir.parent.name in ("site-packages", "dist-packages"):
-        return package_dir.parent / _build.COPIES
+        return package_dir.parent / _build.COPIES_DIRECTORY
     site_packages = sysconfig.get_path("purelib")  # an editable installation, or PYTHONPATH
     if site_packages not in sys.path:
         raise NotADirectoryError(errno.ENOTDIR, "Python does not use this directory", site_packages)
-    return Path(site_packages, _build.COPIES)
+    return Path(site_packages, _build.COPIES_DIRECTORY)
 
 
 def _acquire_copy(package_dir: Path, copies_dir: Path) -> Path:
@@ -83,7 +83,7 @@ def _acquire_copy(package_dir: Path, copies_dir: Path) -> Path:
         _build.lock_copy(str(copy))
         return copy
     with _lock_copies_directory(copies_dir):
-        if not (copy / _build.LOCK).exists():  # otherwise another process has just created it
+        if not (copy / _build.LOCK_FILE).exists():  # otherwise another process has just created it
             _delete_unused(copies_dir)
             _make_copy(package_dir, copy)
         _build.lock_copy(str(copy))
@@ -100,7 +100,7 @@ def _build_id(package_dir: Path) -> str:
 
 def _source_files(directory: str, prefix: str) -> Iterator[tuple[str, os.stat_result]]:
     for entry in sorted(os.scandir(directory), key=lambda entry: entry.name):
-        if _is_ignored(entry.name) or entry.name == _BYTECODE:
+        if _is_ignored(entry.name) or entry.name == _BYTECODE_DIRECTORY:
             continue
         if entry.is_dir():
             yield from _source_files(entry.path, f"{prefix}{entry.name}/")
@@ -122,9 +122,9 @@ def _lock_copies_directory(copies_dir: Path) -> Iterator[None]:
         copies_dir.mkdir(mode=0o755)
         copies_dir.chmod(0o755)
         _copy_owner(copies_dir.parent.stat(), copies_dir)
-    descriptor = os.open(copies_dir / _build.LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+    descriptor = os.open(copies_dir / _build.LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     try:
-        _copy_owner(copies_dir.stat(), copies_dir / _build.LOCK)
+        _copy_owner(copies_dir.stat(), copies_dir / _build.LOCK_FILE)
         fcntl.flock(descriptor, fcntl.LOCK_EX)
         yield
     finally:
@@ -135,9 +135,9 @@ def _delete_unused(copies_dir: Path) -> None:
     """Delete the copies that no process has locked, and incomplete copies left by a crash."""
     for copy in [path for path in copies_dir.iterdir() if path.is_dir()]:
         try:
-            with open(copy / _build.LOCK, "rb") as lock:
+            with open(copy / _build.LOCK_FILE, "rb") as lock:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                (copy / _build.LOCK).unlink()  # without its lock a directory no longer counts as a copy
+                (copy / _build.LOCK_FILE).unlink()  # without its lock a directory no longer counts as a copy
         except (BlockingIOError, PermissionError):
             continue  # it is in use, or belongs to another user
         except FileNotFoundError:
@@ -149,21 +149,21 @@ def _make_copy(package_dir: Path, copy: Path) -> None:
     """Copy the package completely or not at all, even if the node is fenced meanwhile. Raises OSError."""
     if shutil.disk_usage(copy.parent).free < FREE_BYTES_MIN:
         raise OSError(errno.ENOSPC, f"less than {FREE_BYTES_MIN // 1024**2} MB are free in {copy.parent}")
-    staging_dir = copy.with_name(_UNFINISHED)
+    staging_dir = copy.with_name(_STAGING_DIRECTORY)
     try:
         staging_dir.mkdir(mode=0o700)
         _copy_tree(str(package_dir), str(staging_dir / "quorate"))
         if _build_id(package_dir) != copy.name:
             raise OSError(errno.EBUSY, "its files changed meanwhile")
         for name, content, mode in (
-            ("__main__.py", _MAIN.encode(), 0o644),
-            (_build.ORIGIN, os.fsencode(package_dir), 0o644),
-            (_build.LOCK, b"", 0o600),
+            ("__main__.py", _MAIN_SCRIPT.encode(), 0o644),
+            (_build.ORIGIN_FILE, os.fsencode(package_dir), 0o644),
+            (_build.LOCK_FILE, b"", 0o600),
         ):
             (staging_dir / name).write_bytes(content)
             (staging_dir / name).chmod(mode)
         _copy_owner(copy.parent.stat(), staging_dir)
-        _copy_owner(copy.parent.stat(), staging_dir / _build.LOCK)
+        _copy_owner(copy.parent.stat(), staging_dir / _build.LOCK_FILE)
         staging_dir.chmod(0o755)
         _sync_file_system(staging_dir)
         staging_dir.rename(copy)

@@ -13,9 +13,9 @@ import os
 import time
 
 from quorate.base import kernel
-from quorate.model.zones import LOCAL_FILE, Zone, find_zone
+from quorate.model.zones import LOCALTIME_FILE, Zone, find_zone
 
-_BOOT_ID = "/proc/sys/kernel/random/boot_id"
+_BOOT_ID_PATH = "/proc/sys/kernel/random/boot_id"
 _INITIAL_PID_NAMESPACE = 0xEFFFFFFC  # include/linux/proc_ns.h: PROC_PID_INIT_INO
 
 
@@ -32,7 +32,7 @@ def wall() -> int:
 def local_zone() -> Zone:
     """Return the machine's time zone, from TZ and /etc/localtime. A change of the file takes effect without a restart."""
     try:
-        status = os.stat(LOCAL_FILE)
+        status = os.stat(LOCALTIME_FILE)
         version = (status.st_ino, status.st_mtime_ns)
     except OSError:
         version = (0, 0)
@@ -56,7 +56,7 @@ def boot_id() -> str:
     override = os.environ.get("QUORATE_BOOT_ID", "")
     if override:
         return override
-    kernel_id = kernel.read_text(_BOOT_ID).strip()
+    kernel_id = kernel.read_text(_BOOT_ID_PATH).strip()
     if not in_own_pid_namespace() or _has_mounted_boot_id():
         return kernel_id
     start_time = kernel.read_text("/proc/1/stat").rpartition(")")[2].split()[19]  # field 22, starttime
@@ -73,7 +73,7 @@ def in_own_pid_namespace() -> bool:
 
 def _has_mounted_boot_id() -> bool:
     """Return whether the creator of the namespace has mounted a boot ID over the kernel's."""
-    return any(line.split(" ")[4] == _BOOT_ID for line in kernel.read_lines("/proc/self/mountinfo"))
+    return any(line.split(" ")[4] == _BOOT_ID_PATH for line in kernel.read_lines("/proc/self/mountinfo"))
 
 
 def _pid_namespace() -> int:

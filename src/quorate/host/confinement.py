@@ -55,14 +55,14 @@ def enter(role: str, needs: Iterable[Need]) -> str:
 
     Return a log message if a policy is loaded but cannot be used, and "" otherwise.
     """
-    module = confinement.active(_read_text)
-    if not module:
+    security_module = confinement.active(_read_text)
+    if not security_module:
         return ""
     obstacle = (
         _reason_to_skip()
         or _wait_for_threads()
-        or _run_trial(module, role, (*needs, *_common_needs()))
-        or _change_label(module, role)
+        or _run_trial(security_module, role, (*needs, *_common_needs()))
+        or _change_label(security_module, role)
     )
     if obstacle is None:
         return ""
@@ -70,7 +70,7 @@ def enter(role: str, needs: Iterable[Need]) -> str:
     if obstacle.why not in ("need", "failed"):  # "need": the policy denies a required path.
         return ""
     reason = f"the policy would deny it {obstacle.need.path}" if obstacle.need else obstacle.error
-    return f"{module} does not confine this process: {reason}; `quorate confinement` shows what to do"
+    return f"{security_module} does not confine this process: {reason}; `quorate confinement` shows what to do"
 
 
 def enter_and_log(role: str, needs: Iterable[Need], log: Log) -> None:
@@ -109,12 +109,12 @@ def _wait_for_threads() -> Unconfined | None:
     return None
 
 
-def _change_label(module: str, role: str) -> Unconfined | None:
+def _change_label(security_module: str, role: str) -> Unconfined | None:
     """Ask the kernel to give this process the label of a role. Sources: aa_change_profile(2), setcon(3), proc_pid_attr(5)."""
-    name = confinement.name_of(module, role)
+    name = confinement.name_of(security_module, role)
     try:
-        file = next(filter(os.path.exists, confinement.label_files(module, "self")), "/proc/self/attr/current")
-        if module == APPARMOR:
+        file = next(filter(os.path.exists, confinement.label_files(security_module, "self")), "/proc/self/attr/current")
+        if security_module == APPARMOR:
             request = f"changeprofile {name}"
         else:
             user, user_role, _, *levels = _read_text(file).rstrip("\0\n").split(":")
@@ -139,7 +139,7 @@ def _record_reason(reason: Unconfined) -> None:
         os.write(os.memfd_create(confinement.NOTE_NAME), msgspec.json.encode(reason))
 
 
-def _run_trial(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
+def _run_trial(security_module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
     """Test the confinement in a forked child. Return the reason to stay unconfined, or None if the trial passed."""
     try:
         parent_socket, child_socket = socket.socketpair()
@@ -148,7 +148,7 @@ def _run_trial(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | 
                 pid = os.fork()
                 if pid == 0:
                     try:
-                        child_socket.sendall(msgspec.json.encode(_trial_in_child(module, role, needs)))
+                        child_socket.sendall(msgspec.json.encode(_trial_in_child(security_module, role, needs)))
                     finally:
                         os._exit(0)
             poller = select.poll()
@@ -166,7 +166,7 @@ def _run_trial(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | 
     return result
 
 
-def _trial_in_child(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
+def _trial_in_child(security_module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
     """Enter the confinement in the forked child, and return the reason against it, or None.
 
     Needs that are denied even without confinement are ignored, because the policy is not their cause.
@@ -178,10 +178,10 @@ def _trial_in_child(module: str, role: str, needs: tuple[Need, ...]) -> Unconfin
         for need, resolved_need in zip(needs, resolved_needs, strict=True)
         if not _is_denied(need, "")
     ]
-    if (obstacle := _change_label(module, role)) is not None:
+    if (obstacle := _change_label(security_module, role)) is not None:
         return obstacle
     if denied_need := next(
-        (resolved_need for need, resolved_need in permitted_needs if _is_denied(need, module)), None
+        (resolved_need for need, resolved_need in permitted_needs if _is_denied(need, security_module)), None
     ):
         return Unconfined("need", Need(denied_need.use, denied_need.path))
     try:
@@ -191,7 +191,7 @@ def _trial_in_child(module: str, role: str, needs: tuple[Need, ...]) -> Unconfin
     return None
 
 
-def _is_denied(need: Need, module: str) -> bool:
+def _is_denied(need: Need, security_module: str) -> bool:
     """Return whether this process is denied something that it needs. The security module is "" if the process is not
     confined.
     """
@@ -208,7 +208,7 @@ def _is_denied(need: Need, module: str) -> bool:
             return os.path.exists(need.path) and not os.access(need.path, os.R_OK | os.W_OK)
         elif need.use == "run":  # the sockets in it may not exist yet
             os.listdir(need.path)
-            return module == SELINUX and _RUN_TYPE not in os.getxattr(need.path, "security.selinux")
+            return security_module == SELINUX and _RUN_TYPE not in os.getxattr(need.path, "security.selinux")
         elif need.use in ("state", "store") and need.descriptor is None:
             _try_writing(Path(need.path), need.use == "store")
     except PermissionError:
@@ -232,8 +232,8 @@ def _try_threads_and_sockets(role: str) -> None:
     thread = threading.Thread(target=int)
     thread.start()
     thread.join()
-    for end in socket.socketpair():
-        end.close()
+    for pair_socket in socket.socketpair():
+        pair_socket.close()
     if role != "engine":
         return
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp_socket:

@@ -47,7 +47,7 @@ from quorate.host.sockets.credentials import (
     peer_groups,
     peer_of,
 )
-from quorate.host.sockets.half_sent import Deadlines, MemoryBudget, user_with_most
+from quorate.host.sockets.half_sent import Deadlines, MemoryBudget, heaviest_user
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, MANAGER
 from quorate.model.ids import SECOND
@@ -89,7 +89,7 @@ class CallerCache:
         self._waiters: dict[CallerKey, list[CallerCallback]] = {}
         self._lookups_running: set[CallerKey] = set()
 
-    def find(self, uid: int, groups: frozenset[int], callback: CallerCallback) -> None:
+    def resolve_names(self, uid: int, groups: frozenset[int], callback: CallerCallback) -> None:
         """Resolve the names of a caller's user and groups.
 
         `callback` is called at once if the names are cached, later if they must be looked up, and never if the lookup
@@ -99,13 +99,13 @@ class CallerCache:
         if uid == 0:  # root is root, whatever a directory service says
             callback(_Caller(user="root"))
             return
-        cached = self._cache.get(key)
-        if cached is not None and clock.now() - cached[0] < CACHE_TTL_NS:
-            callback(cached[1])
+        cache_entry = self._cache.get(key)
+        if cache_entry is not None and clock.now() - cache_entry[0] < CACHE_TTL_NS:
+            callback(cache_entry[1])
             return
         self._waiters.setdefault(key, []).append(callback)
-        if cached is not None:
-            self._loop.call_later(REFRESH_WAIT_SECONDS, self._notify_waiters, key, cached[1])
+        if cache_entry is not None:
+            self._loop.call_later(REFRESH_WAIT_SECONDS, self._notify_waiters, key, cache_entry[1])
         if key not in self._lookups_running:
             self._lookups_running.add(key)
             threading.Thread(target=self._look_up, args=key, name="names", daemon=True).start()
@@ -147,10 +147,10 @@ class CallerCache:
 
 # for all non-root users together; root has a separate limit of the same size
 _CONNECTIONS_MAX = MANAGER.limits[CONNECTIONS].others
-_UNANSWERED_MAX = 64
+_UNANSWERED_REQUESTS_MAX = 64
 _ROOT_REQUEST_BYTES_MAX = 2 * protocol.FRAME_BYTES_MAX
 _NON_ROOT_REQUEST_BYTES_MAX = protocol.FRAME_BYTES_MAX
-_PENDING_BYTES_MAX = protocol.FRAME_BYTES_MAX + 16 * 1024 * 1024  # unread replies per connection
+_CONNECTION_REPLY_BYTES_MAX = protocol.FRAME_BYTES_MAX + 16 * 1024 * 1024  # unread replies per connection
 _NON_ROOT_REPLY_BYTES_MAX = 4 * protocol.FRAME_BYTES_MAX
 _WRITE_STALL_TIMEOUT_NS = 30 * SECOND
 _RC_NO_PERMISSION = 4  # Pacemaker's "insufficient privileges"
@@ -169,7 +169,7 @@ class IpcClient:
         self.connection = connection
         self.descriptor = connection.fileno()
         self.reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
-        self.writer = frames.FrameWriter(_PENDING_BYTES_MAX)
+        self.writer = frames.FrameWriter(_CONNECTION_REPLY_BYTES_MAX)
         self.unanswered_count = 0
         self.is_reading = True
         self.stuck_since: int | None = None  # since when the client has read none of its pending replies
@@ -177,7 +177,7 @@ class IpcClient:
         self._request_sizes: dict[int, list[int]] = {}  # sizes of the unanswered requests, by serial
 
     @property
-    def held(self) -> int:
+    def held_bytes(self) -> int:
         """The bytes of this client's partly received and unanswered requests."""
         return self.reader.held + sum(map(sum, self._request_sizes.values()))
 
@@ -201,21 +201,21 @@ class IpcClient:
 class IpcServer:
     """The manager's socket for clients. `post` delivers events to the manager."""
 
-    def __init__(self, path: Path, post: Callable[[events.Event], None], log: Log) -> None:
-        self._post = post
+    def __init__(self, path: Path, post_event: Callable[[events.Event], None], log: Log) -> None:
+        self._post_event = post_event
         self._log = log
         self._clients: dict[int, IpcClient] = {}
         self._next_client_number = 1
-        self._group = ClientGroupWatcher(path, group_id(CLIENT_GROUP))
+        self._client_group_watcher = ClientGroupWatcher(path, group_id(CLIENT_GROUP))
         self._loop = asyncio.get_running_loop()
         self._callers = CallerCache(self._loop)
         # timeouts of half-sent requests, by client number
-        self._deadlines = Deadlines()
+        self._read_deadlines = Deadlines()
         self._request_budget: MemoryBudget[IpcClient] = MemoryBudget(
             _ROOT_REQUEST_BYTES_MAX, _NON_ROOT_REQUEST_BYTES_MAX
         )
         self._reply_budget: MemoryBudget[IpcClient] = MemoryBudget(
-            _CONNECTIONS_MAX * _PENDING_BYTES_MAX,
+            _CONNECTIONS_MAX * _CONNECTION_REPLY_BYTES_MAX,
             _NON_ROOT_REPLY_BYTES_MAX,
             # the same function for the arguments `amount` and `eviction_key`
             *2 * (lambda client: client.writer.pending,),
@@ -231,9 +231,9 @@ class IpcServer:
             self._flush(client)
             self._disconnect(client)
 
-    def answer(self, number: int, answer: protocol.Answer) -> None:
+    def send_answer(self, client_number: int, answer: protocol.Answer) -> None:
         """Send a reply. Do nothing if the client has disconnected."""
-        client = self._clients.get(number)
+        client = self._clients.get(client_number)
         if client is None:
             return
         try:
@@ -242,7 +242,7 @@ class IpcServer:
             self._log.write("warning", "client-cut", {"cause": str(error), "uid": str(client.uid)})
             self._disconnect(client)
             return
-        if not isinstance(answer, protocol.Changed):
+        if not isinstance(answer, protocol.ChangeNotification):
             client.record_answer(answer.serial)
         self._flush(client)
         while (victim := self._reply_budget.choose_eviction(self._clients.values(), client)) is not None:
@@ -251,22 +251,22 @@ class IpcServer:
             self._disconnect(victim)
         if (
             not (client.is_reading or client.is_closing)
-            and client.unanswered_count < _UNANSWERED_MAX
-            and number in self._clients
+            and client.unanswered_count < _UNANSWERED_REQUESTS_MAX
+            and client_number in self._clients
         ):
             client.is_reading = True
-            self._deadlines.heard(number, client.reader, clock.now())
+            self._read_deadlines.heard(client_number, client.reader, clock.now())
             self._loop.add_reader(client.descriptor, self._on_readable, client)
 
     def drop_stuck_clients(self, now: int) -> None:
         """Disconnect clients that do not read their replies or do not complete a request. This is called periodically."""
-        self._group.poll()
-        for number in self._deadlines.late(now):
+        self._client_group_watcher.poll()
+        for number in self._read_deadlines.late(now):
             client = self._clients[number]
-            is_known = client.caller is not None
+            is_caller_resolved = client.caller is not None
             cause = (
                 "a request was half sent for too long"
-                if is_known
+                if is_caller_resolved
                 else "the lookup of its user and group names timed out"
             )
             self._log.write("warning", "client-cut", {"cause": cause, "uid": str(client.uid)})
@@ -292,28 +292,34 @@ class IpcServer:
                 Role.ROOT
                 if client.is_trusted
                 else Role.RESTRICTED
-                if is_in_group(connection, gid, self._group.gid)
+                if is_in_group(connection, gid, self._client_group_watcher.gid)
                 else Role.OTHER
             )
             if not MANAGER.admits(role):
                 self._log.write("notice", "client-refused", {"uid": str(uid), "group": CLIENT_GROUP})
                 self._refuse(client, _RC_NO_PERMISSION, f"only root and the group {CLIENT_GROUP} may ask this cluster")
             elif self._reserve_connection(client):
-                self._deadlines.heard(client.number, client.reader, clock.now())
+                self._read_deadlines.heard(client.number, client.reader, clock.now())
                 groups: frozenset[int] = (
                     frozenset() if client.is_trusted else frozenset({gid, *peer_groups(connection)})
                 )
-                self._callers.find(uid, groups, partial(self._start_reading, client))
+                self._callers.resolve_names(uid, groups, partial(self._start_reading, client))
 
     def _reserve_connection(self, client: IpcClient) -> bool:
         """Return whether the client's connection fits within the limit. Another connection may be closed to make room."""
         same_trust_clients = [
-            other for other in self._clients.values() if other.is_trusted == client.is_trusted and not other.is_closing
+            connected_client
+            for connected_client in self._clients.values()
+            if connected_client.is_trusted == client.is_trusted and not connected_client.is_closing
         ]
         if len(same_trust_clients) <= _CONNECTIONS_MAX:
             return True
-        top_uid = user_with_most(same_trust_clients, client, lambda other: 1)
-        victim = next(other for other in reversed(same_trust_clients) if other.uid == top_uid)  # the newest
+        uid_with_most_connections = heaviest_user(same_trust_clients, client, lambda connected_client: 1)
+        victim = next(
+            connected_client
+            for connected_client in reversed(same_trust_clients)
+            if connected_client.uid == uid_with_most_connections
+        )  # the newest
         self._evict(victim, _RC_BUSY, f"{_CONNECTIONS_MAX} clients are connected; try again later")
         return victim is not client
 
@@ -345,10 +351,10 @@ class IpcServer:
             return
         if client.number not in self._clients:  # disconnected while it was being answered
             return
-        self._deadlines.heard(client.number, client.reader, clock.now())
-        if client.unanswered_count >= _UNANSWERED_MAX and client.is_reading:
+        self._read_deadlines.heard(client.number, client.reader, clock.now())
+        if client.unanswered_count >= _UNANSWERED_REQUESTS_MAX and client.is_reading:
             client.is_reading = False
-            self._deadlines.gone(client.number)  # no deadline until reading resumes
+            self._read_deadlines.gone(client.number)  # no deadline until reading resumes
             self._loop.remove_reader(client.descriptor)
 
     def _reserve_request_bytes(self, client: IpcClient) -> bool:
@@ -357,7 +363,7 @@ class IpcServer:
         """
         while (victim := self._request_budget.choose_eviction(self._clients.values(), client)) is not None:
             fields = {
-                "cause": f"{victim.held} bytes of its requests are pending, which exceeds the memory limit",
+                "cause": f"{victim.held_bytes} bytes of its requests are pending, which exceeds the memory limit",
                 "uid": str(victim.uid),
             }
             self._log.write("warning", "client-cut", fields)
@@ -376,13 +382,13 @@ class IpcServer:
         assert client.caller is not None
         client.record_request(request.serial, size)
         if not MANAGER.allows(Role.ROOT if client.is_trusted else Role.MEMBER, request):  # ACLs are applied by the core
-            self.answer(
+            self.send_answer(
                 client.number,
                 protocol.Reply(serial=request.serial, rc=_RC_NO_PERMISSION, message="this request is not allowed"),
             )
             return
         caller = client.caller.effective_for(request, is_trusted=client.is_trusted)
-        self._post(
+        self._post_event(
             events.Asked(client=client.number, uid=client.uid, user=caller.user, groups=caller.groups, request=request)
         )
 
@@ -410,8 +416,8 @@ class IpcServer:
     def _disconnect(self, client: IpcClient) -> None:
         if self._clients.pop(client.number, None) is None:
             return
-        self._deadlines.gone(client.number)
+        self._read_deadlines.gone(client.number)
         self._loop.remove_reader(client.descriptor)
         self._loop.remove_writer(client.descriptor)
         client.connection.close()
-        self._post(events.ClientGone(client=client.number))
+        self._post_event(events.ClientGone(client=client.number))

@@ -19,9 +19,9 @@ import msgspec
 from quorate.base import atomic_file
 from quorate.host.places import PlaceError, load_settings, places
 from quorate.model.settings import SerialLink, Settings, decode_file
-from quorate.model.settings.agreed import Agreed, NewerFormatError, pack_settings, unpack_settings
+from quorate.model.settings.agreed import AgreedSettings, NewerFormatError, pack_settings, unpack_settings
 from quorate.model.settings.options import ENGINES
-from quorate.model.settings.text import update_text
+from quorate.model.settings.text import update_settings_text
 
 # Updating quorate.toml to match the agreed settings. The file is replaced atomically and keeps its permissions, and the
 # previous text is saved beside it. `model/settings/text` produces the new text. Nothing is written if nothing changes.
@@ -30,7 +30,7 @@ from quorate.model.settings.text import update_text
 BACKUP_SUFFIX = ".old"
 
 
-def update_config_file(path: Path, agreed_settings: Agreed) -> bool:
+def update_config_file(path: Path, agreed_settings: AgreedSettings) -> bool:
     """Update quorate.toml to match the agreed settings, and return whether it changed.
 
     Raises OSError, and SettingsError if the file is not a valid configuration.
@@ -38,7 +38,7 @@ def update_config_file(path: Path, agreed_settings: Agreed) -> bool:
     target = path.resolve()  # keep a symlink to the file intact
     data = target.read_bytes()
     old_text = decode_file(data, str(path))
-    text = update_text(old_text, agreed_settings)
+    text = update_settings_text(old_text, agreed_settings)
     if text == old_text:
         return False
     copy_ownership = atomic_file.copy_permissions(target.stat())
@@ -47,19 +47,19 @@ def update_config_file(path: Path, agreed_settings: Agreed) -> bool:
     return True
 
 
-AGREED_FILE = "settings"
+AGREED_SETTINGS_FILE = "settings"
 # Holds a local edit of quorate.toml that a later cluster-wide change has made obsolete.
 SUPERSEDED_FILE = "settings.passed"
 # Holds the old and the new engine, while an engine switch may not be complete on all nodes.
 ENGINE_SWITCH_FILE = "engines"
 
 
-def load_agreed(state_dir: Path, name: str = AGREED_FILE) -> Agreed | None:
+def load_agreed_settings(state_dir: Path, file_name: str = AGREED_SETTINGS_FILE) -> AgreedSettings | None:
     """Return the agreed settings that this node has stored.
 
     Return None if nothing was agreed yet or the copy is damaged (the manager then rewrites it). Raises PlaceError.
     """
-    path = state_dir / name
+    path = state_dir / file_name
     try:
         return unpack_settings(path.read_bytes())
     except FileNotFoundError:
@@ -72,9 +72,11 @@ def load_agreed(state_dir: Path, name: str = AGREED_FILE) -> Agreed | None:
         raise PlaceError(f"{path}: cannot be read: {error.strerror}; run as root") from None
 
 
-def store_agreed(state_dir: Path, agreed: Agreed | None, name: str = AGREED_FILE) -> None:
+def store_agreed_settings(
+    state_dir: Path, agreed_settings: AgreedSettings | None, file_name: str = AGREED_SETTINGS_FILE
+) -> None:
     """Store the agreed settings atomically and durably. None deletes the file. Raises OSError."""
-    _write_or_delete(state_dir, name, None if agreed is None else pack_settings(agreed))
+    _write_or_delete(state_dir, file_name, None if agreed_settings is None else pack_settings(agreed_settings))
 
 
 def load_engine_switch(state_dir: Path) -> tuple[str, ...]:
@@ -104,40 +106,44 @@ def _write_or_delete(state_dir: Path, name: str, data: bytes | None) -> None:
     atomic_file.write(path, data, 0o600)
 
 
-def node_settings(config: Path) -> Settings:
+def node_settings(config_path: Path) -> Settings:
     """Return the settings that this node's processes use: its quorate.toml, overridden by the agreed settings.
 
     Raises PlaceError, SettingsError.
     """
-    return with_agreed(load_settings(config))
+    return with_agreed_settings(load_settings(config_path))
 
 
-def with_agreed(file_settings: Settings) -> Settings:
+def with_agreed_settings(file_settings: Settings) -> Settings:
     """Return the file's settings, overridden by the agreed ones.
 
     Raises PlaceError if the stored state belongs to another cluster, or this node is no longer a member.
     """
-    state_dir = places(file_settings).state
-    agreed = load_agreed(state_dir)
-    if agreed is None:
+    state_dir = places(file_settings).state_dir
+    agreed_settings = load_agreed_settings(state_dir)
+    if agreed_settings is None:
         return file_settings
-    if agreed.cluster != file_settings.cluster:
+    if agreed_settings.cluster != file_settings.cluster:
         raise PlaceError(
-            f'{state_dir}: belongs to the cluster "{agreed.cluster}", and {file_settings.source} names "{file_settings.cluster}"; '
+            f'{state_dir}: belongs to the cluster "{agreed_settings.cluster}", and {file_settings.source} names "{file_settings.cluster}"; '
             "to join that one without what "
-            f'this node knows: mv {state_dir} {state_dir}.old; to stay, write cluster = "{agreed.cluster}"'
+            f'this node knows: mv {state_dir} {state_dir}.old; to stay, write cluster = "{agreed_settings.cluster}"'
         )
     # the node may have been renamed
-    name = file_settings.node if file_settings.node in agreed.names else agreed.name_of(file_settings.node_id)
+    name = (
+        file_settings.node
+        if file_settings.node in agreed_settings.node_names
+        else agreed_settings.name_of(file_settings.node_id)
+    )
     if name is None:
         raise PlaceError(
-            f"{file_settings.source}: {file_settings.node} is not a node of {agreed.cluster} any more (there are "
-            f"{', '.join(node.name for node in agreed.nodes)}); to join again: "
+            f"{file_settings.source}: {file_settings.node} is not a node of {agreed_settings.cluster} any more (there are "
+            f"{', '.join(node.name for node in agreed_settings.nodes)}); to join again: "
             f"quorate node add {file_settings.node} {_format_addresses(file_settings)}, on one of them, and here mv "
             f"{state_dir} {state_dir}.old"
         )
     return msgspec.structs.replace(
-        agreed.with_links_of(Agreed.from_settings(file_settings)).apply_to(file_settings),
+        agreed_settings.with_links_of(AgreedSettings.from_settings(file_settings)).apply_to(file_settings),
         node=name,
         engine=file_settings.engine,
     )
@@ -151,24 +157,31 @@ def _format_addresses(file_settings: Settings) -> str:
     )
 
 
-def matches_agreed(file_settings: Settings) -> bool:
+def matches_agreed_settings(file_settings: Settings) -> bool:
     """Return whether the file still matches the stored agreed settings, from which it was last written. Raises
     PlaceError.
     """
-    agreed = load_agreed(places(file_settings).state)
-    return agreed is not None and Agreed.from_settings(file_settings).is_equivalent(agreed)
+    agreed_settings = load_agreed_settings(places(file_settings).state_dir)
+    return agreed_settings is not None and AgreedSettings.from_settings(file_settings).is_equivalent(agreed_settings)
 
 
-def apply_agreed(config: Path, state_dir: Path, agreed: Agreed) -> bool:
+def apply_agreed_settings(config_path: Path, state_dir: Path, agreed_settings: AgreedSettings) -> bool:
     """Store the agreed settings, and update quorate.toml unless it was edited locally in the meantime.
 
     Return whether it was edited and therefore left alone. Raises the same exceptions as `update_config_file`.
     """
-    previous, file_settings = load_agreed(state_dir), Agreed.from_settings(load_settings(config))
+    previous_settings, file_settings = (
+        load_agreed_settings(state_dir),
+        AgreedSettings.from_settings(load_settings(config_path)),
+    )
     is_edited = (
-        not file_settings.is_equivalent(agreed) and previous is not None and not file_settings.is_equivalent(previous)
+        not file_settings.is_equivalent(agreed_settings)
+        and previous_settings is not None
+        and not file_settings.is_equivalent(previous_settings)
     )
     if not is_edited:
-        update_config_file(config, agreed)
-    store_agreed(state_dir, agreed)  # store last: other processes start from both files as soon as they see this one
+        update_config_file(config_path, agreed_settings)
+    store_agreed_settings(
+        state_dir, agreed_settings
+    )  # store last: other processes start from both files as soon as they see this one
     return is_edited

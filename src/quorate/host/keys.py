@@ -14,7 +14,7 @@ from pathlib import Path
 
 from quorate.base.locations import corosync_conf_path
 from quorate.model.files import authkey, remote_key
-from quorate.model.sentences import Said, say, with_remedy
+from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.settings import Settings, corosync
 
 
@@ -22,7 +22,7 @@ def load_keys(path: Path) -> tuple[authkey.AuthKey, ...]:
     """Return all keys in the file, newest first. Raises authkey.AuthKeyError, with one sentence that gives the location
     and the remedy.
     """
-    return authkey.parse(read_private_file(path), str(path))
+    return authkey.parse_key_file(read_private_file(path), str(path))
 
 
 def cluster_keys(settings: Settings) -> tuple[authkey.AuthKey, ...]:
@@ -31,12 +31,12 @@ def cluster_keys(settings: Settings) -> tuple[authkey.AuthKey, ...]:
     """
     if settings.engine != "corosync":
         return load_keys(Path(settings.key_file))
-    conf = corosync_conf_path()
+    conf_path = corosync_conf_path()
     try:
-        path = Path(corosync.key_file(conf.read_text(errors="replace"), str(conf)))
+        path = Path(corosync.key_file_path(conf_path.read_text(errors="replace"), str(conf_path)))
         secret = path.read_bytes()
     except corosync.ConfError as error:
-        raise authkey.AuthKeyError(error.place, error.problem) from None
+        raise authkey.AuthKeyError(error.location, error.problem_with_remedy) from None
     except OSError as error:
         problem = with_remedy(say("keys.unread", error=error.strerror or ""), say("keys.ask-check"))
         raise authkey.AuthKeyError(str(error.filename), problem) from None
@@ -48,7 +48,7 @@ def remote_key_of(settings: Settings, node: str) -> remote_key.RemoteKey:
     return remote_key.derive_remote_key(cluster_keys(settings), settings.cluster, node)
 
 
-def read_private_file(path: Path, remedy_if_missing: Said = "") -> str:
+def read_private_file(path: Path, remedy_if_missing: LocalizedText = "") -> str:
     """Return the text of a file that no other user may read. `remedy_if_missing` is shown if the file does not exist.
 
     Raises authkey.AuthKeyError.

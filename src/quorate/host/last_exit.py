@@ -16,17 +16,17 @@ from quorate.base.locations import LAST_EXIT_FILE
 _WAITING_PREFIX = "it waits for a heartbeat link: "
 
 
-def record(run_dir: Path, reason: str) -> None:
+def record_reason(run_dir: Path, reason: str) -> None:
     """Store the reason. The caller has already logged it, so a missing or full directory is ignored."""
     with contextlib.suppress(OSError):
         atomic_file.write(run_dir / LAST_EXIT_FILE, reason.encode(errors="replace"), 0o644, durable=False)
 
 
-def record_wait(run_dir: Path, problem: str) -> None:
+def record_link_wait(run_dir: Path, problem: str) -> None:
     """Store why the supervisor (the node's parent process) is waiting for its first heartbeat link
     (supervisor/first_link.py).
     """
-    record(run_dir, _WAITING_PREFIX + problem)
+    record_reason(run_dir, _WAITING_PREFIX + problem)
 
 
 def waiting_supervisor_pid(run_dir: Path) -> int:
@@ -46,7 +46,7 @@ def waiting_supervisor_pid(run_dir: Path) -> int:
     return 0  # the supervisor was killed while it waited
 
 
-def clear(run_dir: Path) -> None:
+def clear_reason(run_dir: Path) -> None:
     """Remove the reason, if there is one."""
     with contextlib.suppress(OSError):  # a read-only directory must not keep the node from starting or stopping
         (run_dir / LAST_EXIT_FILE).unlink()

@@ -20,11 +20,11 @@ from pathlib import Path
 from quorate.base import atomic_file
 
 # the names of the listening sockets
-PAGES, METRICS, ANSWERS, ETCD = "pages", "metrics", "answers", "etcd"
+CONSOLE_LISTENER, METRICS_LISTENER, ANSWERS, ETCD_LISTENER = "pages", "metrics", "answers", "etcd"
 SOCKET_ID_FILE = "console-socket"  # the file in the run directory that holds the ID of the console's socket
 BACKLOG = 512
 _DISCARD_PORT = 9  # RFC 863
-_UNCONNECTED = "07"  # TCP_CLOSE, net/tcp_states.h
+_UNCONNECTED_STATE = "07"  # TCP_CLOSE, net/tcp_states.h
 
 
 def bound(address: str, port: int) -> socket.socket:
@@ -77,7 +77,7 @@ def has_other_receiver(sock: socket.socket) -> bool:
     with open("/proc/self/net/udp6" if is_ipv6 else "/proc/self/net/udp", errors="replace") as table:
         rows = [line.split() for line in table]
     # The kernel lists a socket twice if another one is bound while the table is being read, so count inodes.
-    return len({row[9] for row in rows if row[1:4:2] == [local_address, _UNCONNECTED]}) > 1
+    return len({row[9] for row in rows if row[1:4:2] == [local_address, _UNCONNECTED_STATE]}) > 1
 
 
 def write_socket_id(run_dir: Path) -> None:

@@ -18,7 +18,7 @@ from collections.abc import Mapping
 
 from quorate.checks.links import open_file
 from quorate.model.masked_urls import mask_urls
-from quorate.model.sentences import Said
+from quorate.model.sentences import LocalizedText
 from quorate.model.words.reports import format_report
 
 
@@ -36,7 +36,7 @@ def is_read_by_journal(descriptor: int = 2) -> bool:
     return os.environ.get("JOURNAL_STREAM") == f"{status.st_dev}:{status.st_ino}"
 
 
-_PRIORITY = {"critical": 2, "error": 3, "warning": 4, "notice": 5, "info": 6, "debug": 7}
+_SYSLOG_PRIORITIES = {"critical": 2, "error": 3, "warning": 4, "notice": 5, "info": 6, "debug": 7}
 _LINE_BYTES_MAX = 4096  # PIPE_BUF, so that each write is atomic
 STANDARD_ERROR = 2
 
@@ -51,7 +51,7 @@ class Log:
     def __init__(self, node: str, process: str, path: str = "", threshold: str = "info") -> None:
         self._source = f"{node} {process}"
         self._path = path
-        self._threshold = _PRIORITY[threshold]
+        self._threshold = _SYSLOG_PRIORITIES[threshold]
         self._descriptor = STANDARD_ERROR
         self._dropped_lines = 0
         self._is_journal = not path and is_read_by_journal()
@@ -78,8 +78,8 @@ class Log:
         if previous not in (STANDARD_ERROR, descriptor):
             os.close(previous)
 
-    def write(self, severity: str, code: str, fields: Mapping[str, Said]) -> None:
-        priority = _PRIORITY.get(severity, 4)
+    def write(self, severity: str, code: str, fields: Mapping[str, LocalizedText]) -> None:
+        priority = _SYSLOG_PRIORITIES.get(severity, 4)
         if priority > self._threshold:
             return
         text = mask_urls(format_report(code, fields))

@@ -19,7 +19,7 @@ class LogForOthers:
     def __init__(self) -> None:
         self._socket_pair: tuple[socket.socket, socket.socket] | None = None
 
-    def prepare(self) -> None:
+    def create_socket_pair(self) -> None:
         """Create the socket pair. Call this before the fork."""
         if self._socket_pair is None:
             self._socket_pair = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -31,7 +31,7 @@ class LogForOthers:
             end.close()
         self._socket_pair = None
 
-    def send_log(self, log: Log) -> None:
+    def send_descriptor(self, log: Log) -> None:
         """Send the log file's descriptor to the child. This does not block if the child does not read."""
         if self._socket_pair is not None and log.file is not None:
             with contextlib.suppress(OSError):

@@ -20,13 +20,13 @@ if TYPE_CHECKING:
     from asyncio import StreamReader
 
 
-def ask(path: Path, request: protocol.Request, seconds: float) -> protocol.Answer | None:
+def ask(path: Path, request: protocol.Request, timeout_s: float) -> protocol.Answer | None:
     """Send a request to the manager's socket at `path`, and return the answer.
 
-    Return None if the manager exits before it answers, or is silent for `seconds`. Raises NotRunning.
+    Return None if the manager exits before it answers, or is silent for `timeout_s`. Raises NotRunning.
     """
     try:
-        answer = exchange(path, protocol.encode(request), max_bytes=protocol.FRAME_BYTES_MAX, seconds=seconds)
+        answer = exchange(path, protocol.encode(request), max_bytes=protocol.FRAME_BYTES_MAX, seconds=timeout_s)
     except (TimeoutError, ConnectionError):
         return None
     return None if answer is None else protocol.decode_answer(answer)

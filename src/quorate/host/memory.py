@@ -14,15 +14,15 @@ import threading
 import time
 
 CHECK_INTERVAL_SECONDS = 10.0
-GROWTH_BYTES = 2 * 1024 * 1024  # growth in bytes since the last trim that makes another trim worthwhile
-LARGE_BYTES = 1024 * 1024  # size in bytes of a document after which a trim is worthwhile
+TRIM_GROWTH_BYTES = 2 * 1024 * 1024  # growth in bytes since the last trim that makes another trim worthwhile
+LARGE_DOCUMENT_BYTES = 1024 * 1024  # size in bytes of a document after which a trim is worthwhile
 _M_MMAP_THRESHOLD = -3
 
 
 def set_mmap_threshold() -> None:
-    """Make each block of at least `LARGE_BYTES` return to the kernel when it is freed, in this process and its forks."""
+    """Make each block of at least `LARGE_DOCUMENT_BYTES` return to the kernel when it is freed, in this process and its forks."""
     if mallopt := _libc_function("mallopt"):
-        mallopt(_M_MMAP_THRESHOLD, LARGE_BYTES)
+        mallopt(_M_MMAP_THRESHOLD, LARGE_DOCUMENT_BYTES)
 
 
 def trim_heap() -> None:
@@ -41,12 +41,12 @@ def keep_small() -> None:
 
 def _trim_periodically() -> None:
     signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # signals are for the main thread
-    size = free = 0  # as of the last trim
+    resident_bytes = free_bytes = 0  # as of the last trim
     while True:
         time.sleep(CHECK_INTERVAL_SECONDS)
-        if _anonymous_bytes() > size + GROWTH_BYTES or _free_bytes() > free + GROWTH_BYTES:
+        if _anonymous_bytes() > resident_bytes + TRIM_GROWTH_BYTES or _free_bytes() > free_bytes + TRIM_GROWTH_BYTES:
             trim_heap()
-            size, free = _anonymous_bytes(), _free_bytes()
+            resident_bytes, free_bytes = _anonymous_bytes(), _free_bytes()
 
 
 def _anonymous_bytes() -> int:

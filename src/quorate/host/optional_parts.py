@@ -3,7 +3,7 @@ alerts or recording) from crashing that process.
 
 The failed part is disabled instead. The counterpart in the manager's state machine is `core/manager/optional_parts`.
 
-Code enters a part through `Guard.call` or a method marked `@guarded`. The part gets a `GuardedLoop`, which guards its
+Code enters a part through `OptionalPartGuard.call` or a method marked `@guarded`. The part gets a `GuardedLoop`, which guards its
 callbacks.
 """
 
@@ -16,19 +16,19 @@ from collections.abc import Callable
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 from quorate.host.timers import Loop, Timer
-from quorate.model.state.optional_parts import PARTS, OptionalPart, format_error
+from quorate.model.state.optional_parts import OPTIONAL_PARTS, OptionalPart, format_error
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
-OnFault = Callable[[OptionalPart, str, list[str]], None]  # the part, its error, and the frames of the traceback
+FaultCallback = Callable[[OptionalPart, str, list[str]], None]  # the part, its error, and the frames of the traceback
 
 
-class Guard:
+class OptionalPartGuard:
     """Runs the code of one optional part, and disables the part at its first exception. Without `on_fault`, exceptions
     are not caught.
     """
 
-    def __init__(self, part: OptionalPart, on_fault: OnFault | None = None) -> None:
+    def __init__(self, part: OptionalPart, on_fault: FaultCallback | None = None) -> None:
         self.part, self._on_fault = part, on_fault
         self.is_disabled = False
 
@@ -55,15 +55,15 @@ class Guard:
             self._on_fault(self.part, format_error(error), frames)
 
 
-class Guards:
+class OptionalPartGuards:
     """The guards of one process. The process sets `on_fault`, which is called in the event loop."""
 
     def __init__(self, loop: Loop) -> None:
         self._loop = loop
-        self._guards = {part: Guard(part, self._forward_fault) for part in PARTS}
-        self.on_fault: OnFault | None = None
+        self._guards = {part: OptionalPartGuard(part, self._forward_fault) for part in OPTIONAL_PARTS}
+        self.on_fault: FaultCallback | None = None
 
-    def __getitem__(self, part: OptionalPart) -> Guard:
+    def __getitem__(self, part: OptionalPart) -> OptionalPartGuard:
         return self._guards[part]
 
     def list_disabled(self) -> list[OptionalPart]:
@@ -81,7 +81,7 @@ class Guards:
 class GuardedLoop:
     """An event loop for one optional part. Its callbacks are guarded, and are dropped when the part is disabled."""
 
-    def __init__(self, loop: Loop, guard: Guard) -> None:
+    def __init__(self, loop: Loop, guard: OptionalPartGuard) -> None:
         self._loop, self._guard = loop, guard
 
     def add_reader(self, fd: int, callback: Callable[..., Any], *args: Any) -> Any:
@@ -107,7 +107,7 @@ class GuardedLoop:
 
 
 class HasGuard(Protocol):
-    guard: Guard
+    guard: OptionalPartGuard
 
 
 _S = TypeVar("_S", bound=HasGuard)

@@ -36,7 +36,7 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
     """A node's run directory and state directory, and the paths in them."""
 
     run: Path  # for sockets and files that do not survive a reboot
-    state: Path  # for persistent state
+    state_dir: Path  # for persistent state
 
     @property
     def engine_socket(self) -> Path:
@@ -56,17 +56,17 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
         return self.run / "manager.stamp"
 
     @property
-    def renewals(self) -> Path:
+    def lease_renewals_file(self) -> Path:
         """The shared-memory file in which the engine publishes its lease renewals."""
         return self.run / "engine.renewals"
 
     @property
-    def feeder_terms(self) -> Path:
+    def feeder_terms_file(self) -> Path:
         """The shared-memory file with the conditions under which the feeder may feed the watchdog."""
         return self.run / "feeder.terms"
 
     @property
-    def feeder_state(self) -> Path:
+    def feeder_state_file(self) -> Path:
         """The shared-memory file in which the watchdog feeder publishes its state."""
         return self.run / "feeder.state"
 
@@ -76,14 +76,14 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
         return self.run / "courier.sock"
 
     @property
-    def console(self) -> Path:
+    def console_dir(self) -> Path:
         """The directory that the web console may read. It belongs to root and the console's group."""
         return self.run / "console"
 
     @property
     def console_socket(self) -> Path:
         """The peer RPC service's socket for the web console."""
-        return self.console / "m.sock"
+        return self.console_dir / "m.sock"
 
     @property
     def console_login_socket(self) -> Path:
@@ -91,18 +91,18 @@ class Places(msgspec.Struct, frozen=True, kw_only=True):
         return self.run / "door.sock"
 
     @property
-    def secrets(self) -> Path:
-        return self.state / "secrets"
+    def secrets_dir(self) -> Path:
+        return self.state_dir / "secrets"
 
     @property
-    def view_counter(self) -> Path:
+    def view_counter_file(self) -> Path:
         """The file in which the engine stores the counter that numbers its views (membership lists)."""
-        return self.state / "engine-counter"
+        return self.state_dir / "engine-counter"
 
 
 def places(settings: Settings) -> Places:
     """Return the paths of the node that has these settings."""
-    return Places(run=Path(os.environ.get("QUORATE_RUN") or settings.run_dir), state=Path(settings.state_dir))
+    return Places(run=Path(os.environ.get("QUORATE_RUN") or settings.run_dir), state_dir=Path(settings.state_dir))
 
 
 def load_settings(path: Path) -> Settings:
@@ -134,7 +134,7 @@ def make_places(paths: Places) -> None:
     The run directory is open to all, because its sockets check their clients. The state directory is private. The owner
     and mode of an existing directory are corrected, unless other software may use it too.
     """
-    for directory, mode, setting_name in ((paths.run, 0o755, "run_dir"), (paths.state, 0o750, "state_dir")):
+    for directory, mode, setting_name in ((paths.run, 0o755, "run_dir"), (paths.state_dir, 0o750, "state_dir")):
         try:
             if directory == paths.run or _is_dedicated_directory(directory):
                 directories.own(directory, mode)

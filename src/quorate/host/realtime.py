@@ -54,7 +54,7 @@ def _lock_used_pages(libc: ctypes.CDLL, warm_up: Callable[[], None]) -> bool:
     libc.mlock.argtypes = (ctypes.c_void_p, ctypes.c_size_t)
     for begin, size, permissions, path in _mapped_files():
         # code pages equal the file, so they can be dropped and read again
-        if _is_large(path) and permissions == "r-xp":
+        if _is_large_library(path) and permissions == "r-xp":
             libc.madvise(begin, size, _MADV_DONTNEED)
     if libc.mlockall(_MCL_CURRENT | _MCL_FUTURE | _MCL_ONFAULT):
         return False
@@ -62,12 +62,12 @@ def _lock_used_pages(libc: ctypes.CDLL, warm_up: Callable[[], None]) -> bool:
     ranges = [
         (begin, size)
         for begin, size, permissions, path in _mapped_files()
-        if not _is_large(path) and permissions != _GAP_PERMISSIONS
+        if not _is_large_library(path) and permissions != _GAP_PERMISSIONS
     ]
     return not any([libc.mlock(begin, size) for begin, size in ranges])
 
 
-def _is_large(path: str) -> bool:
+def _is_large_library(path: str) -> bool:
     return os.path.basename(path).startswith(_LARGE_LIBRARIES)
 
 
@@ -101,7 +101,7 @@ def become_realtime(priority: int = PRIORITY, warm_up: Callable[[], None] | None
         remedy = f"allow CAP_SYS_NICE or RLIMIT_RTPRIO {priority}"
         refusals.append(f"real-time scheduling was refused ({error.strerror}): {remedy}")
         refusals += _set_nice(_NICE_FALLBACK)
-    freeze_collector()
+    disable_garbage_collector()
     memory.trim_heap()  # do this first, because locked pages cannot be released
     refusals += _lock_memory(warm_up)
     return refusals
@@ -119,7 +119,7 @@ def raise_priority() -> list[str]:
     return []
 
 
-def freeze_collector() -> None:
+def disable_garbage_collector() -> None:
     """Disable the garbage collector, so that nothing is ever scanned. This is for processes whose code creates no
     reference cycles.
     """
@@ -128,11 +128,11 @@ def freeze_collector() -> None:
     gc.disable()
 
 
-def end_with_parent(expected_parent: int, death_signal: signal.Signals = signal.SIGKILL) -> None:
+def end_with_parent(expected_parent_pid: int, death_signal: signal.Signals = signal.SIGKILL) -> None:
     """Make this process die when its parent, the supervisor, does, so that no process of a node runs unsupervised."""
     libc = ctypes.CDLL(None, use_errno=True)
     libc.prctl(_PR_SET_PDEATHSIG, int(death_signal), 0, 0, 0)
-    if os.getppid() != expected_parent:
+    if os.getppid() != expected_parent_pid:
         os.kill(os.getpid(), death_signal)
 
 

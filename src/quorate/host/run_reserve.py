@@ -85,7 +85,7 @@ def with_room(path: Path, create: Callable[[], Result]) -> Result:
 
 
 def _write_into_spare_file(
-    spare_files: list[tuple[int, Path]], path: Path, data: bytes, mode: int, recycle: bool
+    spare_files: list[tuple[int, Path]], path: Path, data: bytes, mode: int, recycle_old_file: bool
 ) -> bool:
     """Put the data into the smallest spare file that holds it, and rename that. Return False if there is none."""
     for size, spare_path in spare_files:
@@ -101,7 +101,7 @@ def _write_into_spare_file(
                 file.write(data)
                 file.truncate()
                 os.fchmod(file.fileno(), mode)
-            if recycle and _exchange(claimed_path, path):
+            if recycle_old_file and _swap_files(claimed_path, path):
                 claimed_path.rename(spare_path)
             else:
                 claimed_path.rename(path)
@@ -111,11 +111,13 @@ def _write_into_spare_file(
     return False
 
 
-def _exchange(first: Path, second: Path) -> bool:
+def _swap_files(first_path: Path, second_path: Path) -> bool:
     """Swap two files atomically. Return False if one is missing, or if the C library or the file system cannot do it."""
     if not hasattr(_LIBC, "renameat2"):
         return False
-    return bool(_LIBC.renameat2(_AT_FDCWD, os.fsencode(first), _AT_FDCWD, os.fsencode(second), _RENAME_EXCHANGE) == 0)
+    return bool(
+        _LIBC.renameat2(_AT_FDCWD, os.fsencode(first_path), _AT_FDCWD, os.fsencode(second_path), _RENAME_EXCHANGE) == 0
+    )
 
 
 def _spare_files_for(path: Path) -> list[tuple[int, Path]]:

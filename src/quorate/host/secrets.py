@@ -30,7 +30,7 @@ from quorate.model.secrets import (
 from quorate.model.sentences import say, with_remedy
 from quorate.model.words import SaidError
 
-DIRECTORY = "secrets"
+SECRETS_DIRECTORY = "secrets"
 _DIGEST_SUFFIX, _TOMBSTONE_SUFFIX, _NEW_SUFFIX = ".sign", ".gone", ".new"
 
 
@@ -78,8 +78,8 @@ class SecretStore:
         stored_secrets = []
         with self._lock:
             for secret in secrets:
-                self._check(secret)
-                version = next_version([self._version(secret)], secret.changed_at)
+                self._check_secret(secret)
+                version = next_version([self._stored_version(secret)], secret.changed_at)
                 stored_secrets.append(msgspec.structs.replace(secret, changed_at=version))
                 self._store_if_newer(stored_secrets[-1])
         return tuple(stored_secrets)
@@ -117,9 +117,9 @@ class SecretStore:
         return loaded_secrets
 
     def _check_name(self, resource: str, parameter: str) -> None:
-        self._check(Secret(resource=resource, parameter=parameter, value=None, changed_at=0))
+        self._check_secret(Secret(resource=resource, parameter=parameter, value=None, changed_at=0))
 
-    def _check(self, secret: Secret) -> None:
+    def _check_secret(self, secret: Secret) -> None:
         if (problem := validate_secret(secret)) is not None:
             raise SecretError(problem)
         is_reserved = secret.parameter.endswith(
@@ -128,7 +128,7 @@ class SecretStore:
         if is_reserved:  # such names are used for the files of other parameters
             raise SecretError(say("configuration.secret-parameter", name=secret.parameter))
 
-    def _version(self, secret: Secret) -> int:
+    def _stored_version(self, secret: Secret) -> int:
         """Return the version that is stored here, or -1.
 
         A damaged value counts as having no version. Other nodes never learn of it, so they could not choose a higher
@@ -149,11 +149,11 @@ class SecretStore:
         return max(written_at, deleted_at)
 
     def _store_if_newer(self, secret: Secret) -> bool:
-        self._check(secret)
+        self._check_secret(secret)
         path = self.directory / secret.resource / secret.parameter
         tombstone = path.with_name(secret.parameter + _TOMBSTONE_SUFFIX)
         try:
-            if self._version(secret) >= secret.changed_at:
+            if self._stored_version(secret) >= secret.changed_at:
                 return False
             run_reserve.with_room(
                 path, lambda: directories.own(self.directory, 0o700)
@@ -167,15 +167,15 @@ class SecretStore:
                 limit_message = say("secrets.too-many", most=SECRETS_MAX)
                 raise SecretError(with_remedy(limit_message, say("secrets.delete-some", directory=str(self.directory))))
             if secret.value is None:
-                _write(tombstone, b"", secret.changed_at)
+                _write_versioned_file(tombstone, b"", secret.changed_at)
                 path.unlink(missing_ok=True)
                 path.with_name(secret.parameter + _DIGEST_SUFFIX).unlink(missing_ok=True)
             else:
                 path.with_name(secret.parameter + _DIGEST_SUFFIX).unlink(
                     missing_ok=True
                 )  # remove the digest first, so that an interrupted change fails the check
-                _write(path, secret.value.encode(), secret.changed_at)
-                _write(
+                _write_versioned_file(path, secret.value.encode(), secret.changed_at)
+                _write_versioned_file(
                     path.with_name(secret.parameter + _DIGEST_SUFFIX), digest(secret.value).encode(), secret.changed_at
                 )
                 tombstone.unlink(missing_ok=True)
@@ -187,13 +187,13 @@ class SecretStore:
 
 def with_secrets(store: SecretStore | None, resource: str, parameters: Mapping[str, str]) -> dict[str, str]:
     """Return the parameters with each `lrm://` replaced by the secret's value. Raises SecretError."""
-    resolved = dict(parameters)
+    resolved_parameters = dict(parameters)
     for name, value in parameters.items():
         if value == MARK:
             if store is None:
                 raise SecretError(say("secrets.no-place", parameter=name, resource=resource))
-            resolved[name] = store.get(resource.partition(":")[0], name)
-    return resolved
+            resolved_parameters[name] = store.get(resource.partition(":")[0], name)
+    return resolved_parameters
 
 
 def _mtime_ns(path: Path) -> int:
@@ -203,7 +203,7 @@ def _mtime_ns(path: Path) -> int:
         return -1
 
 
-def _write(path: Path, data: bytes, version: int) -> None:
+def _write_versioned_file(path: Path, data: bytes, version: int) -> None:
     run_reserve.with_room(
         path,
         lambda: atomic_file.write(

@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from quorate.host.log import Log
 
 COMMAND_MS = 5_000  # timeout of the configured command
-LAST_LOG_SECONDS = 0.2  # how long a log message may delay self-fencing
-SYSRQ = "/proc/sysrq-trigger"
+LOG_WAIT_SECONDS = 0.2  # how long a log message may delay self-fencing
+SYSRQ_TRIGGER_FILE = "/proc/sysrq-trigger"
 
 
 def end_node(action: str, command: tuple[str, ...], log: Log) -> None:
@@ -46,7 +46,7 @@ def end_node(action: str, command: tuple[str, ...], log: Log) -> None:
         log.write("critical", "self-fencing-failed", {"command": "reboot(2)", "error": refusal})
         return
     try:
-        with open(SYSRQ, "w") as file:
+        with open(SYSRQ_TRIGGER_FILE, "w") as file:
             file.write("b")
     except OSError as error:
         log.write("critical", "self-fencing-failed", {"command": "sysrq", "error": str(error.strerror)})
@@ -56,7 +56,7 @@ def at_once(action: Callable[[], None]) -> None:
     """Call `action` in a thread, and wait for it only briefly, because self-fencing must not wait for a disk."""
     thread = threading.Thread(target=action, name="last words", daemon=True)
     thread.start()
-    thread.join(LAST_LOG_SECONDS)
+    thread.join(LOG_WAIT_SECONDS)
 
 
 def _run_command(command: list[str]) -> str:

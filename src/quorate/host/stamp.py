@@ -113,11 +113,11 @@ class BusyHeartbeat:
         self._report_alive = report_alive
         self._max_cpu_ns = max_cpu_ns
         self._iteration_started_at = self._last_signal_at = time.thread_time_ns()
-        self._is_on = False
+        self._is_running = False
 
     def start(self) -> None:
-        if not self._is_on:
-            self._is_on = True
+        if not self._is_running:
+            self._is_running = True
             signal.signal(signal.SIGPROF, self._on_signal)
             signal.siginterrupt(signal.SIGPROF, False)
             signal.setitimer(signal.ITIMER_PROF, _PROFILE_INTERVAL_S, _PROFILE_INTERVAL_S)
@@ -126,8 +126,8 @@ class BusyHeartbeat:
         """Stop the timer. The handler stays installed: a last signal may still be on its way to another thread, and
         would kill the process without it.
         """
-        if self._is_on:
-            self._is_on = False
+        if self._is_running:
+            self._is_running = False
             signal.setitimer(signal.ITIMER_PROF, 0)
 
     def on_loop_iteration(self) -> None:
@@ -137,7 +137,7 @@ class BusyHeartbeat:
     def _on_signal(self, _: int, __: FrameType | None) -> None:
         cpu_ns = time.thread_time_ns()
         if (
-            self._is_on
+            self._is_running
             and cpu_ns - self._last_signal_at >= _MAIN_THREAD_CPU_MIN_NS
             and cpu_ns - self._iteration_started_at <= self._max_cpu_ns
         ):

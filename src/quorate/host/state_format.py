@@ -15,15 +15,15 @@ from pathlib import Path
 from quorate.base import atomic_file
 from quorate.host.places import PlaceError
 
-FORMAT = 3  # docs/upgrade.md lists the versions.
-UNBOUND_FORMAT = 2  # Written while the node has made no promise that earlier releases would break.
+NEWEST_FORMAT = 3  # docs/upgrade.md lists the versions.
+FORMAT_WITHOUT_PROMISE = 2  # Written while the node has made no promise that earlier releases would break.
 FILE_NAME = "format"
 _BYTES_MAX = 32
 
 
 def check_format(state_dir: Path) -> None:
     """Check the format of the state directory. Raises PlaceError if a newer release has written it."""
-    if _stored_format(state_dir) > FORMAT:
+    if _stored_format(state_dir) > NEWEST_FORMAT:
         raise PlaceError(
             f"{state_dir}: was written by a newer release of quorate; install that one again. Or start this node "
             "without it: the node gets everything "
@@ -33,23 +33,25 @@ def check_format(state_dir: Path) -> None:
 
 def write_format(state_dir: Path) -> None:
     """Record that this release writes the state directory from now on. Raises PlaceError."""
-    if _stored_format(state_dir) >= UNBOUND_FORMAT:
+    if _stored_format(state_dir) >= FORMAT_WITHOUT_PROMISE:
         return
     try:
-        atomic_file.write(state_dir / FILE_NAME, f"{UNBOUND_FORMAT}\n".encode(), 0o644)
+        atomic_file.write(state_dir / FILE_NAME, f"{FORMAT_WITHOUT_PROMISE}\n".encode(), 0o644)
     except OSError as error:
         raise PlaceError(f"{state_dir / FILE_NAME}: cannot be written: {error.strerror}") from None
 
 
-def is_bound(state_dir: Path) -> bool:
+def has_self_fencing_promise(state_dir: Path) -> bool:
     """Return whether this node has made a promise to self-fence that earlier releases would not keep."""
-    return _stored_format(state_dir) == FORMAT
+    return _stored_format(state_dir) == NEWEST_FORMAT
 
 
-def set_bound(state_dir: Path, *, is_bound: bool) -> None:
+def set_self_fencing_promise(state_dir: Path, *, is_bound: bool) -> None:
     """Make earlier releases refuse the state directory, or let them use it again. Raises OSError."""
-    if (_stored_format(state_dir) == FORMAT) != is_bound:
-        atomic_file.write(state_dir / FILE_NAME, f"{FORMAT if is_bound else UNBOUND_FORMAT}\n".encode(), 0o644)
+    if (_stored_format(state_dir) == NEWEST_FORMAT) != is_bound:
+        atomic_file.write(
+            state_dir / FILE_NAME, f"{NEWEST_FORMAT if is_bound else FORMAT_WITHOUT_PROMISE}\n".encode(), 0o644
+        )
 
 
 def _stored_format(state_dir: Path) -> int:

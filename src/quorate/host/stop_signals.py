@@ -50,8 +50,8 @@ class StopSignals:
             if (
                 sender == self._supervisor_pid != 0
             ):  # The supervisor of an earlier release does not say who the sender was.
-                sender, original = divmod(value, 1 << _NUMBER_BITS) if code == _SI_QUEUE else (0, number)
-                number = original if original in STOP_SIGNALS else number
+                sender, original_number = divmod(value, 1 << _NUMBER_BITS) if code == _SI_QUEUE else (0, number)
+                number = original_number if original_number in STOP_SIGNALS else number
             stop_signals.append(StopSignal(name=signal.Signals(number).name, pid=sender, process=_process_name(sender)))
         return stop_signals
 

@@ -5,9 +5,18 @@ nodes. It is used by `quorate demo`, `quorate lab`, the tests and the benchmarks
 `lab.Laboratory` and `plan.Plan` are independent of the software that runs in the nodes; `stacks` knows about that.
 """
 
-from .lab import Laboratory, needs
+from .lab import Laboratory, missing_prerequisite
 from .machine import LaboratoryError
-from .plan import Cable, Plan
-from .timeline import Holding, Outage, Request
+from .plan import LabPlan, SerialCable
+from .timeline import AddressHolding, ClientRequest, Outage
 
-__all__ = ["Cable", "Holding", "Laboratory", "LaboratoryError", "Outage", "Plan", "Request", "needs"]
+__all__ = [
+    "SerialCable",
+    "AddressHolding",
+    "Laboratory",
+    "LaboratoryError",
+    "Outage",
+    "LabPlan",
+    "ClientRequest",
+    "missing_prerequisite",
+]

@@ -13,7 +13,7 @@ STALE_S = 60.0  # An empty cgroup of this age was left behind by a lab that was 
 
 
 class ControlGroup:
-    """The cgroup of a node, created below the cgroup of this process. The attribute `is_there` is true if it could be
+    """The cgroup of a node, created below the cgroup of this process. The attribute `exists` is true if it could be
     created.
     """
 
@@ -26,9 +26,9 @@ class ControlGroup:
             )  # A descriptor stays usable after the mounts have changed.
             self._remove_stale()
             os.mkdir(self.name, dir_fd=self._parent_fd)
-            self.is_there = True
+            self.exists = True
         except OSError:
-            self.is_there = False
+            self.exists = False
 
     def enter(self) -> None:
         descriptor = os.open(f"{self.name}/cgroup.procs", os.O_WRONLY, dir_fd=self._parent_fd)
@@ -37,7 +37,7 @@ class ControlGroup:
 
     def remove(self) -> None:
         """Remove the cgroup. Call this when all processes of the node have exited."""
-        if self.is_there:
+        if self.exists:
             self._remove(self.name)
 
     def _remove_stale(self) -> None:

@@ -23,7 +23,7 @@ _SKIPPED_ERRORS = (errno.ENOENT, errno.EACCES, errno.ESTALE)
 _ACLS = ("system.posix_acl_access", "system.posix_acl_default")
 
 
-def copy_settings(source: str, target: str) -> None:
+def copy_tree(source: str, target: str) -> None:
     """Copy a directory with its files and symlinks, skipping entries that vanish or are unreadable. Raises OSError."""
     with _open_fd(source, os.O_PATH | os.O_DIRECTORY) as descriptor:
         _copy(descriptor, source, target, _DEPTH_MAX, with_files=True)
@@ -79,12 +79,12 @@ def _set_owner(target: str, source: str, status: os.stat_result) -> None:
     """Give the copy the owner of its source.
 
     In a user namespace, all of the host's users appear as nobody. The real owners of directories are then taken from
-    the environment variable `own_root.OWNERS`.
+    the environment variable `own_root.OWNERS_VARIABLE`.
     """
-    if own_root.OWNERS not in os.environ:
+    if own_root.OWNERS_VARIABLE not in os.environ:
         if os.geteuid() == 0:
             os.lchown(target, status.st_uid, status.st_gid)
-    elif stat.S_ISDIR(status.st_mode) and (owner := own_root.owners().get(source)):
+    elif stat.S_ISDIR(status.st_mode) and (owner := own_root.host_directory_owners().get(source)):
         os.lchown(target, *owner)
 
 

@@ -1,5 +1,5 @@
 """The supervisor process of a lab (the keeper). A lab is a test cluster whose nodes are Linux namespaces on this
-machine. The keeper owns its bridges, nodes, serial cables, emulated fence device and external client, as a `Plan`
+machine. The keeper owns its bridges, nodes, serial cables, emulated fence device and external client, as a `LabPlan`
 describes them.
 
 It is started as `python -m quorate.lab.keeper DIRECTORY [--detached]`. It runs in its own network, mount and PID
@@ -23,9 +23,9 @@ from typing import Any
 from quorate.host.engine.adapters.serial import make_raw
 
 from . import kernel
-from .machine import HERE, IsolatedProcess, LaboratoryError, Machine, ip
-from .observer import be_punctual
-from .plan import CLIENT, Plan
+from .machine import LAB_PACKAGE_DIR, IsolatedProcess, LaboratoryError, Machine, run_ip_commands
+from .observer import use_realtime_priority
+from .plan import CLIENT_NAME, LabPlan
 
 # The emulated fence device that fence agents talk to. It really cuts a node's power, and confirms only when nothing of
 # the node is left. Each node has its own Unix socket (bind-mounted at /run/laboratory/power), so the device knows who
@@ -34,7 +34,7 @@ from .plan import CLIENT, Plan
 # (returns an error), hang (never replies), lie (replies ok but does nothing).
 
 
-MODES = ("ok", "slow", "fail", "hang", "lie")
+PLUG_MODES = ("ok", "slow", "fail", "hang", "lie")
 SLOW_SECONDS = 4.0
 
 
@@ -56,8 +56,8 @@ class PowerSwitch:
         self.unplugged: set[str] = set()
 
     def set_mode(self, plug: str | None, mode: str) -> None:
-        if mode not in MODES:
-            raise ValueError(f"the switch knows {', '.join(MODES)}, not {mode}")
+        if mode not in PLUG_MODES:
+            raise ValueError(f"the switch knows {', '.join(PLUG_MODES)}, not {mode}")
         for name in [plug] if plug else list(self._machines):
             self._modes[name] = mode
         self._log("switch-mode", plug=plug, mode=mode)
@@ -66,7 +66,7 @@ class PowerSwitch:
         async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             argv = (await reader.readline()).decode().split()
             try:
-                answer = await self.answer(node, argv)
+                answer = await self.handle_request(node, argv)
                 writer.write(answer.encode() + b"\n")
                 await writer.drain()
             except (ConnectionError, BrokenPipeError):
@@ -76,7 +76,7 @@ class PowerSwitch:
 
         self._servers.append(await asyncio.start_unix_server(serve, path))
 
-    async def answer(self, requester: str, words: list[str]) -> str:
+    async def handle_request(self, requester: str, words: list[str]) -> str:
         """Execute the request `words` from the node `requester`, and return the reply."""
         if requester in self.unreachable:
             await asyncio.sleep(3600)
@@ -103,7 +103,7 @@ class PowerSwitch:
             return f"error the switch of {plug} does not move"
         if mode in ("ok", "slow"):
             await asyncio.sleep(self._delay_s + (SLOW_SECONDS if mode == "slow" else 0))
-            self.ordered(plug)
+            self.record_power_request(plug)
             if action in ("off", "reboot"):
                 await machine.power_off()
                 self._log("power", node=plug, on=False, by=requester)
@@ -114,7 +114,7 @@ class PowerSwitch:
         self._log("switch-confirmed", by=requester, action=action, plug=plug)
         return "ok"
 
-    def ordered(self, plug: str) -> None:
+    def record_power_request(self, plug: str) -> None:
         """Record a power request for a machine, through this device or by hand. This cancels any boot that is still
         scheduled.
         """
@@ -141,7 +141,7 @@ class PowerSwitch:
 
 
 BYTES_PER_SECOND = 11_520  # 115,200 baud, 8N1
-CHUNK = 256
+CHUNK_BYTES = 256
 
 
 class _NullModem:
@@ -173,7 +173,7 @@ class _NullModem:
     def _copy_chunk(self, end_index: int) -> None:
         source, target = self._masters[end_index], self._masters[1 - end_index]
         try:
-            data = os.read(source, CHUNK)
+            data = os.read(source, CHUNK_BYTES)
         except BlockingIOError:
             return
         if self.connected:
@@ -185,13 +185,13 @@ class _NullModem:
         self._loop.call_later(len(data) / BYTES_PER_SECOND, self._loop.add_reader, source, self._copy_chunk, end_index)
 
 
-Answer = Any
+CommandResult = Any
 
 
-class Keeper:
+class LabSupervisor:
     """The state of a running lab, and its control socket. A command with the op `X` is executed by the method `do_X`."""
 
-    def __init__(self, directory: str, plan: Plan) -> None:
+    def __init__(self, directory: str, plan: LabPlan) -> None:
         self.directory = directory
         self.plan = plan
         self.cables = [_NullModem(cable.name, tuple(cable.ends)) for cable in plan.cables]  # type: ignore[arg-type]
@@ -204,10 +204,10 @@ class Keeper:
             }
             if plan.watchdog:
                 devices[plan.watchdog] = f"{directory}/{node}/watchdog"
-            self.machines[node] = Machine(plan, node, directory, devices, self.on_node_ended)
+            self.machines[node] = Machine(plan, node, directory, devices, self.on_node_died)
         if plan.direct:
             first, second = self.machines.values()  # Direct cables imply exactly two nodes.
-            first.faces, second.faces = second, first
+            first.direct_peer, second.direct_peer = second, first
         self.switch = PowerSwitch(self.machines, plan.switch_delay_s, plan.boot_s, self.log)
         self.client: IsolatedProcess | None = None  # The external HTTP client, while it runs.
         self.stopped = asyncio.Event()
@@ -218,7 +218,7 @@ class Keeper:
         """Append an event to events.log. Its time "t" is in nanoseconds of CLOCK_BOOTTIME."""
         self._events.write(json.dumps({"t": kernel.boottime_ns(), "event": event, **fields}) + "\n")
 
-    def on_node_ended(self, node: str) -> None:
+    def on_node_died(self, node: str) -> None:
         """Handle a node that has self-fenced, or that its watchdog has reset."""
         machine = self.machines[node]
         self.log("ended", node=node, by="watchdog" if machine.was_reset else node)
@@ -227,14 +227,14 @@ class Keeper:
 
     async def run(self) -> None:
         if self.plan.watchdog:
-            be_punctual()  # Switch to real-time priority, because the nodes' watchdogs run in this process.
+            use_realtime_priority()  # Switch to real-time priority, because the nodes' watchdogs run in this process.
         loop = asyncio.get_running_loop()
         for signal_number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(signal_number, self.stopped.set)
         commands = ["link set lo up"]
         for number in range(len(self.plan.networks)):
             commands += [f"link add br{number} type bridge forward_delay 0", f"link set br{number} up"]
-        await ip(*commands)
+        await run_ip_commands(*commands)
         for modem in self.cables:
             modem.start(loop)
         for machine in self.machines.values():
@@ -247,22 +247,22 @@ class Keeper:
         async with server:
             await self.stopped.wait()
         await asyncio.gather(*(machine.power_off() for machine in self.machines.values()))
-        await self.client_stop()
+        await self.stop_client()
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            await self.serve_orders(reader, writer)
+            await self.serve_commands(reader, writer)
         except (asyncio.CancelledError, ConnectionError):
             pass  # The lab is closing, or the client has disconnected.
         finally:
             writer.close()
 
-    async def serve_orders(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def serve_commands(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Execute the commands that arrive on one control connection."""
         while line := await reader.readline():
             try:
                 command = json.loads(line)
-                handler: Callable[..., Awaitable[Answer]] = getattr(self, "do_" + command.pop("op"))
+                handler: Callable[..., Awaitable[CommandResult]] = getattr(self, "do_" + command.pop("op"))
                 answer = {"result": await handler(**command)}
             except Exception as error:  # It is reported to the client.
                 answer = {"error": f"{type(error).__name__}: {error}"}
@@ -273,23 +273,23 @@ class Keeper:
         """Switch a node on or off by hand. With `unplugged`, the fence device cannot start it again."""
         machine = self.machines[node]
         (self.switch.unplugged.add if unplugged else self.switch.unplugged.discard)(node)
-        if on and machine.runs:
+        if on and machine.is_running:
             return
-        self.switch.ordered(node)
+        self.switch.record_power_request(node)
         self.log("power-order", node=node, on=on, by="operator")
         await (machine.power_on() if on else machine.power_off())
         self.log("power", node=node, on=on, by="operator")
 
-    async def do_state(self) -> dict[str, Answer]:
+    async def do_state(self) -> dict[str, CommandResult]:
         return {
             "nodes": {
                 name: {
                     "on": machine.is_on,
-                    "runs": machine.runs,  # It is on, and has not self-fenced or been reset.
+                    "runs": machine.is_running,  # It is on, and has not self-fenced or been reset.
                     "pid": machine.process.host_pid if machine.process else 0,
                     "boot_id": machine.boot_id,
-                    "boots": machine.boots,
-                    "cut": sorted(machine.cut),  # The networks whose cable is unplugged.
+                    "boots": machine.boot_count,
+                    "cut": sorted(machine.cut_networks),  # The networks whose cable is unplugged.
                 }
                 for name, machine in self.machines.items()
             },
@@ -316,7 +316,7 @@ class Keeper:
             )
         else:
             rules = f"delete table inet {interface}"
-        await self.inside(machine.process, "nft", rules)
+        await self.run_in_network_of(machine.process, "nft", rules)
 
     async def do_drop(self, paths: list[tuple[str, str, str]]) -> None:
         """Make the bridges drop the frames on exactly these paths, each given as (source, target, network)."""
@@ -333,13 +333,15 @@ class Keeper:
 
     def _port(self, name: str, network: str) -> str:
         """Return the name of the bridge port of a node, or of the client, on a network."""
-        return CLIENT if name == CLIENT else f"v{self.machines[name].number}-{self.plan.networks.index(network)}"
+        return (
+            CLIENT_NAME if name == CLIENT_NAME else f"v{self.machines[name].number}-{self.plan.networks.index(network)}"
+        )
 
     async def do_pause(self, node: str, paused: bool) -> None:
         self.machines[node].set_paused(paused)
         self.log("pause", node=node, paused=paused)
 
-    async def inside(self, process: IsolatedProcess, *argv: str) -> None:
+    async def run_in_network_of(self, process: IsolatedProcess, *argv: str) -> None:
         """Run a command in the network namespace of `process`."""
         await self.execute("nsenter", f"--net=/proc/{process.host_pid}/ns/net", *argv)
 
@@ -356,7 +358,7 @@ class Keeper:
         next(modem for modem in self.cables if modem.name == name).connected = connected
 
     async def do_switch(self, plug: str | None, mode: str) -> None:
-        """Set the mode of the fence device (see `MODES`), for one plug or for all."""
+        """Set the mode of the fence device (see `PLUG_MODES`), for one plug or for all."""
         self.switch.set_mode(plug, mode)
 
     async def do_switch_reach(self, node: str, reachable: bool) -> None:
@@ -365,29 +367,36 @@ class Keeper:
         (self.switch.unreachable.discard if reachable else self.switch.unreachable.add)(node)
 
     async def do_client_start(self, address: str, port: int, path: str, every_ms: float) -> None:
-        await self.client_stop()
+        await self.stop_client()
         log = f"{self.directory}/client.err"
-        argv = [f"{HERE}/requester.py", f"{self.directory}/client.log", address, str(port), path, str(every_ms)]
+        argv = [
+            f"{LAB_PACKAGE_DIR}/requester.py",
+            f"{self.directory}/client.log",
+            address,
+            str(port),
+            path,
+            str(every_ms),
+        ]
         client = await IsolatedProcess.start(argv, log)
-        await ip(
-            f"link add client type veth peer name eth0 netns {client.network}",
+        await run_ip_commands(
+            f"link add client type veth peer name eth0 netns {client.netns_path}",
             "link set client master br0",
             "link set client up",
         )
-        await self.inside(client, "ip", "link", "set", "lo", "up")
-        await self.inside(client, "ip", "addr", "add", self.plan.client_address() + "/24", "dev", "eth0")
-        await self.inside(client, "ip", "link", "set", "eth0", "up")
-        await client.go(log)
+        await self.run_in_network_of(client, "ip", "link", "set", "lo", "up")
+        await self.run_in_network_of(client, "ip", "addr", "add", self.plan.client_address() + "/24", "dev", "eth0")
+        await self.run_in_network_of(client, "ip", "link", "set", "eth0", "up")
+        await client.finish_startup(log)
         self.client = client
 
     async def do_client_stop(self) -> None:
-        await self.client_stop()
+        await self.stop_client()
 
-    async def client_stop(self) -> None:
+    async def stop_client(self) -> None:
         if self.client is not None:
             client, self.client = self.client, None
-            await client.end()
-            await ip("link del client", may_be_gone=True)
+            await client.terminate()
+            await run_ip_commands("link del client", ignore_missing_devices=True)
 
     async def do_close(self) -> None:
         asyncio.get_running_loop().call_later(0.01, self.stopped.set)
@@ -401,7 +410,7 @@ def main() -> int:
     else:
         os.setsid()
     with open(f"{directory}/plan.json") as file:
-        plan = Plan.from_json(file.read())
+        plan = LabPlan.from_json(file.read())
     kernel.unshare(kernel.CLONE_NEWNS | kernel.CLONE_NEWNET | kernel.CLONE_NEWPID)
     kernel.mount("none", "/", flags=kernel.MS_REC | kernel.MS_PRIVATE)
     child = os.fork()
@@ -414,7 +423,7 @@ def main() -> int:
     kernel.die_with_parent()
 
     async def run() -> None:
-        await Keeper(directory, plan).run()
+        await LabSupervisor(directory, plan).run()
 
     asyncio.run(run())
     return 0

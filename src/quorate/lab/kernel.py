@@ -28,7 +28,7 @@ AT_RECURSIVE = 0x8000
 PR_SET_PDEATHSIG = 1
 
 # The lab's supervisor sends these to the init process of a node.
-PAUSE, RESUME = signal.SIGUSR1, signal.SIGUSR2
+PAUSE_SIGNAL, RESUME_SIGNAL = signal.SIGUSR1, signal.SIGUSR2
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -56,7 +56,7 @@ def mount(source: str, target: str, kind: str = "", flags: int = 0, data: str = 
     _check_result(_libc.mount(*encoded), f"mount {source} on {target}")
 
 
-def bind(source: str, target: str) -> None:
+def bind_mount(source: str, target: str) -> None:
     mount(source, target, flags=MS_BIND | MS_REC)
 
 

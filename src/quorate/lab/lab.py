@@ -3,7 +3,7 @@ its records.
 
 Terms:
 - keeper: the lab's supervisor process (module `keeper`), to which all commands go.
-- plan (`Plan`): the description of the nodes and networks.
+- plan (`LabPlan`): the description of the nodes and networks.
 - switch: the lab's emulated fence device, with one plug per node.
 - client: an external HTTP client that measures outages.
 - detached: a lab that keeps running after the process that started it has exited.
@@ -36,13 +36,21 @@ from quorate.model import python
 
 from . import kernel
 from .machine import LaboratoryError
-from .plan import Plan
-from .timeline import Holding, Outage, Request, holdings, longest_outage, overlaps, parse_requests
+from .plan import LabPlan
+from .timeline import (
+    AddressHolding,
+    ClientRequest,
+    Outage,
+    holding_periods,
+    longest_outage,
+    overlapping_periods,
+    parse_requests,
+)
 
 # Where the labs' directories are created. It is on a real disk, so that fsync has a realistic cost.
-PLACE = "/var/tmp"
-NAMED = "q-lab-"  # The prefix of the directory of a named lab.
-PATIENCE_SECONDS = (
+LABS_DIRECTORY = "/var/tmp"
+NAMED_LAB_PREFIX = "q-lab-"  # The prefix of the directory of a named lab.
+MIN_TIMEOUT_SECONDS = (
     120.0  # The lower bound of every timeout, so that a busy host does not count as a failure of the nodes.
 )
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -50,7 +58,7 @@ PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _LAB_PROGRAMS = os.path.dirname(__file__) + "/"
 
 
-def typed() -> str:
+def quorate_command() -> str:
     """Return how the user must type `quorate`: with its path if the shell would not find this executable, as in a
     checkout.
     """
@@ -62,7 +70,7 @@ def typed() -> str:
     return executable
 
 
-def needs() -> str | None:
+def missing_prerequisite() -> str | None:
     """Return a sentence that says what this machine lacks to run a lab, or None."""
     if sys.platform != "linux":
         return "The laboratory needs Linux (namespaces)."
@@ -74,23 +82,27 @@ def needs() -> str | None:
     return None
 
 
-def controls() -> list[str]:
+def control_socket_paths() -> list[str]:
     """Return the control sockets of this user's labs."""
-    return [path for path in sorted(glob.glob(f"{PLACE}/q-*/control")) if _is_private_directory(os.path.dirname(path))]
+    return [
+        path
+        for path in sorted(glob.glob(f"{LABS_DIRECTORY}/q-*/control"))
+        if _is_private_directory(os.path.dirname(path))
+    ]
 
 
-def left_up() -> list[str]:
+def running_lab_names() -> list[str]:
     """Return the names of the named labs that were left running."""
-    names = (os.path.basename(directory) for directory in Laboratory.all_existing())
-    return [name.removeprefix(NAMED) for name in names if name.startswith(NAMED)]
+    names = (os.path.basename(directory) for directory in Laboratory.detached_lab_directories())
+    return [name.removeprefix(NAMED_LAB_PREFIX) for name in names if name.startswith(NAMED_LAB_PREFIX)]
 
 
-def make_named(name: str) -> str:
+def create_named_lab_directory(name: str) -> str:
     """Create the directory of a new named lab, which reserves the name, and return its path."""
     if not name.replace("-", "").replace("_", "").isalnum() or len(name) > 32:
         raise LaboratoryError(f"A laboratory cannot be called {name!r}: use at most 32 letters, digits, - and _")
-    running_labs = left_up()  # Also removes what a crashed lab has left behind.
-    directory = f"{PLACE}/{NAMED}{name}"
+    running_labs = running_lab_names()  # Also removes what a crashed lab has left behind.
+    directory = f"{LABS_DIRECTORY}/{NAMED_LAB_PREFIX}{name}"
     try:
         os.mkdir(directory, 0o700)
     except FileExistsError:
@@ -99,7 +111,7 @@ def make_named(name: str) -> str:
                 f"A laboratory {name} is just being started; if not, delete {directory}, or choose another --name"
             ) from None
         raise LaboratoryError(
-            f"A laboratory {name} is already running: stop it with `{typed()} lab down --name {name}`, or choose another --name"
+            f"A laboratory {name} is already running: stop it with `{quorate_command()} lab down --name {name}`, or choose another --name"
         ) from None
     return directory
 
@@ -122,14 +134,16 @@ class Laboratory:
     """
 
     def __init__(
-        self, plan: Plan, *, detached: bool = False, directory: str | None = None, name: str | None = None
+        self, plan: LabPlan, *, detached: bool = False, directory: str | None = None, name: str | None = None
     ) -> None:
-        problem = needs()
+        problem = missing_prerequisite()
         if problem:
             raise LaboratoryError(problem)
         self.plan = plan
         self.directory = directory or (
-            make_named(name) if name else tempfile.mkdtemp(prefix=f"q-{os.getpid()}-", dir=PLACE)
+            create_named_lab_directory(name)
+            if name
+            else tempfile.mkdtemp(prefix=f"q-{os.getpid()}-", dir=LABS_DIRECTORY)
         )
         os.chmod(self.directory, 0o700)  # The nodes reach their disks through bind mounts.
         self._detached = detached
@@ -143,32 +157,32 @@ class Laboratory:
         self._connect()
 
     @classmethod
-    def existing(cls, directory: str) -> Laboratory:
+    def connect_to_directory(cls, directory: str) -> Laboratory:
         """Connect to the running lab in `directory`."""
         with open(f"{directory}/plan.json") as file:
-            plan = Plan.from_json(file.read())
+            plan = LabPlan.from_json(file.read())
         return cls(plan, directory=directory, detached=True)
 
     @classmethod
-    def named(cls, name: str) -> Laboratory:
+    def connect_by_name(cls, name: str) -> Laboratory:
         """Connect to the running lab with this name."""
-        if name not in (running_labs := left_up()):
+        if name not in (running_labs := running_lab_names()):
             hint = (
                 f"there is {' and '.join(running_labs)}: name it with --name"
                 if running_labs
-                else f"start it with `{typed()} lab up --name {name}`"
+                else f"start it with `{quorate_command()} lab up --name {name}`"
             )
             raise LaboratoryError(f"No laboratory {name} is up; {hint}")
-        return cls.existing(f"{PLACE}/{NAMED}{name}")
+        return cls.connect_to_directory(f"{LABS_DIRECTORY}/{NAMED_LAB_PREFIX}{name}")
 
     @staticmethod
-    def all_existing() -> list[str]:
+    def detached_lab_directories() -> list[str]:
         """Return the directories of the labs that were deliberately left running, and remove what crashed ones have
         left on disk.
         """
         directories = []
         # Only this user's: entering another user's nodes would run that user's programs.
-        for path in controls():
+        for path in control_socket_paths():
             if not os.path.exists(f"{os.path.dirname(path)}/detached"):
                 continue  # It belongs to a run that will stop it.
             with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
@@ -193,7 +207,7 @@ class Laboratory:
             )
 
     def _connect(self) -> None:
-        deadline = kernel.boottime_ns() + int(PATIENCE_SECONDS * 1e9)
+        deadline = kernel.boottime_ns() + int(MIN_TIMEOUT_SECONDS * 1e9)
         self._control = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         while True:
             try:
@@ -210,7 +224,7 @@ class Laboratory:
                         shutil.rmtree(self.directory, ignore_errors=True)
                     raise LaboratoryError(f"the keeper does not answer ({error}): {log_tail}") from error
                 time.sleep(0.01)
-        self._control.settimeout(PATIENCE_SECONDS)
+        self._control.settimeout(MIN_TIMEOUT_SECONDS)
         self._control_file = self._control.makefile("rwb")
 
     def keeper_log(self) -> str:
@@ -232,7 +246,7 @@ class Laboratory:
         if self._control is None:
             return
         try:
-            self.order("close")
+            self.send_command("close")
         except LaboratoryError:
             pass  # The keeper has already exited. The code below removes the rest.
         try:
@@ -243,26 +257,26 @@ class Laboratory:
         self._control = None
         if self._keeper is not None:
             try:
-                self._keeper.wait(PATIENCE_SECONDS)
+                self._keeper.wait(MIN_TIMEOUT_SECONDS)
             except subprocess.TimeoutExpired:
                 self._keeper.kill()
                 self._keeper.wait()
         for process in self._processes:
-            process.wait(PATIENCE_SECONDS)
+            process.wait(MIN_TIMEOUT_SECONDS)
             for stream in (process.stdin, process.stdout, process.stderr):
                 if stream is not None:
                     stream.close()
         if not keep_records:
             shutil.rmtree(self.directory, ignore_errors=True)
 
-    def leave(self) -> None:
+    def disconnect(self) -> None:
         """Disconnect from a lab and leave it running."""
         if self._control is not None:
             self._control_file.close()
             self._control.close()
             self._control = None
 
-    def order(self, op: str, **fields: Any) -> Any:
+    def send_command(self, op: str, **fields: Any) -> Any:
         """Send a command to the keeper and return its result."""
         try:
             self._control_file.write(json.dumps({"op": op, **fields}).encode() + b"\n")
@@ -279,70 +293,70 @@ class Laboratory:
 
     def power_on(self, *nodes: str) -> None:
         for node in nodes or self.plan.nodes:
-            self.order("power", node=node, on=True)
+            self.send_command("power", node=node, on=True)
 
     def power_off(self, node: str) -> None:
         """Cut a node's power: all its processes are killed at once and its interfaces are removed. Returns when that is
         complete.
         """
-        self.order("power", node=node, on=False)
+        self.send_command("power", node=node, on=False)
 
-    def unplug(self, node: str) -> None:
+    def unplug_power(self, node: str) -> None:
         """Cut a node's power so that the fence device cannot start it again. Only `power_on` can."""
-        self.order("power", node=node, on=False, unplugged=True)
+        self.send_command("power", node=node, on=False, unplugged=True)
 
     def is_on(self, node: str) -> bool:
         return bool(self.state(node)["on"])
 
     def state(self, node: str) -> dict[str, Any]:
-        state: dict[str, Any] = self.order("state")["nodes"][node]
+        state: dict[str, Any] = self.send_command("state")["nodes"][node]
         return state
 
-    def cut(self, node: str, *networks: str) -> None:
+    def cut_network(self, node: str, *networks: str) -> None:
         """Unplug a node's network cables, on the given networks or on all."""
-        self.order("link", node=node, networks=list(networks or self.plan.networks), up=False)
+        self.send_command("link", node=node, networks=list(networks or self.plan.networks), up=False)
 
-    def heal(self, node: str, *networks: str) -> None:
+    def restore_network(self, node: str, *networks: str) -> None:
         """Plug a node's network cables back in, on the given networks or on all."""
-        self.order("link", node=node, networks=list(networks or self.plan.networks), up=True)
+        self.send_command("link", node=node, networks=list(networks or self.plan.networks), up=True)
 
     def cut_one_way(self, source: str, network: str) -> None:
         """Drop what `source` sends on `network`. It still receives from the other nodes."""
-        self.order("one_way", source=source, network=network, blocked=True)
+        self.send_command("one_way", source=source, network=network, blocked=True)
 
-    def heal_one_way(self, source: str, network: str) -> None:
-        self.order("one_way", source=source, network=network, blocked=False)
+    def restore_one_way(self, source: str, network: str) -> None:
+        self.send_command("one_way", source=source, network=network, blocked=False)
 
-    def drop(self, paths: Iterable[tuple[str, str, str]]) -> None:
+    def drop_frames(self, paths: Iterable[tuple[str, str, str]]) -> None:
         """Drop the frames on exactly these paths, as a failing network switch does.
 
         The interfaces keep their carrier, the sender gets no error, and a reboot changes nothing. A path is (source,
         target, network), where source and target are nodes or `plan.CLIENT`.
         """
-        self.order("drop", paths=sorted(paths))
+        self.send_command("drop", paths=sorted(paths))
 
     def pause(self, node: str) -> None:
         """Stop all processes of the node and its watchdog, like a paused virtual machine. No process from `popen` may
         be running in the node.
         """
-        self.order("pause", node=node, paused=True)
+        self.send_command("pause", node=node, paused=True)
 
     def resume(self, node: str) -> None:
-        self.order("pause", node=node, paused=False)
+        self.send_command("pause", node=node, paused=False)
 
     def cut_cable(self, name: str) -> None:
         """Disconnect the serial cable with this name."""
-        self.order("cable", name=name, connected=False)
+        self.send_command("cable", name=name, connected=False)
 
-    def heal_cable(self, name: str) -> None:
-        self.order("cable", name=name, connected=True)
+    def restore_cable(self, name: str) -> None:
+        self.send_command("cable", name=name, connected=True)
 
-    def switch_mode(self, mode: str, plug: str | None = None) -> None:
-        """Set how the fence device behaves (see `keeper.MODES`), for one plug or for all."""
-        self.order("switch", plug=plug, mode=mode)
+    def set_fence_device_mode(self, mode: str, plug: str | None = None) -> None:
+        """Set how the fence device behaves (see `keeper.PLUG_MODES`), for one plug or for all."""
+        self.send_command("switch", plug=plug, mode=mode)
 
-    def switch_reachable(self, node: str, reachable: bool) -> None:
-        self.order("switch_reach", node=node, reachable=reachable)
+    def set_fence_device_reachable(self, node: str, reachable: bool) -> None:
+        self.send_command("switch_reach", node=node, reachable=reachable)
 
     def enter_command(self, node: str) -> list[str]:
         """Return the command prefix that runs a program inside a node."""
@@ -365,13 +379,13 @@ class Laboratory:
     def run(
         self, node: str, argv: Sequence[str], *, check: bool = True, timeout: float = 60, input: str | None = None
     ) -> subprocess.CompletedProcess[str]:
-        """Run a command in a node. `timeout` is raised to at least `PATIENCE_SECONDS`."""
+        """Run a command in a node. `timeout` is raised to at least `MIN_TIMEOUT_SECONDS`."""
         result = subprocess.run(
             self.enter_command(node) + list(argv),
             env=self.environment(),
             capture_output=True,
             text=True,
-            timeout=max(timeout, PATIENCE_SECONDS),
+            timeout=max(timeout, MIN_TIMEOUT_SECONDS),
             check=False,
             **({"input": input} if input is not None else {"stdin": subprocess.DEVNULL}),
         )
@@ -430,25 +444,25 @@ class Laboratory:
                     return file.read()
         raise LaboratoryError(f"{path} is not on a node's disk")
 
-    def client_start(self, address: str, port: int = 80, path: str = "/", every_ms: float = 50) -> None:
+    def start_client(self, address: str, port: int = 80, path: str = "/", every_ms: float = 50) -> None:
         """Start an external client that sends an HTTP request to `address` every `every_ms`.
 
         That interval is the resolution with which outages are measured. Each request costs the host about a third of a
         millisecond.
         """
-        self.order("client_start", address=address, port=port, path=path, every_ms=every_ms)
+        self.send_command("client_start", address=address, port=port, path=path, every_ms=every_ms)
 
-    def client_stop(self) -> None:
-        self.order("client_stop")
+    def stop_client(self) -> None:
+        self.send_command("client_stop")
 
-    def requests(self) -> list[Request]:
+    def client_requests(self) -> list[ClientRequest]:
         try:
             with open(f"{self.directory}/client.log", errors="replace") as file:
                 return parse_requests(file.read())
         except FileNotFoundError:
             return []
 
-    def last_request(self) -> Request | None:
+    def last_request(self) -> ClientRequest | None:
         """Return the client's latest request, without reading the whole log."""
         try:
             with open(f"{self.directory}/client.log", "rb") as file:
@@ -459,18 +473,20 @@ class Laboratory:
             return None
         return requests[-1] if requests else None
 
-    def await_answer(self, since: int, timeout: float, from_nodes: Iterable[str] | None = None) -> Request:
+    def await_answer(self, since: int, timeout: float, from_nodes: Iterable[str] | None = None) -> ClientRequest:
         """Wait for a successful request that began after `since` (BOOTTIME ns) and was answered by one of `from_nodes`,
         and return it.
 
-        `timeout` is raised to at least `PATIENCE_SECONDS`.
+        `timeout` is raised to at least `MIN_TIMEOUT_SECONDS`.
         """
         accepted_nodes = None if from_nodes is None else set(from_nodes)
-        timeout = max(timeout, PATIENCE_SECONDS)
+        timeout = max(timeout, MIN_TIMEOUT_SECONDS)
         deadline = kernel.boottime_ns() + int(timeout * 1e9)
         while True:
             last_request = self.last_request()
-            is_successful = last_request is not None and last_request.answer is not None and last_request.began > since
+            is_successful = (
+                last_request is not None and last_request.answer is not None and last_request.started_at > since
+            )
             if (
                 is_successful
                 and last_request is not None
@@ -488,13 +504,13 @@ class Laboratory:
 
     def outage(self, since: int) -> Outage | None:
         """Return the longest gap between the client's successful requests that ends after `since`, or None."""
-        return longest_outage(self.requests(), since)
+        return longest_outage(self.client_requests(), since)
 
     def events(self) -> list[dict[str, Any]]:
         with open(f"{self.directory}/events.log") as file:
             return [json.loads(line) for line in file if line.endswith("\n")]
 
-    def holdings(self, address: str) -> Mapping[str, list[Holding]]:
+    def address_holdings(self, address: str) -> Mapping[str, list[AddressHolding]]:
         """Return, by node, the periods in which each node held `address`."""
         events = self.events()
         by_node = {}
@@ -505,9 +521,9 @@ class Laboratory:
                 if event["event"] in ("power", "ended") and event["node"] == node and not event.get("on")
             ]
             with open(f"{self.directory}/{node}/observations") as file:
-                by_node[node] = holdings(node, file.read(), address, power_off_times)
+                by_node[node] = holding_periods(node, file.read(), address, power_off_times)
         return by_node
 
-    def double_holders(self, address: str) -> list[tuple[Holding, Holding]]:
+    def overlapping_holdings(self, address: str) -> list[tuple[AddressHolding, AddressHolding]]:
         """Return the pairs of periods in which two nodes held `address` at the same time."""
-        return overlaps(self.holdings(address))
+        return overlapping_periods(self.address_holdings(address))

@@ -15,19 +15,19 @@ from collections.abc import Callable, Sequence
 from quorate.model import python
 
 from . import kernel, own_root
-from .copying import copy_directories, copy_settings
-from .plan import Plan
+from .copying import copy_directories, copy_tree
+from .plan import LabPlan
 from .watchdog import Watchdog
 
-HERE = os.path.dirname(os.path.abspath(__file__))
+LAB_PACKAGE_DIR = os.path.dirname(os.path.abspath(__file__))
 
 
 class LaboratoryError(Exception):
     """The lab itself has failed. The message says what and where."""
 
 
-async def ip(*commands: str, may_be_gone: bool = False) -> None:
-    """Run `ip` commands in the supervisor's network namespace. With `may_be_gone`, errors about missing devices are
+async def run_ip_commands(*commands: str, ignore_missing_devices: bool = False) -> None:
+    """Run `run_ip_commands` commands in the supervisor's network namespace. With `ignore_missing_devices`, errors about missing devices are
     ignored.
     """
     process = await asyncio.create_subprocess_exec(
@@ -41,7 +41,7 @@ async def ip(*commands: str, may_be_gone: bool = False) -> None:
     )
     output, _ = await process.communicate("\n".join(commands).encode())
     ignorable_errors = (b"No such device", b"Cannot find device", b"Command failed -")
-    if may_be_gone and all(any(text in line for text in ignorable_errors) for line in output.splitlines()):
+    if ignore_missing_devices and all(any(text in line for text in ignorable_errors) for line in output.splitlines()):
         return
     if process.returncode:
         raise LaboratoryError(f"ip: {output.decode().strip()} (in: {'; '.join(commands)})")
@@ -59,10 +59,10 @@ class IsolatedProcess:
         self.host_pid = 0  # In the host's PID namespace.
 
     @property
-    def network(self) -> str:
-        """The path of the network namespace, for `ip`.
+    def netns_path(self) -> str:
+        """The path of the network namespace, for `run_ip_commands`.
 
-        A PID would be ambiguous: some versions of `ip` look it up in /proc, which has the host's PIDs, and others do
+        A PID would be ambiguous: some versions of `run_ip_commands` look it up in /proc, which has the host's PIDs, and others do
         not.
         """
         return f"/proc/{self.host_pid}/ns/net"
@@ -90,14 +90,14 @@ class IsolatedProcess:
             raise LaboratoryError(f"{log}: expected {word!r}, got {' '.join(line)!r}")
         return line[1] if len(line) > 1 else ""
 
-    async def go(self, log: str) -> None:
+    async def finish_startup(self, log: str) -> None:
         """Tell the process to continue its startup, and wait until it is ready."""
         assert self.process.stdin is not None
         self.process.stdin.write(b"go\n")
         await self.process.stdin.drain()
         await self.expect("ready", log)
 
-    async def end(self) -> None:
+    async def terminate(self) -> None:
         """Terminate the process. On return, all processes in its namespace are gone, because the outer process has
         waited for its init.
         """
@@ -114,27 +114,27 @@ class IsolatedProcess:
 class Machine:
     """One node of the lab, with its power and its cables.
 
-    The callback `ended` is called when the node has self-fenced or its watchdog has reset it. Its power is then still
+    The callback `on_died` is called when the node has self-fenced or its watchdog has reset it. Its power is then still
     on, but nothing runs on it.
     """
 
     def __init__(
-        self, plan: Plan, name: str, directory: str, devices: dict[str, str], ended: Callable[[str], None]
+        self, plan: LabPlan, name: str, directory: str, devices: dict[str, str], on_died: Callable[[str], None]
     ) -> None:
         self.plan = plan
-        self.ended = ended
+        self.on_died = on_died
         self._exit_watcher: asyncio.Task[None] | None = None
         self.name = name
         self.number = plan.nodes.index(name) + 1
         self.directory = os.path.join(directory, name)
         self.devices = devices  # Path in the node -> path on the host.
-        self.cut: set[int] = set()  # The networks whose cable is unplugged.
+        self.cut_networks: set[int] = set()  # The networks whose cable is unplugged.
         self.process: IsolatedProcess | None = None
-        self.boots = 0
+        self.boot_count = 0
         self.boot_id = ""
         self._power_lock = asyncio.Lock()
         self._is_dying = False
-        self.faces: Machine | None = None  # The machine at the other end of the plan's direct cables.
+        self.direct_peer: Machine | None = None  # The machine at the other end of the plan's direct cables.
         self.watchdog = Watchdog(self._on_watchdog_expiry)
         self.was_reset = False  # Whether the watchdog ended the latest boot.
 
@@ -148,7 +148,7 @@ class Machine:
         return self.process is None and not self._is_dying
 
     @property
-    def runs(self) -> bool:
+    def is_running(self) -> bool:
         """Whether the machine is on and has not self-fenced or been reset."""
         return self.process is not None and self.process.process.returncode is None
 
@@ -161,7 +161,7 @@ class Machine:
         files.
         """
         os.makedirs(self.directory)
-        copy_settings("/etc", f"{self.directory}/etc")
+        copy_tree("/etc", f"{self.directory}/etc")
         for prefix, name in (("/var/lib", "lib"), ("/var/log", "log")):
             copy_directories(prefix, f"{self.directory}/{name}", depth=2)
         if not os.path.exists(
@@ -204,13 +204,13 @@ class Machine:
         handles = {"power": f"{self.directory}/power", "observations": f"{self.directory}/observations"}
         handles |= {f"device{i}": source for i, source in enumerate(self.devices.values())}
         return {
-            # The keys are described in `Plan`. "handles" are host paths that `node_init` opens before its mounts hide
+            # The keys are described in `LabPlan`. "handles" are host paths that `node_init` opens before its mounts hide
             # them, and "ip" holds the commands for `ip -batch`.
             "node": self.name,
             "boot_id": self.boot_id,
             "state": self.directory,
             "is_guarded": self.plan.is_guarded,
-            "owners": own_root.owners(),
+            "owners": own_root.host_directory_owners(),
             "keep_paths": self.plan.keep_paths,
             "handles": handles,
             "devices": {path: f"device{i}" for i, path in enumerate(self.devices)},
@@ -223,52 +223,52 @@ class Machine:
 
     async def power_on(self) -> None:
         """Switch the machine on. This also reboots a node that has self-fenced or been reset."""
-        if self.is_on and not self.runs:
+        if self.is_on and not self.is_running:
             await self.power_off()
         async with self._power_lock:
             if self.process is not None:
                 return
-            self.boots += 1
+            self.boot_count += 1
             self.watchdog.reset()
             self.was_reset = False
             self.boot_id = str(uuid.uuid4())
             spec, log = f"{self.directory}/spec.json", f"{self.directory}/init.log"
             with open(spec, "w") as file:
                 json.dump(self.spec(), file)
-            process = await IsolatedProcess.start([f"{HERE}/node_init.py", spec], log)
+            process = await IsolatedProcess.start([f"{LAB_PACKAGE_DIR}/node_init.py", spec], log)
             commands = []
             for number in range(len(self.plan.networks)):
                 bridge_port = f"v{self.number}-{number}"
                 commands += [
                     f"link add {bridge_port} type veth peer name eth{number} address "
-                    f"{self.hardware_address(number)} netns {process.network}",
+                    f"{self.hardware_address(number)} netns {process.netns_path}",
                     f"link set {bridge_port} master br{number}",
-                    f"link set {bridge_port} {'down' if number in self.cut else 'up'}",
+                    f"link set {bridge_port} {'down' if number in self.cut_networks else 'up'}",
                 ]
-            await ip(*commands, *self._carrier_commands(True))
-            await process.go(log)
+            await run_ip_commands(*commands, *self._carrier_commands(True))
+            await process.finish_startup(log)
             self.process = process
             self._exit_watcher = asyncio.create_task(self._watch_for_exit(process))
 
     async def _watch_for_exit(self, process: IsolatedProcess) -> None:
         await process.process.wait()
         if self.process is process:
-            self.ended(self.name)
+            self.on_died(self.name)
             async with self._power_lock:  # The next boot creates interfaces with the same names.
                 if self.process is process:
                     await self._delete_interfaces()
 
     def _on_watchdog_expiry(self) -> None:
-        if self.runs:
+        if self.is_running:
             self.was_reset = True
             self._signal_init(signal.SIGKILL)
 
     def set_paused(self, is_paused: bool) -> None:
         """Stop or continue all processes of the node and its watchdog, as a hypervisor does. The clocks keep running."""
-        if not self.runs:
+        if not self.is_running:
             raise LaboratoryError(f"{self.name} is off")
         (self.watchdog.pause if is_paused else self.watchdog.resume)()
-        self._signal_init(kernel.PAUSE if is_paused else kernel.RESUME)
+        self._signal_init(kernel.PAUSE_SIGNAL if is_paused else kernel.RESUME_SIGNAL)
 
     def _signal_init(self, number: int) -> None:
         assert self.process is not None
@@ -278,17 +278,17 @@ class Machine:
     async def _delete_interfaces(self) -> None:
         """Delete the node's interfaces. The kernel would delete them with the node, but only after a delay."""
         links = [f"link del v{self.number}-{number}" for number in range(len(self.plan.networks))]
-        await ip(*self._carrier_commands(False), *links, may_be_gone=True)
+        await run_ip_commands(*self._carrier_commands(False), *links, ignore_missing_devices=True)
 
     def _carrier_commands(self, up: bool) -> list[str]:
-        """Return the `ip` commands that raise or drop the carrier of the machine at the other end of the direct cables."""
-        if self.faces is None or not self.faces.is_on:
+        """Return the `run_ip_commands` commands that raise or drop the carrier of the machine at the other end of the direct cables."""
+        if self.direct_peer is None or not self.direct_peer.is_on:
             return []
         numbers = [self.plan.networks.index(name) for name in self.plan.direct]
         return [
-            f"link set v{self.faces.number}-{n} {'up' if up else 'down'}"
+            f"link set v{self.direct_peer.number}-{n} {'up' if up else 'down'}"
             for n in numbers
-            if n not in self.cut | self.faces.cut
+            if n not in self.cut_networks | self.direct_peer.cut_networks
         ]
 
     async def power_off(self) -> None:
@@ -299,11 +299,13 @@ class Machine:
             process, self.process = self.process, None
             self._is_dying = True
             await self._delete_interfaces()  # First, so that no dying process can send a last message.
-            await process.end()
+            await process.terminate()
             self._is_dying = False
 
     async def set_link(self, number: int, up: bool) -> None:
         async with self._power_lock:  # A boot in progress creates its interfaces from the old state.
-            (self.cut.discard if up else self.cut.add)(number)
+            (self.cut_networks.discard if up else self.cut_networks.add)(number)
             if self.is_on:
-                await ip(f"link set v{self.number}-{number} {'up' if up else 'down'}", may_be_gone=True)
+                await run_ip_commands(
+                    f"link set v{self.number}-{number} {'up' if up else 'down'}", ignore_missing_devices=True
+                )

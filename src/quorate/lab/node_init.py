@@ -54,11 +54,11 @@ def main() -> int:
     os.close(read_end)
     host_pid = os.readlink("/proc/self")  # /proc is still the host's, so this is the host PID.
     try:
-        if cgroup.is_there:
+        if cgroup.exists:
             cgroup.enter()
             kernel.unshare(kernel.CLONE_NEWCGROUP)
-        build_world(spec)
-        if cgroup.is_there:
+        set_up_node(spec)
+        if cgroup.exists:
             kernel.mount("cgroup2", "/sys/fs/cgroup", "cgroup2")
     except OSError as error:
         print(f"failed {error}", flush=True)
@@ -68,11 +68,11 @@ def main() -> int:
     if sys.stdin.readline().strip() != "go":
         return 1
     subprocess.run(["ip", "-batch", "-"], input="\n".join(spec["ip"]), text=True, check=True)
-    serve(spec)
+    run_init(spec)
     return 0
 
 
-def build_world(spec: dict[str, Any]) -> None:
+def set_up_node(spec: dict[str, Any]) -> None:
     """Mount the node's file systems, and set its boot id, host name and environment."""
     kernel.mount("none", "/", flags=kernel.MS_REC | kernel.MS_PRIVATE)
     # Open the host's paths that the node needs, before the mounts below hide them.
@@ -82,7 +82,7 @@ def build_world(spec: dict[str, Any]) -> None:
     if spec["is_guarded"]:  # A guarded node can write only to its own disk, not to the host's files.
         kernel.set_writable("/", False)
     for mount_point, directory in (("/etc", "etc"), ("/var/lib", "lib"), ("/var/log", "log")):
-        kernel.bind(f"{state}/{directory}", mount_point)
+        kernel.bind_mount(f"{state}/{directory}", mount_point)
         kernel.set_writable(mount_point, True)
     for mount_point, mode in (("/tmp", "1777"), ("/var/tmp", "1777")):
         kernel.mount("tmpfs", mount_point, "tmpfs", data=f"mode={mode}")
@@ -90,7 +90,7 @@ def build_world(spec: dict[str, Any]) -> None:
     for path, fd in sorted(open_paths):  # Parents before their children.
         if not os.path.exists(path):
             os.makedirs(path)
-            kernel.bind(f"/proc/self/fd/{fd}", path)
+            kernel.bind_mount(f"/proc/self/fd/{fd}", path)
     mount_sbin(spec["sbin"])
     mount_dev(spec["devices"], open_files)
     os.makedirs("/run/laboratory")
@@ -98,13 +98,13 @@ def build_world(spec: dict[str, Any]) -> None:
     for name in ("power", "observations"):
         target = f"/run/laboratory/{name}"
         os.close(os.open(target, os.O_CREAT | os.O_WRONLY))
-        kernel.bind(f"/proc/self/fd/{open_files[name]}", target)
+        kernel.bind_mount(f"/proc/self/fd/{open_files[name]}", target)
         kernel.set_writable(target, True)
     kernel.mount("proc", "/proc", "proc")
     kernel.mount("sysfs", "/sys", "sysfs")
     with open("/run/laboratory/boot_id", "w") as file:
         file.write(spec["boot_id"] + "\n")
-    kernel.bind("/run/laboratory/boot_id", "/proc/sys/kernel/random/boot_id")
+    kernel.bind_mount("/run/laboratory/boot_id", "/proc/sys/kernel/random/boot_id")
     import socket
 
     socket.sethostname(spec["node"])
@@ -135,8 +135,8 @@ def mount_sbin(added_programs: dict[str, str]) -> None:
     if not added_programs:
         return
     os.makedirs("/run/laboratory-sbin")
-    kernel.bind("/usr/sbin", "/run/laboratory-sbin")
-    targets = {name: original(name) for name in os.listdir("/usr/sbin")}
+    kernel.bind_mount("/usr/sbin", "/run/laboratory-sbin")
+    targets = {name: original_sbin_path(name) for name in os.listdir("/usr/sbin")}
     kernel.mount("tmpfs", "/usr/sbin", "tmpfs", data="mode=755")
     for name, path in targets.items():
         if name not in added_programs:
@@ -145,7 +145,7 @@ def mount_sbin(added_programs: dict[str, str]) -> None:
         os.symlink(path, f"/usr/sbin/{name}")
 
 
-def original(name: str) -> str:
+def original_sbin_path(name: str) -> str:
     """Return the path at which a program of /usr/sbin can still be reached once that directory is mounted over. A
     symlink to another directory may be relative.
     """
@@ -169,11 +169,11 @@ def mount_dev(devices: dict[str, str], open_files: dict[str, int]) -> None:
             os.chmod(f"/run/dev/{name}", 0o666)
         except PermissionError:  # Root in a user namespace cannot create device nodes.
             os.close(os.open(f"/run/dev/{name}", os.O_CREAT | os.O_WRONLY))
-            kernel.bind(f"/dev/{name}", f"/run/dev/{name}")
+            kernel.bind_mount(f"/dev/{name}", f"/run/dev/{name}")
     for path, handle in devices.items():
         target = "/run" + path
         os.close(os.open(target, os.O_CREAT | os.O_WRONLY))
-        kernel.bind(f"/proc/self/fd/{open_files[handle]}", target)
+        kernel.bind_mount(f"/proc/self/fd/{open_files[handle]}", target)
     for name in ("pts", "shm"):
         os.mkdir(f"/run/dev/{name}")
     kernel.mount("devpts", "/run/dev/pts", "devpts", data="newinstance,ptmxmode=0666,mode=620")
@@ -182,7 +182,7 @@ def mount_dev(devices: dict[str, str], open_files: dict[str, int]) -> None:
     for number, name in enumerate(("stdin", "stdout", "stderr")):
         os.symlink(f"/proc/self/fd/{number}", f"/run/dev/{name}")
     os.symlink("/proc/self/fd", "/run/dev/fd")
-    kernel.bind("/run/dev", "/dev")
+    kernel.bind_mount("/run/dev", "/dev")
 
 
 def signal_all(number: int) -> None:
@@ -194,7 +194,7 @@ def signal_all(number: int) -> None:
         pass  # The node has no other process.
 
 
-def serve(spec: dict[str, Any]) -> None:
+def run_init(spec: dict[str, Any]) -> None:
     """Start the boot commands, then reap children forever. Being killed from outside is the node's power cut."""
     lab_directory = os.path.dirname(os.path.abspath(__file__))
     if spec["observe"]:
@@ -216,8 +216,8 @@ def serve(spec: dict[str, Any]) -> None:
                 stderr=log,
                 start_new_session=True,
             )
-    signal.signal(kernel.PAUSE, lambda *_: signal_all(signal.SIGSTOP))
-    signal.signal(kernel.RESUME, lambda *_: signal_all(signal.SIGCONT))
+    signal.signal(kernel.PAUSE_SIGNAL, lambda *_: signal_all(signal.SIGSTOP))
+    signal.signal(kernel.RESUME_SIGNAL, lambda *_: signal_all(signal.SIGCONT))
     print("ready", flush=True)
     while True:
         try:

@@ -23,8 +23,8 @@ RTM_NEWADDR, RTM_DELADDR = 20, 21
 RTMGRP_IPV4_IFADDR = 0x10
 IFA_LOCAL = 2
 SIOCGIFCONF = 0x8912
-IFREQ_BYTES, ADDRESS_AT = 40, 20  # Each entry in the ioctl's result is a name followed by a sockaddr_in.
-STEP_MS = 10
+IFREQ_BYTES, ADDRESS_OFFSET = 40, 20  # Each entry in the ioctl's result is a name followed by a sockaddr_in.
+POLL_INTERVAL_MS = 10
 PRIORITY = 10  # Below that of the nodes' own heartbeats.
 
 
@@ -32,7 +32,7 @@ def now() -> int:
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
 
-def messages(data: bytes) -> Iterator[tuple[int, str]]:
+def parse_address_messages(data: bytes) -> Iterator[tuple[int, str]]:
     """Yield the type and IPv4 address of each netlink address message."""
     while len(data) >= 16:
         length, kind = struct.unpack_from("=IH", data)
@@ -58,21 +58,21 @@ class AddressReader:
         self._buffer = array.array("B", bytes(400 * IFREQ_BYTES))
         self._ifconf = struct.pack("iL", len(self._buffer), self._buffer.buffer_info()[0])
 
-    def look(self) -> bytes:
+    def read_raw_list(self) -> bytes:
         """Return the kernel's raw address list. Equal bytes mean equal addresses."""
         length, _ = struct.unpack("iL", fcntl.ioctl(self._socket, SIOCGIFCONF, self._ifconf))
         return self._buffer[:length].tobytes()
 
 
-def addresses(raw_list: bytes) -> set[str]:
-    """Parse the result of `AddressReader.look` into a set of addresses."""
+def parse_addresses(raw_list: bytes) -> set[str]:
+    """Parse the result of `AddressReader.read_raw_list` into a set of addresses."""
     return {
-        socket.inet_ntoa(raw_list[offset + ADDRESS_AT : offset + ADDRESS_AT + 4])
+        socket.inet_ntoa(raw_list[offset + ADDRESS_OFFSET : offset + ADDRESS_OFFSET + 4])
         for offset in range(0, len(raw_list), IFREQ_BYTES)
     }
 
 
-def be_punctual() -> None:
+def use_realtime_priority() -> None:
     """Switch to real-time priority, so that this process does not queue behind those that it observes. If that is
     refused, carry on.
     """
@@ -84,7 +84,7 @@ def be_punctual() -> None:
 
 def main() -> None:
     path, watched_addresses = sys.argv[1], sys.argv[2:]
-    be_punctual()
+    use_realtime_priority()
     file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
 
     def record(time_ns: int, event: str, subject: str) -> None:
@@ -102,18 +102,18 @@ def main() -> None:
     last_poll_at = now()
     while True:
         polled_at = now()
-        if polled_at - last_poll_at > 5 * STEP_MS * 1_000_000:
+        if polled_at - last_poll_at > 5 * POLL_INTERVAL_MS * 1_000_000:
             record(polled_at, "gap", str(polled_at - last_poll_at))
         last_poll_at = polled_at
-        raw = reader.look()
+        raw = reader.read_raw_list()
         if raw != previous_raw:
-            previous_raw, current = raw, addresses(raw)
+            previous_raw, current = raw, parse_addresses(raw)
             for address in watched_addresses:
                 if (address in current) != (address in held_addresses):
                     record(polled_at, "seen" if address in current else "gone", address)
             held_addresses = current.intersection(watched_addresses)
-        if poller.poll(STEP_MS):
-            for kind, address in messages(netlink.recv(65536)):
+        if poller.poll(POLL_INTERVAL_MS):
+            for kind, address in parse_address_messages(netlink.recv(65536)):
                 if address in watched_addresses:
                     record(now(), "up" if kind == RTM_NEWADDR else "down", address)
 

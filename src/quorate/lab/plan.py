@@ -9,11 +9,11 @@ import json
 from dataclasses import dataclass, field
 from typing import Any
 
-CLIENT = "client"  # The name of the external client, and of its port on the bridge of network 0.
+CLIENT_NAME = "client"  # The name of the external client, and of its port on the bridge of network 0.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Cable:
+class SerialCable:
     """A null-modem cable: what is written to one end's device can be read from the other's."""
 
     name: str
@@ -21,7 +21,7 @@ class Cable:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Plan:
+class LabPlan:
     """The nodes, networks and files of a lab.
 
     Networks are numbered from 0 and nodes from 1. On network k, node i has the interface eth<k> with the address
@@ -30,7 +30,7 @@ class Plan:
 
     nodes: tuple[str, ...]
     networks: tuple[str, ...] = ("net0", "net1")
-    cables: tuple[Cable, ...] = ()
+    cables: tuple[SerialCable, ...] = ()
     observe: tuple[str, ...] = ()  # The IP addresses whose holders are recorded.
     # The commands that a node's init starts at power on, each in its own process group and with output to
     # /var/log/boot-<n>.log.
@@ -66,9 +66,9 @@ class Plan:
         return json.dumps(dataclasses.asdict(self))
 
     @classmethod
-    def from_json(cls, text: str) -> Plan:
+    def from_json(cls, text: str) -> LabPlan:
         raw: dict[str, Any] = json.loads(text)
-        raw["cables"] = tuple(Cable(**cable) for cable in raw["cables"])
+        raw["cables"] = tuple(SerialCable(**cable) for cable in raw["cables"])
         for key in ("nodes", "networks", "observe", "keep_paths", "direct"):
             raw[key] = tuple(raw[key])
         raw["boot"] = tuple(tuple(argv) for argv in raw["boot"])

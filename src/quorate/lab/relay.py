@@ -23,7 +23,7 @@ CONNECTIONS_MAX = 64
 _OWN_NETNS = "/proc/self/ns/net"
 
 
-def inside(pid: int) -> socket.socket:
+def socket_in_namespace_of(pid: int) -> socket.socket:
     """Return a new socket in the network namespace of the process `pid`."""
     own_netns = os.open(_OWN_NETNS, os.O_RDONLY | os.O_CLOEXEC)
     try:
@@ -50,14 +50,14 @@ class Relay:
         self._node = node
         self._connection_count = 0
 
-    async def connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def forward_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Forward one browser connection to the node's console."""
         self._connection_count += 1
         try:
             pid = self._lab.state(self._node)["pid"]  # It changes with each boot.
             if not pid or self._connection_count > CONNECTIONS_MAX:
                 return
-            with inside(pid) as node_socket:
+            with socket_in_namespace_of(pid) as node_socket:
                 await asyncio.get_running_loop().sock_connect(node_socket, ("127.0.0.1", CONSOLE_PORT))
                 from_node, to_node = await asyncio.open_connection(sock=node_socket)
                 await asyncio.gather(_copy(reader, to_node), _copy(from_node, writer))
@@ -81,17 +81,17 @@ def bind(port: int) -> socket.socket:
 
 async def serve(directory: str, preferred_ports: dict[str, int]) -> None:
     """Relay connections until the lab's supervisor exits. `preferred_ports` has the port to try for each node."""
-    lab = Laboratory.existing(directory)
+    lab = Laboratory.connect_to_directory(directory)
     lab_exited = asyncio.Event()
-    keeper_pidfd = os.pidfd_open(lab.order("state")["keeper"])
+    keeper_pidfd = os.pidfd_open(lab.send_command("state")["keeper"])
     asyncio.get_running_loop().add_reader(keeper_pidfd, lab_exited.set)
     listeners = {node: bind(port) for node, port in preferred_ports.items()}
     for node, listener in listeners.items():
-        await asyncio.start_server(Relay(lab, node).connected, sock=listener)
+        await asyncio.start_server(Relay(lab, node).forward_connection, sock=listener)
     print(*(f"{node}={listener.getsockname()[1]}" for node, listener in listeners.items()), flush=True)
     await lab_exited.wait()
 
 
 if __name__ == "__main__":
-    given = (argument.split("=") for argument in sys.argv[2:])
-    asyncio.run(serve(sys.argv[1], {node: int(port) for node, port in given}))
+    port_arguments = (argument.split("=") for argument in sys.argv[2:])
+    asyncio.run(serve(sys.argv[1], {node: int(port) for node, port in port_arguments}))

@@ -17,13 +17,13 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from quorate.lab import kernel
-    from quorate.lab.observer import be_punctual
+    from quorate.lab.observer import use_realtime_priority
 else:  # Import the modules without their package, which takes a third of the time.
     sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
     import kernel
     from observer import be_punctual
 
-GIVE_UP_NS = 300_000_000  # The timeout of one attempt.
+ATTEMPT_TIMEOUT_NS = 300_000_000  # The timeout of one attempt.
 ATTEMPTS_MAX = 256
 
 
@@ -41,7 +41,7 @@ class Attempt:
         self.socket.connect_ex(address)
 
 
-def is_whole(head: bytes, body: bytes) -> bool:
+def is_body_complete(head: bytes, body: bytes) -> bool:
     """Return whether the whole body has arrived. Without a Content-Length header, any non-empty body counts."""
     for line in head.split(b"\r\n"):
         name, _, value = line.partition(b":")
@@ -52,6 +52,7 @@ def is_whole(head: bytes, body: bytes) -> bool:
 
 class Requester:
     """Starts an HTTP request every `every_ns`, and appends each outcome to the file at `path`."""
+
     def __init__(self, path: str, address: tuple[str, int], url: str, every_ns: int) -> None:
         self._file = os.open(path, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
         self._address = address
@@ -71,7 +72,7 @@ class Requester:
             for fd, _ in self._poll.poll(max(0.0, (next_at - kernel.boottime_ns()) / 1e9)):
                 self._advance(self._attempts[fd])
             now = kernel.boottime_ns()
-            for attempt in [pending for pending in self._attempts.values() if now - pending.began > GIVE_UP_NS]:
+            for attempt in [pending for pending in self._attempts.values() if now - pending.began > ATTEMPT_TIMEOUT_NS]:
                 self._finish_attempt(attempt, "-", "timeout")
 
     def _start_attempt(self, now: int) -> None:
@@ -99,7 +100,7 @@ class Requester:
             attempt.data += data
             return
         head, _, body = attempt.data.partition(b"\r\n\r\n")
-        if head.startswith((b"HTTP/1.1 200", b"HTTP/1.0 200")) and is_whole(head, body):
+        if head.startswith((b"HTTP/1.1 200", b"HTTP/1.0 200")) and is_body_complete(head, body):
             self._finish_attempt(attempt, "ok", body.decode(errors="replace").strip())
         else:
             self._finish_attempt(attempt, "-", head.split(b"\r\n")[0].decode(errors="replace") or "cut short")
@@ -119,7 +120,7 @@ def main() -> int:
     if sys.stdin.readline().strip() != "go":
         return 1
     print("ready", flush=True)
-    be_punctual()
+    use_realtime_priority()
     Requester(path, (host, int(port)), url, int(float(every_ms) * 1e6)).run()
     return 0
 

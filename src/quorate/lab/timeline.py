@@ -9,11 +9,11 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Request:
+class ClientRequest:
     """One HTTP request of the external client. Times are in nanoseconds of CLOCK_BOOTTIME."""
 
-    began: int
-    ended: int
+    started_at: int
+    ended_at: int
     answer: str | None  # The response body, or None if the request failed.
     failure: str = ""
 
@@ -22,16 +22,16 @@ class Request:
 class Outage:
     """The gap between two consecutive successful requests."""
 
-    last_good: Request
-    first_good: Request
+    last_good: ClientRequest
+    first_good: ClientRequest
 
     @property
     def duration_ns(self) -> int:
-        return self.first_good.ended - self.last_good.ended
+        return self.first_good.ended_at - self.last_good.ended_at
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, order=True)
-class Holding:
+class AddressHolding:
     """A period in which a node held an IP address, from the first to the last instant at which it may have held it."""
 
     begin: int
@@ -39,7 +39,7 @@ class Holding:
     node: str
 
 
-def parse_requests(text: str) -> list[Request]:
+def parse_requests(text: str) -> list[ClientRequest]:
     requests = []
     for line in text.splitlines():
         times, _, rest = line.partition("|")
@@ -48,17 +48,17 @@ def parse_requests(text: str) -> list[Request]:
             continue  # The line that is still being written.
         is_successful = parts[2] == "ok"
         requests.append(
-            Request(
-                began=int(parts[0]),
-                ended=int(parts[1]),
+            ClientRequest(
+                started_at=int(parts[0]),
+                ended_at=int(parts[1]),
                 answer=rest if is_successful else None,
                 failure="" if is_successful else rest,
             )
         )
-    return sorted(requests, key=lambda request: request.ended)
+    return sorted(requests, key=lambda request: request.ended_at)
 
 
-def longest_outage(requests: Sequence[Request], since: int, until: int | None = None) -> Outage | None:
+def longest_outage(requests: Sequence[ClientRequest], since: int, until: int | None = None) -> Outage | None:
     """Return the longest gap between two consecutive successful requests, among the gaps that end after `since`.
 
     Return None if there is no such gap, because no request succeeded before it or none after.
@@ -66,7 +66,7 @@ def longest_outage(requests: Sequence[Request], since: int, until: int | None = 
     successful_requests = [request for request in requests if request.answer is not None]
     longest: Outage | None = None
     for before, after in zip(successful_requests, successful_requests[1:], strict=False):
-        if after.ended < since or (until is not None and before.ended > until):
+        if after.ended_at < since or (until is not None and before.ended_at > until):
             continue
         outage = Outage(last_good=before, first_good=after)
         if longest is None or outage.duration_ns > longest.duration_ns:
@@ -74,7 +74,7 @@ def longest_outage(requests: Sequence[Request], since: int, until: int | None = 
     return longest
 
 
-def holdings(node: str, observations: str, address: str, power_offs: Iterable[int]) -> list[Holding]:
+def holding_periods(node: str, observations: str, address: str, power_offs: Iterable[int]) -> list[AddressHolding]:
     """Return the periods in which `node` held `address`.
 
     `observations` is the log of the node's observer (`observer.py`), with lines `TIME EVENT ADDRESS`. The events `up`
@@ -92,20 +92,22 @@ def holdings(node: str, observations: str, address: str, power_offs: Iterable[in
             transitions.append((int(time), False))
         elif subject == address and event in ("up", "seen", "down", "gone"):
             transitions.append((int(time), event in ("up", "seen")))
-    periods: list[Holding] = []
+    periods: list[AddressHolding] = []
     begin: int | None = None
     for at, is_held in sorted(transitions):
         if is_held and begin is None:
             begin = at
         elif not is_held and begin is not None:
-            periods.append(Holding(begin=begin, end=at, node=node))
+            periods.append(AddressHolding(begin=begin, end=at, node=node))
             begin = None
     if begin is not None:
-        periods.append(Holding(begin=begin, end=None, node=node))
+        periods.append(AddressHolding(begin=begin, end=None, node=node))
     return periods
 
 
-def overlaps(holdings_by_node: Mapping[str, Sequence[Holding]]) -> list[tuple[Holding, Holding]]:
+def overlapping_periods(
+    holdings_by_node: Mapping[str, Sequence[AddressHolding]],
+) -> list[tuple[AddressHolding, AddressHolding]]:
     """Return the pairs of periods of different nodes that overlap."""
     sorted_holdings = sorted(holding for periods in holdings_by_node.values() for holding in periods)
     pairs = []

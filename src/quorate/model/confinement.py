@@ -14,7 +14,7 @@ import msgspec
 APPARMOR, SELINUX = "AppArmor", "SELinux"
 # The confined processes: the messaging engine, the web console, the receiver of answers to alerts, the etcd gateway,
 # the lock service and the witness. `ps` shows them as quorate-ROLE.
-ROLES = ("engine", "console", "answers", "etcd", "arbiter", "witness")
+CONFINED_ROLES = ("engine", "console", "answers", "etcd", "arbiter", "witness")
 OFF_FILE = "/etc/quorate/unconfined"  # While this file exists, no process enters its confinement.
 # The name of the forked process that tests a policy first. Its denials are harmless.
 TRIAL_NAME = "quorate-probe"

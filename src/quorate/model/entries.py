@@ -13,7 +13,6 @@ Terms:
 - arbiter: an external tie-breaker that gives its grant to one partition.
 - agreed settings: the parts of quorate.toml that all nodes share. They have an epoch of their own.
 - fork: a saved configuration that has diverged from the cluster's.
-- `Said`: a localized message (a `Sentence`: a code with fields) or plain text.
 
 *Synchronisation* messages (`Hello`, `Snapshot`, `Synced`, `Ack`, `Proceed`, `Part`) establish a common starting state
 for each view, and report each member's progress. *Entries* change the replicated state: every member applies them in
@@ -34,7 +33,7 @@ import msgspec
 from quorate.model.decoding import decoded
 from quorate.model.ids import ViewId
 from quorate.model.promises import Promise
-from quorate.model.sentences import Said, Sentence
+from quorate.model.sentences import Sentence
 from quorate.model.shared_settings import SHARED_KEYS
 from quorate.model.words import readable
 
@@ -219,7 +218,7 @@ class Part(msgspec.Struct, frozen=True, kw_only=True, tag="part"):
     data: bytes
 
 
-def localized_field(message: Said) -> Sentence | msgspec.UnsetType:
+def localized_field(message: Sentence | str) -> Sentence | msgspec.UnsetType:
     """Return the value for the `said` field that accompanies an English text: the localized message, or unset for plain
     text.
     """
@@ -434,7 +433,7 @@ class FenceRequest(msgspec.Struct, frozen=True, kw_only=True, tag="fence"):
     said: Sentence | msgspec.UnsetType = msgspec.UNSET
 
     @property
-    def why(self) -> Said:
+    def why(self) -> Sentence | str:
         return readable(self.said, self.cause)
 
 
@@ -458,7 +457,7 @@ class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
     said: Sentence | msgspec.UnsetType = msgspec.UNSET  # `reason` as a localized message.
 
     @property
-    def why(self) -> Said:
+    def why(self) -> Sentence | str:
         return readable(self.said, self.reason)
 
 

@@ -111,7 +111,7 @@ def replace_invisible(text: str) -> str:
     return text if text.isascii() else _UNINTENDED_INVISIBLES.sub(_replacement, text)
 
 
-def invisible_names(text: str) -> tuple[str, ...]:
+def invisible_character_names(text: str) -> tuple[str, ...]:
     """Return the distinct names of the characters that `replace_invisible` would change, such as ("no-break space (U+00A0)",)."""
     if text.isascii():
         return ()
@@ -123,7 +123,7 @@ def invisible_names(text: str) -> tuple[str, ...]:
 
 def format_invisible_warning(arguments: Iterable[str]) -> str:
     """Return a warning about invisible characters in a command line, or "" if there are none."""
-    names = invisible_names(" ".join(arguments))
+    names = invisible_character_names(" ".join(arguments))
     return f"nobody can see {', '.join(names)} in the arguments; if a space was meant, type it again" if names else ""
 
 

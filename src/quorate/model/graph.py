@@ -14,7 +14,7 @@ import msgspec
 from lxml import etree
 
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said
+from quorate.model.sentences import LocalizedText
 from quorate.model.time import format_interval
 
 
@@ -35,9 +35,13 @@ class Action(msgspec.Struct, frozen=True, kw_only=True):
     key: str  # RESOURCE_OPERATION_INTERVALMS, or OPERATION-NODE for cluster events.
     node: str | None = None  # The name of the target node.
     node_uuid: str | None = None
-    router: str | None = None  # The cluster node that executes the action for a remote or guest node.
+    router_node: str | None = msgspec.field(
+        default=None, name="router"
+    )  # The cluster node that executes the action for a remote or guest node.
     resource: str | None = None  # The short ID that the status section and the agent use.
-    resource_long: str | None = None  # The ID with the instance number, if that differs.
+    resource_long_id: str | None = msgspec.field(
+        default=None, name="resource_long"
+    )  # The ID with the instance number, if that differs.
     resource_class: str | None = None
     resource_provider: str | None = None
     resource_type: str | None = None
@@ -49,7 +53,7 @@ class Action(msgspec.Struct, frozen=True, kw_only=True):
     priority: int = 0
     # The transition key of the same operation, if it was requested earlier and is still in flight.
     in_flight_key: str = msgspec.field(default="", name="under_way")
-    reason: Said = ""  # Why a node is fenced, for display. It is not in the XML.
+    reason: LocalizedText = ""  # Why a node is fenced, for display. It is not in the XML.
 
 
 class Synapse(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,7 +85,7 @@ class Graph(msgspec.Struct, frozen=True, kw_only=True):
 
 FEATURE_SET = "3.20.0"
 # A valid attribute name. Other names are written as <param> elements.
-_NAME = lazy_pattern(r"[A-Za-z_][A-Za-z0-9_.-]*")
+_ATTRIBUTE_NAME = lazy_pattern(r"[A-Za-z_][A-Za-z0-9_.-]*")
 
 
 def to_element(graph: Graph) -> etree._Element:
@@ -110,8 +114,8 @@ def to_element(graph: Graph) -> etree._Element:
         for action in synapse.actions:
             _add_action(actions, action, True)
         inputs = etree.SubElement(element, "inputs")
-        for number in synapse.inputs:
-            input_action = by_id.get(number)
+        for action_id in synapse.inputs:
+            input_action = by_id.get(action_id)
             if input_action is not None:
                 _add_action(etree.SubElement(inputs, "trigger"), input_action, False)
     return root
@@ -122,27 +126,27 @@ def _add_action(parent: etree._Element, action: Action, with_details: bool) -> N
     element.set("id", str(action.id))
     element.set("operation", action.operation)
     element.set("operation_key", action.key)
-    if action.resource_long is not None and action.kind is not ActionKind.CLUSTER and action.resource is not None:
-        element.set("internal_operation_key", action.resource_long + action.key[len(action.resource) :])
+    if action.resource_long_id is not None and action.kind is not ActionKind.CLUSTER and action.resource is not None:
+        element.set("internal_operation_key", action.resource_long_id + action.key[len(action.resource) :])
     if action.node is not None:
         element.set("on_node", action.node)
     if action.node_uuid is not None:
         element.set("on_node_uuid", action.node_uuid)
-    if action.router is not None and action.router != action.node:
-        element.set("router_node", action.router)
+    if action.router_node is not None and action.router_node != action.node:
+        element.set("router_node", action.router_node)
     if not with_details:
         return
     if action.kind is not ActionKind.PSEUDO and action.resource is not None and action.resource_class is not None:
         primitive = etree.SubElement(element, "primitive", {"id": action.resource})
-        if action.resource_long is not None:
-            primitive.set("long-id", action.resource_long)
+        if action.resource_long_id is not None:
+            primitive.set("long-id", action.resource_long_id)
         primitive.set("class", action.resource_class)
         if action.resource_provider is not None:
             primitive.set("provider", action.resource_provider)
         primitive.set("type", action.resource_type or "")
     attributes = etree.SubElement(element, "attributes")
     for name in sorted(action.attributes):
-        if _NAME.fullmatch(name) is None:
+        if _ATTRIBUTE_NAME.fullmatch(name) is None:
             etree.SubElement(attributes, "param", {"name": name, "value": action.attributes[name]})
         else:
             attributes.set(name, action.attributes[name])
@@ -209,21 +213,23 @@ def _start_tag(action: Action) -> str:
         f'<{action.kind.value} id="{action.id}" operation="{_escape_value(action.operation)}" '
         f'operation_key="{_escape_value(action.key)}"'
     )
-    if action.resource_long is not None and action.kind is not ActionKind.CLUSTER and action.resource is not None:
-        text += f' internal_operation_key="{_escape_value(action.resource_long + action.key[len(action.resource) :])}"'
+    if action.resource_long_id is not None and action.kind is not ActionKind.CLUSTER and action.resource is not None:
+        text += (
+            f' internal_operation_key="{_escape_value(action.resource_long_id + action.key[len(action.resource) :])}"'
+        )
     if action.node is not None:
         text += f' on_node="{_escape_value(action.node)}"'
     if action.node_uuid is not None:
         text += f' on_node_uuid="{_escape_value(action.node_uuid)}"'
-    if action.router is not None and action.router != action.node:
-        text += f' router_node="{_escape_value(action.router)}"'
+    if action.router_node is not None and action.router_node != action.node:
+        text += f' router_node="{_escape_value(action.router_node)}"'
     return text
 
 
 def _append_action(rows: list[str], start_tag: str, action: Action) -> None:
     rows.append(f"      {start_tag}>\n")
     if action.kind is not ActionKind.PSEUDO and action.resource is not None and action.resource_class is not None:
-        long_id = f' long-id="{_escape_value(action.resource_long)}"' if action.resource_long is not None else ""
+        long_id = f' long-id="{_escape_value(action.resource_long_id)}"' if action.resource_long_id is not None else ""
         provider = (
             f' provider="{_escape_value(action.resource_provider)}"' if action.resource_provider is not None else ""
         )
@@ -234,7 +240,7 @@ def _append_action(rows: list[str], start_tag: str, action: Action) -> None:
     attributes = action.attributes
     search = _NEEDS_ESCAPE.search
     rows.append("        <attributes")
-    is_name = _NAME.fullmatch
+    is_name = _ATTRIBUTE_NAME.fullmatch
     params: list[str] = []
     for name in sorted(attributes):
         value = attributes[name]

@@ -84,8 +84,8 @@ class _MountinfoLine(NamedTuple):
 
 def _parse_lines(mountinfo: str) -> Iterator[_MountinfoLine]:
     for line in mountinfo.split("\n"):  # A mount point may contain other line-ending characters.
-        before, _, after = line.partition(" - ")
-        fields, fs_fields = before.split(" "), after.split(" ")
+        mount_text, _, fs_text = line.partition(" - ")
+        fields, fs_fields = mount_text.split(" "), fs_text.split(" ")
         if len(fields) < 6 or len(fs_fields) < 3 or not fs_fields[1].startswith("/dev/"):
             continue
         if fs_fields[0] in _ALWAYS_READ_ONLY or fs_fields[0].startswith("fuse"):
@@ -127,7 +127,10 @@ def _has_failed(mounts: Sequence[_MountinfoLine], independent_ids: Container[str
     read_only_roots = {
         mount.fields[3] for mount in mounts if mount.is_read_only and mount.mount_id not in independent_ids
     }
-    return bool(writable_roots) and all(any(_is_below(part, top) for top in writable_roots) for part in read_only_roots)
+    return bool(writable_roots) and all(
+        any(_is_below(read_only_root, writable_root) for writable_root in writable_roots)
+        for read_only_root in read_only_roots
+    )
 
 
 def mount_of(mounts: list[Mount], path: str) -> Mount | None:

@@ -10,7 +10,7 @@ import msgspec
 # request (identifier, sequence, payload, sender). The ICMPv6 checksum covers the addresses, so the kernel handles it in
 # both directions. Source: RFC 792, RFC 4443 section 4.
 
-PAYLOAD_BYTES = 24
+ECHO_PAYLOAD_BYTES = 24
 _ICMP_HEADER_BYTES = 8
 _IP_HEADER_MIN = 20
 _PROTOCOL_ICMP = 1
@@ -75,7 +75,7 @@ def _without_ip_header(packet: bytes) -> bytes | None:
 # 826, RFC 5227 (probes), RFC 4861 sections 4.3, 4.4.
 
 ETHERTYPE_ARP = 0x0806
-BROADCAST = b"\xff" * 6
+BROADCAST_MAC = b"\xff" * 6
 NO_MAC = b"\0" * 6
 FRAME_MAX = 1514
 HOP_LIMIT = 255  # A Neighbour Discovery packet with a lower hop limit was routed, and is ignored.
@@ -103,7 +103,7 @@ def format_mac(mac: bytes) -> str:
 def arp_request(own_mac: bytes, own_address: str, target: str) -> bytes:
     """Return a broadcast ARP request. With `own_address` 0.0.0.0 it is a probe, which changes no neighbour's table."""
     body = _ARP_HEAD + b"\0\1" + own_mac + IPv4Address(own_address).packed + NO_MAC + IPv4Address(target).packed
-    return (BROADCAST + own_mac + ETHERTYPE_ARP.to_bytes(2, "big") + body).ljust(60, b"\0")
+    return (BROADCAST_MAC + own_mac + ETHERTYPE_ARP.to_bytes(2, "big") + body).ljust(60, b"\0")
 
 
 def parse_arp(frame: bytes) -> AddressHolder | None:
@@ -118,13 +118,13 @@ def parse_arp(frame: bytes) -> AddressHolder | None:
     return AddressHolder(address=str(IPv4Address(address)), mac=format_mac(mac), is_reply=operation == 2)
 
 
-def solicitation(own_mac: bytes, target: str) -> bytes:
+def neighbour_solicitation(own_mac: bytes, target: str) -> bytes:
     """Return an ICMPv6 neighbour solicitation, to be sent to `solicited_node(target)`. The kernel adds the checksum."""
     head = bytes((_SOLICITATION, 0, 0, 0)) + b"\0\0\0\0"
     return head + IPv6Address(target).packed + bytes((_SOURCE_LINK, 1)) + own_mac
 
 
-def solicited_node(target: str) -> str:
+def solicited_node_address(target: str) -> str:
     return str(IPv6Address(bytes.fromhex("ff0200000000000000000001ff") + IPv6Address(target).packed[13:]))
 
 

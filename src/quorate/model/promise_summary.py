@@ -28,17 +28,17 @@ def summarize_promises(promises: Sequence[NodePromise]) -> tuple[Sentence, ...]:
             groups.append((description, [entry.node]))
         else:
             nodes.append(entry.node)
-    messages = [_format_group(description, nodes, is_all=len(groups) == 1) for description, nodes in groups]
+    messages = [_format_group(description, nodes, covers_all_nodes=len(groups) == 1) for description, nodes in groups]
     if any(entry.promise.off_ms for entry in promises):
         messages[-1] = say("promise.with-pause", promises=messages[-1])
     return tuple(messages)
 
 
-def _format_group(description: Sentence, nodes: Sequence[str], *, is_all: bool) -> Sentence:
+def _format_group(description: Sentence, nodes: Sequence[str], *, covers_all_nodes: bool) -> Sentence:
     if len(nodes) == 1:
         return say("promise.of-node", node=nodes[0], promise=description)
     return (
         say("promise.of-all", promise=description)
-        if is_all
+        if covers_all_nodes
         else say("promise.of-nodes", nodes=tuple(nodes), promise=description)
     )

@@ -17,7 +17,7 @@ from collections.abc import Mapping
 from quorate import _build
 
 # This module name exists in all releases. That matters because the installed release may be older than the caller.
-_COMMAND = "quorate.command"
+_COMMAND_MODULE = "quorate.command"
 
 
 def interpreter_options() -> str:
@@ -39,12 +39,12 @@ def module(name: str, *arguments: str) -> list[str]:
 
 def command_argv(*arguments: str) -> list[str]:
     """Return the command line that runs `quorate ARGUMENTS` in a new process. Lower layers reach a subcommand only this way."""
-    return module(_COMMAND, *arguments)
+    return module(_COMMAND_MODULE, *arguments)
 
 
 def installed_command_argv(*arguments: str) -> list[str]:
     """Return the command line that runs `quorate ARGUMENTS` from the build that is installed now."""
-    return [sys.executable, interpreter_options(), "-m", _COMMAND, *arguments]
+    return [sys.executable, interpreter_options(), "-m", _COMMAND_MODULE, *arguments]
 
 
 def script_argv(path: str, *arguments: str) -> list[str]:

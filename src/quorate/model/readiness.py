@@ -1,6 +1,6 @@
 """Messages for the readiness check, which finds out whether a node could start a service that does not run there.
 
-Nodes only report facts (`Fact`) about the things that the service needs. `core/readiness` compares and interprets them,
+Nodes only report facts (`ReadinessFact`) about the things that the service needs. `core/readiness` compares and interprets them,
 because a node cannot know whether it is the one that differs from the rest. The facts contain no secrets and no digests
 of secrets.
 """
@@ -12,13 +12,13 @@ from typing import Final
 import msgspec
 
 from quorate.model.decoding import decoded
-from quorate.model.sentences import Said
+from quorate.model.sentences import LocalizedText
 
 FACTS_MAX: Final = 20_000  # per service and node
 PATHS_MAX: Final = 3000  # the most paths that one service may name
 
 
-class Fact(msgspec.Struct, frozen=True, array_like=True):
+class ReadinessFact(msgspec.Struct, frozen=True, array_like=True):
     """One fact about something that a service needs on a node."""
 
     kind: str  # the type of fact
@@ -41,9 +41,9 @@ class CouldStart(msgspec.Struct, frozen=True, kw_only=True, tag="could-start"):
 class PrimitiveReport(msgspec.Struct, frozen=True, kw_only=True):
     """A node's report on one primitive."""
 
-    facts: tuple[Fact, ...] = ()
+    facts: tuple[ReadinessFact, ...] = ()
     is_active: bool = False  # the primitive runs on the node
-    not_inspected: tuple[Said, ...] = msgspec.field(
+    not_inspected: tuple[LocalizedText, ...] = msgspec.field(
         default=(), name="unseen"
     )  # what could not be inspected, with the reason
 

@@ -12,7 +12,7 @@ import enum
 
 import msgspec
 
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
 
@@ -144,9 +144,9 @@ class Location(msgspec.Struct, frozen=True, kw_only=True):
         return in_words(self.said)
 
     @property
-    def said(self) -> Said:
+    def said(self) -> LocalizedText:
         """Return the location as a localized message."""
-        location: Said = "" if self.id is None else repr(self.id)
+        location: LocalizedText = "" if self.id is None else repr(self.id)
         if self.element is not None:
             location = f"<{self.element} id={self.id!r}>" if self.id is not None else f"<{self.element}>"
         if self.line is not None:
@@ -167,10 +167,10 @@ class Diagnostic(msgspec.Struct, frozen=True, kw_only=True):
     """A problem with a document, a value or a change."""
 
     code: str  # stable, because tests and scripts match it
-    what: Said
+    problem: LocalizedText = msgspec.field(name="what")
     severity: Severity = Severity.ERROR
-    place: Location = NO_LOCATION
-    remedy: Said = ""  # what to do about it; continues the sentence that `what` begins
+    location: Location = msgspec.field(default=NO_LOCATION, name="place")
+    remedy: LocalizedText = ""  # what to do about it; continues the sentence that `problem` begins
     exit_code: int = 1
 
     def __str__(self) -> str:
@@ -178,12 +178,12 @@ class Diagnostic(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def message(self) -> str:
-        """Return `what` in English."""
-        return in_words(self.what)
+        """Return `problem` in English."""
+        return in_words(self.problem)
 
     @property
-    def said(self) -> Said:
+    def said(self) -> LocalizedText:
         """Return the complete localized message: the location, the problem and the remedy."""
-        location = self.place.said
-        located_problem = say("flaws.at", place=location, problem=self.what) if location else self.what
+        location = self.location.said
+        located_problem = say("flaws.at", place=location, problem=self.problem) if location else self.problem
         return say("flaws.with-remedy", problem=located_problem, remedy=self.remedy) if self.remedy else located_problem

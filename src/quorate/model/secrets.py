@@ -34,13 +34,13 @@ MASKED = "******"  # shown in place of a hidden value
 
 # Patterns for the names of secret parameters, because agents seldom mark such parameters as private. The patterns also
 # match some names of files and public keys, but hiding those is harmless.
-SECRET_NAMES = (
+SECRET_NAME_PATTERNS = (
     "*passw*", "*pass[ _.-]phrase*", "*passphrase*", "*secret*", "*token*", "*credential*", "*authorization",
     *(f"*{prefix}key*" for prefix in ("api", "auth", "access", "priv", "private", "ssh", "shared", "encryption")),
     *(form for word in ("key", "keys", "pass", "pwd", "psk", "pin", "community")
       for form in (word, f"*[_.-]{word}", f"{word}[_.-]*", f"*[_.-]{word}[_.-]*")),
 )  # fmt: skip
-_SECRET_NAME = lazy_pattern("|".join(fnmatch.translate(name) for name in SECRET_NAMES), re.IGNORECASE)
+_SECRET_NAME = lazy_pattern("|".join(fnmatch.translate(name) for name in SECRET_NAME_PATTERNS), re.IGNORECASE)
 # Names that match the patterns but hold no secret: CIB attributes, timeouts in quorate.toml and corosync.conf, the
 # codes that begin log lines, and a Python exception.
 NON_SECRET_NAMES = frozenset({

@@ -23,8 +23,8 @@ class Sentence(msgspec.Struct, frozen=True):
 
 # A localized message, or text that is already formatted because it comes from another node, a file, or code without
 # message codes.
-Said = Union[Sentence, str]
-Field = Union[Said, int, float, tuple[Said, ...]]
+LocalizedText = Union[Sentence, str]
+Field = Union[LocalizedText, int, float, tuple[LocalizedText, ...]]
 
 
 def say(code: str, /, **fields: Field) -> Sentence:
@@ -32,12 +32,12 @@ def say(code: str, /, **fields: Field) -> Sentence:
     return Sentence(code, fields)
 
 
-def with_remedy(problem: Said, remedy: Said) -> Said:
+def with_remedy(problem: LocalizedText, remedy: LocalizedText) -> LocalizedText:
     """Combine a problem and its remedy into one message. `unpack_remedy` separates them again."""
     return say("flaws.and-remedy", problem=problem, remedy=remedy) if remedy else problem
 
 
-def unpack_remedy(message: Said) -> tuple[Said, Said]:
+def unpack_remedy(message: LocalizedText) -> tuple[LocalizedText, LocalizedText]:
     """Return the problem and the remedy in a message. The remedy is "" if there is none."""
     if isinstance(message, Sentence) and message.code == "flaws.and-remedy":
         problem, remedy = message.fields["problem"], message.fields["remedy"]

@@ -1,7 +1,7 @@
 """The settings that all nodes share, each declared once. To add one, add a field to `SharedSettings`
 (docs/extending.md).
 
-`Settings` (one node's settings) and `Agreed` (the replicated, cluster-wide settings) inherit the fields. The
+`Settings` (one node's settings) and `AgreedSettings` (the replicated, cluster-wide settings) inherit the fields. The
 quorate.toml parser, `quorate set`, the settings digest and the reference page use the declarations. `cluster`, `engine`
 and `token_ms` are shared too, but every release has them, so they are declared in `settings/options.py`.
 """

@@ -16,7 +16,7 @@ import msgspec
 from quorate.model.untrusted import decode_json
 
 CHARACTERS_MAX = 2048
-Kind = TypeVar("Kind", bound=msgspec.Struct)
+StructT = TypeVar("Kind", bound=msgspec.Struct)
 
 
 def sign(value: msgspec.Struct, key: str, purpose: str) -> str:
@@ -24,7 +24,7 @@ def sign(value: msgspec.Struct, key: str, purpose: str) -> str:
     return f"{body}.{signature(body, key, purpose)}"
 
 
-def verify_and_decode(text: str, kind: type[Kind], key: str, purpose: str) -> Kind | None:
+def verify_and_decode(text: str, struct_type: type[StructT], key: str, purpose: str) -> StructT | None:
     """Return the value in a signed text.
 
     Return None if it was not signed with this key for this purpose, or if it comes from an incompatible release.
@@ -35,7 +35,7 @@ def verify_and_decode(text: str, kind: type[Kind], key: str, purpose: str) -> Ki
     if not hmac.compare_digest(received_signature, signature(body, key, purpose)):
         return None
     try:
-        return decode_json(base64.urlsafe_b64decode(body + "=" * (-len(body) % 4)), kind)
+        return decode_json(base64.urlsafe_b64decode(body + "=" * (-len(body) % 4)), struct_type)
     except (binascii.Error, msgspec.MsgspecError):
         return None
 

@@ -24,7 +24,7 @@ def degraded_reason(root: Element, resource: str, node_id: str = "") -> str | No
     results = [result for state in states for result in _monitor_results(state, resource)]
     if not results:
         return None
-    latest_result = max(results, key=_recency)
+    latest_result = max(results, key=_recency_key)
     return (
         ""
         if latest_result.get("rc-code") in HEALTHY_CODES
@@ -37,18 +37,18 @@ def _monitor_results(state: Element, resource: str) -> Iterator[Element]:
     for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):
         if (entry.get("id") or "").partition(":")[0] != resource:
             continue
-        last_stop = max((_recency(stop) for stop in entry if stop.get("operation") == "stop"), default=(-1, 0))
+        last_stop = max((_recency_key(stop) for stop in entry if stop.get("operation") == "stop"), default=(-1, 0))
         for operation in entry:
             is_recurring_monitor = operation.get("operation") == "monitor" and operation.get("interval", "0") != "0"
             if (
                 is_recurring_monitor
                 and operation.get("rc-code") in (*HEALTHY_CODES, *DEGRADED_CODES)
-                and _recency(operation) > last_stop
+                and _recency_key(operation) > last_stop
             ):
                 yield operation
 
 
-def _recency(entry: Element) -> tuple[int, int]:
+def _recency_key(entry: Element) -> tuple[int, int]:
     """Return a sort key that is greater for a later history entry.
 
     The last failure of a recurring monitor stays in the history next to its later result, with the same call id, so the

@@ -24,28 +24,47 @@ from .values import score_or_zero
 
 Element = etree._Element
 # agent types
-RAID, VOLUME_FRONT, PORT, ETHMONITOR, MIRROR = "makeRAID", "VolumeFront", "NetworkPort", "ethmonitor", "drbd"
-# More agent types. `NFS_KEEPER` carries the NFS clients' open files and locks across a failover.
-MOUNT, NFS_EXPORT, NFS_KEEPER, ADDRESS = "Filesystem", "exportfs", "NfsClients", "IPaddr2"
-MOVE_PREFIX = "cli-"  # the id prefix of constraints from `crm resource move` and `ban`
-_PROVIDERS = {RAID: "heartbeat", VOLUME_FRONT: "quorate", PORT: "quorate", ETHMONITOR: "heartbeat"}
-_PORT_ATTRIBUTE_PREFIXES = {PORT: "port", ETHMONITOR: "ethmonitor"}  # the prefix of each agent's default attribute name
-_CLONES = ("clone", "master")
+RAID_AGENT, VOLUME_FRONT_AGENT, PORT_AGENT, ETHMONITOR_AGENT, DRBD_AGENT = (
+    "makeRAID",
+    "VolumeFront",
+    "NetworkPort",
+    "ethmonitor",
+    "drbd",
+)
+# More agent types. `NFS_STATE_AGENT` carries the NFS clients' open files and locks across a failover.
+FILESYSTEM_AGENT, NFS_EXPORT_AGENT, NFS_STATE_AGENT, VIRTUAL_IP_AGENT = (
+    "Filesystem",
+    "exportfs",
+    "NfsClients",
+    "IPaddr2",
+)
+MOVE_CONSTRAINT_PREFIX = "cli-"  # the id prefix of constraints from `crm resource move` and `ban`
+_PROVIDERS = {
+    RAID_AGENT: "heartbeat",
+    VOLUME_FRONT_AGENT: "quorate",
+    PORT_AGENT: "quorate",
+    ETHMONITOR_AGENT: "heartbeat",
+}
+_PORT_ATTRIBUTE_PREFIXES = {
+    PORT_AGENT: "port",
+    ETHMONITOR_AGENT: "ethmonitor",
+}  # the prefix of each agent's default attribute name
+_CLONE_TAGS = ("clone", "master")
 
 
-class Volume(msgspec.Struct, frozen=True, kw_only=True):
+class IscsiVolume(msgspec.Struct, frozen=True, kw_only=True):
     """A volume of a storage set, exported over iSCSI."""
 
     name: str
-    front: str  # the id of the primitive that exports it
+    export_resource: str  # the id of the primitive that exports it
     clone: str = ""  # the id of the enclosing clone; "" if there is none
     serial: str = ""
     clients: tuple[str, ...] = ()  # the clients that may use it; empty for all
     user: str = ""  # the user name that they log in with; "" if no password is needed
-    known_as: str = ""  # the name used for its iSCSI targets
+    target_name: str = ""  # the name used for its iSCSI targets
 
 
-class Share(msgspec.Struct, frozen=True, kw_only=True):
+class NfsShare(msgspec.Struct, frozen=True, kw_only=True):
     """A volume whose files are exported over NFS. `mount`, `export` and `group` are resource ids."""
 
     name: str
@@ -60,7 +79,7 @@ class Share(msgspec.Struct, frozen=True, kw_only=True):
     )
 
 
-class Port(msgspec.Struct, frozen=True, kw_only=True):
+class MonitoredPort(msgspec.Struct, frozen=True, kw_only=True):
     """A network interface that the cluster monitors."""
 
     interface: str
@@ -75,10 +94,10 @@ class StorageSet(msgspec.Struct, frozen=True, kw_only=True):
     resource: str  # the id of its resource
     disks: tuple[str, ...] = ()
     journal: str = ""  # the device of its write cache
-    home: str = ""  # the preferred node; "" if there is none
-    ports: tuple[Port, ...] = ()
-    volumes: tuple[Volume, ...] = ()
-    shares: tuple[Share, ...] = ()
+    home_node: str = ""  # the preferred node; "" if there is none
+    ports: tuple[MonitoredPort, ...] = ()
+    volumes: tuple[IscsiVolume, ...] = ()
+    shares: tuple[NfsShare, ...] = ()
 
     @property
     def devices(self) -> tuple[str, ...]:
@@ -90,12 +109,12 @@ class StorageSet(msgspec.Struct, frozen=True, kw_only=True):
         return (*(volume.name for volume in self.volumes), *(volume.name for volume in self.shares))
 
 
-class Storage(msgspec.Struct, frozen=True, kw_only=True):
+class StorageLayout(msgspec.Struct, frozen=True, kw_only=True):
     """All storage sets of a configuration."""
 
     sets: tuple[StorageSet, ...] = ()
-    controllers: Mapping[str, str] = {}  # for each node, the resource that claims its disks when it is dead
-    monitored_ports: tuple[Port, ...] = ()  # all monitored ports
+    disk_claim_resources: Mapping[str, str] = {}  # for each node, the resource that claims its disks when it is dead
+    monitored_ports: tuple[MonitoredPort, ...] = ()  # all monitored ports
 
     def find_set(self, name: str) -> StorageSet | None:
         """Return the set with this name or resource id, or None."""
@@ -104,36 +123,36 @@ class Storage(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-def storage_of(root: Element) -> Storage:
+def storage_of(root: Element) -> StorageLayout:
     """Return the storage sets that the `cib` element `root` describes. The result is empty if there are none."""
     primitives = list(root.iterfind("configuration/resources//primitive"))
     if not any(
-        primitive.get("type") in (RAID, *_PORT_ATTRIBUTE_PREFIXES) or primitive.get("template")
+        primitive.get("type") in (RAID_AGENT, *_PORT_ATTRIBUTE_PREFIXES) or primitive.get("template")
         for primitive in primitives
     ):
-        return Storage()
+        return StorageLayout()
     templates = {template.get("id"): template for template in root.iterfind("configuration/resources/template")}
-    with_templates = [(primitive, templates.get(primitive.get("template"))) for primitive in primitives]
+    primitives_with_templates = [(primitive, templates.get(primitive.get("template"))) for primitive in primitives]
     raids = [
         (primitive.get("id", ""), literal_parameters(primitive, template))
-        for primitive, template in with_templates
-        if is_agent(primitive, template, RAID)
+        for primitive, template in primitives_with_templates
+        if is_agent(primitive, template, RAID_AGENT)
     ]
-    volumes = list(_find_volumes(with_templates))
-    ports = _ports(with_templates)
+    volumes = list(_find_volumes(primitives_with_templates))
+    ports = _ports(primitives_with_templates)
     locations = [
         location
         for location in root.iterfind("configuration/constraints/rsc_location")
-        if not location.get("id", "").startswith(MOVE_PREFIX)
+        if not location.get("id", "").startswith(MOVE_CONSTRAINT_PREFIX)
     ]
-    return Storage(
+    return StorageLayout(
         sets=tuple(
             StorageSet(
                 name=parameters["set"],
                 resource=resource,
                 disks=tuple(parameters.get("disks", "").replace(",", " ").split()),
                 journal=parameters.get("journal", ""),
-                home=_home_node([location for location in locations if _applies_to(location, resource)]),
+                home_node=_home_node([location for location in locations if _applies_to(location, resource)]),
                 ports=_required_ports([location for location in locations if _applies_to(location, resource)], ports),
                 volumes=tuple(volume for owner, volume in volumes if owner == parameters["set"]),
                 shares=tuple(_shares(root, parameters["set"])),
@@ -141,7 +160,7 @@ def storage_of(root: Element) -> Storage:
             for resource, parameters in raids
             if parameters.get("set")
         ),
-        controllers={
+        disk_claim_resources={
             parameters["controller"]: resource
             for resource, parameters in raids
             if parameters.get("controller") and not parameters.get("set")
@@ -150,35 +169,39 @@ def storage_of(root: Element) -> Storage:
     )
 
 
-def is_agent(primitive: Element, template: Element | None, kind: str) -> bool:
+def is_agent(primitive: Element, template: Element | None, agent_type: str) -> bool:
     source = primitive if template is None else template
-    return (source.get("class"), source.get("provider"), source.get("type")) == ("ocf", _PROVIDERS[kind], kind)
+    return (source.get("class"), source.get("provider"), source.get("type")) == (
+        "ocf",
+        _PROVIDERS[agent_type],
+        agent_type,
+    )
 
 
-def _find_volumes(with_templates: list[tuple[Element, Element | None]]) -> Iterator[tuple[str, Volume]]:
+def _find_volumes(primitives_with_templates: list[tuple[Element, Element | None]]) -> Iterator[tuple[str, IscsiVolume]]:
     """Yield each volume together with the name of its set."""
-    for primitive, template in with_templates:
-        if is_agent(primitive, template, VOLUME_FRONT):
+    for primitive, template in primitives_with_templates:
+        if is_agent(primitive, template, VOLUME_FRONT_AGENT):
             parameters = literal_parameters(primitive, template)
-            clone = next((ancestor.get("id", "") for ancestor in primitive.iterancestors(*_CLONES)), "")
+            clone = next((ancestor.get("id", "") for ancestor in primitive.iterancestors(*_CLONE_TAGS)), "")
             name = parameters.get("volume", "")
             yield (
                 parameters.get("set", ""),
-                Volume(
+                IscsiVolume(
                     name=name,
-                    front=primitive.get("id", ""),
+                    export_resource=primitive.get("id", ""),
                     clone=clone,
                     serial=parameters.get("serial", ""),
                     user=parameters.get("user", ""),
                     clients=tuple(parameters.get("clients", "").replace(",", " ").split()),
-                    known_as=parameters.get("known_as") or f"{parameters.get('set', '')}-{name}",
+                    target_name=parameters.get("known_as") or f"{parameters.get('set', '')}-{name}",
                 ),
             )
 
 
-def _shares(root: Element, name: str) -> Iterator[Share]:
+def _shares(root: Element, set_name: str) -> Iterator[NfsShare]:
     """Yield the file systems on the set's volume group whose directories are exported over NFS."""
-    prefixes = (f"/dev/mapper/v{name}-", f"/dev/v{name}/")
+    prefixes = (f"/dev/mapper/v{set_name}-", f"/dev/v{set_name}/")
     for group in root.iterfind("configuration/resources//group"):
         members = [
             (primitive.get("id") or "", primitive.get("type"), literal_parameters(primitive))
@@ -187,16 +210,16 @@ def _shares(root: Element, name: str) -> Iterator[Share]:
         exports = {
             parameters.get("directory", ""): (id, parameters.get("clientspec", ""))
             for id, kind, parameters in members
-            if kind == NFS_EXPORT
+            if kind == NFS_EXPORT_AGENT
         }
-        addresses = tuple(id for id, kind, _ in members if kind == ADDRESS)
-        nfs_state_resource = next((id for id, kind, _ in members if kind == NFS_KEEPER), "")
+        addresses = tuple(id for id, kind, _ in members if kind == VIRTUAL_IP_AGENT)
+        nfs_state_resource = next((id for id, kind, _ in members if kind == NFS_STATE_AGENT), "")
         for id, kind, parameters in members:
             device, directory = parameters.get("device", ""), parameters.get("directory", "")
-            if kind == MOUNT and device.startswith(prefixes) and directory in exports:
+            if kind == FILESYSTEM_AGENT and device.startswith(prefixes) and directory in exports:
                 volume = device.removeprefix(prefixes[0]).removeprefix(prefixes[1]).replace("--", "-")
                 export, clients = exports[directory]
-                yield Share(
+                yield NfsShare(
                     name=volume,
                     directory=directory,
                     mount=id,
@@ -208,10 +231,10 @@ def _shares(root: Element, name: str) -> Iterator[Share]:
                 )
 
 
-def _ports(with_templates: list[tuple[Element, Element | None]]) -> dict[str, Port]:
+def _ports(primitives_with_templates: list[tuple[Element, Element | None]]) -> dict[str, MonitoredPort]:
     """Return the monitored ports, by node attribute."""
-    ports: dict[str, Port] = {}
-    for primitive, template in with_templates:
+    ports: dict[str, MonitoredPort] = {}
+    for primitive, template in primitives_with_templates:
         if prefix := next(
             (
                 default_prefix
@@ -223,7 +246,7 @@ def _ports(with_templates: list[tuple[Element, Element | None]]) -> dict[str, Po
             parameters = literal_parameters(primitive, template)
             interface = parameters.get("interface", "")
             attribute = parameters.get("name") or f"{prefix}-{interface}"
-            ports[attribute] = Port(interface=interface, attribute=attribute, monitor=primitive.get("id", ""))
+            ports[attribute] = MonitoredPort(interface=interface, attribute=attribute, monitor=primitive.get("id", ""))
     return ports
 
 
@@ -251,7 +274,7 @@ def _home_node(locations: list[Element]) -> str:
     return next(node for value, node in preferences if value == best_score) if best_score > 0 else ""
 
 
-def _required_ports(locations: list[Element], ports: Mapping[str, Port]) -> tuple[Port, ...]:
+def _required_ports(locations: list[Element], ports: Mapping[str, MonitoredPort]) -> tuple[MonitoredPort, ...]:
     names = [expression.get("attribute") or "" for location in locations for expression in location.iter("expression")]
     return tuple(ports[name] for name in dict.fromkeys(names) if name in ports)
 

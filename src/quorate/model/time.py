@@ -54,7 +54,7 @@ _TIME = lazy_pattern(r"^(\d{1,2})(?::?(\d{2}))?(?::?(\d{2}))?(?:[.,]\d+)?$")
 _ZONE = lazy_pattern(r"^([+-])(\d{2})(?::?(\d{2}))?$")
 
 
-def day_seconds(day: datetime.date) -> int:
+def midnight_moment(day: datetime.date) -> int:
     return (day.toordinal() - EPOCH_DAY) * DAY
 
 
@@ -135,10 +135,10 @@ def parse_moment(text: str, now: int | None = None, zone: Zone | None = None) ->
     """Return the wall-clock seconds of an ISO 8601 date, a date and time, or a time on the day of `now`. Raises
     ValueError.
     """
-    return parse_zoned(text, now, zone)[0]
+    return parse_moment_with_zone(text, now, zone)[0]
 
 
-def parse_zoned(text: str, now: int | None = None, zone: Zone | None = None) -> tuple[int, Zone]:
+def parse_moment_with_zone(text: str, now: int | None = None, zone: Zone | None = None) -> tuple[int, Zone]:
     """Like `parse_moment`, but also return the zone of the text: its own, or else `zone`, or else that of `now`.
 
     As in Pacemaker, a date without a time means midnight UTC.
@@ -152,26 +152,26 @@ def parse_zoned(text: str, now: int | None = None, zone: Zone | None = None) -> 
     for separator in ("T", " "):
         if separator in text and not text.startswith("T"):
             day, _, time_text = text.partition(separator)
-            return _moment_on_day(day_seconds(_parse_day(day)), time_text, zone)
+            return _moment_on_day(midnight_moment(_parse_day(day)), time_text, zone)
     if text.startswith("T") or (":" in text and now is not None):
         today = 0 if now is None else now + zone.offset(now)
         return _moment_on_day(today - today % DAY, text.removeprefix("T"), zone)
-    return day_seconds(_parse_day(text)), UTC
+    return midnight_moment(_parse_day(text)), UTC
 
 
 def parse_rule_time(text: str, now: LocalTime) -> LocalTime:
     """Parse a time at which a user wants rules to be evaluated. Its local time is the one in the text. Raises
     ValueError.
     """
-    moment, text_zone = parse_zoned(text, now)
+    moment, text_zone = parse_moment_with_zone(text, now)
     return LocalTime(moment, now.zone, text_zone)
 
 
-def _moment_on_day(day: int, time_text: str, zone: Zone) -> tuple[int, Zone]:
+def _moment_on_day(midnight: int, time_text: str, zone: Zone) -> tuple[int, Zone]:
     seconds, offset = _parse_time(time_text)
     if offset is None:
-        return zone.moment(day + seconds), zone
-    return day + seconds - offset, fixed_zone(offset)
+        return zone.moment(midnight + seconds), zone
+    return midnight + seconds - offset, fixed_zone(offset)
 
 
 _DURATION = lazy_pattern(r"(-?\d{1,100})([YMWDHS])")
@@ -216,7 +216,7 @@ def add_duration(moment: int, span: Duration) -> int:
 
     Raises ValueError if the result is outside the calendar, which ends with the year 9999.
     """
-    days, rest = divmod(moment, DAY)
+    days, seconds_of_day = divmod(moment, DAY)
     try:
         day = datetime.date.fromordinal(days + EPOCH_DAY)
         day = add_months(day, span.years * 12)
@@ -224,8 +224,8 @@ def add_duration(moment: int, span: Duration) -> int:
     except OverflowError:
         raise SaidError(say("values.beyond-calendar")) from None
     result = (
-        day_seconds(day)
-        + rest
+        midnight_moment(day)
+        + seconds_of_day
         + (span.weeks * 7 + span.days) * DAY
         + span.hours * 3600
         + span.minutes * 60
@@ -258,7 +258,7 @@ class CalendarMoment(NamedTuple):
 
 def calendar_moment(moment: int, zone: Zone = UTC) -> CalendarMoment:
     """Return the calendar fields of a moment in the local time of `zone`."""
-    days, rest = divmod(moment + zone.offset(moment), DAY)
+    days, seconds_of_day = divmod(moment + zone.offset(moment), DAY)
     day = datetime.date.fromordinal(days + EPOCH_DAY)
     week_year, week, week_day = day.isocalendar()
     return CalendarMoment(
@@ -269,9 +269,9 @@ def calendar_moment(moment: int, zone: Zone = UTC) -> CalendarMoment:
         week_year,
         week,
         week_day,
-        rest // 3600,
-        rest // 60 % 60,
-        rest % 60,
+        seconds_of_day // 3600,
+        seconds_of_day // 60 % 60,
+        seconds_of_day % 60,
     )
 
 

@@ -39,24 +39,24 @@ def decode_bounded(decoder: Decoder[_T], data: bytes | memoryview) -> _T:
 
 
 @overload
-def decode_json(data: bytes | memoryview | str, kind: type[_T], *, strict: bool = True) -> _T: ...
+def decode_json(data: bytes | memoryview | str, value_type: type[_T], *, strict: bool = True) -> _T: ...
 @overload
-def decode_json(data: bytes | memoryview | str, kind: object = Any, *, strict: bool = True) -> Any: ...
-def decode_json(data: bytes | memoryview | str, kind: Any = Any, *, strict: bool = True) -> Any:
-    """Decode JSON into a value of the type `kind`. Raises msgspec.DecodeError."""
-    return decoded(_json_decoder(kind, strict), data)
+def decode_json(data: bytes | memoryview | str, value_type: object = Any, *, strict: bool = True) -> Any: ...
+def decode_json(data: bytes | memoryview | str, value_type: Any = Any, *, strict: bool = True) -> Any:
+    """Decode JSON into a value of the type `value_type`. Raises msgspec.DecodeError."""
+    return decoded(_json_decoder(value_type, strict), data)
 
 
 @overload
-def decode_msgpack(data: bytes | memoryview, kind: type[_T]) -> _T: ...
+def decode_msgpack(data: bytes | memoryview, value_type: type[_T]) -> _T: ...
 @overload
-def decode_msgpack(data: bytes | memoryview, kind: object = Any) -> Any: ...
-def decode_msgpack(data: bytes | memoryview, kind: Any = Any) -> Any:
-    """Decode msgpack into a value of the type `kind`. Raises msgspec.DecodeError."""
-    return decoded(_msgpack_decoder(kind), data)
+def decode_msgpack(data: bytes | memoryview, value_type: object = Any) -> Any: ...
+def decode_msgpack(data: bytes | memoryview, value_type: Any = Any) -> Any:
+    """Decode msgpack into a value of the type `value_type`. Raises msgspec.DecodeError."""
+    return decoded(_msgpack_decoder(value_type), data)
 
 
-def decode_attribute(text: str | None, kind: type[_T]) -> _T | None:
+def decode_attribute(text: str | None, value_type: type[_T]) -> _T | None:
     """Return the value of a node attribute that holds JSON, or None if it is unset, too long or malformed.
 
     Any user who may set attributes could have written it. Unicode non-characters in its strings are replaced, so that
@@ -65,21 +65,21 @@ def decode_attribute(text: str | None, kind: type[_T]) -> _T | None:
     if not text or len(text) > ATTRIBUTE_CHARACTERS_MAX:
         return None
     try:
-        value = decode_json(text, kind)
+        value = decode_json(text, value_type)
         encoded = msgspec.json.encode(value).decode()
-        return value if encoded.isascii() else decode_json(re.sub(_NON_CHARACTERS, "\ufffd", encoded), kind)
+        return value if encoded.isascii() else decode_json(re.sub(_NON_CHARACTERS, "\ufffd", encoded), value_type)
     except msgspec.DecodeError:
         return None
 
 
 @functools.cache
-def _json_decoder(kind: Any, strict: bool) -> Decoder[Any]:
-    return msgspec.json.Decoder(kind, strict=strict)
+def _json_decoder(value_type: Any, strict: bool) -> Decoder[Any]:
+    return msgspec.json.Decoder(value_type, strict=strict)
 
 
 @functools.cache
-def _msgpack_decoder(kind: Any) -> Decoder[Any]:
-    return msgspec.msgpack.Decoder(kind)
+def _msgpack_decoder(value_type: Any) -> Decoder[Any]:
+    return msgspec.msgpack.Decoder(value_type)
 
 
 def _children(value: object) -> tuple[object, ...]:

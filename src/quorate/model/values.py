@@ -64,7 +64,7 @@ def parse_digits(digits: str) -> int:
     return INTEGER_MAX if len(digits) > _DIGITS_SAFE + 1 else min(INTEGER_MAX, int(digits or "0"))
 
 
-def clamp(value: int) -> int:
+def clamp_score(value: int) -> int:
     """Return the value, limited to the range from -INFINITY to INFINITY."""
     return max(-INFINITY, min(INFINITY, value))
 
@@ -74,10 +74,10 @@ def parse_score(text: str | None, default: int = 0) -> int | None:
     if text is None:
         return default
     value = parse_integer(text)
-    return _SCORE_WORDS.get(text.strip().lower()) if value is None else clamp(value)
+    return _SCORE_WORDS.get(text.strip().lower()) if value is None else clamp_score(value)
 
 
-def expand_score(old: str | None, name: str, value: str) -> str:
+def expand_score(old_value: str | None, name: str, value: str) -> str:
     """Return the new value of an attribute.
 
     `name++` and `name+=N` add to the old value, within plus and minus INFINITY. Any other value is used as it is.
@@ -91,8 +91,8 @@ def expand_score(old: str | None, name: str, value: str) -> str:
         offset = score_or_zero(rest[2:])
     else:
         return value
-    total = score_or_zero(old or "0") + offset
-    return str(clamp(total))
+    total = score_or_zero(old_value or "0") + offset
+    return str(clamp_score(total))
 
 
 def score_or_zero(text: str) -> int:
@@ -112,7 +112,7 @@ def score_or_zero(text: str) -> int:
     if not number:
         return 0
     number = number.lstrip("0")[:8] or "0"  # more digits cannot change the clamped result
-    return clamp(-int(number) if text.strip().startswith("-") else int(number))
+    return clamp_score(-int(number) if text.strip().startswith("-") else int(number))
 
 
 def add_scores(a: int, b: int) -> int:

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said, say, with_remedy
+from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.values import parse_digits
 
 SYSFS_FILES = ("identity", "min_timeout", "max_timeout", "nowayout")
@@ -62,7 +62,7 @@ def whole_seconds(timeout_ms: int) -> int:
     return -(-timeout_ms // 1000)
 
 
-def timeout_problem(limits: DriverLimits, timeout_ms: int) -> Said:
+def timeout_problem(limits: DriverLimits, timeout_ms: int) -> LocalizedText:
     """Return why the watchdog cannot be armed with this timeout, with the remedy, or "" if it can."""
     timeout_s = whole_seconds(timeout_ms)
     if timeout_s < limits.min_timeout_s:
@@ -76,11 +76,11 @@ def timeout_problem(limits: DriverLimits, timeout_ms: int) -> Said:
     return ""
 
 
-def _with_timeout_remedy(problem: Said, possible_s: int) -> Said:
-    return with_remedy(problem, say("watchdog.write-timeout", timeout_ms=possible_s * 1000))
+def _with_timeout_remedy(problem: LocalizedText, supported_timeout_s: int) -> LocalizedText:
+    return with_remedy(problem, say("watchdog.write-timeout", timeout_ms=supported_timeout_s * 1000))
 
 
-def nowayout_problem(limits: DriverLimits, timeout_ms: int) -> Said:
+def nowayout_problem(limits: DriverLimits, timeout_ms: int) -> LocalizedText:
     """Return a warning with a remedy if the watchdog cannot be disarmed, or "" if it can."""
     if not limits.is_nowayout:
         return ""
@@ -107,5 +107,5 @@ def is_noboot_configured(command_line: str, modprobe_files: Iterable[str]) -> bo
     return bool(values) and values[-1] != "0"
 
 
-def noboot_problem() -> Said:
+def noboot_problem() -> LocalizedText:
     return with_remedy(say("watchdog.never-resets"), say("watchdog.let-reset"))

@@ -20,12 +20,12 @@ from .patterns import lazy_pattern
 if TYPE_CHECKING:
     from zoneinfo import ZoneInfo
 
-LOCAL_FILE = "/etc/localtime"
-DIRECTORY = "/usr/share/zoneinfo"
+LOCALTIME_FILE = "/etc/localtime"
+ZONEINFO_DIRECTORY = "/usr/share/zoneinfo"
 DAY = 86_400
-_SAMPLE_DAYS, _YEAR_DAYS = 5, 366
+_SAMPLE_INTERVAL_DAYS, _YEAR_DAYS = 5, 366
 _DAYLIGHT_RULES = ",M3.2.0,M11.1.0"  # the C library's default if TZ names a daylight saving time without rules
-_POSIX = lazy_pattern(
+_POSIX_TZ_PATTERN = lazy_pattern(
     r"^(?:<[A-Za-z0-9+-]{3,}>|[A-Za-z]{3,})[+-]?\d{1,2}(?::\d{2}){0,2}(?P<daylight><?[A-Za-z][^,]*)?(?P<rules>,.+)?$"
 )
 
@@ -40,19 +40,19 @@ class Zone(msgspec.Struct, frozen=True):
         """Return how many seconds local time is ahead of UTC at `moment` (wall-clock seconds)."""
         return _offset(self.data, moment) if self.data else 0
 
-    def moment(self, local: int) -> int:
+    def moment(self, local_seconds: int) -> int:
         """Convert a local time, given as seconds since 1970, to wall-clock seconds (Unix time).
 
         If that local time occurs twice, return the first occurrence. If the clock skips it, return the moment of the
         jump.
         """
         if not self.data:
-            return local
-        early, late = local - self.offset(local - DAY), local - self.offset(local + DAY)
+            return local_seconds
+        early, late = local_seconds - self.offset(local_seconds - DAY), local_seconds - self.offset(local_seconds + DAY)
         if early == late:
             return early
         for moment in sorted((early, late)):
-            if moment + self.offset(moment) == local:
+            if moment + self.offset(moment) == local_seconds:
                 return moment
         return self.next_offset_change(min(early, late), max(early, late))
 
@@ -71,9 +71,9 @@ class Zone(msgspec.Struct, frozen=True):
                 end = middle
         return end
 
-    def offsets(self, now: int) -> tuple[int, ...]:
+    def sample_offsets(self, now: int) -> tuple[int, ...]:
         """Return samples of the offset over the coming year. Zones with equal samples are treated as the same zone."""
-        return tuple(self.offset(now - now % DAY + day * DAY) for day in range(0, _YEAR_DAYS, _SAMPLE_DAYS))
+        return tuple(self.offset(now - now % DAY + day * DAY) for day in range(0, _YEAR_DAYS, _SAMPLE_INTERVAL_DAYS))
 
 
 UTC = Zone()
@@ -88,11 +88,11 @@ class LocalTime(int):
 
     zone: Zone
     # the zone in which this moment is expressed; it differs from `zone` if a user wrote the moment with another zone
-    clock: Zone
+    display_zone: Zone
 
-    def __new__(cls, seconds: float, zone: Zone = UTC, clock: Zone | None = None) -> LocalTime:
+    def __new__(cls, seconds: float, zone: Zone = UTC, display_zone: Zone | None = None) -> LocalTime:
         instance = super().__new__(cls, seconds)
-        instance.zone, instance.clock = zone, clock or zone
+        instance.zone, instance.display_zone = zone, display_zone or zone
         return instance
 
 
@@ -107,7 +107,7 @@ def fixed_zone(offset: int) -> Zone:
     hours, rest = divmod(abs(offset), 3600)
     sign = "-" if offset > 0 else "+"  # POSIX offsets are positive to the west
     name = f"{'+' if offset > 0 else '-'}{hours:02}{rest // 60:02}"
-    return Zone(name, _footer_only(f"<{name}>{sign}{hours}:{rest // 60:02}:{rest % 60:02}"))
+    return Zone(name, _tzif_from_rule(f"<{name}>{sign}{hours}:{rest // 60:02}:{rest % 60:02}"))
 
 
 def find_zone(tz_value: str | None, read_file: Callable[[str], bytes]) -> Zone:
@@ -115,17 +115,17 @@ def find_zone(tz_value: str | None, read_file: Callable[[str], bytes]) -> Zone:
 
     `read_file` returns the contents of a file or raises OSError. As in the C library, an invalid value means UTC.
     """
-    text = LOCAL_FILE if tz_value is None else tz_value.removeprefix(":")
+    text = LOCALTIME_FILE if tz_value is None else tz_value.removeprefix(":")
     if not text:
         return UTC
     name = "local" if tz_value is None else text
     try:
-        data = read_file(text if text.startswith("/") else f"{DIRECTORY}/{text}")
+        data = read_file(text if text.startswith("/") else f"{ZONEINFO_DIRECTORY}/{text}")
     except (OSError, ValueError):
-        match = _POSIX.match(text)
+        match = _POSIX_TZ_PATTERN.match(text)
         if match is None:
             return UTC
-        data = _footer_only(text + _DAYLIGHT_RULES if match["daylight"] and not match["rules"] else text)
+        data = _tzif_from_rule(text + _DAYLIGHT_RULES if match["daylight"] and not match["rules"] else text)
     try:
         _zone_info(data)
     except (ValueError, EOFError, IndexError):
@@ -133,7 +133,7 @@ def find_zone(tz_value: str | None, read_file: Callable[[str], bytes]) -> Zone:
     return Zone(name, data)
 
 
-def _footer_only(rule: str) -> bytes:
+def _tzif_from_rule(rule: str) -> bytes:
     """Return a TZif file that has no transitions, only the rule in its footer."""
     header = b"TZif2" + bytes(15)
     counts = b"".join(count.to_bytes(4, "big") for count in (0, 0, 0, 0, 1, 4))  # one type, and its name of four bytes

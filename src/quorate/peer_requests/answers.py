@@ -26,7 +26,7 @@ from quorate.model.messages import protocol
 
 CONNECTIONS_MAX = ANSWERS_BACKEND.limits[CONNECTIONS].others
 REPLY_BYTES_MAX = 64 * 1024
-REQUEST_SECONDS = 5.0
+REQUEST_TIMEOUT_SECONDS = 5.0
 
 
 class AnswerSocket:
@@ -48,7 +48,7 @@ class AnswerSocket:
         self._connection_count += 1
         try:
             if self._connection_count <= CONNECTIONS_MAX:
-                async with asyncio.timeout(REQUEST_SECONDS):
+                async with asyncio.timeout(REQUEST_TIMEOUT_SECONDS):
                     request = protocol.decode_request(await frames.read(reader, QUESTION_BYTES_MAX))
                 if ANSWERS_BACKEND.allows(Role.SERVICE, request) and isinstance(
                     request, protocol.AnswerGiven | protocol.AnswerQuery

@@ -81,12 +81,12 @@ class ConsoleFiles:
             or needs_renewal(authority.certificate, clock.wall(), renew_within_days=AUTHORITY_RENEWAL_DAYS)
         ):
             return False
-        directories.make(self._paths.console, 0o700)
+        directories.make(self._paths.console_dir, 0o700)
         console_settings = self._settings.console
         # Only root may read the registry. With its signing key, the console could forge the signed links of alerts.
         self._write_if_changed(REGISTRY_FILE, msgspec.json.encode(registry).decode(), 0o600)
         if console_settings.certificate:
-            (self._paths.console / AUTHORITY_FILE).unlink(missing_ok=True)
+            (self._paths.console_dir / AUTHORITY_FILE).unlink(missing_ok=True)
             tls.server_context(console_settings.certificate, console_settings.certificate_key)
             self._write_if_changed(
                 CERTIFICATE_FILE,
@@ -116,7 +116,7 @@ class ConsoleFiles:
 
     def _node_certificate(self, authority: KeyPair) -> str:
         """Return this node's certificate and key as PEM, issuing a new pair if necessary."""
-        path = self._paths.state / NODE_CERTIFICATE_FILE
+        path = self._paths.state_dir / NODE_CERTIFICATE_FILE
         key_pair = _parse_key_pair(path.read_text()) if path.exists() else None
         names = console_names(self._settings)
         if key_pair is None or needs_renewal(
@@ -137,8 +137,8 @@ class ConsoleFiles:
 
         The file gets the group of its directory. The console assigns its own group to that directory when it starts.
         """
-        path = self._paths.console / name
-        group = self._paths.console.stat().st_gid
+        path = self._paths.console_dir / name
+        group = self._paths.console_dir.stat().st_gid
         info = path.stat() if path.exists() else None
         if info is None or (info.st_gid, stat.S_IMODE(info.st_mode)) != (group, mode) or path.read_text() != text:
             atomic_file.write(path, text.encode(), mode, prepare=lambda descriptor: os.fchown(descriptor, -1, group))

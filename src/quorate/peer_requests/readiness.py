@@ -36,7 +36,7 @@ from quorate.tools.client import Connection
 from quorate.tools.commands.agents import metadata
 from quorate.tools.failure import CommandFailed, Exit
 
-CHECK_SECONDS = 240.0
+CHECK_TIMEOUT_SECONDS = 240.0
 _FILESYSTEM_AGENTS = ("Filesystem",)
 
 
@@ -69,7 +69,8 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
     cgroups = Groups(run_directory)
     cgroups.prepare()
     candidates = tuple(
-        _candidate(working_set, rsc, settings.node, agent_settings, store, cgroups) for rsc in resources.values()
+        _describe_primitive(working_set, rsc, settings.node, agent_settings, store, cgroups)
+        for rsc in resources.values()
     )
     plan = Look(
         node=settings.node,
@@ -82,7 +83,7 @@ def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> 
     return _run_check(plan)
 
 
-def _candidate(
+def _describe_primitive(
     working_set: WorkingSet, rsc: Resource, node_name: str, settings: AgentSettings, store: SecretStore, cgroups: Groups
 ) -> Candidate:
     node = working_set.node_by_name.get(node_name)
@@ -204,13 +205,13 @@ def _run_check(plan: Look) -> Readiness:
     argv = [*last, *python.module("quorate.host.readiness.look")]
     try:
         result = programs.run(
-            argv, environ=os.environ, stdin=msgspec.msgpack.encode(plan), seconds=CHECK_SECONDS, bytes_max=None
+            argv, environ=os.environ, stdin=msgspec.msgpack.encode(plan), seconds=CHECK_TIMEOUT_SECONDS, bytes_max=None
         )
     except programs.NotChecked as refusal:
         raise CommandFailed(Exit.ERROR, str(refusal)) from None
     if result.code is None:
         raise CommandFailed(
-            Exit.TIMEOUT, f"the readiness check on {plan.node} did not finish within {CHECK_SECONDS:g} s"
+            Exit.TIMEOUT, f"the readiness check on {plan.node} did not finish within {CHECK_TIMEOUT_SECONDS:g} s"
         )
     try:
         return decode_readiness(result.data)

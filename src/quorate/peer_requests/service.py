@@ -37,7 +37,7 @@ from quorate.model.messages.peer_requests import PeerAnswers, PeerRequest
 from quorate.model.secrets import Secret
 from quorate.model.sentences import say
 
-from .work import Worker
+from .work import PeerRequestExecutor
 
 # The bookkeeping of requests in flight, without any I/O. A request waits for the last piece of the answer from each
 # node that it addresses. A node that leaves the group, or was never in it, gets an error as its answer. Both the number
@@ -76,7 +76,7 @@ class OpenPeerRequests:
         pending = self._pending[key] = _PendingRequest(set(reachable_nodes))
         for name in targets:
             if name not in self.members:
-                pending.answers[name] = peer_requests.refusal_answer(peer_requests.NOT_UP)
+                pending.answers[name] = peer_requests.refusal_answer(peer_requests.NODE_OFFLINE_PROBLEM)
         return reachable_nodes
 
     def on_piece(self, sender: str, piece: peer_requests.AnswerPiece) -> None:
@@ -97,7 +97,7 @@ class OpenPeerRequests:
         self.members = members
         for pending in self._pending.values():
             for name in sorted(pending.awaited_nodes - set(members)):
-                self._record_answer(pending, name, peer_requests.refusal_answer(peer_requests.WENT_AWAY))
+                self._record_answer(pending, name, peer_requests.refusal_answer(peer_requests.NODE_LEFT_PROBLEM))
 
     def _record_answer(self, pending: _PendingRequest, sender: str, answer: peer_requests.NodeAnswer) -> None:
         pending.awaited_nodes.discard(sender)
@@ -115,8 +115,8 @@ class OpenPeerRequests:
 
 
 def split_answer(key: str, answer: peer_requests.NodeAnswer) -> list[peer_requests.AnswerPiece]:
-    step = peer_requests.PIECE_BYTES
-    parts = [answer.data[at : at + step] for at in range(0, len(answer.data), step)] or [b""]
+    piece_size = peer_requests.PIECE_BYTES
+    parts = [answer.data[offset : offset + piece_size] for offset in range(0, len(answer.data), piece_size)] or [b""]
     *leading_parts, last_part = parts
     return [
         *(peer_requests.AnswerPiece(id=key, is_last=False, data=part) for part in leading_parts),
@@ -125,10 +125,10 @@ def split_answer(key: str, answer: peer_requests.NodeAnswer) -> list[peer_reques
 
 
 REJOIN_SECONDS = 1.0
-_JOINING_SECONDS = 5.0  # How long a request waits for this node to join the group.
+_JOIN_TIMEOUT_SECONDS = 5.0  # How long a request waits for this node to join the group.
 SECRETS_PER_OFFER = 16  # Secrets per message. Each is at most 16 KiB, and most are short.
 _REQUEST_BYTES_MAX = 4 * 1024 * 1024
-_REQUEST_SECONDS = 30.0  # How long a local client may take to send its request.
+_REQUEST_TIMEOUT_SECONDS = 30.0  # How long a local client may take to send its request.
 RENEWAL_POLL_SECONDS = 5.0  # How often to check whether a certificate must be renewed.
 OFFER_WAIT_SECONDS = 3.0  # How long it takes for other nodes' secrets to arrive.
 _CLIENTS_MAX = PEER_REQUESTS.limits[CONNECTIONS].root
@@ -142,7 +142,7 @@ class PeerRpcService:
         self._config = config
         self._paths = paths
         self._log = log
-        self._worker = Worker(config, SecretStore(paths.secrets))
+        self._worker = PeerRequestExecutor(config, SecretStore(paths.secrets_dir))
         self._open_requests = OpenPeerRequests(tuple(node.name for node in node_settings.nodes))
         self._group: group.Group | None = None
         self._state_changed = asyncio.Condition()
@@ -176,7 +176,7 @@ class PeerRpcService:
         async with server:
             while True:
                 try:
-                    async with await group.join(peer_requests.GROUP, config=self._config) as self._group:
+                    async with await group.join(peer_requests.PEER_RPC_GROUP, config=self._config) as self._group:
                         async for event in self._group:
                             await self._on_event(event)
                 except group.Ended:
@@ -203,11 +203,11 @@ class PeerRpcService:
             except msgspec.MsgspecError:
                 return  # It is from another release. The requester will see no answer.
             match payload:
-                case peer_requests.Ask() if self._group.node in payload.nodes:
+                case peer_requests.PeerTaskMessage() if self._group.node in payload.nodes:
                     self._spawn(self._answer_request(payload))
                 case peer_requests.AnswerPiece():
                     self._open_requests.on_piece(event.sender, payload)
-                case peer_requests.Offer() if not event.is_own:
+                case peer_requests.SecretsOffer() if not event.is_own:
                     self._spawn(self._accept_secrets(payload))
                 case _:
                     pass
@@ -225,7 +225,7 @@ class PeerRpcService:
             raise group.Ended("this node is not in the cluster")
         await self._group.send(peer_requests.encode(payload))
 
-    async def _answer_request(self, request: peer_requests.Ask) -> None:
+    async def _answer_request(self, request: peer_requests.PeerTaskMessage) -> None:
         async with self._work_slots:
             answer = await asyncio.to_thread(self._worker.execute_request, request.work)
             self._secrets_changed.set()
@@ -236,11 +236,11 @@ class PeerRpcService:
     async def _offer_secrets(self) -> None:
         all_secrets = await asyncio.to_thread(self._worker.store.all_secrets)
         with contextlib.suppress(group.GroupError):  # The next view triggers another offer.
-            for at in range(0, len(all_secrets), SECRETS_PER_OFFER):
-                for offer in _pack_offers(all_secrets[at : at + SECRETS_PER_OFFER]):
+            for offset in range(0, len(all_secrets), SECRETS_PER_OFFER):
+                for offer in _pack_offers(all_secrets[offset : offset + SECRETS_PER_OFFER]):
                     await self._send(offer)
 
-    async def _accept_secrets(self, offer: peer_requests.Offer) -> None:
+    async def _accept_secrets(self, offer: peer_requests.SecretsOffer) -> None:
         try:
             await asyncio.to_thread(self._worker.store.merge, offer.secrets)
         except SecretError as error:
@@ -257,9 +257,9 @@ class PeerRpcService:
             self._log.write("error", "internal-error", {"at": text})
 
         authenticator = Authenticator(
-            self._paths, is_plain=self._settings.console.is_plain_http, report_error=report_error
+            self._paths, is_plain_http=self._settings.console.is_plain_http, report_error=report_error
         )
-        directories.make(self._paths.console, 0o700)
+        directories.make(self._paths.console_dir, 0o700)
         # The directory's permissions keep other users out.
         console_listener = listen(self._paths.console_socket, 0o666, backlog=16)
         login_listener = listen_for_group(self._paths.console_login_socket, backlog=128)
@@ -290,7 +290,7 @@ class PeerRpcService:
                 if not await asyncio.to_thread(files.refresh) and self._should_make_keys():
                     keys = await asyncio.to_thread(files.make_keys)
                     with contextlib.suppress(group.GroupError):  # The next view triggers another offer.
-                        await self._send(peer_requests.Offer(secrets=keys))
+                        await self._send(peer_requests.SecretsOffer(secrets=keys))
                     continue
                 last_error = ""
             except (OSError, ValueError, SecretError, TlsError) as error:
@@ -334,7 +334,7 @@ class PeerRpcService:
     async def _ask_nodes(self, request: PeerRequest) -> PeerAnswers:
         # The engine may have just disconnected this process, which rejoins in a moment.
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_JOINING_SECONDS), self._state_changed:
+            async with asyncio.timeout(_JOIN_TIMEOUT_SECONDS), self._state_changed:
                 await self._state_changed.wait_for(lambda: self._group is not None)
         membership = self._group
         if membership is None:
@@ -349,7 +349,7 @@ class PeerRpcService:
         problem = ""
         try:
             if targets:
-                await self._send(peer_requests.Ask(id=key, nodes=targets, work=request.work))
+                await self._send(peer_requests.PeerTaskMessage(id=key, nodes=targets, work=request.work))
             async with asyncio.timeout(min(request.timeout_ms, _TIMEOUT_MS_MAX) / 1000), self._state_changed:
                 await self._state_changed.wait_for(lambda: self._open_requests.is_complete(key))
         except TimeoutError:
@@ -361,16 +361,16 @@ class PeerRpcService:
 
 async def _read_request(reader: asyncio.StreamReader) -> PeerRequest:
     """Read one request from a local client. Raises TimeoutError if it does not arrive completely in time."""
-    async with asyncio.timeout(_REQUEST_SECONDS):
+    async with asyncio.timeout(_REQUEST_TIMEOUT_SECONDS):
         return peer_requests.decode_request(await frames.read(reader, _REQUEST_BYTES_MAX))
 
 
-def _pack_offers(secrets_: list[Secret]) -> list[peer_requests.Offer]:
+def _pack_offers(secrets_: list[Secret]) -> list[peer_requests.SecretsOffer]:
     """Pack secrets into one offer if they fit into one message, and otherwise into one offer each."""
-    combined_offer = peer_requests.Offer(secrets=tuple(secrets_))
+    combined_offer = peer_requests.SecretsOffer(secrets=tuple(secrets_))
     if len(peer_requests.encode(combined_offer)) <= peer_requests.PIECE_BYTES:
         return [combined_offer]
-    return [peer_requests.Offer(secrets=(secret,)) for secret in secrets_]
+    return [peer_requests.SecretsOffer(secrets=(secret,)) for secret in secrets_]
 
 
 def run(node_settings: settings.Settings, config: Path) -> int:

@@ -29,7 +29,7 @@ from .services import (
 )
 from .world import World
 
-MIGRATIONS = frozenset({"migrate_to", "migrate_from"})
+MIGRATION_OPERATIONS = frozenset({"migrate_to", "migrate_from"})
 
 
 class AgentNode(Protocol):
@@ -39,7 +39,7 @@ class AgentNode(Protocol):
     manager_process: SimulatedProcess
 
     @property
-    def wall(self) -> int: ...
+    def wall_time(self) -> int: ...
     def deliver(self, event: ev.Outer) -> None: ...
     def deliver_later(self, delay: int, event: ev.Event) -> None: ...
     def set_promotion_score(self, effect: fx.RunAgent, score: str | None) -> None: ...
@@ -53,56 +53,60 @@ class AgentCluster(Protocol):
     agents: SimulatedAgents
     agent_faults: AgentFaults
 
-    def chance(self, probability: float) -> bool: ...
-    def between(self, low: int, high: int) -> int: ...
-    def notify(self, event: Callable[[Observer], None]) -> None: ...
+    def draw_with_probability(self, probability: float) -> bool: ...
+    def random_between(self, low: int, high: int) -> int: ...
+    def notify(self, call_observer: Callable[[Observer], None]) -> None: ...
     def migrate_service(self, source: str, target: str, resource: str) -> None: ...
     def crash_service(self, node: str, resource: str) -> None: ...
 
 
-class SimulatedRunner:
+class SimulatedAgentRunner:
     """The agents of one node. Their results and durations come from `SimulatedAgents`."""
 
     def __init__(self, node: AgentNode, cluster: AgentCluster) -> None:
         self._node, self._around = node, cluster
-        self._machine, self._name = node.machine, node.machine.name
+        self._machine, self._node_name = node.machine, node.machine.name
 
     def run(self, effect: fx.RunAgent) -> None:
         cluster, machine = self._around, self._machine
-        outcome = cluster.agents.outcome(self._name, effect, machine.services.get(effect.resource))
+        outcome = cluster.agents.outcome(self._node_name, effect, machine.services.get(effect.resource))
         action = self._begin(effect)
-        cluster.notify(lambda observer: observer.on_action_started(self._name, effect))
+        cluster.notify(lambda observer: observer.on_action_started(self._node_name, effect))
         if effect.operation == "start" and outcome.rc == 0 and effect.resource not in machine.services:
             service = RunningService(
-                since=cluster.world.now, agent=effect.agent, parameters=effect.parameters, is_fully_started=False
+                started_at=cluster.world.now, agent=effect.agent, parameters=effect.parameters, is_fully_started=False
             )
-            service.followed_node = node_to_follow(self._name, effect.meta)
+            service.followed_node = node_to_follow(self._node_name, effect.meta)
             machine.services[effect.resource] = service
-            cluster.notify(lambda observer: observer.on_service_started(self._name, effect.resource))
+            cluster.notify(lambda observer: observer.on_service_started(self._node_name, effect.resource))
         elif effect.operation == "promote" and outcome.rc == 0:
             machine.services[effect.resource].is_promoted = True
-            cluster.notify(lambda observer: observer.on_promoted(self._name, effect.resource))
+            cluster.notify(lambda observer: observer.on_promoted(self._node_name, effect.resource))
         timeout = effect.timeout_ms * MILLISECOND
-        boot = machine.boot
+        boot = machine.boot_count
         cluster.world.after(
             min(outcome.duration_ns, timeout), lambda: self._on_action_end(effect, action, boot, outcome)
         )
 
     def kill_orphans(self) -> None:
         """Kill the actions that an earlier manager process has left running."""
-        for action in list(self._machine.agents.values()):
+        for action in list(self._machine.running_actions.values()):
             self._interrupt(action)
 
     def _begin(self, effect: fx.RunAgent) -> RunningAction:
-        now, run = self._around.world.now, self._node.manager_process.run
+        now, manager_run = self._around.world.now, self._node.manager_process.run_id
         action = RunningAction(
-            key=effect.key, resource=effect.resource, operation=effect.operation, began_at=now, manager_run=run
+            key=effect.key, resource=effect.resource, operation=effect.operation, began_at=now, manager_run=manager_run
         )
-        self._machine.agents[effect.key] = action
+        self._machine.running_actions[effect.key] = action
         return action
 
     def _is_current(self, action: RunningAction, boot: int) -> bool:
-        return self._machine.is_on and self._machine.boot == boot and self._machine.agents.get(action.key) is action
+        return (
+            self._machine.is_on
+            and self._machine.boot_count == boot
+            and self._machine.running_actions.get(action.key) is action
+        )
 
     def _on_action_end(self, effect: fx.RunAgent, action: RunningAction, boot: int, outcome: SimulatedResult) -> None:
         if not self._is_current(action, boot):
@@ -111,24 +115,24 @@ class SimulatedRunner:
         if timed_out:
             self._interrupt(action)
         else:
-            del self._machine.agents[action.key]
+            del self._machine.running_actions[action.key]
             if outcome.rc in (OCF_OK, OCF_PROMOTED):
                 self._apply_success(effect)
         rc = 1 if timed_out else outcome.rc
-        if rc == 0 and effect.operation in MIGRATIONS and effect.resource not in self._machine.services:
+        if rc == 0 and effect.operation in MIGRATION_OPERATIONS and effect.resource not in self._machine.services:
             rc = 0 if effect.operation == "migrate_to" else 1
-        self._around.notify(lambda observer: observer.on_action_finished(self._name, effect, rc))
+        self._around.notify(lambda observer: observer.on_action_finished(self._node_name, effect, rc))
         self._report_end(action, rc, timed_out)
 
     def _report_end(self, action: RunningAction, rc: int, timed_out: bool) -> None:
         """Report the end of an action to the manager process that started it, if that process is still running."""
-        if self._node.manager_process.run == action.manager_run:
+        if self._node.manager_process.run_id == action.manager_run:
             self._node.deliver(self._exit_event(action, rc, timed_out))
 
     def _exit_event(self, action: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
-        took_ms = (self._around.world.now - action.began_at) // MILLISECOND
+        execution_ms = (self._around.world.now - action.began_at) // MILLISECOND
         return ev.AgentExited(
-            key=action.key, rc=rc, timed_out=timed_out, started_at=self._node.wall, execution_ms=took_ms
+            key=action.key, rc=rc, timed_out=timed_out, started_at=self._node.wall_time, execution_ms=execution_ms
         )
 
     def _apply_success(self, effect: fx.RunAgent) -> None:
@@ -138,12 +142,12 @@ class SimulatedRunner:
         match effect.operation:
             case "stop":
                 if services.pop(resource, None) is not None:
-                    self._around.notify(lambda observer: observer.on_service_stopped(self._name, resource))
+                    self._around.notify(lambda observer: observer.on_service_stopped(self._node_name, resource))
                     if service is not None and self._around.agents.kind(resource, service.agent).is_promotable:
                         self._node.set_promotion_score(effect, None)
                 return
             case "migrate_to":
-                self._around.migrate_service(self._name, effect.meta.get("migrate_target", ""), resource)
+                self._around.migrate_service(self._node_name, effect.meta.get("migrate_target", ""), resource)
                 return
         if service is None:
             return
@@ -152,14 +156,14 @@ class SimulatedRunner:
             case "start":
                 service.is_fully_started = True
                 if kind.is_flaky:
-                    self._around.crash_service(self._name, resource)
+                    self._around.crash_service(self._node_name, resource)
                     return
             case "demote":
                 service.is_promoted = False
             case "reload" | "reload-agent":
                 service.parameters = effect.parameters
             case "notify":
-                apply_notification(service, self._name, effect.meta)
+                apply_notification(service, self._node_name, effect.meta)
                 return
             case "monitor" if kind.attribute_writes:
                 self._write_attribute(f"{effect.resource.partition(':')[0]}-seen", kind.attribute_writes)
@@ -168,22 +172,22 @@ class SimulatedRunner:
 
     def _interrupt(self, action: RunningAction) -> None:
         """Kill an action midway. Whether it has done its work is decided at random."""
-        self._machine.agents.pop(action.key, None)
+        self._machine.running_actions.pop(action.key, None)
         service = self._machine.services.get(action.resource)
-        if service is None or not self._around.chance(0.5):
+        if service is None or not self._around.draw_with_probability(0.5):
             return
         if action.operation in ("start", "stop"):
             del self._machine.services[action.resource]
-            self._around.notify(lambda observer: observer.on_service_stopped(self._name, action.resource))
+            self._around.notify(lambda observer: observer.on_service_stopped(self._node_name, action.resource))
         elif action.operation in ("promote", "demote"):
             service.is_promoted = False
 
     def kill(self, key: str) -> None:
-        action = self._machine.agents.get(key)
+        action = self._machine.running_actions.get(key)
         if action is not None:
             self._interrupt(action)
             self._node.deliver_later(MILLISECOND, ev.AgentExited(key=key, rc=1, killed=True))
 
     def _write_attribute(self, name: str, mode: str) -> None:
         """Set an attribute as `attrd_updater` does, even if it already has this value."""
-        self._node.set_attribute("written", name, "yes" if mode == "same" else str(self._node.wall))
+        self._node.set_attribute("written", name, "yes" if mode == "same" else str(self._node.wall_time))

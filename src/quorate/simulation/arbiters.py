@@ -33,7 +33,7 @@ class ArbiterModel(msgspec.Struct):
     arbiter: Arbiter
     drift_ppm: int = 0  # How much faster its clock runs than real time.
     is_down: bool = False
-    slow_ns: int = 0  # The extra time that a request and its reply take together.
+    extra_latency_ns: int = 0  # The extra time that a request and its reply take together.
     # The nodes that cannot reach it. Never iterated, so its order does not matter.
     cut_off_nodes: set[str] = msgspec.field(default_factory=set)
     # For a vetoing arbiter, the verdict for each node that does not get CLEAR.
@@ -43,7 +43,7 @@ class ArbiterModel(msgspec.Struct):
     epoch: int = 0
     lineage: int = 0
     lease_end: int = 0  # The end of the lease, by its own clock.
-    closed_until: int = 0  # After a restart it grants nothing until then, by its own clock.
+    no_grants_until: int = 0  # After a restart it grants nothing until then, by its own clock.
     longest_lease_ms: int = 0
     last_token: int = 0  # The highest token that it has issued, including for the locks of other clusters.
 
@@ -55,21 +55,21 @@ class ArbiterModel(msgspec.Struct):
 
     def restart(self, now: int) -> None:
         self.is_down = False
-        self.closed_until = self.local_time(now) + max(self.arbiter.lease_ms, self.longest_lease_ms) * MILLISECOND
+        self.no_grants_until = self.local_time(now) + max(self.arbiter.lease_ms, self.longest_lease_ms) * MILLISECOND
 
     def heal(self) -> None:
         self.is_down = False
-        self.slow_ns = 0
+        self.extra_latency_ns = 0
         self.cut_off_nodes.clear()
         self.verdicts.clear()
 
-    def answer(self, question: Question, node: str, now: int) -> ArbiterAnswer:
+    def answer(self, request: Question, node: str, now: int) -> ArbiterAnswer:
         """Execute a request that has reached the arbiter, and return the answer."""
 
         def reply(verdict: Verdict) -> ArbiterAnswer:
             return ArbiterAnswer(
-                arbiter=question.arbiter,
-                key=question.key,
+                arbiter=request.arbiter,
+                key=request.key,
                 verdict=verdict,
                 token=self.token,
                 holder=self.holder,
@@ -81,37 +81,37 @@ class ArbiterModel(msgspec.Struct):
             return reply(self.verdicts.get(node, Verdict.CLEAR))
         local_now = self.local_time(now)
         is_leased = self.holder != "" and local_now < self.lease_end
-        if question.operation is Operation.LOOK:
+        if request.operation is Operation.LOOK:
             return reply(Verdict.HELD if is_leased else Verdict.FREE)
-        matches_grant = (self.holder, self.token) == (question.holder, question.token)
-        if question.operation is Operation.RELEASE:
+        matches_grant = (self.holder, self.token) == (request.holder, request.token)
+        if request.operation is Operation.RELEASE:
             if matches_grant:
                 self.lease_end = min(self.lease_end, local_now)
             return reply(Verdict.HELD if is_leased and not matches_grant else Verdict.FREE)
-        if (question.lineage, question.epoch) < (self.lineage, self.epoch):
+        if (request.lineage, request.epoch) < (self.lineage, self.epoch):
             return reply(Verdict.STALE)
         if is_leased and (
-            self.holder != question.holder or (question.operation is Operation.RENEW and not matches_grant)
+            self.holder != request.holder or (request.operation is Operation.RENEW and not matches_grant)
         ):
             return reply(Verdict.HELD)
-        if question.operation is Operation.RENEW and not is_leased:
+        if request.operation is Operation.RENEW and not is_leased:
             return reply(Verdict.FREE)
-        if not is_leased and local_now < self.closed_until:
+        if not is_leased and local_now < self.no_grants_until:
             return reply(Verdict.HELD)
-        if question.operation is Operation.ACQUIRE:
+        if request.operation is Operation.ACQUIRE:
             self.token = self.last_token = max(self.token, self.last_token) + 1
-        self.holder, self.epoch, self.lineage = question.holder, question.epoch, question.lineage
-        self.lease_end = max(self.lease_end, local_now + question.lease_ms * MILLISECOND)
-        self.longest_lease_ms = max(self.longest_lease_ms, question.lease_ms)
+        self.holder, self.epoch, self.lineage = request.holder, request.epoch, request.lineage
+        self.lease_end = max(self.lease_end, local_now + request.lease_ms * MILLISECOND)
+        self.longest_lease_ms = max(self.longest_lease_ms, request.lease_ms)
         return reply(Verdict.GRANTED)
 
 
-class Arbiters:
+class SimulatedArbiters:
     """The arbiters outside a cluster, and the simulated transport of requests and answers."""
 
     def __init__(self, world: World, arbiters: tuple[Arbiter, ...], on_granted: Callable[[Arbiter, str], None]) -> None:
         self._world = world
-        self._rng = world.stream("arbiters")
+        self._rng = world.random_stream("arbiters")
         self._on_granted = on_granted
         # By name. A later location of an arbiter has a number appended to the name.
         self.models: dict[str, ArbiterModel] = {}
@@ -155,15 +155,15 @@ class Arbiters:
         )
         return self.model_of(arbiter)
 
-    def ask(self, node: str, question: Question, on_answer: AnswerCallback) -> None:
-        assert question.party is not None
-        model = self.model_of(question.party)  # `party` is the arbiter at one particular location
+    def ask(self, node: str, request: Question, on_answer: AnswerCallback) -> None:
+        assert request.party is not None
+        model = self.model_of(request.party)  # `party` is the arbiter at one particular location
         world, timeout = self._world, model.arbiter.timeout_ms * MILLISECOND
         timeout_answer = ArbiterAnswer(
-            arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail="no answer"
+            arbiter=request.arbiter, key=request.key, verdict=Verdict.SILENT, detail="no answer"
         )
-        request_ns = self._rng.randint(1, 20) * MILLISECOND + model.slow_ns // 2
-        reply_ns = self._rng.randint(1, 20) * MILLISECOND + model.slow_ns - model.slow_ns // 2
+        request_ns = self._rng.randint(1, 20) * MILLISECOND + model.extra_latency_ns // 2
+        reply_ns = self._rng.randint(1, 20) * MILLISECOND + model.extra_latency_ns - model.extra_latency_ns // 2
         if model.is_down or node in model.cut_off_nodes:
             world.after(timeout, lambda: on_answer(timeout_answer))
             return
@@ -171,7 +171,7 @@ class Arbiters:
         def on_arrival() -> None:
             if model.is_down or node in model.cut_off_nodes:
                 return
-            answer = self._execute(model, question, node)
+            answer = self._execute(model, request, node)
             if request_ns + reply_ns < timeout:
                 world.after(reply_ns, lambda: on_answer(answer if node not in model.cut_off_nodes else timeout_answer))
 
@@ -179,11 +179,11 @@ class Arbiters:
         if request_ns + reply_ns >= timeout:
             world.after(timeout, lambda: on_answer(timeout_answer))
 
-    def _execute(self, model: ArbiterModel, question: Question, node: str) -> ArbiterAnswer:
+    def _execute(self, model: ArbiterModel, request: Question, node: str) -> ArbiterAnswer:
         previous_holder = model.holder
-        if self.shares_tokens and question.operation is Operation.ACQUIRE:
+        if self.shares_tokens and request.operation is Operation.ACQUIRE:
             model.last_token += self._rng.choice((0, 0, 1, 5))
-        answer = model.answer(question, node, self._world.now)
+        answer = model.answer(request, node, self._world.now)
         if answer.verdict is Verdict.GRANTED and previous_holder != node:
             self.grant_count += 1
             self._world.note(model.arbiter.name, f"grants to {node} (token {model.token})")

@@ -29,26 +29,26 @@ from quorate.model.node_names import canonical_name
 from quorate.model.settings import Settings
 from quorate.model.state import optional_parts
 
-from .agent_runner import AgentNode, SimulatedRunner
-from .arbiters import Arbiters
-from .engines import MakeEngine
-from .engines.views import Views
+from .agent_runner import AgentNode, SimulatedAgentRunner
+from .arbiters import SimulatedArbiters
+from .engines import EnginesFactory
+from .engines.views import ViewModel
 from .engines.views_node import ViewsEngines
 from .ground_truth import SimulatedMachine
 from .network import Network
 from .node import SimulatedNode
-from .observers import Observer, Trace
-from .remotes import RemoteCalls, SimulatedRemote
+from .observers import Observer, TraceObserver
+from .remotes import RemoteConnections, SimulatedRemote
 from .services import AgentFaults, SimulatedAgents
 from .world import Violation, World
 
 LINKS = ("net0", "net1")
 # The shortest and the longest time until a node boots after a fence device has switched it on.
-BOOT_NS = (4 * SECOND, 12 * SECOND)
+BOOT_DELAY_RANGE_NS = (4 * SECOND, 12 * SECOND)
 FENCE_DEVICE_ID = "power"  # The id of the fence device in the CIBs that the simulator generates.
 # The interval at which the kernel of a node without a listening engine tells its peers that their heartbeats were
 # refused. A real kernel refuses a few packets in a burst, and then one per second.
-REFUSAL_NS = 300 * MILLISECOND
+REFUSAL_INTERVAL_NS = 300 * MILLISECOND
 
 
 class FenceDevice(msgspec.Struct):
@@ -64,7 +64,7 @@ class FenceDevice(msgspec.Struct):
     )  # The minimum and maximum time that it takes.
 
 
-def settings_of_nodes(settings: Settings) -> list[ManagerConfiguration]:
+def manager_configurations(settings: Settings) -> list[ManagerConfiguration]:
     """Return the configuration of each node's manager, from one quorate.toml."""
     return [
         ManagerConfiguration.from_settings(msgspec.structs.replace(settings, node=node.name), "simulated")
@@ -75,7 +75,7 @@ def settings_of_nodes(settings: Settings) -> list[ManagerConfiguration]:
 class SimulatedCluster:
     """A cluster in virtual time, which passes in `world`. Its nodes are off until their `boot` is called.
 
-    `cib` is initially on every disk; with None the disks are empty. Call `wires_changed` after changing `network`.
+    `cib` is initially on every disk; with None the disks are empty. Call `on_network_changed` after changing `network`.
     """
 
     def __init__(
@@ -84,20 +84,20 @@ class SimulatedCluster:
         settings: Sequence[ManagerConfiguration],
         cib: bytes | None,
         links: Sequence[str] = LINKS,
-        engine: MakeEngine = ViewsEngines,
+        engine: EnginesFactory = ViewsEngines,
     ) -> None:
         self.world = world
-        self._rng = world.stream("agents")
+        self._rng = world.random_stream("agents")
         self.network = Network(world, links)
         self.engine = engine(world, self.network, settings[0])
-        self.arbiters = Arbiters(world, settings[0].arbiters, self._on_granted)
-        self.agents = SimulatedAgents(self.between)
+        self.arbiters = SimulatedArbiters(world, settings[0].arbiters, self._on_granted)
+        self.agents = SimulatedAgents(self.random_between)
         self.agent_faults = AgentFaults()
         self.devices: dict[str, FenceDevice] = {}
         self.outlets: dict[
             str, str
         ] = {}  # For machines that were renamed: the name on the fence device -> the current name.
-        self.trace: Observer = Trace(world)
+        self.trace: Observer = TraceObserver(world)
         self.observers: list[Observer] = []
         # The manager's optional components into which a test has injected a fault. It is a violation if the manager
         # disables any other.
@@ -107,13 +107,13 @@ class SimulatedCluster:
         self._machines: dict[str, SimulatedMachine] = {}  # Includes those that were removed from `nodes`.
         self.nodes: dict[str, SimulatedNode] = {}
         self.remotes: dict[str, SimulatedRemote] = {}
-        self.remote_calls = RemoteCalls(self)
+        self.remote_calls = RemoteConnections(self)
         for node_settings in settings:
             disk = self.add_node(node_settings).machine.disk
             if cib is not None:
                 disk.cib, disk.position = cib, Position(1, 0)
                 # The CIB belongs to epoch 1 of the replicated log. An epoch is comparable to a Raft term.
-                disk.promised = disk.lineage = 1
+                disk.promised_epoch = disk.lineage = 1
 
     def add_node(self, settings: ManagerConfiguration) -> SimulatedNode:
         """Add a machine that is off and has an empty disk. Its boot ids differ from those of any earlier machine with
@@ -121,7 +121,7 @@ class SimulatedCluster:
         """
         previous = self._machines.get(settings.node)
         machine = SimulatedMachine(
-            name=settings.node, id=settings.node_id, boot=previous.boot if previous is not None else 0
+            name=settings.node, id=settings.node_id, boot_count=previous.boot_count if previous is not None else 0
         )
         self._machines[settings.node] = machine
         node = self.nodes[settings.node] = self.engine.node(machine, self, settings)
@@ -133,17 +133,17 @@ class SimulatedCluster:
         return node
 
     @property
-    def views(self) -> Views:
+    def views(self) -> ViewModel:
         """The engine, which must be the fast model (`engines.views`) that sends no packets."""
-        assert isinstance(self.engine, Views)
+        assert isinstance(self.engine, ViewModel)
         return self.engine
 
     @property
     def fence_device(self) -> FenceDevice:
         return self.devices.setdefault(FENCE_DEVICE_ID, FenceDevice())
 
-    def wires_changed(self) -> None:
-        self.engine.wires_changed()
+    def on_network_changed(self) -> None:
+        self.engine.on_network_changed()
 
     @property
     def all_nodes(self) -> dict[str, SimulatedNode]:
@@ -151,18 +151,18 @@ class SimulatedCluster:
         return {**self.nodes, **self.remotes}
 
     @classmethod
-    def from_settings(cls, world: World, settings: Settings, cib: bytes, engine: MakeEngine = ViewsEngines) -> Self:
+    def from_settings(cls, world: World, settings: Settings, cib: bytes, engine: EnginesFactory = ViewsEngines) -> Self:
         """Return the cluster that a quorate.toml describes."""
-        return cls(world, settings_of_nodes(settings), cib, [link.name for link in settings.links], engine)
+        return cls(world, manager_configurations(settings), cib, [link.name for link in settings.links], engine)
 
-    def runner_for(self, node: AgentNode) -> SimulatedRunner:
-        return SimulatedRunner(node, self)
+    def runner_for(self, node: AgentNode) -> SimulatedAgentRunner:
+        return SimulatedAgentRunner(node, self)
 
-    def chance(self, probability: float) -> bool:
+    def draw_with_probability(self, probability: float) -> bool:
         """Return True with the given probability."""
         return probability > 0 and self._rng.random() < probability
 
-    def between(self, low: int, high: int) -> int:
+    def random_between(self, low: int, high: int) -> int:
         """Return a random integer from `low` to `high`, inclusive."""
         return low + int(self._rng.random() * (high - low + 1))
 
@@ -171,28 +171,28 @@ class SimulatedCluster:
 
     def refuse_heartbeats(self, node: str) -> None:
         """Make the node's kernel refuse heartbeats, until a process listens for them again or the node loses power."""
-        refusing_node, boot = self.nodes[node], self.nodes[node].machine.boot
+        refusing_node, boot = self.nodes[node], self.nodes[node].machine.boot_count
 
         def send_refusals() -> None:
             if (
                 not refusing_node.machine.is_on
-                or refusing_node.machine.boot != boot
+                or refusing_node.machine.boot_count != boot
                 or refusing_node.accepts_heartbeats
             ):
                 return
-            for other in self.nodes.values():
-                directions = ((refusing_node.id, other.id), (other.id, refusing_node.id))
+            for peer in self.nodes.values():
+                directions = ((refusing_node.id, peer.id), (peer.id, refusing_node.id))
                 if (
-                    other is not refusing_node
-                    and other.machine.is_on
+                    peer is not refusing_node
+                    and peer.machine.is_on
                     and all(self.network.unreachable_since(*direction) is None for direction in directions)
                 ):
-                    other.report_refused(NodeId(refusing_node.id))
-            self.world.after(REFUSAL_NS, send_refusals)
+                    peer.report_refused(NodeId(refusing_node.id))
+            self.world.after(REFUSAL_INTERVAL_NS, send_refusals)
 
-        self.world.after(REFUSAL_NS, send_refusals)
+        self.world.after(REFUSAL_INTERVAL_NS, send_refusals)
 
-    def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
+    def fence(self, requester: str, effect: fx.RunFenceAgent, on_exit: Callable[[int], None]) -> None:
         """Run a fence agent on the requesting node, and pass its exit code to the callback."""
         device = self.devices.get(effect.device) or self.devices.setdefault(effect.device, FenceDevice())
         action = effect.action
@@ -201,45 +201,48 @@ class SimulatedCluster:
         if action not in ("off", "reboot", "on"):
             is_off = action == "status" and target in self.all_nodes and not self.all_nodes[target].machine.is_on
             # Exit code 2 of "status" means that the target is off.
-            self.world.after(20 * MILLISECOND, lambda: done(2 if is_off else 0))
+            self.world.after(20 * MILLISECOND, lambda: on_exit(2 if is_off else 0))
             return
-        self.notify(lambda observer: observer.on_fence_requested(by, effect, target))
-        if self.chance(device.hang_probability):
+        self.notify(lambda observer: observer.on_fence_requested(requester, effect, target))
+        if self.draw_with_probability(device.hang_probability):
             # 124 is the exit code of a timeout.
-            self.world.after(effect.timeout_ms * MILLISECOND, lambda: done(124))
+            self.world.after(effect.timeout_ms * MILLISECOND, lambda: on_exit(124))
             return
         fails, lies, requested_at = (
-            self.chance(device.fail_probability),
-            self.chance(device.lie_probability),
+            self.draw_with_probability(device.fail_probability),
+            self.draw_with_probability(device.lie_probability),
             self.world.now,
         )
 
         def execute() -> None:
             node = self.all_nodes.get(target)
             if node is None or fails:
-                done(1)
+                on_exit(1)
                 return
             self.world.note(
-                "device", f"{action} {target} for {by}{' (nothing happens)' if device.always_lies or lies else ''}"
+                "device",
+                f"{action} {target} for {requester}{' (nothing happens)' if device.always_lies or lies else ''}",
             )
-            self._switch(by, node, action, requested_at, lies=device.always_lies or lies)
-            done(0)
+            self._switch_power(requester, node, action, requested_at, lies=device.always_lies or lies)
+            on_exit(0)
 
-        self.world.after(self.between(*device.duration_range_ns), execute)
+        self.world.after(self.random_between(*device.duration_range_ns), execute)
 
-    def _switch(self, by: str, node: SimulatedNode, action: str, requested_at: int, *, lies: bool) -> None:
+    def _switch_power(
+        self, requesting_node: str, node: SimulatedNode, action: str, requested_at: int, *, lies: bool
+    ) -> None:
         """Execute the request of a fence agent: "off", "on" or "reboot"."""
-        self.notify(lambda observer: observer.on_fence_executed(by, node.name))
+        self.notify(lambda observer: observer.on_fence_executed(requesting_node, node.name))
         if lies:
             node.machine.is_falsely_fenced = True
             return
         if action != "on":
-            self.notify(lambda observer: observer.on_fence_power_off(by, node.name, requested_at))
+            self.notify(lambda observer: observer.on_fence_power_off(requesting_node, node.name, requested_at))
             node.power_off()
         if action != "off":
-            self.world.after(self.between(*BOOT_NS), node.boot)
+            self.world.after(self.random_between(*BOOT_DELAY_RANGE_NS), node.boot)
 
-    def list_output(self, device: str) -> str:
+    def fence_list_output(self, device: str) -> str:
         """Return the nodes that a fence device knows, as its agent prints them."""
         return "\n".join(self.nodes)
 
@@ -254,11 +257,11 @@ class SimulatedCluster:
         else:
             self.remote_calls.on_unreachable(node)
 
-    def notify(self, event: Callable[[Observer], None]) -> None:
+    def notify(self, call_observer: Callable[[Observer], None]) -> None:
         """Call the function with the trace, and then with each observer."""
-        event(self.trace)
+        call_observer(self.trace)
         for observer in self.observers:
-            event(observer)
+            call_observer(observer)
 
     def observe(self, node: str, effect: fx.Effect) -> None:
         """Notify the observers of an effect of a manager."""
@@ -271,14 +274,14 @@ class SimulatedCluster:
         elif isinstance(effect, (fx.RunAgent, fx.RunFenceAgent)):
             self.notify(lambda observer: observer.on_agent_requested(node, effect))
 
-    def excuse(self, *nodes: str) -> None:
+    def allow_fencing(self, *nodes: str) -> None:
         """Notify the observers that these nodes have a fault for which they may be fenced. Without names, this applies
         to all nodes.
         """
         self.notify(lambda observer: observer.on_fault(nodes or tuple(self.nodes)))
 
     def _on_granted(self, arbiter: Arbiter, holder: str) -> None:
-        self.notify(lambda observer: observer.on_granted(arbiter, holder))
+        self.notify(lambda observer: observer.on_arbiter_granted(arbiter, holder))
 
     def migrate_service(self, source: str, target: str, resource: str) -> None:
         """Live-migrate a guest: it runs on the source and then on the target, never on both."""
@@ -288,7 +291,7 @@ class SimulatedCluster:
             return
         self.notify(lambda observer: observer.on_service_stopped(source, resource))
         if node is not None and node.machine.is_on:
-            service.since = self.world.now
+            service.started_at = self.world.now
             node.machine.services[resource] = service
             self.notify(lambda observer: observer.on_service_started(target, resource))
 

@@ -65,15 +65,15 @@ class ContainerNode(SimulatedRemote, Observer):
 
     def _shut_down(self) -> None:
         self.power_off()
-        self.is_plugged = True
+        self.is_network_connected = True
 
 
 def add_containers(cluster: SimulatedCluster, configuration: Element) -> list[ContainerNode]:
     """Add a guest node for each container of the bundles that contain a primitive. None of them is running yet."""
     guests = [
-        ContainerNode(name, container, inside.get("id", ""), cluster)
+        ContainerNode(name, container, primitive.get("id", ""), cluster)
         for bundle in bundles.with_primitive(configuration)
-        for inside in bundle.iterchildren("primitive")
+        for primitive in bundle.iterchildren("primitive")
         for container, name in bundles.containers_of(bundle).items()
     ]
     for guest in guests:

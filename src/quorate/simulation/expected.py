@@ -13,14 +13,14 @@ from typing import Any
 import msgspec
 
 from quorate.model.cib.bundles import nodes_of
-from quorate.simulation.services import kind_of, primitive_id
+from quorate.simulation.services import agent_kind_of, primitive_id
 
-FAST_START_MS = 10_000  # A start that takes longer counts as slow.
+MAX_FAST_START_MS = 10_000  # A start that takes longer counts as slow.
 TRUE_VALUES = frozenset({"true", "on", "yes", "y", "1"})
-STOPPED, UNPROMOTED = "stopped", ("unpromoted", "slave")
+STOPPED, UNPROMOTED_ROLES = "stopped", ("unpromoted", "slave")
 
 
-class Expected(msgspec.Struct, frozen=True, kw_only=True):
+class ExpectedResource(msgspec.Struct, frozen=True, kw_only=True):
     """What the configuration requires of one primitive."""
 
     active_count: int  # The number of nodes that it should be active on.
@@ -28,10 +28,10 @@ class Expected(msgspec.Struct, frozen=True, kw_only=True):
     promoted_count: int  # The number of promoted instances.
     parameters: Mapping[str, str]
     is_unique: bool = False  # The clone is globally-unique.
-    is_notified: bool = False
+    has_notifications: bool = False
 
 
-def meta_of(element: Any) -> dict[str, str]:
+def meta_attributes(element: Any) -> dict[str, str]:
     meta: dict[str, str] = {}
     for pair in element.iterfind("meta_attributes/nvpair"):
         meta.setdefault(pair.get("name", ""), pair.get("value", ""))
@@ -40,8 +40,8 @@ def meta_of(element: Any) -> dict[str, str]:
 
 def always_fails(agent: str) -> bool:
     """Return whether an agent's service never runs for long, wherever it is started."""
-    kind = kind_of(agent)
-    return bool(kind.always_fails) or kind.is_flaky
+    kind = agent_kind_of(agent)
+    return bool(kind.always_failing_actions) or kind.is_flaky
 
 
 def recovers_quickly(configuration: Any, resource: str) -> bool:
@@ -58,7 +58,7 @@ def recovers_quickly(configuration: Any, resource: str) -> bool:
         ),
         None,
     )
-    if primitive is None or kind_of(primitive.get("type")).duration_ms.get("start", 0) > FAST_START_MS:
+    if primitive is None or agent_kind_of(primitive.get("type")).duration_ms.get("start", 0) > MAX_FAST_START_MS:
         return False
     return all(operation.get("on-fail") != "block" for operation in primitive.iterfind("operations/op"))
 
@@ -77,7 +77,7 @@ def is_in_standby(configuration: Any, node: str) -> bool:
     return any(value.lower() in TRUE_VALUES for value in values)
 
 
-def is_granted(configuration: Any, ticket: str) -> bool:
+def is_ticket_granted(configuration: Any, ticket: str) -> bool:
     """Return whether a ticket is granted, according to the status section of the same CIB."""
     states = configuration.getparent().iterfind("status/tickets/ticket_state")
     return any(
@@ -86,7 +86,7 @@ def is_granted(configuration: Any, ticket: str) -> bool:
     )
 
 
-def expected_resources(configuration: Any, nodes: int) -> dict[str, Expected]:
+def expected_resources(configuration: Any, node_count: int) -> dict[str, ExpectedResource]:
     """Return what is expected of each primitive, by id."""
     tickets = {rule.get("rsc"): rule.get("ticket") for rule in configuration.iterfind("constraints/rsc_ticket")}
     bans: dict[str, set[str]] = {}
@@ -94,29 +94,29 @@ def expected_resources(configuration: Any, nodes: int) -> dict[str, Expected]:
         if rule.get("score") == "-INFINITY" and rule.get("rsc") and rule.get("node"):
             bans.setdefault(rule.get("rsc"), set()).add(rule.get("node"))
     colocated_ids = {rule.get("rsc") for rule in configuration.iterfind("constraints/rsc_colocation")}
-    by_id: dict[str, Expected] = {}
+    expected_by_id: dict[str, ExpectedResource] = {}
     for resource in configuration.find("resources"):
         if not isinstance(resource.tag, str) or resource.tag not in ("primitive", "group", "clone", "master", "bundle"):
             continue
-        if resource.get("id") in tickets and not is_granted(configuration, tickets[resource.get("id")]):
+        if resource.get("id") in tickets and not is_ticket_granted(configuration, tickets[resource.get("id")]):
             continue
-        meta = meta_of(resource)
+        meta = meta_attributes(resource)
         members = [resource] if resource.tag == "primitive" else list(resource.iter("primitive"))
         group = next(resource.iter("group"), None)  # The element itself, or a group within a clone.
-        group_meta = meta_of(group) if group is not None else {}
-        allowed_node_count = nodes - len(bans.get(resource.get("id"), ()))
+        group_meta = meta_attributes(group) if group is not None else {}
+        allowed_node_count = node_count - len(bans.get(resource.get("id"), ()))
         if resource.tag in ("clone", "master"):
             clone_max = meta.get("clone-max", "")
-            instances = min(allowed_node_count, int(clone_max)) if clone_max.isdecimal() else allowed_node_count
+            instance_count = min(allowed_node_count, int(clone_max)) if clone_max.isdecimal() else allowed_node_count
         else:
-            instances = min(len(nodes_of(resource)) if resource.tag == "bundle" else 1, allowed_node_count)
+            instance_count = min(len(nodes_of(resource)) if resource.tag == "bundle" else 1, allowed_node_count)
         is_promotable = (
             resource.tag == "master"
             or meta.get("promotable", "").lower() in TRUE_VALUES
             or resource.find("*[@promoted-max]") is not None
         )
         for member in members:
-            member_meta = meta_of(member)
+            member_meta = meta_attributes(member)
             if member.get("class") != "ocf" or member.get("provider") != "simulated":
                 continue
             if always_fails(member.get("type")):
@@ -128,16 +128,16 @@ def expected_resources(configuration: Any, nodes: int) -> dict[str, Expected]:
                 if group is not None:
                     break
                 continue
-            by_id[member.get("id")] = Expected(
-                active_count=instances,
-                min_active_count=min(1, instances)
+            expected_by_id[member.get("id")] = ExpectedResource(
+                active_count=instance_count,
+                min_active_count=min(1, instance_count)
                 if colocated_ids & {resource.get("id"), member.get("id")}
-                else instances,
-                promoted_count=min(1, instances) if is_promotable and role not in UNPROMOTED else 0,
+                else instance_count,
+                promoted_count=min(1, instance_count) if is_promotable and role not in UNPROMOTED_ROLES else 0,
                 parameters={
                     pair.get("name"): pair.get("value") for pair in member.iterfind("instance_attributes/nvpair")
                 },
                 is_unique=meta.get("globally-unique", "").lower() in TRUE_VALUES,
-                is_notified=meta.get("notify", "").lower() in TRUE_VALUES,
+                has_notifications=meta.get("notify", "").lower() in TRUE_VALUES,
             )
-    return by_id
+    return expected_by_id

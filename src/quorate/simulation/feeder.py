@@ -2,7 +2,7 @@
 
 A node promises the others that it will self-fence if it is cut off for too long. Each answer of a peer to a heartbeat
 (a renewal) restarts that time. The feeder feeds the watchdog only while the node keeps its promise. Its decisions are
-made by the real code (`Enforcer` in `core/promises/feeding`).
+made by the real code (`PromiseEnforcer` in `core/promises/feeding`).
 
 The manager, the node's main process, instructs the feeder with `FeederTerms`. In them, `owed` is the promise on which
 the other nodes may rely now. `requested` is the promise that the manager will announce once the feeder enforces it.
@@ -16,14 +16,14 @@ from typing import Protocol
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import feeder_terms
-from quorate.core.promises.feeding import Enforcer, Verdict, watchdog_timeout_ms
+from quorate.core.promises.feeding import FeederAction, PromiseEnforcer, watchdog_timeout_ms
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import FeederReport, FeederState, FeederTerms, Renewals
 
 from .world import World
 
-NOTICE_NS = 100 * MILLISECOND  # How long the feeder takes to notice a request for a different promise.
-UNARMED_NS = (
+REACTION_DELAY_NS = 100 * MILLISECOND  # How long the feeder takes to notice a request for a different promise.
+UNARMED_REPORT_INTERVAL_NS = (
     10 * SECOND
 )  # How long until the manager's driver reports an unarmed watchdog (`host/manager/own_attributes`).
 
@@ -52,7 +52,7 @@ class SimulatedFeeder:
         self.is_healthy: Callable[[], bool] = lambda: True
         self.terms: FeederTerms | None = None
         self.state: FeederState | None = None
-        self._enforcer = Enforcer()
+        self._enforcer = PromiseEnforcer()
         self._last_report: FeederReport | None = None
         self._is_running = self._has_watchdog = False
         self._iteration = 0  # The number of the next loop iteration. Scheduled ones with other numbers are obsolete.
@@ -66,26 +66,31 @@ class SimulatedFeeder:
 
     def set_terms(self, terms: FeederTerms) -> None:
         """Give the feeder new terms from the manager, starting the feeder if it is not running."""
-        previous, self.terms = self.terms, terms
+        previous_terms, self.terms = self.terms, terms
         if not self._is_running:
             self._is_running, self._has_watchdog = True, self.watchdog_ms > 0 and not self.is_watchdog_missing
-            self._unarmed_report_at = self._world.now + UNARMED_NS
-            self._schedule_iteration(NOTICE_NS)
-        elif previous is not None and (previous.requested, previous.owed) != (terms.requested, terms.owed):
-            self._schedule_iteration(NOTICE_NS)
+            self._unarmed_report_at = self._world.now + UNARMED_REPORT_INTERVAL_NS
+            self._schedule_iteration(REACTION_DELAY_NS)
+        elif previous_terms is not None and (previous_terms.requested, previous_terms.owed) != (
+            terms.requested,
+            terms.owed,
+        ):
+            self._schedule_iteration(REACTION_DELAY_NS)
 
     def on_manager_started(self) -> None:
         self._last_report = None
         if self._is_running:
-            self._schedule_iteration(NOTICE_NS)
+            self._schedule_iteration(REACTION_DELAY_NS)
 
     def refusal_event(self, effect: fx.RunAgent) -> ev.AgentExited | None:
         """If an agent must not run, return the event that the manager gets instead of the agent's exit. Otherwise
         return None.
         """
-        if self.terms is None or not feeder_terms.is_start(effect):
+        if self.terms is None or not feeder_terms.is_promise_covered_start(effect):
             return None
-        return feeder_terms.refusal_event(effect.key, self.terms, self._host.renewals(), self.state, self._host.now)
+        return feeder_terms.start_refusal_event(
+            effect.key, self.terms, self._host.renewals(), self.state, self._host.now
+        )
 
     def terminate(self, *, disarms: bool) -> None:
         """Stop the feeder, because the cluster software stops or the power is cut. A watchdog that is not disarmed will
@@ -97,7 +102,7 @@ class SimulatedFeeder:
             self._iteration += 1
         if disarms:
             self.terms = self.state = self._expires_at = None
-            self._enforcer = Enforcer()
+            self._enforcer = PromiseEnforcer()
 
     def freeze(self, duration: int, *, with_watchdog: bool) -> None:
         """Freeze the feeder for `duration`. With `with_watchdog` the watchdog is frozen too, as in a paused virtual
@@ -126,19 +131,19 @@ class SimulatedFeeder:
         timeout_ms = watchdog_timeout_ms(promise, terms.fresh_ms, self.watchdog_ms) if is_armed else 0
         problem = "no such device" if self.watchdog_ms and not self._has_watchdog else ""
         enforcer.enforce(promise, timeout_ms, problem, is_pending=self._has_watchdog and not is_armed)
-        verdict = enforcer.verdict(now)  # Whether to feed the watchdog, or to self-fence.
-        if verdict is Verdict.SELF_FENCE:
+        verdict = enforcer.next_action(now)  # Whether to feed the watchdog, or to self-fence.
+        if verdict is FeederAction.SELF_FENCE:
             self._host.self_fence("its promise has expired")
             return
-        if is_armed and (self._expires_at is None or (verdict is Verdict.FEED and is_healthy)):
+        if is_armed and (self._expires_at is None or (verdict is FeederAction.FEED and is_healthy)):
             self._feed(self._world.now + timeout_ms * MILLISECOND)
         self.state = enforcer.state(now)
-        self._schedule_iteration(enforcer.pause_ns(now))
+        self._schedule_iteration(enforcer.time_to_next_check_ns(now))
         if enforcer.report != self._last_report:
             self._last_report = enforcer.report
             self._host.deliver(ev.FeederReported(report=enforcer.report))
         if problem and self._world.now >= self._unarmed_report_at:
-            self._unarmed_report_at = self._world.now + UNARMED_NS
+            self._unarmed_report_at = self._world.now + UNARMED_REPORT_INTERVAL_NS
             self._host.report_unarmed()
 
     def _feed(self, expires_at: int) -> None:

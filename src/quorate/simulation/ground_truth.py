@@ -14,9 +14,9 @@ import msgspec
 from quorate.model import alerts as alert_model
 from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 
-DISK_DELAY_NS = (200_000, 4_000_000)
+DISK_DELAY_RANGE_NS = (200_000, 4_000_000)
 
 
 class SimulatedDisk(msgspec.Struct):
@@ -29,26 +29,34 @@ class SimulatedDisk(msgspec.Struct):
     its number. A fork is a saved copy of a configuration whose history has diverged from the cluster's.
     """
 
-    promised: int = 0  # as in Paxos, the highest epoch of the replicated log that the node has promised
+    promised_epoch: int = msgspec.field(
+        default=0, name="promised"
+    )  # as in Paxos, the highest epoch of the replicated log that the node has promised
     position: Position = msgspec.field(default_factory=lambda: Position(0, 0))  # the log position of `cib`
     lineage: int = 0  # the lineage to which the stored state belongs
-    dirty: bool = False  # the stored configuration holds changes that were never committed
-    forked: str = ""  # if the stored configuration is a fork, its name; otherwise ""
+    is_dirty: bool = msgspec.field(
+        default=False, name="dirty"
+    )  # the stored configuration holds changes that were never committed
+    fork_name: str = msgspec.field(
+        default="", name="forked"
+    )  # if the stored configuration is a fork, its name; otherwise ""
     cib: bytes | None = None
     # the changes since `cib`, each with the log position after it
     journal: list[tuple[Position, bytes]] = msgspec.field(default_factory=list)
-    promises: bytes = b""  # the encoded table of the nodes' promises to self-fence when they are cut off
-    counter: int = 0  # the engine's stored view counter
+    self_fencing_promises: bytes = msgspec.field(
+        default=b"", name="promises"
+    )  # the encoded table of the nodes' promises to self-fence when they are cut off
+    view_counter: int = msgspec.field(default=0, name="counter")  # the engine's stored view counter
     # serialized CIBs of forked histories that were saved, by name
     forks: dict[str, bytes] = msgspec.field(default_factory=dict)
-    alerts: list[alert_model.Record] = msgspec.field(default_factory=list)
-    settings: Agreed | None = None  # the cluster-wide settings that the engine reads at its next start
+    alerts: list[alert_model.JournalRecord] = msgspec.field(default_factory=list)
+    settings: AgreedSettings | None = None  # the cluster-wide settings that the engine reads at its next start
     switching_engines: tuple[str, ...] = msgspec.field(
         default=(), name="between"
     )  # the old and the new engine, while an engine switch is unfinished
     is_full: bool = False  # the disk is full and its reserve is used up: writes fail
     needs_reserve: bool = False  # the disk is full, but writes still fit into the reserve
-    delay_ns: tuple[int, int] = DISK_DELAY_NS
+    delay_range_ns: tuple[int, int] = msgspec.field(default=DISK_DELAY_RANGE_NS, name="delay_ns")
     busy_until: int = 0  # the time at which the last queued write completes
 
 
@@ -65,7 +73,7 @@ class RunningAction(msgspec.Struct):
 class RunningService(msgspec.Struct):
     """A service that runs on one machine."""
 
-    since: int
+    started_at: int
     agent: str
     parameters: dict[str, str]
     is_promoted: bool = False
@@ -78,16 +86,16 @@ class SimulatedMachine(msgspec.Struct):
 
     name: str
     id: int
-    boot: int = 0
+    boot_count: int = 0
     is_on: bool = False
     disk: SimulatedDisk = msgspec.field(default_factory=SimulatedDisk)
     # the services that run in this boot, by resource instance
     services: dict[str, RunningService] = msgspec.field(default_factory=dict)
     # the actions in progress, by key
-    agents: dict[str, RunningAction] = msgspec.field(default_factory=dict)
+    running_actions: dict[str, RunningAction] = msgspec.field(default_factory=dict)
     # what a restarted manager must know; it is kept in the run directory, which a reboot clears
-    facts: bytes = b""
-    is_run_full: bool = False  # the run directory is full, so `facts` cannot be updated
+    manager_run_state: bytes = b""
+    is_run_dir_full: bool = False  # the run directory is full, so `manager_run_state` cannot be updated
     powered_off_at: int = -1
     has_seen_all_nodes: bool = (
         False  # since the start, it saw all nodes in a view, or an operator confirmed the missing ones off
@@ -103,18 +111,18 @@ class SimulatedMachine(msgspec.Struct):
 
     @property
     def boot_id(self) -> str:
-        return f"{self.name}-boot{self.boot}"
+        return f"{self.name}-boot{self.boot_count}"
 
     def power_off(self, now: int) -> None:
         self.is_on = False
         self.services.clear()
-        self.agents.clear()
-        self.facts = b""
+        self.running_actions.clear()
+        self.manager_run_state = b""
         self.powered_off_at = now
         self.paused_until = self.clock_lag = self.clock_stopped_until = 0
 
     def power_on(self) -> None:
-        self.boot += 1
+        self.boot_count += 1
         self.is_on = True
         self.has_seen_all_nodes = False
         self.is_falsely_fenced = False
@@ -122,18 +130,18 @@ class SimulatedMachine(msgspec.Struct):
 
 # As in the real supervisor, a process that exits is restarted: at once the first time, then after growing delays.
 RESTART_DELAYS_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2000, 5000))
-STEADY_NS = 30 * SECOND  # a process that has run for this long is restarted at once again
-# the supervisor gives up on a manager that fails more often than this within `MANAGER_FAILURES_NS`
+BACKOFF_RESET_NS = 30 * SECOND  # a process that has run for this long is restarted at once again
+# the supervisor gives up on a manager that fails more often than this within `MANAGER_FAILURE_WINDOW_NS`
 MANAGER_FAILURES_MAX = 5
-MANAGER_FAILURES_NS = 60 * SECOND
-START_NS = 200 * MILLISECOND  # the time that a process needs to start
+MANAGER_FAILURE_WINDOW_NS = 60 * SECOND
+PROCESS_START_NS = 200 * MILLISECOND  # the time that a process needs to start
 
 
 class SimulatedProcess(msgspec.Struct):
     """One process of a simulated node."""
 
-    run: int = 0  # identifies the current run; events for an older run are dropped
-    alive: bool = False
+    run_id: int = 0  # identifies the current run; events for an older run are dropped
+    is_alive: bool = False
     stopped_until: int = 0  # the process is suspended (SIGSTOP) until this time
     backlog: list[Callable[[], None]] = msgspec.field(default_factory=list)
     timers: dict[str, int] = msgspec.field(default_factory=dict)
@@ -143,20 +151,20 @@ class SimulatedProcess(msgspec.Struct):
 
     def terminate(self) -> None:
         """Terminate this run of the process, and drop its timers and its queued events."""
-        self.alive = False
-        self.run += 1
+        self.is_alive = False
+        self.run_id += 1
         self.backlog.clear()
         self.timers.clear()
         self.stopped_until = 0
 
     def record_failure(self, now: int) -> int:
         """Record a crash or a kill of the process, and return the delay until it runs again."""
-        if now - self.started_at > STEADY_NS:
+        if now - self.started_at > BACKOFF_RESET_NS:
             self.failure_count = 0
         delay = RESTART_DELAYS_NS[min(self.failure_count, len(RESTART_DELAYS_NS) - 1)]
         self.failure_count += 1
-        self.failure_times = [at for at in self.failure_times if now - at < MANAGER_FAILURES_NS] + [now]
-        return delay + START_NS
+        self.failure_times = [at for at in self.failure_times if now - at < MANAGER_FAILURE_WINDOW_NS] + [now]
+        return delay + PROCESS_START_NS
 
     def forget_failures(self) -> None:
         self.failure_count = 0

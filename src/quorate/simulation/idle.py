@@ -15,7 +15,7 @@ from quorate.simulation.node import WALL_EPOCH
 from quorate.simulation.remotes import SimulatedRemote
 from quorate.simulation.world import Violation
 
-from .expected import Expected, expected_resources
+from .expected import ExpectedResource, expected_resources
 
 if TYPE_CHECKING:
     from quorate.core.manager import Manager
@@ -26,31 +26,33 @@ if TYPE_CHECKING:
 def busy_reason(cluster: SimulatedCluster) -> str:
     """Return what is still in progress among the nodes that have a manager, or "" if the cluster is idle."""
     dc: Manager | None = None
-    indexes = set()
+    log_positions = set()
     for name, node in cluster.nodes.items():
         manager = node.manager
-        if not node.machine.is_on or node.departed:
+        if not node.machine.is_on or node.has_departed:
             continue
         if manager is None or not manager.situation.synced or manager.situation.dc is None:
             return f"{name} has not joined"
         assert manager.replication is not None
         if not manager.replication.is_stable():
             return f"{name}'s log is not stable"
-        indexes.add((str(manager.situation.view.id) if manager.situation.view else "", manager.replication.index))
+        log_positions.add(
+            (str(manager.situation.view.id) if manager.situation.view else "", manager.replication.applied_index)
+        )
         if manager.situation.dc == name:
             if dc is not None:
                 return "there are two DCs"
             dc = manager
-        for action in node.machine.agents.values():
+        for action in node.machine.running_actions.values():
             if action.operation != "monitor":
                 return f"{action.resource} {action.operation} runs on {name}"
     for remote in cluster.remotes.values():
-        for action in remote.machine.agents.values():
+        for action in remote.machine.running_actions.values():
             if action.operation != "monitor":
                 return f"{action.resource} {action.operation} runs on {remote.name}"
     if dc is None:
         return "there is no DC"
-    if len(indexes) > 1:
+    if len(log_positions) > 1:
         return "a log entry is in flight"
     if not dc.controller.is_idle:
         return f"the DC is in {dc.controller.state_name}"
@@ -66,7 +68,7 @@ def find_dc(cluster: SimulatedCluster) -> Manager | None:
     return None
 
 
-def missing_service(cluster: SimulatedCluster) -> str:
+def describe_wrong_service(cluster: SimulatedCluster) -> str:
     """Describe a service that does not run as configured, or return "" if all do. This assumes that all nodes are up."""
     dc = find_dc(cluster)
     if dc is None:
@@ -109,7 +111,7 @@ def check_idle_cluster(cluster: SimulatedCluster) -> None:
                     "stale-parameters",
                     f"{resource} runs on {node.name} with {service.parameters}, not {dict(expectation.parameters)}",
                 )
-            _check_following(cluster, node, resource, expectation)
+            _check_replica_follows_promoted(cluster, node, resource, expectation)
 
 
 def check_status_complete(cluster: SimulatedCluster) -> None:
@@ -129,7 +131,9 @@ def check_status_complete(cluster: SimulatedCluster) -> None:
 
 def _check_pending(cluster: SimulatedCluster, dc: Manager) -> None:
     """Check that every operation that the status shows as pending is really in flight."""
-    in_flight = {action.resource for node in cluster.all_nodes.values() for action in node.machine.agents.values()}
+    in_flight = {
+        action.resource for node in cluster.all_nodes.values() for action in node.machine.running_actions.values()
+    }
     for history in dc.state.cib.status.iterfind("node_state/lrm/lrm_resources/lrm_resource"):
         resource, record = history.get("id"), history.find("lrm_rsc_op[@op-status='-1']")
         if record is not None and resource not in in_flight:
@@ -152,14 +156,16 @@ def _is_connected(cluster: SimulatedCluster, remote: SimulatedRemote) -> bool:
     )
 
 
-def _check_following(cluster: SimulatedCluster, node: SimulatedNode, resource: str, expectation: Expected) -> None:
+def _check_replica_follows_promoted(
+    cluster: SimulatedCluster, node: SimulatedNode, resource: str, expectation: ExpectedResource
+) -> None:
     service = node.machine.services[resource]
-    if not (expectation.promoted_count and expectation.is_notified) or service.is_promoted:
+    if not (expectation.promoted_count and expectation.has_notifications) or service.is_promoted:
         return
     promoted_nodes = [
         name
-        for name, other in cluster.all_nodes.items()
-        if (instance := other.machine.services.get(resource)) and instance.is_promoted
+        for name, other_node in cluster.all_nodes.items()
+        if (instance := other_node.machine.services.get(resource)) and instance.is_promoted
     ]
     if promoted_nodes and service.followed_node not in promoted_nodes:
         raise Violation(

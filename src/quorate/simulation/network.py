@@ -42,9 +42,9 @@ class Network:
         self.world = world
         self.links = tuple(links)
         self.conditions = {link: LinkConditions() for link in self.links}
-        self._random = world.stream("network")
+        self._random = world.random_stream("network")
         self._draw = self._random.random
-        self._draw_separate = world.stream("network-aside").random
+        self._draw_separate = world.random_stream("network-aside").random
         self._receivers: dict[int, Receiver] = {}
         self._cuts: dict[tuple[str, int, int], int] = {}  # (link, source, target) -> time of the cut
         # (link, source, target) -> largest size in bytes that passes
@@ -69,12 +69,12 @@ class Network:
         """
         self._engines[node] = engine or self._engines.get(node, "")
         self._known_peers[node] = frozenset(peers) | {node}
-        for other, other_peers in self._known_peers.items():
-            for pair in ((node, other), (other, node)):
+        for peer, peers_of_peer in self._known_peers.items():
+            for pair in ((node, peer), (peer, node)):
                 if (
-                    other in self._known_peers[node]
-                    and node in other_peers
-                    and self._engines[node] == self._engines[other]
+                    peer in self._known_peers[node]
+                    and node in peers_of_peer
+                    and self._engines[node] == self._engines[peer]
                 ):
                     self._mismatched_pairs.pop(pair, None)
                 else:
@@ -103,13 +103,13 @@ class Network:
         isolated.
         """
         partition_of = {node: index for index, nodes in enumerate(partitions) for node in nodes}
-        for a in self._receivers:
-            for b in self._receivers:
+        for source in self._receivers:
+            for target in self._receivers:
                 # The negative defaults put each unlisted node into a partition of its own.
-                if a != b and (partition_of.get(a, -a) != partition_of.get(b, -b)):
-                    self.cut(a, b)
-                elif a != b:
-                    self.restore(a, b)
+                if source != target and (partition_of.get(source, -source) != partition_of.get(target, -target)):
+                    self.cut(source, target)
+                elif source != target:
+                    self.restore(source, target)
 
     def heal(self) -> None:
         """Remove all cuts, size limits, loss, duplication, reordering and congestion."""
@@ -148,7 +148,7 @@ class Network:
             return
         link, target, data = recorded[self._random.randrange(len(recorded))]
         self.counters["replayed"] += 1
-        self._arrive_later(link, source, target, data, self._delay(link))
+        self._arrive_later(link, source, target, data, self._random_delay_ns(link))
 
     def send(self, link: str, source: int, target: int, data: Sized, frames: int = 1, frame_bytes: int = 0) -> None:
         """Send a datagram.
@@ -171,8 +171,8 @@ class Network:
             counters["lost"] += 1
             self.last_fault_at = self.world.now
             return
-        low = conditions.delay_ns_min
-        delay = low + int(draw() * (conditions.delay_ns_max - low))
+        min_delay_ns = conditions.delay_ns_min
+        delay = min_delay_ns + int(draw() * (conditions.delay_ns_max - min_delay_ns))
         if conditions.bytes_per_second:
             delay += self._transmission_ns(link, source, target, len(data))
         if conditions.reorder and draw() < conditions.reorder:
@@ -183,7 +183,7 @@ class Network:
         self._arrive_later(link, source, target, data, delay)
         if conditions.duplicate and draw() < conditions.duplicate:
             counters["duplicated"] += 1
-            self._arrive_later(link, source, target, data, delay + self._delay(link))
+            self._arrive_later(link, source, target, data, delay + self._random_delay_ns(link))
 
     def send_with_separate_rng(self, link: str, source: int, target: int, data: Sized) -> None:
         """Send a datagram under the usual conditions, but with a separate random stream.
@@ -197,7 +197,7 @@ class Network:
         finally:
             self._draw, self.counters["sent"] = draw, sent
 
-    def _delay(self, link: str) -> int:
+    def _random_delay_ns(self, link: str) -> int:
         conditions = self.conditions[link]
         spread = conditions.delay_ns_max - conditions.delay_ns_min
         return conditions.delay_ns_min + int(self._draw() * spread)

@@ -2,14 +2,14 @@
 the daemon drives them.
 
 The node passes events (`ev`) to the manager, and executes the effects (`fx`) that the manager returns. It makes no
-cluster decisions itself. Power and processes are modelled in `supervisor`, and `SimulatedRunner` runs the agents. A
+cluster decisions itself. Power and processes are modelled in `supervisor`, and `SimulatedAgentRunner` runs the agents. A
 subclass in `engines` adds the engine, which is the membership and messaging process.
 
 Terms:
 - run, incarnation: numbers that identify one run of a process, so that events for an earlier run are dropped.
 - feeder: the process that feeds the watchdog. It does so while peers answer this node's heartbeats. Those answers are
   the renewals.
-- promise: in `SavePromiseTable`, a node's commitment to self-fence when it is cut off. In `SavePromise`, the highest
+- promise: in `SaveSelfFencePromises`, a node's commitment to self-fence when it is cut off. In `SavePromisedEpoch`, the highest
   epoch of the replicated log that the node has promised.
 - lineage: a stretch of the replicated log, comparable to a Raft term. An epoch is its number.
 - arbiter: an external tie-breaker.
@@ -28,9 +28,9 @@ from lxml import etree
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core import scheduler
-from quorate.core.fencing.watchdog_fencing import UNARMED, may_be_armed
+from quorate.core.fencing.watchdog_fencing import WATCHDOG_UNARMED_ATTRIBUTE, may_be_armed
 from quorate.core.manager import Manager, ManagerConfiguration
-from quorate.core.manager.feeder_terms import is_start
+from quorate.core.manager.feeder_terms import is_promise_covered_start
 from quorate.core.manager.settings.meeting import EngineChangeBarrier
 from quorate.core.messaging import interface as engine_ev
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question
@@ -40,30 +40,30 @@ from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.messages import protocol
 from quorate.model.promises import Renewals
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 
-from .agent_runner import AgentNode, SimulatedRunner
+from .agent_runner import AgentNode, SimulatedAgentRunner
 from .feeder import SimulatedFeeder
 from .ground_truth import SimulatedDisk, SimulatedMachine
 from .network import Network
-from .supervisor import SimulatedSupervisor, SupervisorSurroundings
+from .supervisor import SimulatedSupervisor, SupervisorEnvironment
 
 NO_CLIENT = -1  # the client id of a request whose reply is not awaited
 WALL_EPOCH = 1_700_000_000  # the wall clock time at which the simulation begins, in seconds since 1970
 REBOOT_NS = 8 * SECOND
-DiskWrite = fx.SaveState | fx.SavePromise | fx.SavePromiseTable | fx.AppendJournal
+DiskWrite = fx.SaveState | fx.SavePromisedEpoch | fx.SaveSelfFencePromises | fx.AppendJournal
 AGENT_CLIENT = 2  # the client id of the connection over which agents talk to their manager
 
 
-class Surroundings(SupervisorSurroundings, Protocol):
+class NodeEnvironment(SupervisorEnvironment, Protocol):
     """The interface that a node needs from its cluster."""
 
     network: Network
 
-    def runner_for(self, node: AgentNode) -> SimulatedRunner: ...
+    def runner_for(self, node: AgentNode) -> SimulatedAgentRunner: ...
     def observe(self, node: str, effect: fx.Effect) -> None: ...
-    def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None: ...
-    def list_output(self, device: str) -> str: ...
+    def fence(self, requester: str, effect: fx.RunFenceAgent, on_exit: Callable[[int], None]) -> None: ...
+    def fence_list_output(self, device: str) -> str: ...
     def ask_arbiter(self, node: str, question: Question, on_answer: Callable[[ArbiterAnswer], None]) -> None: ...
     def new_request(self, purpose: str) -> tuple[int, str]: ...
     def on_answer(self, answer: protocol.Answer) -> None: ...
@@ -74,30 +74,30 @@ class Surroundings(SupervisorSurroundings, Protocol):
 class SimulatedNode(SimulatedSupervisor):
     """One node of a simulated cluster. It runs by itself after `boot`."""
 
-    environment: Surroundings
-    ahead_s = 0  # how many seconds its wall clock is ahead of the others
+    environment: NodeEnvironment
+    clock_ahead_s = 0  # how many seconds its wall clock is ahead of the others
     scheduler_run_count = 0  # how often its manager has run the scheduler
     kills_orphans = True  # whether a new manager kills the agents of the previous one
     before_start: Callable[[], None] | None = (
         None  # called once, after the manager has decided on a start and before it acts
     )
-    _wall_reported = 0  # the wall clock time that was last passed to the manager
-    _first_arbiters: tuple[Arbiter, ...] = ()  # the arbiters in the settings with which the manager started
+    _last_reported_wall_time = 0  # the wall clock time that was last passed to the manager
+    _startup_arbiters: tuple[Arbiter, ...] = ()  # the arbiters in the settings with which the manager started
 
-    def __init__(self, machine: SimulatedMachine, environment: Surroundings, manager: ManagerConfiguration) -> None:
+    def __init__(self, machine: SimulatedMachine, environment: NodeEnvironment, manager: ManagerConfiguration) -> None:
         super().__init__(machine, environment, manager)
         self.make_manager: Callable[[ManagerConfiguration], Manager] = Manager
         self.runner = environment.runner_for(self)
-        self._incarnations = 0
+        self._incarnation_count = 0
         # holds back the engine's events while the nodes wait for each other after an engine switch
-        self._meeting = EngineChangeBarrier()
+        self._engine_switch_barrier = EngineChangeBarrier()
         self.feeder = SimulatedFeeder(environment.world, self, manager.watchdog_ms)
         self.reset_ns = REBOOT_NS  # the time from a reset by the feeder or the watchdog to the next boot
 
     @property
-    def wall(self) -> int:
+    def wall_time(self) -> int:
         """The node's wall clock time, in seconds since 1970."""
-        return WALL_EPOCH + self.ahead_s + self.environment.world.now // SECOND
+        return WALL_EPOCH + self.clock_ahead_s + self.environment.world.now // SECOND
 
     def report_refused(self, peer: NodeId) -> None:
         """Notify the manager that a peer's kernel refuses the heartbeats."""
@@ -128,12 +128,17 @@ class SimulatedNode(SimulatedSupervisor):
             and may_be_armed(self.manager.state.cib, self.name)
         ):
             request = f"unarmed-{self.name}-{self.environment.world.now}"
-            self.ask(NO_CLIENT, protocol.AttributeSet(serial=0, request=request, name=UNARMED, value="1", wait=False))
+            self.ask(
+                NO_CLIENT,
+                protocol.AttributeSet(
+                    serial=0, request=request, name=WATCHDOG_UNARMED_ATTRIBUTE, value="1", wait=False
+                ),
+            )
 
     def pause(self, duration: int, *, with_watchdog: bool, with_clock: bool = False) -> None:
         """Suspend all cluster software. In a paused virtual machine the watchdog stops too, and often the clock."""
         machine = self.machine
-        assert not self.is_paused and not (with_clock and self.runs_engine == "corosync")
+        assert not self.is_paused and not (with_clock and self.engine_name == "corosync")
         machine.paused_until = self.environment.world.now + duration
         if with_clock:
             machine.clock_lag += duration
@@ -143,85 +148,85 @@ class SimulatedNode(SimulatedSupervisor):
 
     def _start_manager(self, boot: int) -> None:
         machine = self.machine
-        if not machine.is_on or machine.boot != boot or self.manager_process.alive or self.departed:
+        if not machine.is_on or machine.boot_count != boot or self.manager_process.is_alive or self.has_departed:
             return
         if self.kills_orphans:
             self.runner.kill_orphans()
         if self.is_removed:
             return
-        self._incarnations += 1
+        self._incarnation_count += 1
         process = self.manager_process
-        process.run += 1
-        process.alive = True
+        process.run_id += 1
+        process.is_alive = True
         process.started_at = self.environment.world.now
-        self._manager_incarnation = machine.boot * 1000 + self._incarnations
+        self._manager_incarnation = machine.boot_count * 1000 + self._incarnation_count
         disk = machine.disk
         self.manager = self.make_manager(self._startup_configuration(disk))
-        self._first_arbiters = self.manager_configuration.arbiters
-        self._meeting = EngineChangeBarrier()
-        self._wall_reported = 0
+        self._startup_arbiters = self.manager_configuration.arbiters
+        self._engine_switch_barrier = EngineChangeBarrier()
+        self._last_reported_wall_time = 0
         stored = ev.StoredState(
-            promised=disk.promised,
+            promised_epoch=disk.promised_epoch,
             position=max(disk.position, Position(disk.lineage, 0)),
             cib=disk.cib,
             journal=tuple(disk.journal),
-            base=disk.position,
-            dirty=disk.dirty,
-            forked=disk.forked,
-            promises=disk.promises,
+            cib_position=disk.position,
+            is_dirty=disk.is_dirty,
+            fork_name=disk.fork_name,
+            self_fence_promises=disk.self_fencing_promises,
         )
         self.feeder.on_manager_started()
         self.deliver(
-            ev.Started(
+            ev.ManagerStarted(
                 boot_id=machine.boot_id,
                 incarnation=self._manager_incarnation,
                 stored=stored,
-                wall=self.wall,
-                facts=machine.facts,
+                wall_time=self.wall_time,
+                facts=machine.manager_run_state,
                 alert_records=tuple(machine.disk.alerts),
             )
         )
 
     def on_engine_event(self, event: group.EngineEvent) -> None:
         """Pass an event from the engine to the manager."""
-        for released_event in self._meeting.on_event(event, self.environment.world.now):
+        for released_event in self._engine_switch_barrier.on_event(event, self.environment.world.now):
             self.deliver(ev.FromEngine(event=released_event))
 
-    def _begin_meeting(self, until: int) -> None:
+    def _begin_engine_switch_wait(self, deadline: int) -> None:
         """After an engine switch, start waiting for all nodes to appear on the new engine. The wait ends at the
         deadline.
         """
-        meeting, world = self._meeting, self.environment.world
-        meeting.begin([node for _, node, _ in self.manager_configuration.nodes], until)
+        barrier, world = self._engine_switch_barrier, self.environment.world
+        barrier.begin([node for _, node, _ in self.manager_configuration.nodes], deadline)
 
         def on_deadline() -> None:
-            if meeting is self._meeting and meeting.until and world.now >= meeting.until:
-                for event in meeting.finish():
+            if barrier is self._engine_switch_barrier and barrier.deadline and world.now >= barrier.deadline:
+                for event in barrier.finish():
                     self.deliver(ev.FromEngine(event=event))
 
-        world.after(max(0, until - world.now), on_deadline)
+        world.after(max(0, deadline - world.now), on_deadline)
 
     def deliver(self, event: ev.Outer) -> None:
         """Pass an event to the manager, and execute its effects."""
 
-        def run() -> None:
+        def handle_event() -> None:
             manager = self.manager
             if manager is None:
                 return
             now = self.now
-            wall = self.wall
-            if wall != self._wall_reported:
-                self._wall_reported = wall
-                self._execute_effects(manager.handle(ev.WallClock(wall=wall), now))
+            wall = self.wall_time
+            if wall != self._last_reported_wall_time:
+                self._last_reported_wall_time = wall
+                self._execute_effects(manager.handle(ev.WallClock(wall_time=wall), now))
             effects = manager.handle(event, now)
-            if self.before_start is not None and any(map(is_start, effects)):
+            if self.before_start is not None and any(map(is_promise_covered_start, effects)):
                 before_start, self.before_start = self.before_start, None
                 before_start()
                 self._run_in_process(self.manager_process, lambda: self._execute_effects(effects))
             elif effects:
                 self._execute_effects(effects)
 
-        self._run_in_process(self.manager_process, run)
+        self._run_in_process(self.manager_process, handle_event)
 
     def ask(self, client: int, request: protocol.Request) -> None:
         self.deliver(ev.Asked(client=client, uid=0, user="root", request=request))
@@ -231,18 +236,18 @@ class SimulatedNode(SimulatedSupervisor):
 
     def poll_settings_file(self) -> None:
         """Read quorate.toml, as the manager's driver does every few seconds (`host/manager/settings_follower`)."""
-        if self.manager_configuration.file is not None:
-            self.deliver(ev.FileRead(file=self.manager_configuration.file))
+        if self.manager_configuration.file_settings is not None:
+            self.deliver(ev.SettingsFileChanged(file_settings=self.manager_configuration.file_settings))
 
     def deliver_later(self, delay: int, event: ev.Event) -> None:
         """Pass an event to the manager after a delay, unless the manager has restarted by then."""
-        run = self.manager_process.run
-        self.environment.world.after(delay, lambda: self.deliver(event) if self.manager_process.run == run else None)
+        run = self.manager_process.run_id
+        self.environment.world.after(delay, lambda: self.deliver(event) if self.manager_process.run_id == run else None)
 
     def _execute_effects(self, effects: list[fx.Effect]) -> None:
         for effect in effects:
             self.environment.observe(self.name, effect)
-            if not self.manager_process.alive:
+            if not self.manager_process.is_alive:
                 return
             self._execute_effect(effect)
 
@@ -252,37 +257,39 @@ class SimulatedNode(SimulatedSupervisor):
         match effect:
             case fx.SetTimer():
                 process.timers[effect.name] = effect.at
-                run = process.run
+                run = process.run_id
                 world.after(max(0, effect.at - self.now), lambda: self._on_manager_timer(effect.name, effect.at, run))
             case fx.CancelTimer():
                 process.timers.pop(effect.name, None)
             case fx.ToEngine():
                 request = effect.request
-                run = self.engine_process.run
+                run = self.engine_process.run_id
                 world.after(
                     50_000,
                     lambda: (
                         self._send_to_engine(engine_ev.ManagerRequest(request=request))
-                        if self.engine_process.run == run
+                        if self.engine_process.run_id == run
                         else None
                     ),
                 )
-            case fx.SaveState() | fx.SavePromise() | fx.SavePromiseTable() | fx.AppendJournal():
+            case fx.SaveState() | fx.SavePromisedEpoch() | fx.SaveSelfFencePromises() | fx.AppendJournal():
                 self._save(effect)
             case fx.SaveFork():
                 self.machine.disk.forks[effect.name] = effect.cib.serialize()
             case fx.SaveSettings():
-                self._store_settings(effect.agreed)
+                self._store_settings(effect.agreed_settings)
                 self.manager_configuration = msgspec.structs.replace(
                     self.manager_configuration, obsolete_edit=effect.obsolete_edit
                 )
             case fx.SwitchEngine():
-                run, self._requested_switch = process.run, effect
+                run, self._requested_switch = process.run_id, effect
                 self.machine.disk.switching_engines = effect.engine_change
-                self._begin_meeting(effect.meet_by)
+                self._begin_engine_switch_wait(effect.rejoin_deadline)
                 world.after(max(0, effect.at - world.now), lambda: self._switch_engine(effect, run))
-            case fx.SaveFacts():
-                self.machine.facts = self.machine.facts if self.machine.is_run_full else effect.data
+            case fx.SaveRestartFacts():
+                self.machine.manager_run_state = (
+                    self.machine.manager_run_state if self.machine.is_run_dir_full else effect.data
+                )
             case fx.SetFeederTerms():
                 self.feeder.set_terms(effect.terms)
             case fx.RunAgent() if (refusal := self.feeder.refusal_event(effect)) is not None:
@@ -297,14 +304,14 @@ class SimulatedNode(SimulatedSupervisor):
                 xml = self.environment.agents.metadata(effect.agent)
                 self.deliver_later(5 * MILLISECOND, ev.MetadataLoaded(agent=effect.agent, xml=xml))
             case fx.JournalAlert():
-                if effect.replaces:
+                if effect.replaces_journal:
                     self.machine.disk.alerts.clear()
                 self.machine.disk.alerts.append(effect.record)
             case fx.RunAlert():
                 self.deliver_later(20 * MILLISECOND, ev.AlertExited(key=effect.key, rc=0))
             case fx.RunScheduler():
                 self._run_scheduler(effect)
-            case fx.Answer():
+            case fx.AnswerClient():
                 self.environment.on_answer(effect.answer)
             case fx.AskArbiter():
                 self._ask_arbiter(effect)
@@ -312,7 +319,7 @@ class SimulatedNode(SimulatedSupervisor):
                 self._stop_node(effect)
             case fx.CallRemote() | fx.ToRemote() | fx.HangUp():
                 self.environment.execute_remote_effect(self, effect)
-            case fx.Report() | fx.Log():
+            case fx.Report() | fx.SubmitEntry():
                 pass
 
     def _startup_configuration(self, disk: SimulatedDisk) -> ManagerConfiguration:
@@ -320,25 +327,27 @@ class SimulatedNode(SimulatedSupervisor):
         configuration = self.manager_configuration
         is_written = (
             disk.settings is not None
-            and configuration.file is not None
-            and configuration.file.is_equivalent(disk.settings)
+            and configuration.file_settings is not None
+            and configuration.file_settings.is_equivalent(disk.settings)
         )
-        return msgspec.structs.replace(configuration, is_file_written=is_written, engine_change=disk.switching_engines)
+        return msgspec.structs.replace(
+            configuration, is_file_generated=is_written, engine_change=disk.switching_engines
+        )
 
-    def _store_settings(self, agreed: Agreed) -> None:
+    def _store_settings(self, agreed: AgreedSettings) -> None:
         """Store the cluster-wide settings for the next start. Update the settings file too, unless it has been edited."""
         configuration, previous_settings = self.manager_configuration, self.machine.disk.settings
         self.machine.disk.settings = agreed
-        if configuration.file is not None and (
-            previous_settings is None or configuration.file.is_equivalent(previous_settings)
+        if configuration.file_settings is not None and (
+            previous_settings is None or configuration.file_settings.is_equivalent(previous_settings)
         ):
             self.manager_configuration = msgspec.structs.replace(
-                configuration.with_agreed(agreed), file=agreed.without_bookkeeping
+                configuration.with_agreed(agreed), file_settings=agreed.without_change_state
             )
 
     def _on_manager_timer(self, name: str, at: int, run: int) -> None:
         process = self.manager_process
-        if process.run != run or process.timers.get(name) != at:
+        if process.run_id != run or process.timers.get(name) != at:
             return
         if process.stopped_until > self.environment.world.now:
             process.backlog.append(lambda: self._on_manager_timer(name, at, run))
@@ -350,23 +359,25 @@ class SimulatedNode(SimulatedSupervisor):
         self.deliver(ev.TimerFired(name=name))
 
     def _ask_arbiter(self, effect: fx.AskArbiter) -> None:
-        run = self.manager_process.run
+        run = self.manager_process.run_id
 
         def on_answer(answer: ArbiterAnswer) -> None:
-            if self.manager_process.run == run:
+            if self.manager_process.run_id == run:
                 self.deliver(ev.ArbiterAnswered(answer=answer))
 
         question = effect.question
         # `party` is the configuration of the arbiter to ask.
-        party = question.party or next(arbiter for arbiter in self._first_arbiters if arbiter.name == question.arbiter)
+        party = question.party or next(
+            arbiter for arbiter in self._startup_arbiters if arbiter.name == question.arbiter
+        )
         self.environment.ask_arbiter(self.name, msgspec.structs.replace(question, party=party), on_answer)
 
     def _stop_node(self, effect: fx.StopNode) -> None:
-        if effect.how == "exit":
+        if effect.mode == "exit":
             self.kill_manager()
-        elif effect.how == "left":
-            self.departed = True
-            self.feeder.terminate(disarms=effect.is_emptied)  # `is_emptied`: no service runs here any more.
+        elif effect.mode == "left":
+            self.has_departed = True
+            self.feeder.terminate(disarms=effect.is_drained)  # `is_emptied`: no service runs here any more.
             self.machine.has_seen_all_nodes = False
             self._terminate_process(self.manager_process)
             self.manager = None
@@ -375,7 +386,7 @@ class SimulatedNode(SimulatedSupervisor):
         else:
             self.environment.notify(lambda observer: observer.on_self_shutdown(self.name, effect.cause))
             self.power_off()
-            if effect.how == "reboot":
+            if effect.mode == "reboot":
                 self.environment.world.after(REBOOT_NS, self.boot)
 
     def _save(self, effect: DiskWrite) -> None:
@@ -384,42 +395,45 @@ class SimulatedNode(SimulatedSupervisor):
         Writes complete in the order of their requests, because one thread performs them.
         """
         data = effect.document() if isinstance(effect, fx.SaveState) else b""
-        run, boot = self.manager_process.run, self.machine.boot
+        run, boot = self.manager_process.run_id, self.machine.boot_count
         world, disk = self.environment.world, self.machine.disk
-        disk.busy_until = max(disk.busy_until, world.now + self.environment.between(*disk.delay_ns))
+        disk.busy_until = max(disk.busy_until, world.now + self.environment.random_between(*disk.delay_range_ns))
         world.after(disk.busy_until - world.now, lambda: self._complete_write(effect, data, run, boot))
 
     def _complete_write(self, effect: DiskWrite, data: bytes, run: int, boot: int) -> None:
         machine = self.machine
-        if not machine.is_on or machine.boot != boot:
+        if not machine.is_on or machine.boot_count != boot:
             return
-        has_exited = self.manager_process.run != run or not self.manager_process.alive
-        if has_exited and not self.departed:
+        has_exited = self.manager_process.run_id != run or not self.manager_process.is_alive
+        if has_exited and not self.has_departed:
             return  # only a manager that leaves cleanly completes its last writes
         disk = machine.disk
         if disk.is_full:
-            self.deliver(ev.Saved(key=effect.key, error="no space left on device"))
+            self.deliver(ev.SaveFinished(key=effect.key, error="no space left on device"))
             return
         match effect:
             case fx.SaveState():
-                disk.promised, disk.position, disk.cib = effect.promised, effect.position, data
+                disk.promised_epoch, disk.position, disk.cib = effect.promised_epoch, effect.position, data
                 disk.journal = [record for record in disk.journal if record[0] > effect.position]
-            case fx.SavePromise():
-                disk.promised = max(disk.promised, effect.promised)
+            case fx.SavePromisedEpoch():
+                disk.promised_epoch = max(disk.promised_epoch, effect.promised_epoch)
                 disk.lineage = max(disk.lineage, effect.lineage)
-                disk.dirty, disk.forked = effect.dirty, effect.forked
-            case fx.SavePromiseTable():
-                disk.promises = effect.data
+                disk.is_dirty, disk.fork_name = effect.is_dirty, effect.fork_name
+            case fx.SaveSelfFencePromises():
+                disk.self_fencing_promises = effect.data
                 self.environment.notify(lambda observer: observer.on_promises_stored(self.name))
             case fx.AppendJournal():
                 disk.journal.extend(effect.records)
-        self.deliver(ev.Saved(key=effect.key, shortage="no space left on device" if disk.needs_reserve else ""))
+        self.deliver(
+            ev.SaveFinished(key=effect.key, disk_space_warning="no space left on device" if disk.needs_reserve else "")
+        )
 
     def _run_scheduler(self, effect: fx.RunScheduler) -> None:
         self.scheduler_run_count += 1
-        graph = scheduler.schedule(self._scheduler_input(effect), self.wall).graph
+        graph = scheduler.schedule(self._scheduler_input(effect), self.wall_time).graph
         self.deliver_later(
-            self.environment.between(5 * MILLISECOND, 60 * MILLISECOND), ev.Scheduled(key=effect.key, graph=graph)
+            self.environment.random_between(5 * MILLISECOND, 60 * MILLISECOND),
+            ev.SchedulerFinished(key=effect.key, graph=graph),
         )
 
     def _scheduler_input(self, effect: fx.RunScheduler) -> etree._Element:
@@ -427,13 +441,13 @@ class SimulatedNode(SimulatedSupervisor):
         return etree.fromstring(effect.cib.serialize())
 
     def _run_fence_agent(self, effect: fx.RunFenceAgent) -> None:
-        run = self.manager_process.run
+        run = self.manager_process.run_id
 
         def on_exit(rc: int) -> None:
-            if self.manager_process.run == run:
+            if self.manager_process.run_id == run:
                 timed_out, output = (
                     rc == 124,  # the exit code of a timeout
-                    self.environment.list_output(effect.device) if effect.action == "list" else "",
+                    self.environment.fence_list_output(effect.device) if effect.action == "list" else "",
                 )
                 self.deliver(
                     ev.AgentExited(
@@ -441,7 +455,7 @@ class SimulatedNode(SimulatedSupervisor):
                         rc=1 if timed_out else rc,
                         timed_out=timed_out,
                         output=output,
-                        started_at=self.wall,
+                        started_at=self.wall_time,
                     )
                 )
 

@@ -46,10 +46,10 @@ class Observer:
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         """Called when a fence device receives a request for a node."""
 
-    def on_fence_executed(self, by: str, target: str) -> None:
+    def on_fence_executed(self, fencer: str, target: str) -> None:
         """Called when a fence device executes its request, or pretends to."""
 
-    def on_fence_power_off(self, by: str, target: str, requested_at: int) -> None:
+    def on_fence_power_off(self, requester: str, target: str, requested_at: int) -> None:
         """Called when a fence device really powers a node off. `requested_at` is the time of the request."""
 
     def on_power_lost(self, node: str) -> None:
@@ -67,14 +67,14 @@ class Observer:
     def on_promises_stored(self, node: str) -> None:
         """Called when a node's table of self-fencing promises has reached its disk."""
 
-    def on_granted(self, arbiter: Arbiter, holder: str) -> None:
+    def on_arbiter_granted(self, arbiter: Arbiter, holder: str) -> None:
         """Called when an arbiter (an external tie-breaker) has given its vote to another node."""
 
     def on_fault(self, nodes: Collection[str]) -> None:
         """Called at the start and the end of a fault for which these nodes may be fenced."""
 
 
-class Trace(Observer):
+class TraceObserver(Observer):
     """Writes reports, agent actions and failures to the trace of the world."""
 
     def __init__(self, world: World) -> None:

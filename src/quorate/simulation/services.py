@@ -19,7 +19,7 @@ from .ground_truth import RunningService
 
 OCF_OK, OCF_ERROR, OCF_UNSUPPORTED, OCF_UNCONFIGURED, OCF_NOT_RUNNING, OCF_PROMOTED = 0, 1, 3, 6, 7, 8
 PROMOTED_SCORE, REPLICA_SCORE = "10", "5"
-METADATA_FENCE = b"""<resource-agent name="fence_sim"><parameters><parameter name="port" required="0"><content type="string"/>
+FENCE_AGENT_METADATA = b"""<resource-agent name="fence_sim"><parameters><parameter name="port" required="0"><content type="string"/>
 </parameter></parameters><actions><action name="on" automatic="0"/><action name="off"/><action name="reboot"/><action name="status"/>
 <action name="list"/><action name="monitor"/><action name="metadata"/></actions></resource-agent>"""
 
@@ -33,12 +33,12 @@ class AgentKind(msgspec.Struct, frozen=True, kw_only=True):
     """The capabilities of one type of simulated agent."""
 
     # The action that changes parameters without a restart: "" (none), "reload" (OCF 1.0) or "reload-agent" (1.1).
-    reload: str = ""
+    reload_action: str = ""
     required_parameter: str = ""  # a required parameter; without it every action returns "not configured"
     is_promotable: bool = False
-    migrates: bool = False
+    can_migrate: bool = False
     duration_ms: dict[str, int] = {}  # the longest duration of each action
-    always_fails: frozenset[str] = frozenset()  # actions that never succeed
+    always_failing_actions: frozenset[str] = frozenset()  # actions that never succeed
     is_flaky: bool = False  # the service dies as soon as it has started
     # Whether each monitor sets a transient node attribute: "same" always writes the same value, and "new" a different
     # one each time.
@@ -47,42 +47,42 @@ class AgentKind(msgspec.Struct, frozen=True, kw_only=True):
     def metadata(self, name: str) -> bytes:
         actions = ["start", "stop", "monitor", "validate-all", "meta-data"]
         actions += ["promote", "demote", "notify"] if self.is_promotable else []
-        actions += ["migrate_to", "migrate_from"] if self.migrates else []
-        actions += [self.reload] if self.reload else []
-        flags = ' reloadable="1" unique="0"' if self.reload == "reload-agent" else ' unique="0"'
+        actions += ["migrate_to", "migrate_from"] if self.can_migrate else []
+        actions += [self.reload_action] if self.reload_action else []
+        flags = ' reloadable="1" unique="0"' if self.reload_action == "reload-agent" else ' unique="0"'
         parameters = "".join(
             f'<parameter name="{parameter}"{flags}><content type="string"/></parameter>'
             for parameter in ("ip", "setting")
         )
         actions_xml = "".join(f'<action name="{action}" timeout="20s"/>' for action in actions)
-        version = "1.1" if self.reload == "reload-agent" else "1.0"
+        version = "1.1" if self.reload_action == "reload-agent" else "1.0"
         return (
             f'<resource-agent name="{name}"><version>{version}</version><parameters>{parameters}</parameters>'
             f"<actions>{actions_xml}</actions></resource-agent>"
         ).encode()
 
 
-KINDS: dict[str, AgentKind] = {
+AGENT_KINDS: dict[str, AgentKind] = {
     "Service": AgentKind(),
     "Address": AgentKind(required_parameter="ip"),
-    "Reloads": AgentKind(reload="reload-agent"),
-    "ReloadsOld": AgentKind(reload="reload"),
+    "Reloads": AgentKind(reload_action="reload-agent"),
+    "ReloadsOld": AgentKind(reload_action="reload"),
     "Database": AgentKind(is_promotable=True, duration_ms={"promote": 4_000, "demote": 1_500}),
-    "Guest": AgentKind(migrates=True, duration_ms={"migrate_to": 3_000}),
+    "Guest": AgentKind(can_migrate=True, duration_ms={"migrate_to": 3_000}),
     "Slow": AgentKind(duration_ms={"start": 45_000, "stop": 2_000}),
     "Heavy": AgentKind(duration_ms={"start": 3_000, "stop": 7_000}),
     "Flaky": AgentKind(is_flaky=True),
-    "Broken": AgentKind(always_fails=frozenset({"start"})),
+    "Broken": AgentKind(always_failing_actions=frozenset({"start"})),
     "Writer": AgentKind(attribute_writes="same"),
     "Counter": AgentKind(attribute_writes="new"),
     "remote": AgentKind(
-        always_fails=frozenset({"start", "stop", "monitor"})
+        always_failing_actions=frozenset({"start", "stop", "monitor"})
     ),  # the stock agent, which is not meant to be called
 }
 
 
-def kind_of(agent: str) -> AgentKind:
-    return KINDS.get(agent, KINDS["Service"])
+def agent_kind_of(agent: str) -> AgentKind:
+    return AGENT_KINDS.get(agent, AGENT_KINDS["Service"])
 
 
 class SimulatedResult(msgspec.Struct, frozen=True):
@@ -98,12 +98,12 @@ class AgentFaults(msgspec.Struct):
 
     fail_probability: float = 0.0
     hang_probability: float = 0.0
-    long_starts: bool = False  # a start takes seconds, as for a database
+    has_slow_starts: bool = False  # a start takes seconds, as for a database
     stop_ns: int = 0  # the duration of each stop; 0: a short random time
 
 
 class SimulatedAgents:
-    """The resource agents of a cluster. `outcome` decides how an action will end, and `SimulatedRunner` executes it."""
+    """The resource agents of a cluster. `outcome` decides how an action will end, and `SimulatedAgentRunner` executes it."""
 
     def __init__(self, random_between: Callable[[int, int], int]) -> None:
         self._random_between = random_between
@@ -115,12 +115,12 @@ class SimulatedAgents:
 
     def kind(self, resource: str, agent: str) -> AgentKind:
         """Return the capabilities of this resource's agent. `agent` is the type without class and provider."""
-        return kind_of(agent)
+        return agent_kind_of(agent)
 
     def metadata(self, agent: str) -> bytes:
         """Return the metadata of an agent that is named as class[:provider]:type."""
-        kind = agent.rpartition(":")[2]
-        return METADATA_FENCE if agent.startswith("stonith") else kind_of(kind).metadata(kind)
+        agent_type = agent.rpartition(":")[2]
+        return FENCE_AGENT_METADATA if agent.startswith("stonith") else agent_kind_of(agent_type).metadata(agent_type)
 
     def is_made_to_fail(self, node: str, effect: fx.RunAgent) -> bool:
         action = (node, effect.resource, effect.operation)
@@ -145,7 +145,7 @@ class SimulatedAgents:
             return SimulatedResult(OCF_ERROR, (effect.timeout_ms + 1_000) * MILLISECOND)
         if self.is_made_to_fail(node, effect):
             return SimulatedResult(OCF_ERROR, duration_ns)
-        if operation in kind.always_fails:
+        if operation in kind.always_failing_actions:
             return SimulatedResult(OCF_ERROR, duration_ns)
         match operation:
             case "start":
@@ -159,9 +159,11 @@ class SimulatedAgents:
                 return SimulatedResult(OCF_OK if service is not None else OCF_NOT_RUNNING, duration_ns)
             case "notify":
                 return SimulatedResult(OCF_OK, duration_ns)
-            case "reload" | "reload-agent" if kind.reload:  # the runner knows which of the two names the agent uses
+            case "reload" | "reload-agent" if (
+                kind.reload_action
+            ):  # the runner knows which of the two names the agent uses
                 return SimulatedResult(OCF_OK if service is not None else OCF_NOT_RUNNING, duration_ns)
-            case "migrate_to" | "migrate_from" if kind.migrates:
+            case "migrate_to" | "migrate_from" if kind.can_migrate:
                 return SimulatedResult(OCF_OK if service is not None else OCF_ERROR, duration_ns)
         return SimulatedResult(OCF_UNSUPPORTED, 20 * MILLISECOND)
 

@@ -17,7 +17,7 @@ from .world import Violation
 
 POLL_NS = 500 * MILLISECOND
 TOKEN_TIMEOUTS_MAX = 2
-SLACK_NS = SECOND  # time to agree on the next view and to write to the disks
+STALL_MARGIN_NS = SECOND  # time to agree on the next view and to write to the disks
 
 
 class _Progress(msgspec.Struct):
@@ -28,15 +28,15 @@ class _Progress(msgspec.Struct):
 
 
 class StallChecker:
-    """The stall checker. `watch` starts it."""
+    """The stall checker. `start_polling` starts it."""
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
         self._progress: dict[str, _Progress] = {}
 
-    def watch(self) -> None:
+    def start_polling(self) -> None:
         self._check()
-        self._cluster.world.after(POLL_NS, self.watch)
+        self._cluster.world.after(POLL_NS, self.start_polling)
 
     def _check(self) -> None:
         cluster, now = self._cluster, self._cluster.world.now
@@ -44,7 +44,7 @@ class StallChecker:
         if _is_any_stopped(cluster, now) or views.is_congested:
             self._progress.clear()
             return
-        limit = TOKEN_TIMEOUTS_MAX * views.token_ns + SLACK_NS
+        max_stall_ns = TOKEN_TIMEOUTS_MAX * views.token_ns + STALL_MARGIN_NS
         for name, node in cluster.nodes.items():
             replication = node.manager.replication if node.manager is not None else None
             position, has_more = views.progress(node.machine.id)
@@ -52,16 +52,16 @@ class StallChecker:
                 self._progress.pop(name, None)
                 continue
             snapshot = (
-                node.manager_process.run,
+                node.manager_process.run_id,
                 replication.view.id,
                 replication.phase,
-                replication.committed,
+                replication.committed_index,
                 position,
             )
             progress = self._progress.get(name)
             if progress is None or progress.snapshot != snapshot:
                 self._progress[name] = _Progress(snapshot, now)
-            elif now - progress.since > limit:
+            elif now - progress.since > max_stall_ns:
                 members, seconds = " ".join(map(str, replication.view.members)), (now - progress.since) / SECOND
                 raise Violation(
                     "stands-still", f"{name} is in a view with {members}, and for {seconds:.1f} s nothing gets through"

@@ -18,14 +18,14 @@ from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 
 from .agent_runner import AgentCluster
-from .ground_truth import MANAGER_FAILURES_MAX, START_NS, SimulatedMachine, SimulatedProcess
+from .ground_truth import MANAGER_FAILURES_MAX, PROCESS_START_NS, SimulatedMachine, SimulatedProcess
 
 # the `manager_stall_ms` setting: a manager that is silent for this long counts as hung
-STALL_NS = 10 * SECOND
-NEXT_ENGINE_NS = 50 * MILLISECOND  # the time until a waiting replacement engine has taken over
+MANAGER_STALL_NS = 10 * SECOND
+ENGINE_HANDOVER_NS = 50 * MILLISECOND  # the time until a waiting replacement engine has taken over
 
 
-class SupervisorSurroundings(AgentCluster, Protocol):
+class SupervisorEnvironment(AgentCluster, Protocol):
     """The interface that the processes of a node need from their cluster."""
 
     def refuse_heartbeats(self, node: str) -> None: ...
@@ -41,7 +41,7 @@ class SimulatedSupervisor:
     _stalled_run = 0  # the manager run that the engine considers absent because its liveness timestamp is stale
 
     def __init__(
-        self, machine: SimulatedMachine, environment: SupervisorSurroundings, manager: ManagerConfiguration
+        self, machine: SimulatedMachine, environment: SupervisorEnvironment, manager: ManagerConfiguration
     ) -> None:
         self.machine = machine
         self.environment = environment  # the simulated cluster, as far as the node needs it
@@ -49,12 +49,12 @@ class SimulatedSupervisor:
         self.manager: Manager | None = None
         self.engine_process = SimulatedProcess()
         self.manager_process = SimulatedProcess()
-        self.departed = False  # the cluster software has left the cluster and exited
-        self.gave_up = False  # the supervisor has given up on a manager that keeps failing
-        self.runs_engine = manager.engine  # the name of the engine that runs now
+        self.has_departed = False  # the cluster software has left the cluster and exited
+        self.has_given_up = False  # the supervisor has given up on a manager that keeps failing
+        self.engine_name = manager.engine  # the name of the engine that runs now
         self._requested_switch: fx.SwitchEngine | None = None
         self.missing_engines: set[str] = set()  # engines that cannot start here
-        self.slow_engines: dict[str, int] = {}  # by engine name; they apply during an engine switch
+        self.engine_start_delays_ns: dict[str, int] = {}  # by engine name; they apply during an engine switch
         self._engine_ready_at = 0
 
     @property
@@ -83,7 +83,7 @@ class SimulatedSupervisor:
     @property
     def accepts_heartbeats(self) -> bool:
         """Whether a process, even a suspended one, holds the heartbeat port. Otherwise the kernel refuses heartbeats."""
-        return self.engine_process.alive
+        return self.engine_process.is_alive
 
     def boot(self) -> None:
         if self.machine.is_on or self.is_unplugged:
@@ -93,7 +93,7 @@ class SimulatedSupervisor:
 
     def start_software(self) -> None:
         """Restart the cluster processes on a machine that has stayed on. Its services may still be running."""
-        if self.machine.is_on and (self.departed or self.gave_up) and not self.is_removed:
+        if self.machine.is_on and (self.has_departed or self.has_given_up) and not self.is_removed:
             for process in self.processes.values():
                 process.forget_failures()
             self._start_software()
@@ -104,18 +104,18 @@ class SimulatedSupervisor:
 
         Then none of its processes starts (`host/kept_settings`).
         """
-        agreed = self.machine.disk.settings
-        return agreed is not None and agreed.name_of(self.machine.id) is None
+        agreed_settings = self.machine.disk.settings
+        return agreed_settings is not None and agreed_settings.name_of(self.machine.id) is None
 
     def _start_software(self) -> None:
-        self.departed = self.is_removed
-        self.gave_up = False
-        if self.departed:
+        self.has_departed = self.is_removed
+        self.has_given_up = False
+        if self.has_departed:
             return
-        self.runs_engine = self._agreed_engine
+        self.engine_name = self._agreed_engine
         self._start_engine()
-        boot = self.machine.boot
-        self.environment.world.after(START_NS, lambda: self._start_manager(boot))
+        boot = self.machine.boot_count
+        self.environment.world.after(PROCESS_START_NS, lambda: self._start_manager(boot))
 
     def power_off(self) -> None:
         was_on = self.machine.is_on
@@ -135,7 +135,7 @@ class SimulatedSupervisor:
 
         Services keep running. Agents become orphans until the next manager kills them.
         """
-        if not self.manager_process.alive or self.is_paused:
+        if not self.manager_process.is_alive or self.is_paused:
             return
         self._terminate_process(self.manager_process)
         self.manager = None
@@ -144,72 +144,74 @@ class SimulatedSupervisor:
         if len(self.manager_process.failure_times) > MANAGER_FAILURES_MAX:
             self._give_up()
             return
-        boot = self.machine.boot
+        boot = self.machine.boot_count
         self.environment.world.after(delay, lambda: self._start_manager(boot))
-        if self.runs_engine != self._agreed_engine:
+        if self.engine_name != self._agreed_engine:
             self._change_engine(self._agreed_engine)
 
     @property
     def _agreed_engine(self) -> str:
         """The engine that this node's files name."""
-        agreed = self.machine.disk.settings
-        return agreed.engine if agreed is not None else self.manager_configuration.engine
+        agreed_settings = self.machine.disk.settings
+        return agreed_settings.engine if agreed_settings is not None else self.manager_configuration.engine
 
     def _give_up(self) -> None:
         """Stop the engine and the supervisor. Services keep running, so the other nodes must fence this one."""
-        self.gave_up = True
+        self.has_given_up = True
         self._send_to_engine(engine_ev.StopRequested(cause="the manager fails again and again"))
         self._terminate_process(self.engine_process)
         self._terminate_feeder(disarms=False)
         self.environment.refuse_heartbeats(self.name)
 
     def kill_engine(self) -> None:
-        if not self.engine_process.alive or self.is_paused:
+        if not self.engine_process.is_alive or self.is_paused:
             return
         self._terminate_process(self.engine_process)
         self.environment.refuse_heartbeats(self.name)
-        self.on_engine_event(group.EngineGone(cause="killed"))
-        boot = self.machine.boot
+        self.on_engine_event(group.EngineDied(cause="killed"))
+        boot = self.machine.boot_count
         delay = self.engine_process.record_failure(self.environment.world.now)
         self.environment.world.after(delay, lambda: self._restart_engine(boot))
 
     def replace_engine(self) -> None:
         """Replace the engine as `quorate reload` does. The new engine is ready when the old one leaves."""
-        if not self.engine_process.alive:
+        if not self.engine_process.is_alive:
             return
         self._send_to_engine(engine_ev.StopRequested(cause="replaced"))
         self._terminate_process(self.engine_process)
-        self.deliver(ev.FromEngine(event=group.EngineGone(cause="replaced")))
-        boot = self.machine.boot
-        self.environment.world.after(NEXT_ENGINE_NS, lambda: self._restart_engine(boot))
+        self.deliver(ev.FromEngine(event=group.EngineDied(cause="replaced")))
+        boot = self.machine.boot_count
+        self.environment.world.after(ENGINE_HANDOVER_NS, lambda: self._restart_engine(boot))
 
     def replace_manager(self) -> None:
         """Replace the manager as `quorate reload` does."""
-        if not self.manager_process.alive:
+        if not self.manager_process.is_alive:
             return
         self._terminate_process(self.manager_process)
         self.manager = None
         self._send_to_engine(engine_ev.ManagerGone(cause="replaced"))
-        boot = self.machine.boot
-        self.environment.world.after(START_NS, lambda: self._start_manager(boot))
+        boot = self.machine.boot_count
+        self.environment.world.after(PROCESS_START_NS, lambda: self._start_manager(boot))
 
-    def stop_process(self, which: str, duration: int, is_killable: bool = True) -> None:
+    def stop_process(self, process_name: str, duration: int, is_killable: bool = True) -> None:
         """Send SIGSTOP to "engine", "manager" or "both", and SIGCONT after `duration`.
 
-        If only the manager is stopped, its liveness timestamp goes stale after `STALL_NS`. The supervisor then kills
+        If only the manager is stopped, its liveness timestamp goes stale after `MANAGER_STALL_NS`. The supervisor then kills
         it. If it cannot be killed, the engine reports it absent, and finds it alive again when it resumes.
         """
         until = self.environment.world.now + duration
         for name, process in self.processes.items():
-            if which in (name, "both") and process.alive:
+            if process_name in (name, "both") and process.is_alive:
                 process.stopped_until = max(process.stopped_until, until)
-                run = process.run
+                run = process.run_id
                 self.environment.world.after(duration, lambda p=process, r=run: self._wake(p, r))  # type: ignore[misc]
-                if name == "manager" and which == "manager" and duration > STALL_NS:
-                    self.environment.world.after(STALL_NS, lambda r=run: self._on_manager_stalled(r, is_killable))  # type: ignore[misc]
+                if name == "manager" and process_name == "manager" and duration > MANAGER_STALL_NS:
+                    self.environment.world.after(
+                        MANAGER_STALL_NS, lambda r=run: self._on_manager_stalled(r, is_killable)
+                    )  # type: ignore[misc]
 
     def _on_manager_stalled(self, run: int, is_killable: bool) -> None:
-        if self.manager_process.run != run or self.manager_process.stopped_until <= self.environment.world.now:
+        if self.manager_process.run_id != run or self.manager_process.stopped_until <= self.environment.world.now:
             return
         if is_killable:
             self.manager_process.stopped_until = 0
@@ -223,20 +225,20 @@ class SimulatedSupervisor:
         if process is self.manager_process:
             self._close_remote_connections()
 
-    def wake(self, process: SimulatedProcess) -> None:
+    def resume_process(self, process: SimulatedProcess) -> None:
         """Send SIGCONT early."""
-        self._wake(process, process.run)
+        self._wake(process, process.run_id)
 
     def _wake(self, process: SimulatedProcess, run: int) -> None:
-        if process.run != run or process.stopped_until > self.environment.world.now:
+        if process.run_id != run or process.stopped_until > self.environment.world.now:
             return
         process.stopped_until = 0
         if process is self.manager_process and self._stalled_run == run:
             self._stalled_run = 0
-            self._send_to_engine(engine_ev.ManagerBack())
+            self._send_to_engine(engine_ev.ManagerRevived())
         backlog, process.backlog = process.backlog, []
         for action in backlog:
-            if process.run == run:
+            if process.run_id == run:
                 action()
 
     def _switch_engine(self, request: fx.SwitchEngine, run: int) -> None:
@@ -244,26 +246,28 @@ class SimulatedSupervisor:
 
         Only the latest request counts, and a request is void once the manager that made it (`run`) has exited.
         """
-        is_requester_alive = self.manager_process.run == run and self.manager_process.alive
-        if request is self._requested_switch and is_requester_alive and self.runs_engine != request.engine:
+        is_requester_alive = self.manager_process.run_id == run and self.manager_process.is_alive
+        if request is self._requested_switch and is_requester_alive and self.engine_name != request.engine:
             self._change_engine(request.engine)
 
     def _change_engine(self, engine: str) -> None:
-        self.runs_engine = engine
-        boot, start_delay = self.machine.boot, self.slow_engines.get(engine, 0)
+        self.engine_name = engine
+        boot, start_delay = self.machine.boot_count, self.engine_start_delays_ns.get(engine, 0)
         self._engine_ready_at = self.environment.world.now + start_delay
         self.kill_engine()
         self.environment.world.after(start_delay, lambda: self._restart_engine(boot))
 
     def _restart_engine(self, boot: int) -> None:
-        is_up = self.machine.is_on and self.machine.boot == boot and not self.departed and not self.gave_up
+        is_up = (
+            self.machine.is_on and self.machine.boot_count == boot and not self.has_departed and not self.has_given_up
+        )
         if self.environment.world.now < self._engine_ready_at:
             return  # another call is scheduled for that time
-        if is_up and not self.engine_process.alive and self.runs_engine not in self.missing_engines:
+        if is_up and not self.engine_process.is_alive and self.engine_name not in self.missing_engines:
             self._start_engine()
             if self.manager is not None:
                 self._send_to_engine(
-                    engine_ev.ManagerRequest(request=group.Join(incarnation=self._manager_incarnation))
+                    engine_ev.ManagerRequest(request=group.JoinRequest(incarnation=self._manager_incarnation))
                 )
 
     def _start_manager(self, boot: int) -> None:
@@ -284,8 +288,8 @@ class SimulatedSupervisor:
     def _start_engine(self) -> None:
         """Start the engine's process. A subclass starts the engine in it."""
         process = self.engine_process
-        process.run += 1
-        process.alive = True
+        process.run_id += 1
+        process.is_alive = True
         process.started_at = self.environment.world.now
 
     def _send_to_engine(self, event: engine_ev.Event) -> None:
@@ -296,7 +300,7 @@ class SimulatedSupervisor:
 
     def _run_in_process(self, process: SimulatedProcess, action: Callable[[], None]) -> None:
         """Run `action` now, or when the process resumes, or never if the process is dead."""
-        if not process.alive:
+        if not process.is_alive:
             return
         if process.stopped_until > self.environment.world.now:
             process.backlog.append(action)
@@ -305,7 +309,7 @@ class SimulatedSupervisor:
 
     def _on_engine_timer(self, name: str, at: int, run: int) -> None:
         process = self.engine_process
-        if process.run != run or process.timers.get(name) != at:
+        if process.run_id != run or process.timers.get(name) != at:
             return
         if process.stopped_until > self.environment.world.now:
             process.backlog.append(lambda: self._on_engine_timer(name, at, run))

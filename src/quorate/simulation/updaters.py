@@ -11,11 +11,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from quorate.core.manager import Manager
-from quorate.core.update.updater import ClusterUpdateState, Task, TaskResult, UpdateJob, Updater
+from quorate.core.update.updater import ClusterUpdateState, TaskResult, UpdateJob, Updater, UpdaterTask
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
-from quorate.model.update import RESULT_ATTRIBUTE, Survey, Updates
+from quorate.model.update import RESULT_ATTRIBUTE, PackageSurvey, Updates
 
 from .cluster import SimulatedCluster
 from .node import SimulatedNode
@@ -25,28 +25,32 @@ POLL_NS = 500 * MILLISECOND
 CLIENT_ID = 3
 
 
-class TaskModel:
+class UpdateTaskModel:
     """The duration and the result of update tasks. By default every task succeeds, with one package and no reboot."""
 
-    def on_task_started(self, node: str, task: Task, job: UpdateJob) -> None:
+    def on_task_started(self, node: str, task: UpdaterTask, job: UpdateJob) -> None:
         """Called when a task begins. A subclass that checks rules raises `Violation` here."""
 
-    def duration_ns(self, node: str, task: Task) -> int:
-        return 10 * SECOND if task in (Task.INSTALL, Task.REBOOT) else POLL_NS
+    def duration_ns(self, node: str, task: UpdaterTask) -> int:
+        return 10 * SECOND if task in (UpdaterTask.INSTALL, UpdaterTask.REBOOT) else POLL_NS
 
-    def result(self, node: str, task: Task, job: UpdateJob) -> TaskResult:
+    def result(self, node: str, task: UpdaterTask, job: UpdateJob) -> TaskResult:
         # `manager` is the package manager.
-        return TaskResult(survey=Survey(manager="simulated", count=1)) if task is Task.SURVEY else TaskResult()
+        return (
+            TaskResult(survey=PackageSurvey(package_manager="simulated", count=1))
+            if task is UpdaterTask.SURVEY
+            else TaskResult()
+        )
 
 
 class SimulatedUpdater:
     """The updater of one machine. It runs whenever its machine is on, until `stop` is called."""
 
-    def __init__(self, cluster: SimulatedCluster, node: SimulatedNode, task_model: TaskModel) -> None:
+    def __init__(self, cluster: SimulatedCluster, node: SimulatedNode, task_model: UpdateTaskModel) -> None:
         self._cluster, self._node, self._task_model = cluster, node, task_model
         self.stored_job = UpdateJob()
         self.updater: Updater | None = None
-        self.task: Task | None = None
+        self.task: UpdaterTask | None = None
         self._boot = -1
         self._is_stopped = False
         self._poll()
@@ -62,7 +66,11 @@ class SimulatedUpdater:
         """Return the manager that serves this machine, with its node, or None if none responds."""
         node: SimulatedNode | None = self._node
         if isinstance(node, SimulatedRemote):
-            node = self._cluster.nodes.get(node.daemon.host) if node.daemon is not None and node.is_plugged else None
+            node = (
+                self._cluster.nodes.get(node.daemon.host)
+                if node.daemon is not None and node.is_network_connected
+                else None
+            )
         if node is None or node.manager is None or node.manager_process.stopped_until > self._cluster.world.now:
             return None
         return node, node.manager
@@ -74,10 +82,10 @@ class SimulatedUpdater:
         machine = self._node.machine
         if not machine.is_on:
             return
-        if self.updater is None or self._boot != machine.boot:
+        if self.updater is None or self._boot != machine.boot_count:
             self.updater, self._boot, self.task = (
                 Updater(machine.name, machine.boot_id, self.stored_job),
-                machine.boot,
+                machine.boot_count,
                 None,
             )
         updater, node_and_manager = self.updater, self._find_manager()
@@ -89,7 +97,7 @@ class SimulatedUpdater:
         )
         if updater.wants_reboot and updater.may_reboot(cluster_status):
             updater.wants_reboot = False
-            self._task_model.on_task_started(machine.name, Task.REBOOT, UpdateJob())
+            self._task_model.on_task_started(machine.name, UpdaterTask.REBOOT, UpdateJob())
             self._leave(lambda: self._reboot(updater))
         if self.task is None:
             self.task = updater.next_task(cluster_status)
@@ -116,9 +124,9 @@ class SimulatedUpdater:
             )
 
     def _is_alive(self, updater: Updater) -> bool:
-        return self.updater is updater and self._node.machine.is_on and self._node.machine.boot == self._boot
+        return self.updater is updater and self._node.machine.is_on and self._node.machine.boot_count == self._boot
 
-    def _start_task(self, updater: Updater, task: Task) -> None:
+    def _start_task(self, updater: Updater, task: UpdaterTask) -> None:
         name, job = self._node.name, updater.job
         self._cluster.world.note(name, f"its updater begins to {task.value}")
         self._task_model.on_task_started(name, task, job)
@@ -128,22 +136,22 @@ class SimulatedUpdater:
                 updater.on_task_done(task, self._task_model.result(name, task, job))
                 self.task, self.stored_job = None, updater.job
 
-        if task is Task.LEAVE:
+        if task is UpdaterTask.LEAVE:
             self._leave(finish)
-        elif task is Task.REBOOT:
+        elif task is UpdaterTask.REBOOT:
             self._reboot(updater)
         else:
-            if task is Task.JOIN:
+            if task is UpdaterTask.JOIN:
                 self._join(updater)
             self._cluster.world.after(self._task_model.duration_ns(name, task), finish)
 
     def _leave(self, on_left: Callable[[], None], boot: int | None = None) -> None:
         """Stop the cluster software as `systemctl stop` does, and call `on_left` when the node has left."""
         node = self._node
-        boot = node.machine.boot if boot is None else boot
-        if not node.machine.is_on or boot != node.machine.boot:
+        boot = node.machine.boot_count if boot is None else boot
+        if not node.machine.is_on or boot != node.machine.boot_count:
             return
-        if node.departed or node.gave_up:
+        if node.has_departed or node.has_given_up:
             on_left()
             return
         if isinstance(node, SimulatedRemote):
@@ -170,10 +178,10 @@ class SimulatedUpdater:
         node = self._node
         if self._is_alive(updater):
             node.power_off()
-            self._cluster.world.after(self._task_model.duration_ns(node.name, Task.REBOOT), node.boot)
+            self._cluster.world.after(self._task_model.duration_ns(node.name, UpdaterTask.REBOOT), node.boot)
 
 
-def updates_of(cluster: SimulatedCluster) -> Updates | None:
+def cluster_updates(cluster: SimulatedCluster) -> Updates | None:
     """Return the state of the updates from a member that may act on them."""
     managers = (node.manager for node in cluster.nodes.values() if node.manager is not None)
     return next((manager.updating.updates for manager in managers if manager.updating.is_actionable), None)

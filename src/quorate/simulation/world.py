@@ -47,7 +47,7 @@ class World:
     def __init__(self, seed: int | str) -> None:
         self.seed = seed
         self.now = 0
-        self.steps = 0
+        self.step_count = 0
         self.digest = 0
         self.trace: deque[str] = deque(maxlen=TRACE_LINES)
         # random incarnation id -> the `boot_count` of its computer when it was issued
@@ -57,7 +57,7 @@ class World:
         self._cancelled: set[int] = set()  # used for membership tests only
         self._streams: list[tuple[str, random.Random]] = []
 
-    def stream(self, name: str) -> random.Random:
+    def random_stream(self, name: str) -> random.Random:
         """Return a separate random generator, so that the draws of one component do not shift those of another."""
         rng = random.Random(f"{self.seed}/{name}")
         self._streams.append((name, rng))
@@ -69,16 +69,16 @@ class World:
         for name, rng in self._streams:
             rng.seed(f"{seed}/{name}")
 
-    def at(self, when: int, action: Action) -> int:
+    def at(self, due_at: int, action: Action) -> int:
         """Schedule an action, and return a handle for `cancel`."""
         self._sequence += 1
-        heapq.heappush(self._queue, (max(when, self.now), self._sequence, action))
+        heapq.heappush(self._queue, (max(due_at, self.now), self._sequence, action))
         return self._sequence
 
     def after(self, delay: int, action: Action) -> int:
-        self._sequence = order = self._sequence + 1
-        heapq.heappush(self._queue, (self.now + delay if delay > 0 else self.now, order, action))
-        return order
+        self._sequence = handle = self._sequence + 1
+        heapq.heappush(self._queue, (self.now + delay if delay > 0 else self.now, handle, action))
+        return handle
 
     def cancel(self, handle: int) -> None:
         self._cancelled.add(handle)
@@ -86,30 +86,30 @@ class World:
     def step(self, until: int | None = None) -> bool:
         """Run the next scheduled action, unless it is later than `until`. Return whether one was run."""
         while self._queue:
-            when, order, action = self._queue[0]
-            if until is not None and when > until:
+            due_at, handle, action = self._queue[0]
+            if until is not None and due_at > until:
                 return False
             heapq.heappop(self._queue)
-            if order in self._cancelled:
-                self._cancelled.discard(order)
+            if handle in self._cancelled:
+                self._cancelled.discard(handle)
                 continue
-            self.now = when
-            self.steps += 1
+            self.now = due_at
+            self.step_count += 1
             action()
             return True
         return False
 
-    def run_until(self, when: int) -> None:
+    def run_until(self, end_at: int) -> None:
         queue, cancelled = self._queue, self._cancelled  # `step`, inlined: a run spends most of its time here
-        while queue and queue[0][0] <= when:
-            at, order, action = heapq.heappop(queue)
-            if order in cancelled:
-                cancelled.discard(order)
+        while queue and queue[0][0] <= end_at:
+            due_at, handle, action = heapq.heappop(queue)
+            if handle in cancelled:
+                cancelled.discard(handle)
                 continue
-            self.now = at
-            self.steps += 1
+            self.now = due_at
+            self.step_count += 1
             action()
-        self.now = max(self.now, when)
+        self.now = max(self.now, end_at)
 
     def note(self, source: object, text: str) -> None:
         """Append one line to the trace."""

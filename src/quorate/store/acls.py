@@ -24,15 +24,17 @@ from quorate.model.messages import protocol
 from quorate.model.reports import ExitCode
 
 FILE_NAME = "store.acls"  # in the run directory
-ANSWER_SECONDS = 1.0
+ANSWER_TIMEOUT_SECONDS = 1.0
 POLL_SECONDS = 5.0  # a date-based rule can enable ACLs without any change of the CIB
 RETRY_SECONDS = 0.5
-DENIAL_NS = 500 * MILLISECOND  # a denial is reused for this long, so that restricted users cannot keep the manager busy
+DENIAL_CACHE_NS = (
+    500 * MILLISECOND
+)  # a denial is reused for this long, so that restricted users cannot keep the manager busy
 _ON, _OFF = b"on", b"off"
 # A request that only tests for ACLs. The manager refuses it exactly when ACLs restrict the user, and does not answer it
 # before the node has joined the cluster.
-_PROBE = protocol.FenceDevices(serial=1, user="quorate-store", client="store")
-_NO_ANSWER = (OSError, EOFError, ValueError, msgspec.MsgspecError)
+_ACL_PROBE = protocol.FenceDevices(serial=1, user="quorate-store", client="store")
+_NO_ANSWER_ERRORS = (OSError, EOFError, ValueError, msgspec.MsgspecError)
 
 
 class AclState:
@@ -40,9 +42,9 @@ class AclState:
 
     def __init__(self, manager_socket: Path, run_dir: Path) -> None:
         self._manager_socket, self._file = manager_socket, run_dir / FILE_NAME
-        self._callers = CallerCache(asyncio.get_running_loop())
+        self._caller_cache = CallerCache(asyncio.get_running_loop())
         self._lock = asyncio.Lock()
-        self._switched_on = asyncio.Event()
+        self._enabled_event = asyncio.Event()
         self._last_query_at = 0
         self.is_enabled: bool | None = None
         with contextlib.suppress(OSError):
@@ -50,9 +52,9 @@ class AclState:
 
     async def role_of_member(self, uid: int) -> Role | None:
         """Return the role of a member of haclient, or None if it is not known."""
-        if not (self.is_enabled and clock.now() - self._last_query_at < DENIAL_NS):
+        if not (self.is_enabled and clock.now() - self._last_query_at < DENIAL_CACHE_NS):
             await self._refresh()
-        if self.is_enabled is False or await self._name_of(uid) in UNRESTRICTED_USERS:
+        if self.is_enabled is False or await self._user_name(uid) in UNRESTRICTED_USERS:
             return Role.MEMBER
         return None if self.is_enabled is None else Role.RESTRICTED
 
@@ -67,20 +69,20 @@ class AclState:
 
     async def _notify_when_enabled(self, on_enabled: Callable[[], Awaitable[None]]) -> None:
         while True:
-            await self._switched_on.wait()
-            self._switched_on.clear()
+            await self._enabled_event.wait()
+            self._enabled_event.clear()
             await on_enabled()
 
     async def _follow_changes(self) -> None:
         while True:
-            with contextlib.suppress(*_NO_ANSWER):  # the manager is being restarted
+            with contextlib.suppress(*_NO_ANSWER_ERRORS):  # the manager is being restarted
                 async with manager_client.answers_to(
-                    self._manager_socket, protocol.Subscribe(serial=1, user="", client="store")
+                    self._manager_socket, protocol.SubscribeRequest(serial=1, user="", client="store")
                 ) as reader:
                     last_version = None
                     while True:
                         notice = await manager_client.next_answer(reader)
-                        if isinstance(notice, protocol.Changed) and notice.version[:2] != last_version:
+                        if isinstance(notice, protocol.ChangeNotification) and notice.version[:2] != last_version:
                             last_version = notice.version[:2]  # the admin_epoch and the epoch of the CIB
                             await self._refresh()
             await asyncio.sleep(RETRY_SECONDS)
@@ -93,9 +95,9 @@ class AclState:
                 return
             self._last_query_at = clock.now()
             try:
-                async with asyncio.timeout(ANSWER_SECONDS):
-                    reply = await manager_client.ask_async(self._manager_socket, _PROBE)
-            except _NO_ANSWER:
+                async with asyncio.timeout(ANSWER_TIMEOUT_SECONDS):
+                    reply = await manager_client.ask_async(self._manager_socket, _ACL_PROBE)
+            except _NO_ANSWER_ERRORS:
                 return
             if isinstance(reply, protocol.Reply) and reply.rc in (0, ExitCode.INSUFFICIENT_PRIV):
                 self._save_state(is_enabled=reply.rc != 0)
@@ -105,18 +107,18 @@ class AclState:
             return
         self.is_enabled = is_enabled
         if is_enabled:
-            self._switched_on.set()
+            self._enabled_event.set()
         # without the file, the next process denies access until the manager has answered
         with contextlib.suppress(OSError):
             self._file.unlink(missing_ok=True)
             run_reserve.write(self._file, _ON if is_enabled else _OFF, 0o600)
 
-    async def _name_of(self, uid: int) -> str:
+    async def _user_name(self, uid: int) -> str:
         """Return a user's name, or "" if the directory service does not answer in time."""
         names: asyncio.Queue[str] = asyncio.Queue()
-        self._callers.find(uid, frozenset(), lambda caller: names.put_nowait(caller.user))
+        self._caller_cache.resolve_names(uid, frozenset(), lambda caller: names.put_nowait(caller.user))
         try:
-            async with asyncio.timeout(ANSWER_SECONDS):
+            async with asyncio.timeout(ANSWER_TIMEOUT_SECONDS):
                 return await names.get()
         except TimeoutError:
             return ""

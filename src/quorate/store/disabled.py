@@ -30,7 +30,7 @@ from .service import StoreService
 RETRY_SECONDS = 1.0
 
 
-class DisabledService(StoreService):
+class DisabledStoreService(StoreService):
     """The service that runs in place of a failed store."""
 
     async def run_disabled(self, fault: StoreFault) -> None:
@@ -38,21 +38,24 @@ class DisabledService(StoreService):
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._log.reopen)
         # Delete the marker that says that this node has missed no change. The other node may continue alone as soon as
         # it hears from this one.
-        self._write_mark(None)
+        self._write_unbroken_mark(None)
         # `crew` is the in-sync replica set.
-        self._store = DisabledStore(self._node, self._peer, clock.boot_id(), fault.disk, fault.crew, clock.now())
+        self._store = DisabledStore(self._node, self._peer, clock.boot_id(), fault.disk, fault.replica_set, clock.now())
         reporter = FaultReporter(self._paths.manager_socket, self._node, self._peer, fault.cause)
-        await asyncio.gather(*map(_retry, (self._serve_programs, self._run_group, self._send_ticks, reporter.run)))
-
-    async def _serve_programs(self) -> None:
-        acls = AclState(
-            self._paths.manager_socket, self._paths.run
-        # The ACL state is queried for each request. Its `run` is not needed, because there are no watches to close.
+        await asyncio.gather(
+            *map(_run_with_retries, (self._serve_clients, self._run_group, self._send_ticks, reporter.run))
         )
-        self._programs = ClientServer(
+
+    async def _serve_clients(self) -> None:
+        acls = AclState(
+            self._paths.manager_socket,
+            self._paths.run,
+            # The ACL state is queried for each request. Its `run` is not needed, because there are no watches to close.
+        )
+        self._client_server = ClientServer(
             self._store, self._peer, self._dispatch, self._handle_locally, acls.role_of_member
         )
-        self._programs.waiting_reason = say("store.disabled")
+        self._client_server.waiting_reason = say("store.disabled")
         async with self._listening():
             await asyncio.Event().wait()
 
@@ -63,17 +66,17 @@ class DisabledService(StoreService):
 
     def _dispatch(self, event: ev.Event) -> None:
         for effect in self._store.handle(event, clock.now()):
-            if isinstance(effect, fx.Send):
+            if isinstance(effect, fx.SendStoreMessage):
                 self._start_send(effect.message)
-            elif isinstance(effect, fx.Answer):
-                self._programs.answer(effect.number, effect.answer)
+            elif isinstance(effect, fx.AnswerClient):
+                self._client_server.send_reply(effect.request_number, effect.reply)
 
     def disable(self, error: BaseException) -> None:
         """Only log the error, because the store is already disabled."""
         traceback.print_exception(error)
 
 
-async def _retry(task: Callable[[], Awaitable[None]]) -> None:
+async def _run_with_retries(task: Callable[[], Awaitable[None]]) -> None:
     """Run a task again whenever it raises. Only its first error is logged."""
     is_logged = False
     while True:

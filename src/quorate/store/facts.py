@@ -29,7 +29,7 @@ from quorate.core.store.machine import Store
 from quorate.host import clock
 from quorate.model.agents import AgentError
 from quorate.model.cib import Cib, CibError, options_at
-from quorate.model.fencing.devices import fencing_levels, node_attributes, parse_agent, read_devices
+from quorate.model.fencing.devices import fencing_levels, node_attributes, parse_agent_capabilities, read_devices
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
@@ -44,7 +44,7 @@ from quorate.model.words import in_words
 
 
 INDEX_ATTRIBUTE = "#store-shown"
-PUBLISHED_MAX = 10
+PUBLISHED_KEYS_MAX = 10
 PUBLISHED_VALUE = "1"
 # these prefixes have another meaning to the cluster
 _RESERVED_PREFIXES = ("fail-count-", "last-failure-", "master-")
@@ -59,16 +59,16 @@ def local_holdings(store: Store) -> tuple[won.WonKeysReport, list[bytes]] | None
     The report has this node's holdings, or the reason why its store stays closed (does not serve requests). Return None
     if neither is known yet. The last report to the managers then remains valid.
     """
-    reason, table = store.write_refusal(), store.log.table
+    reason, table = store.reason_to_refuse_writes(), store.log.table
     if not store.is_readable and not store.closed_reason:
         return None
     holdings, keys = (
-        (table.won_counts(store.node), table.contested_keys_without_claims(store.node))
+        (table.contested_key_counts(store.node), table.contested_keys_without_claims(store.node))
         if store.is_readable
         else (won.WonKeysReport(), [])
     )
     return (
-        msgspec.structs.replace(holdings, why=reason, other=store.other)
+        msgspec.structs.replace(holdings, closed_reason=reason, other_node=store.peer_name)
         if reason in won.PERSISTENT_REASONS
         else holdings
     ), keys
@@ -80,14 +80,14 @@ def attribute_names(keys: Iterable[bytes]) -> frozenset[str]:
     Only keys with at least two parts are published, because an attribute such as `standby` is an instruction to the
     cluster. If there are too many, the leader keys come first.
     """
-    parts = (
+    split_keys = (
         [part for part in key.split(b"/") if part]
         for key in sorted(keys, key=lambda key: (not key.endswith(b"/leader"), key))
     )
-    texts = (b"/".join(segments).decode(errors="replace") for segments in parts if len(segments) > 1)
+    texts = (b"/".join(segments).decode(errors="replace") for segments in split_keys if len(segments) > 1)
     names = (re.sub(r"[^A-Za-z0-9_.-]+", "-", text).strip("-.") for text in texts)
     return frozenset(
-        [name for name in names if "-" in name and not name.startswith(_RESERVED_PREFIXES)][:PUBLISHED_MAX]
+        [name for name in names if "-" in name and not name.startswith(_RESERVED_PREFIXES)][:PUBLISHED_KEYS_MAX]
     )
 
 
@@ -108,20 +108,24 @@ class PublishedKeys:
             return
         if self._published_names is None:
             self._published_names = frozenset((await get_attribute(INDEX_ATTRIBUTE)).split())
-        published, desired = self._published_names, self.desired_names
-        if published == desired:
+        published_names, desired_names = self._published_names, self.desired_names
+        if published_names == desired_names:
             return
-        if not published >= desired and not await set_attribute(INDEX_ATTRIBUTE, " ".join(sorted(published | desired))):
+        if not published_names >= desired_names and not await set_attribute(
+            INDEX_ATTRIBUTE, " ".join(sorted(published_names | desired_names))
+        ):
             return  # retried in the next call
         results = [
-            await set_attribute(name, PUBLISHED_VALUE if name in desired else None)
-            for name in sorted(published ^ desired)
+            await set_attribute(name, PUBLISHED_VALUE if name in desired_names else None)
+            for name in sorted(published_names ^ desired_names)
         ]
-        if all(results) and await set_attribute(INDEX_ATTRIBUTE, " ".join(sorted(desired)) or None):
-            self._published_names = desired
+        if all(results) and await set_attribute(INDEX_ATTRIBUTE, " ".join(sorted(desired_names)) or None):
+            self._published_names = desired_names
 
 
-def wait_reason(status: protocol.StatusReply, peer: str, *, is_off: bool, is_maintenance: bool) -> Sentence | None:
+def store_wait_reason(
+    status: protocol.StatusReply, peer: str, *, is_off: bool, is_maintenance: bool
+) -> Sentence | None:
     """Return the manager's reason why the store must wait while the node `peer` is offline, or None if it has none.
 
     Users see this reason with each refusal.
@@ -137,22 +141,22 @@ def wait_reason(status: protocol.StatusReply, peer: str, *, is_off: bool, is_mai
         return say("store.left-silently", node=peer)
     blockers = (
         item
-        for item in status.waiting
-        # `said` is the message. `stops_all` means that no resource at all is started meanwhile.
-        if item.stops_all or (item.said is not None and item.said.fields.get("node") == peer)
+        for item in status.wait_reasons
+        # `said` is the message. `blocks_all_starts` means that no resource at all is started meanwhile.
+        if item.blocks_all_starts or (item.said is not None and item.said.fields.get("node") == peer)
     )
     return next((item.said for item in blockers), None)
 
 
-CLIENT = "store"
+CLIENT_NAME = "store"
 POLL_SECONDS = 5.0  # the longest interval; a change is notified at once
 FAST_POLL_SECONDS = 0.5  # the interval while a node is offline
-ANSWER_SECONDS = 10.0
-MAINTENANCE_NS = 3 * SECOND  # how often the CIB is read to check for maintenance mode
-WON_DELAY_MS = 500  # the holdings are written to the manager's replicated log at most this often
+ANSWER_TIMEOUT_SECONDS = 10.0
+MAINTENANCE_QUERY_INTERVAL_NS = 3 * SECOND  # how often the CIB is read to check for maintenance mode
+HOLDINGS_DAMPENING_MS = 500  # the holdings are written to the manager's replicated log at most this often
 
 
-def peer_state(
+def peer_report(
     status: protocol.StatusReply, peer: str, *, is_power_fencing: Callable[[protocol.FenceRecord], bool]
 ) -> ManagerReport:
     """Return what the manager's status says about the node `peer`.
@@ -164,22 +168,22 @@ def peer_state(
         return ManagerReport(boot=node.boot_id if node is not None else "")
     is_off = any(map(is_power_fencing, successful_fencings(status, peer)))
     return ManagerReport(
-        boot=node.boot_id, is_off=is_off, has_left=node.presence == "left", may_take_over="take-over" in status.rights
+        boot=node.boot_id, is_off=is_off, has_left=node.presence == "left", may_fail_over="take-over" in status.rights
     )
 
 
 def successful_fencings(status: protocol.StatusReply, peer: str) -> list[protocol.FenceRecord]:
     """Return the successful fencing operations that may have ended the newest boot of the other node."""
     down_boot_ids = {node.boot_id for node in status.nodes if node.name == peer and node.presence == "down"}
-    successful = (
+    successful_records = (
         fence
         for fence in status.fences
         if fence.target == peer and fence.boot_id in down_boot_ids and fence.state == "success"
     )
-    return [fence for fence in successful if fence.action != "on" and fence.device]
+    return [fence for fence in successful_records if fence.action != "on" and fence.device]
 
 
-def agents_of(cib: Cib, fence: protocol.FenceRecord) -> list[set[str]]:
+def agents_by_fencing_level(cib: Cib, fence: protocol.FenceRecord) -> list[set[str]]:
     """Return the agents of each fencing level that may have performed this fencing.
 
     The record names only one device, and several levels may contain it. A device that is no longer configured is left
@@ -194,7 +198,7 @@ def agents_of(cib: Cib, fence: protocol.FenceRecord) -> list[set[str]]:
     return [{agents[device] for device in level if device in agents} for level in levels or [(fence.device,)]]
 
 
-class ManagerFollower:
+class ManagerStatusFollower:
     """Follows the manager's status for the store, until cancelled.
 
     `notify` receives each new `ManagerReport`, and `LeaveRequested` once when this node leaves. While there is no manager,
@@ -204,28 +208,28 @@ class ManagerFollower:
     def __init__(self, socket: Path, peer: str, notify: Callable[[ManagerReport | LeaveRequested], None]) -> None:
         self._socket, self._peer, self._notify = socket, peer, notify
         self._serial = 0
-        self._is_power_fencing: dict[str, bool] = {}
-        self._changed = asyncio.Event()
+        self._cuts_power_by_fencing_id: dict[str, bool] = {}
+        self._change_event = asyncio.Event()
         self._answers: asyncio.Queue[protocol.Answer | None] = asyncio.Queue()
         self._is_leaving = False
         # This node's holdings. None means that they are not known yet, so the last report remains valid.
-        self._won: won.WonKeysReport | None = None
-        self._reported_won = ""  # the attribute text that the manager has for them
+        self._holdings: won.WonKeysReport | None = None
+        self._reported_holdings_text = ""  # the attribute text that the manager has for them
         self._published_keys = PublishedKeys()
         self.waiting_reason: Sentence | None = None  # the reason why the store waits, if it does
-        self._maintenance: tuple[int, bool] | None = (
+        self._last_maintenance_query: tuple[int, bool] | None = (
             None  # the time of the last query, and whether maintenance mode was on
         )
 
-    def set_won(self, holdings: won.WonKeysReport, keys: Iterable[bytes] = ()) -> None:
+    def set_holdings(self, holdings: won.WonKeysReport, keys: Iterable[bytes] = ()) -> None:
         """Set this node's holdings in the store. The managers take them into account when both partitions may fence.
 
         `keys` are the keys that programs have won. They are published as node attributes, for use in rules.
         """
         names = attribute_names(keys)
-        if (holdings, names) != (self._won, self._published_keys.desired_names):
-            self._won, self._published_keys.desired_names = holdings, names
-            self._changed.set()
+        if (holdings, names) != (self._holdings, self._published_keys.desired_names):
+            self._holdings, self._published_keys.desired_names = holdings, names
+            self._change_event.set()
 
     async def run(self) -> None:
         while True:
@@ -236,7 +240,7 @@ class ManagerFollower:
                 continue
             reader_task = asyncio.create_task(self._read_answers(reader))
             try:
-                await self._follow(writer, reader_task)
+                await self._serve_connection(writer, reader_task)
             except (OSError, TimeoutError, EOFError):
                 pass  # the manager is restarting
             finally:
@@ -249,50 +253,52 @@ class ManagerFollower:
         try:
             while True:
                 answer = protocol.decode_answer(await frames.read(reader, protocol.FRAME_BYTES_MAX))
-                if isinstance(answer, protocol.Changed):
-                    self._changed.set()
+                if isinstance(answer, protocol.ChangeNotification):
+                    self._change_event.set()
                 else:
                     self._answers.put_nowait(answer)
         finally:  # wake the waiters at once: the next manager may know more
-            self._changed.set()
+            self._change_event.set()
             self._answers.put_nowait(None)
 
-    async def _follow(self, writer: asyncio.StreamWriter, reader_task: asyncio.Task[None]) -> None:
+    async def _serve_connection(self, writer: asyncio.StreamWriter, reader_task: asyncio.Task[None]) -> None:
         self._answers = asyncio.Queue()
-        self._send(writer, protocol.Subscribe(serial=self._next_serial(), user="", client=CLIENT))
+        self._send(writer, protocol.SubscribeRequest(serial=self._next_serial(), user="", client=CLIENT_NAME))
         last_report: ManagerReport | None = None
-        self._reported_won = await self._get_attribute(writer, won.ATTRIBUTE) or won.format_attribute(
+        self._reported_holdings_text = await self._get_attribute(writer, won.ATTRIBUTE) or won.format_attribute(
             won.WonKeysReport()
         )
         self._published_keys.forget()
         while not reader_task.done():
-            self._changed.clear()
+            self._change_event.clear()
             if not self._is_leaving and await self._is_shutting_down(writer):
                 self._is_leaving = True
                 self._notify(LeaveRequested())
             status = await self._request(
-                writer, protocol.StatusQuery(serial=self._next_serial(), user="", client=CLIENT, cib=False)
+                writer, protocol.StatusQuery(serial=self._next_serial(), user="", client=CLIENT_NAME, cib=False)
             )
             if isinstance(status, protocol.StatusReply):
                 await self._classify_fencings(writer, status)
-                state = peer_state(
-                    status, self._peer, is_power_fencing=lambda fence: self._is_power_fencing.get(fence.id, False)
+                report = peer_report(
+                    status,
+                    self._peer,
+                    is_power_fencing=lambda fence: self._cuts_power_by_fencing_id.get(fence.id, False),
                 )
-                if state != last_report:
-                    last_report = state
-                    self._notify(state)
+                if report != last_report:
+                    last_report = report
+                    self._notify(report)
                 is_maintenance = await self._is_maintenance(writer, status)
-                self.waiting_reason = wait_reason(
-                    status, self._peer, is_off=state.is_off, is_maintenance=is_maintenance
+                self.waiting_reason = store_wait_reason(
+                    status, self._peer, is_off=report.is_off, is_maintenance=is_maintenance
                 )
-            await self._report_won(writer)
+            await self._report_holdings(writer)
             await self._published_keys.publish(
                 partial(self._get_attribute, writer), partial(self._set_attribute, writer)
             )
-            can_poll_slowly = last_report is not None and last_report.may_take_over
+            can_poll_slowly = last_report is not None and last_report.may_fail_over
             try:
                 async with asyncio.timeout(POLL_SECONDS if can_poll_slowly else FAST_POLL_SECONDS):
-                    await self._changed.wait()
+                    await self._change_event.wait()
             except TimeoutError:
                 pass
 
@@ -304,18 +310,18 @@ class ManagerFollower:
         """
         is_lost = any(node.name == self._peer and node.presence == "lost" for node in status.nodes)
         if not is_lost or any(fence.state == "pending" for fence in status.fences):
-            self._maintenance = None
+            self._last_maintenance_query = None
             return False
-        queried_at, is_on = self._maintenance = self._maintenance or (clock.now(), False)
-        if clock.now() - queried_at > MAINTENANCE_NS:
+        queried_at, is_on = self._last_maintenance_query = self._last_maintenance_query or (clock.now(), False)
+        if clock.now() - queried_at > MAINTENANCE_QUERY_INTERVAL_NS:
             cib = await self._query_cib(writer)
             is_on = cib is not None and options_at(cib, clock.wall()).maintenance_mode
-            self._maintenance = (clock.now(), is_on)
+            self._last_maintenance_query = (clock.now(), is_on)
         return is_on
 
     async def _query_cib(self, writer: asyncio.StreamWriter) -> Cib | None:
         """Query the manager for the CIB. Return None if it cannot be read now."""
-        reply = await self._request(writer, protocol.CibQuery(serial=self._next_serial(), user="", client=CLIENT))
+        reply = await self._request(writer, protocol.CibQuery(serial=self._next_serial(), user="", client=CLIENT_NAME))
         if not isinstance(reply, protocol.Reply) or not isinstance(reply.data, bytes):
             return None
         try:
@@ -333,15 +339,17 @@ class ManagerFollower:
     async def _get_attribute(self, writer: asyncio.StreamWriter, name: str) -> str:
         """Return the value of an attribute of this node, or "" if it is not set."""
         reply = await self._request(
-            writer, protocol.AttributeQuery(serial=self._next_serial(), user="", client=CLIENT, name=name)
+            writer, protocol.AttributeQuery(serial=self._next_serial(), user="", client=CLIENT_NAME, name=name)
         )
         values = reply.values if isinstance(reply, protocol.AttributeReply) else ()
         return next((entry.value for entry in values if entry.value), "")
 
-    async def _report_won(self, writer: asyncio.StreamWriter) -> None:
-        text = self._reported_won if self._won is None else won.format_attribute(self._won)
-        if text != self._reported_won and await self._set_attribute(writer, won.ATTRIBUTE, text, delay_ms=WON_DELAY_MS):
-            self._reported_won = text
+    async def _report_holdings(self, writer: asyncio.StreamWriter) -> None:
+        text = self._reported_holdings_text if self._holdings is None else won.format_attribute(self._holdings)
+        if text != self._reported_holdings_text and await self._set_attribute(
+            writer, won.ATTRIBUTE, text, delay_ms=HOLDINGS_DAMPENING_MS
+        ):
+            self._reported_holdings_text = text
 
     async def _set_attribute(
         self, writer: asyncio.StreamWriter, name: str, value: str | None, *, delay_ms: int = 0
@@ -352,7 +360,7 @@ class ManagerFollower:
         request = protocol.AttributeSet(
             serial=self._next_serial(),
             user="",
-            client=CLIENT,
+            client=CLIENT_NAME,
             request=secrets.token_hex(8),
             name=name,
             value=value,
@@ -370,36 +378,44 @@ class ManagerFollower:
         """
         records = successful_fencings(status, self._peer)
         cached_results = {
-            fence.id: self._is_power_fencing[fence.id] for fence in records if fence.id in self._is_power_fencing
+            fence.id: self._cuts_power_by_fencing_id[fence.id]
+            for fence in records
+            if fence.id in self._cuts_power_by_fencing_id
         }
-        self._is_power_fencing = cached_results | {fence.id: True for fence in records if fence.device == MANUAL_DEVICE}
-        unclassified = [fence for fence in records if fence.id not in self._is_power_fencing]
+        self._cuts_power_by_fencing_id = cached_results | {
+            fence.id: True for fence in records if fence.device == MANUAL_DEVICE
+        }
+        unclassified = [fence for fence in records if fence.id not in self._cuts_power_by_fencing_id]
         if not unclassified or (cib := await self._query_cib(writer)) is None:
             return
-        by_agent: dict[str, bool | None] = {}
+        cuts_power_by_agent: dict[str, bool | None] = {}
         for fence in unclassified:
-            verdicts = [await self._any_cuts_power(writer, level, by_agent) for level in agents_of(cib, fence)]
+            verdicts = [
+                await self._any_cuts_power(writer, level, cuts_power_by_agent)
+                for level in agents_by_fencing_level(cib, fence)
+            ]
             if False in verdicts or None not in verdicts:  # otherwise it is queried again later
-                self._is_power_fencing[fence.id] = all(verdicts)
+                self._cuts_power_by_fencing_id[fence.id] = all(verdicts)
 
     async def _any_cuts_power(
-        self, writer: asyncio.StreamWriter, agents: set[str], by_agent: dict[str, bool | None]
+        self, writer: asyncio.StreamWriter, agents: set[str], cuts_power_by_agent: dict[str, bool | None]
     ) -> bool | None:
         """Return whether any of these agents cuts the power, or None if that is not known now. The answers are cached
         in `cuts_power_by_agent`.
         """
         for agent in sorted(agents):
-            if agent not in by_agent:
-                by_agent[agent] = await self._cuts_power(writer, agent)
-            if by_agent[agent]:
+            if agent not in cuts_power_by_agent:
+                cuts_power_by_agent[agent] = await self._cuts_power(writer, agent)
+            if cuts_power_by_agent[agent]:
                 return True
-        return None if any(by_agent[agent] is None for agent in agents) else False
+        return None if any(cuts_power_by_agent[agent] is None for agent in agents) else False
 
     async def _cuts_power(self, writer: asyncio.StreamWriter, agent: str) -> bool | None:
         """Return whether a fence agent cuts the power, or None if its metadata cannot be read now."""
         try:
             reply = await self._request(
-                writer, protocol.Metadata(serial=self._next_serial(), user="", client=CLIENT, agent=f"stonith:{agent}")
+                writer,
+                protocol.Metadata(serial=self._next_serial(), user="", client=CLIENT_NAME, agent=f"stonith:{agent}"),
             )
         except TimeoutError:  # the agent hangs, not the manager
             return None
@@ -407,13 +423,13 @@ class ManagerFollower:
             return None
         try:
             # An agent with automatic unfencing takes away a disk or a port, not the power.
-            return not parse_agent(reply.data, agent).automatic
+            return not parse_agent_capabilities(reply.data, agent).unfences_on_join
         except AgentError:
             return None
 
     async def _request(self, writer: asyncio.StreamWriter, request: protocol.Request) -> protocol.Answer:
         self._send(writer, request)
-        async with asyncio.timeout(ANSWER_SECONDS):
+        async with asyncio.timeout(ANSWER_TIMEOUT_SECONDS):
             while True:
                 answer = await self._answers.get()
                 if answer is None:
@@ -429,22 +445,22 @@ class ManagerFollower:
         return self._serial
 
 
-class FaultReporter(ManagerFollower):
+class FaultReporter(ManagerStatusFollower):
     """Reports to each manager of this node that its store is disabled and has won nothing, and raises one alert."""
 
     def __init__(self, socket: Path, node: str, peer: str, cause: str) -> None:
         super().__init__(socket, peer, lambda event: None)
         self._cause = cause
         self._alert = f"{in_words(say('store.failed', node=node, cause=cause))}: {in_words(say('store.disabled'))}"
-        self.set_won(won.WonKeysReport(why=won.DISABLED, other=peer))
+        self.set_holdings(won.WonKeysReport(closed_reason=won.DISABLED, other_node=peer))
 
-    async def _follow(self, writer: asyncio.StreamWriter, reader_task: asyncio.Task[None]) -> None:
+    async def _serve_connection(self, writer: asyncio.StreamWriter, reader_task: asyncio.Task[None]) -> None:
         self._answers = asyncio.Queue()
         while not reader_task.done():
-            if await self._get_attribute(writer, won.CAUSE_ATTRIBUTE) != self._cause:
-                await self._set_attribute(writer, won.CAUSE_ATTRIBUTE, self._cause)
-            self._reported_won = await self._get_attribute(writer, won.ATTRIBUTE)
-            await self._report_won(writer)
+            if await self._get_attribute(writer, won.FAULT_ATTRIBUTE) != self._cause:
+                await self._set_attribute(writer, won.FAULT_ATTRIBUTE, self._cause)
+            self._reported_holdings_text = await self._get_attribute(writer, won.ATTRIBUTE)
+            await self._report_holdings(writer)
             self._published_keys.forget()
             await self._published_keys.publish(
                 partial(self._get_attribute, writer), partial(self._set_attribute, writer)
@@ -454,10 +470,10 @@ class FaultReporter(ManagerFollower):
             await asyncio.wait([reader_task], timeout=POLL_SECONDS)
 
     async def _raise_alert(self, writer: asyncio.StreamWriter) -> bool:
-        alert = protocol.AlertRaised(
+        alert = protocol.RaiseAlertRequest(
             serial=self._next_serial(),
             user="",
-            client=CLIENT,
+            client=CLIENT_NAME,
             kind="configuration",
             task="part-disabled",
             text=self._alert,

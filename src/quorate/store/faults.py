@@ -17,18 +17,18 @@ from quorate.model.untrusted import decode_msgpack
 
 FAULT_FILE = "store.fault"
 STALLS_FILE = "store.stalls"
-STALLS_MAX, STALLS_NS = 4, 120 * SECOND  # this many stalls within this time disable the store
+STALLS_MAX, STALL_WINDOW_NS = 4, 120 * SECOND  # this many stalls within this time disable the store
 
 
 class StoreFault(msgspec.Struct, frozen=True):
     """An error that has disabled the store.
 
-    `disk` (the disk's identity) and `crew` (the in-sync replica set) are empty if the files had not been read yet.
+    `disk` (the disk's identity) and `replica_set` (the in-sync replica set) are empty if the files had not been read yet.
     """
 
     cause: str
     disk: str = ""
-    crew: ReplicaSet = ReplicaSet()
+    replica_set: ReplicaSet = msgspec.field(default=ReplicaSet(), name="crew")
 
 
 def record_fault(run_dir: Path, fault: StoreFault) -> None:
@@ -48,9 +48,9 @@ def take_fault(run_dir: Path) -> StoreFault | None:
 
 
 def count_stall(run_dir: Path, now: int) -> int:
-    """Record that this process has stalled, and return the number of stalls within `STALLS_NS`. Raises OSError."""
+    """Record that this process has stalled, and return the number of stalls within `STALL_WINDOW_NS`. Raises OSError."""
     path = run_dir / STALLS_FILE
     fields = path.read_bytes().split() if path.exists() else []
-    times = [*(int(field) for field in fields if field.isdigit() and now - int(field) < STALLS_NS), now]
+    times = [*(int(field) for field in fields if field.isdigit() and now - int(field) < STALL_WINDOW_NS), now]
     run_reserve.write(path, b" ".join(b"%d" % at for at in times), 0o600)
     return len(times)

@@ -12,7 +12,7 @@ from quorate.host import places
 from quorate.host.log import Log
 from quorate.model.settings import Settings
 
-from .disabled import DisabledService
+from .disabled import DisabledStoreService
 from .faults import take_fault
 from .service import EXIT_DISABLED, StoreService
 
@@ -25,7 +25,7 @@ def run(settings: Settings, config: Path) -> int:
     sys.setrecursionlimit(max(RECURSION_LIMIT, sys.getrecursionlimit()))
     paths, log = places.places(settings), Log(settings.node, "store", settings.log_file)
     if (fault := take_fault(paths.run)) is not None:
-        asyncio.run(DisabledService(settings, config, paths, log).run_disabled(fault))
+        asyncio.run(DisabledStoreService(settings, config, paths, log).run_disabled(fault))
         return 0
     service = StoreService(settings, config, paths, log)
     try:

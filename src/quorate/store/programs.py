@@ -28,23 +28,25 @@ from quorate.model.access.rules import Role, Share
 from quorate.model.access.table import CONNECTIONS, STORE, STORE_FOR_GATEWAY
 from quorate.model.sentences import Sentence
 from quorate.model.store import requests
-from quorate.model.store.entries import REQUEST_BYTES_MAX, Event
-from quorate.model.store.requests import Refused, is_within_prefix
+from quorate.model.store.entries import REQUEST_BYTES_MAX, KeyEvent
+from quorate.model.store.requests import RefusedReply, is_within_prefix
 
-from .quotas import Quotas
+from .quotas import UserQuotas
 from .watches import ChangeFeed
 
-REJECT_SECONDS = 1.0  # how long to wait for the request of a connection that exceeds the limit
-REJECTING_MAX = 16  # connections per user that wait for their rejection; further ones are just closed
+REJECT_TIMEOUT_SECONDS = 1.0  # how long to wait for the request of a connection that exceeds the limit
+PENDING_REJECTIONS_MAX = 16  # connections per user that wait for their rejection; further ones are just closed
 UNREAD_BYTES_MAX = 32 * 1024 * 1024  # a client with more unread replies is disconnected
 RETRY_SECONDS = 0.01  # the delay before watches with a full connection are retried
 _REQUEST_FRAME_BYTES_MAX = 2 * REQUEST_BYTES_MAX
-Answer = requests.Reply | requests.StoreState | requests.Watching | requests.WatchEvents | requests.WatchEnded
-# `Accept` is an operator's acceptance of the loss of the other node's values. `Part` makes this node leave the store.
-ClientRequest = requests.Request | requests.AskState | requests.Accept | requests.Part
+Answer = requests.StoreReply | requests.StoreState | requests.WatchStarted | requests.WatchEvents | requests.WatchEnded
+# `AcceptLossRequest` is an operator's acceptance of the loss of the other node's values. `Part` makes this node leave the store.
+ClientRequest = (
+    requests.StoreRequest | requests.StoreStateRequest | requests.AcceptLossRequest | requests.LeaveStoreRequest
+)
 # It returns None if the state machine must reply instead.
-LocalHandler = Callable[[ClientRequest, asyncio.StreamWriter], requests.Reply | requests.StoreState | None]
-RoleOfMember = Callable[[int], Awaitable[Role | None]]
+LocalHandler = Callable[[ClientRequest, asyncio.StreamWriter], requests.StoreReply | requests.StoreState | None]
+MemberRoleLookup = Callable[[int], Awaitable[Role | None]]
 
 
 async def _unknown_role(uid: int) -> None:
@@ -58,7 +60,7 @@ def _raise(error: Exception) -> None:
 class ClientServer:
     """Serves the programs that use the store on this node.
 
-    `dispatch` passes an event to the store's state machine, whose replies come back through `answer`.
+    `dispatch` passes an event to the store's state machine, whose replies come back through `send_reply`.
     `handle_locally` returns the reply to a request that the process answers itself, or None.
     `role_of_member` says whether ACLs restrict a member of haclient.
     `on_error` receives unexpected errors from the delivery to watches.
@@ -70,36 +72,38 @@ class ClientServer:
         peer: str,
         dispatch: Callable[[ev.Event], None],
         handle_locally: LocalHandler,
-        role_of_member: RoleOfMember = _unknown_role,
+        role_of_member: MemberRoleLookup = _unknown_role,
         on_error: Callable[[Exception], None] = _raise,
     ) -> None:
         self._store, self._peer, self._dispatch, self._handle_locally = store, peer, dispatch, handle_locally
         self._role_of_member, self._on_error = role_of_member, on_error
-        self._group = credentials.group_id(credentials.CLIENT_GROUP)
+        self._client_group_id = credentials.group_id(credentials.CLIENT_GROUP)
         self._last_request_number = 0
         # request number -> (connection, the client's own number of the request)
         self._pending: dict[int, tuple[asyncio.StreamWriter, int]] = {}
         self._connections: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(STORE.limits[CONNECTIONS])
-        self._gateways: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(STORE_FOR_GATEWAY.limits[CONNECTIONS])
+        self._gateway_connections: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(
+            STORE_FOR_GATEWAY.limits[CONNECTIONS]
+        )
         # (connection, watch number) -> the uid of its user
-        self._members_watches: dict[tuple[asyncio.StreamWriter, int], int] = {}
+        self._member_watch_uids: dict[tuple[asyncio.StreamWriter, int], int] = {}
         # uid -> the number of its connections that wait for their rejection
-        self._rejecting: Counter[int] = Counter()
-        self._quotas = Quotas(store, clock.now())
+        self._pending_rejections: Counter[int] = Counter()
+        self._quotas = UserQuotas(store, clock.now())
         self.waiting_reason: Sentence | None = None  # what the manager is waiting for
         self._change_feed = ChangeFeed(store.log.table)
-        self._next_slice: asyncio.TimerHandle | None = None
+        self._next_slice_timer: asyncio.TimerHandle | None = None
         self._bytes_after_events: dict[
             asyncio.StreamWriter, int
         ] = {}  # the bytes written to each connection since its last events
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, *, is_etcd: bool = False) -> None:
         """Serve one connection to `store.sock` or, with `is_etcd`, to the socket that only the gateway's user can open."""
-        connections = self._gateways if is_etcd else self._connections
+        connections = self._gateway_connections if is_etcd else self._connections
         watches: set[int] = set()
         try:
             connection = writer.get_extra_info("socket")
-            role = role_of(connection, self._group)
+            role = role_of(connection, self._client_group_id)
             uid = 0 if role is Role.ROOT else credentials.peer_of(connection)[1]
             if (evicted := connections.add(writer, uid)) is writer:
                 await self._reject(reader, writer, uid)
@@ -109,20 +113,22 @@ class ClientServer:
             if is_etcd:  # all gateway users share this connection, so a large watch reply must not delay their requests
                 writer.transport.set_write_buffer_limits(requests.FRAME_BYTES_MAX)
             while True:
-                question = requests.decode_request(await frames.read(reader, _REQUEST_FRAME_BYTES_MAX))
+                numbered_request = requests.decode_request(await frames.read(reader, _REQUEST_FRAME_BYTES_MAX))
                 if is_etcd:
                     if not (
-                        STORE_FOR_GATEWAY.allows(Role.SERVICE, question.request)
-                        and is_within_prefix(question.request, requests.PUBLIC_PREFIX)
+                        STORE_FOR_GATEWAY.allows(Role.SERVICE, numbered_request.request)
+                        and is_within_prefix(numbered_request.request, requests.PUBLIC_PREFIX)
                     ):
                         break
-                    self._handle_request(question, uid if question.uid is None else question.uid, writer, watches)
-                elif (denial := await self._denial(role, uid, question.request)) is None:
-                    self._handle_request(question, uid, writer, watches)
-                    if uid and question.number in watches:
-                        self._members_watches[writer, question.number] = uid
+                    self._handle_request(
+                        numbered_request, uid if numbered_request.uid is None else numbered_request.uid, writer, watches
+                    )
+                elif (denial := await self._denial(role, uid, numbered_request.request)) is None:
+                    self._handle_request(numbered_request, uid, writer, watches)
+                    if uid and numbered_request.number in watches:
+                        self._member_watch_uids[writer, numbered_request.number] = uid
                 else:
-                    self._write(writer, question.number, denial)
+                    self._write(writer, numbered_request.number, denial)
                 await writer.drain()  # backpressure: stop reading from a client that does not read
                 if uid:
                     # a user who pipelines many requests must not monopolise the event loop
@@ -139,19 +145,21 @@ class ClientServer:
 
     async def _reject(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, uid: int) -> None:
         """Refuse a connection with a reason. If it were just closed, the client would conclude that no store runs here."""
-        if uid and self._rejecting[uid] >= REJECTING_MAX:
+        if uid and self._pending_rejections[uid] >= PENDING_REJECTIONS_MAX:
             return
-        self._rejecting[uid] += 1
+        self._pending_rejections[uid] += 1
         try:
-            async with asyncio.timeout(REJECT_SECONDS):
-                question = requests.decode_request(await frames.read(reader, _REQUEST_FRAME_BYTES_MAX))
+            async with asyncio.timeout(REJECT_TIMEOUT_SECONDS):
+                numbered_request = requests.decode_request(await frames.read(reader, _REQUEST_FRAME_BYTES_MAX))
                 # "many-programs": too many clients are connected.
-                self._write(writer, question.number, requests.Unavailable("many-programs"))
+                self._write(writer, numbered_request.number, requests.UnavailableReply("many-programs"))
                 await writer.drain()
         finally:
-            self._rejecting -= Counter([uid])
+            self._pending_rejections -= Counter([uid])
 
-    async def _denial(self, peer_role: Role, uid: int, request: object) -> Refused | requests.Unavailable | None:
+    async def _denial(
+        self, peer_role: Role, uid: int, request: object
+    ) -> RefusedReply | requests.UnavailableReply | None:
         """Return why the authorization table denies a request on `store.sock`, or None if it allows it."""
         role = await self._role_of_member(uid) if peer_role is Role.RESTRICTED else peer_role
         if role is None or role is Role.RESTRICTED:
@@ -160,29 +168,29 @@ class ClientServer:
             if share is Share.ALL or (share is Share.OWN and self._quotas.is_own_command(uid, request)):
                 return None
             # the guardian of a claimed job must learn that its node is leaving
-            if isinstance(request, requests.Claim) and self._store.closed_reason:
-                return requests.Unavailable(self._store.closed_reason)
-            return requests.Unavailable("acls-unknown") if role is None else Refused(code="not-permitted")
+            if isinstance(request, requests.ClaimRequest) and self._store.closed_reason:
+                return requests.UnavailableReply(self._store.closed_reason)
+            return requests.UnavailableReply("acls-unknown") if role is None else RefusedReply(code="not-permitted")
         if STORE.allows(role, request):
             return None
-        return Refused(code="not-root" if role is Role.MEMBER else "not-permitted")
+        return RefusedReply(code="not-root" if role is Role.MEMBER else "not-permitted")
 
     async def end_forbidden_watches(self) -> None:
         """End the watches of members whom ACLs now restrict. The watches of the gateway's users do not depend on ACLs."""
-        for (writer, number), uid in tuple(self._members_watches.items()):
+        for (writer, number), uid in tuple(self._member_watch_uids.items()):
             if not STORE.allows(await self._role_of_member(uid) or Role.RESTRICTED, "Watch"):
                 self._end_watch(writer, number)
-                self._write(writer, number, Refused(code="not-permitted"))
+                self._write(writer, number, RefusedReply(code="not-permitted"))
 
     def _end_watch(self, writer: asyncio.StreamWriter, number: int) -> None:
-        self._members_watches.pop((writer, number), None)
+        self._member_watch_uids.pop((writer, number), None)
         self._change_feed.end_watch((writer, number))
 
     def _begin_watch(
-        self, writer: asyncio.StreamWriter, number: int, request: requests.Watch, uid: int, watches: set[int]
+        self, writer: asyncio.StreamWriter, number: int, request: requests.WatchRequest, uid: int, watches: set[int]
     ) -> None:
         def send(answer: Answer) -> None:
-            if isinstance(answer, requests.WatchEnded | Refused):
+            if isinstance(answer, requests.WatchEnded | RefusedReply):
                 watches.discard(number)
                 self._end_watch(writer, number)
             self._write(writer, number, answer)
@@ -205,30 +213,30 @@ class ClientServer:
 
     def _schedule_slice(self, seconds: float = 0) -> None:
         """If a watch is behind, schedule the next slice of events after the event loop's other work."""
-        if self._next_slice is None and self._change_feed.has_pending_events:
-            self._next_slice = asyncio.get_running_loop().call_later(seconds, self._deliver_slice)
+        if self._next_slice_timer is None and self._change_feed.has_pending_events:
+            self._next_slice_timer = asyncio.get_running_loop().call_later(seconds, self._deliver_slice)
 
     def _deliver_slice(self) -> None:
-        self._next_slice = None
+        self._next_slice_timer = None
         try:
             self._schedule_slice(0 if self._change_feed.deliver() else RETRY_SECONDS)
         except Exception as error:
             self._on_error(error)
 
     def _handle_request(
-        self, question: requests.NumberedRequest, uid: int, writer: asyncio.StreamWriter, watches: set[int]
+        self, numbered_request: requests.NumberedRequest, uid: int, writer: asyncio.StreamWriter, watches: set[int]
     ) -> None:
-        reply = partial(self._write, writer, question.number)
-        match question.request:
-            case requests.Watch() if self._store.closed_reason or not self._store.is_readable:
-                reply(requests.Unavailable(self._store.closed_reason or "starting"))
-            case requests.Watch():
-                self._begin_watch(writer, question.number, question.request, uid, watches)
-            case requests.Unwatch():
-                watches.discard(question.request.number)
-                self._end_watch(writer, question.request.number)
-            case requests.AskState() | requests.Accept() | requests.Part():
-                reply(self._handle_locally(question.request, writer) or requests.Unavailable("starting"))
+        reply = partial(self._write, writer, numbered_request.number)
+        match numbered_request.request:
+            case requests.WatchRequest() if self._store.closed_reason or not self._store.is_readable:
+                reply(requests.UnavailableReply(self._store.closed_reason or "starting"))
+            case requests.WatchRequest():
+                self._begin_watch(writer, numbered_request.number, numbered_request.request, uid, watches)
+            case requests.CancelWatchRequest():
+                watches.discard(numbered_request.request.number)
+                self._end_watch(writer, numbered_request.request.number)
+            case requests.StoreStateRequest() | requests.AcceptLossRequest() | requests.LeaveStoreRequest():
+                reply(self._handle_locally(numbered_request.request, writer) or requests.UnavailableReply("starting"))
             case request if (answer := self._handle_locally(request, writer)) is not None:
                 reply(answer)
             case request if (
@@ -238,17 +246,17 @@ class ClientServer:
                 reply(refusal)
             case _:
                 self._last_request_number += 1
-                self._pending[self._last_request_number] = writer, question.number
-                self._quotas.on_request(self._last_request_number, uid, question.request, clock.now())
-                self._dispatch(ev.ClientRequest(self._last_request_number, question.request))
+                self._pending[self._last_request_number] = writer, numbered_request.number
+                self._quotas.on_request(self._last_request_number, uid, numbered_request.request, clock.now())
+                self._dispatch(ev.ClientRequest(self._last_request_number, numbered_request.request))
 
-    def answer(self, number: int, answer: requests.Reply) -> None:
+    def send_reply(self, number: int, answer: requests.StoreReply) -> None:
         self._quotas.on_answered(number, answer)
         writer, client_number = self._pending.pop(number, (None, 0))
         if writer is not None:
             self._write(writer, client_number, answer)
 
-    def on_changed(self, events: tuple[Event, ...]) -> None:
+    def on_changed(self, events: tuple[KeyEvent, ...]) -> None:
         self._change_feed.record(events)
         self._schedule_slice()
 
@@ -256,18 +264,20 @@ class ClientServer:
         """End all watches, because the values were replaced by those of the other node."""
         self._change_feed.cancel_all(self._store.log.table)
 
-    def end_watches(self) -> None:
+    def end_watches_on_close(self) -> None:
         """End the watches, because this node may no longer serve its values."""
         if self._change_feed.has_watches:
             self.reset_watches()
 
     def _write(self, writer: asyncio.StreamWriter, number: int, answer: Answer) -> None:
-        if isinstance(answer, requests.Unavailable) or (isinstance(answer, requests.Refused) and not answer.about):
-            answer = msgspec.structs.replace(answer, about=self._peer)
-        if isinstance(answer, requests.Unavailable | requests.StoreState):
+        if isinstance(answer, requests.UnavailableReply) or (
+            isinstance(answer, requests.RefusedReply) and not answer.subject
+        ):
+            answer = msgspec.structs.replace(answer, subject=self._peer)
+        if isinstance(answer, requests.UnavailableReply | requests.StoreState):
             answer = msgspec.structs.replace(answer, because=self.waiting_reason)
         log = self._store.log
-        envelope = requests.Answered(number, answer, log.cluster, log.replica_set.generation, log.table.revision)
+        envelope = requests.NumberedReply(number, answer, log.store_id, log.replica_set.generation, log.table.revision)
         frame = frames.frame(requests.encode(envelope))
         writer.write(frame)
         if isinstance(answer, requests.WatchEvents):

@@ -46,33 +46,33 @@ from quorate.host.log import Log
 from quorate.host.sockets import listen, listen_for_group
 from quorate.model import settings
 from quorate.model.ids import SECOND
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.optional_parts import format_error
 from quorate.model.store import backup, peer_messages, requests
 from quorate.model.store.backup import persistent_values
-from quorate.model.store.entries import Image, ReplicaSet, UnbrokenMark
+from quorate.model.store.entries import ContinuityMarker, ReplicaSet, StoreSnapshot
 from quorate.model.untrusted import decode_msgpack
 
 from . import faults
 from .acls import AclState
-from .facts import ManagerFollower, local_holdings
-from .files import StoreFiles, StoreWriter
+from .facts import ManagerStatusFollower, local_holdings
+from .files import BackgroundStoreWriter, StoreFiles
 from .programs import ClientRequest, ClientServer
 
 GROUP_PREFIX = "quorate.store"
-MARK_FILE = "store.mark"  # records in the run directory that this node has missed no change in this boot
-FORK_FILE_PREFIX = "store-fork-"
-REJOIN_SECONDS = 0.3
+UNBROKEN_MARK_FILE = "store.mark"  # records in the run directory that this node has missed no change in this boot
+DISCARDED_VALUES_FILE_PREFIX = "store-fork-"
+REJOIN_DELAY_SECONDS = 0.3
 # after a failed send: if no new view has come by then, the message was lost within the view
-LOST_SECONDS = 1.0
-STALL_NS = 3 * SECOND  # the process exits after this long without progress
+VIEW_CHANGE_WAIT_SECONDS = 1.0
+STALL_TIMEOUT_NS = 3 * SECOND  # the process exits after this long without progress
 STALL_POLL_SECONDS = 0.5
 # The CPU time from which a stall counts as a busy loop. With less, the process was frozen or starved.
-BUSY_SECONDS = 0.5
+BUSY_LOOP_CPU_SECONDS = 0.5
 EXIT_DISABLED = 70
-REOPEN_SECONDS = 15.0  # the interval between attempts to open files that could not be read
+REOPEN_INTERVAL_SECONDS = 15.0  # the interval between attempts to open files that could not be read
 # By this time after a restart, each running command has repeated its claim to the new process.
-RECLAIM_NS = 3 * SECOND
+CLAIM_REPEAT_WAIT_NS = 3 * SECOND
 
 
 def group_name(*nodes: str) -> str:
@@ -88,16 +88,16 @@ def group_name(*nodes: str) -> str:
 class StoreService:
     """Runs the store's state machine and executes its effects."""
 
-    def __init__(self, node_settings: settings.Settings, config: Path, paths: places.Places, log: Log) -> None:
-        self._config, self._paths, self._log = config, paths, log
+    def __init__(self, node_settings: settings.Settings, config_path: Path, paths: places.Places, log: Log) -> None:
+        self._config_path, self._paths, self._log = config_path, paths, log
         self._node = node_settings.node
         self._peer = next(name for name in node_settings.store.nodes if name != node_settings.node)
         self._has_etcd = node_settings.store.listen is not None
-        self._mark_path = paths.run / MARK_FILE
+        self._unbroken_mark_path = paths.run / UNBROKEN_MARK_FILE
         self._group: group.Group | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         self._ticked_at = clock.now()
-        self._follower = ManagerFollower(paths.manager_socket, self._peer, self._dispatch)
+        self._manager_follower = ManagerStatusFollower(paths.manager_socket, self._peer, self._dispatch)
         self._started_at = clock.now()
         # the connections of the commands that run under a claim
         self._holder_connections: dict[str, asyncio.StreamWriter] = {}
@@ -109,9 +109,9 @@ class StoreService:
         """Run the store until cancelled."""
         loop = asyncio.get_running_loop()
         loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
-        threading.excepthook = lambda raised: self.disable(raised.exc_value or raised.exc_type())
-        directory = self._paths.state / "store"
-        disk_id, image, image_number, disk_problem = "", Image(), 0, ""
+        threading.excepthook = lambda hook_args: self.disable(hook_args.exc_value or hook_args.exc_type())
+        directory = self._paths.state_dir / "store"
+        disk_id, image, image_number, disk_problem = "", StoreSnapshot(), 0, ""
         try:
             files = StoreFiles(directory)
         except OSError as error:
@@ -126,9 +126,9 @@ class StoreService:
                     "error", "store", {"what": say("store.damaged", kept=files.damaged_path, node=self._peer)}
                 )
         self._disk_and_replica_set = disk_id, image.replica_set
-        mark = None if disk_problem else self._read_mark()
+        mark = None if disk_problem else self._read_unbroken_mark()
         if disk_problem:
-            self._write_mark(None)  # the other node may continue alone as soon as it learns of this
+            self._write_unbroken_mark(None)  # the other node may continue alone as soon as it learns of this
         self._store = Store(
             self._node,
             self._peer,
@@ -141,17 +141,19 @@ class StoreService:
             disk_problem,
         )
         acls = AclState(self._paths.manager_socket, self._paths.run)
-        self._programs = ClientServer(
+        self._client_server = ClientServer(
             self._store, self._peer, self._dispatch, self._handle_locally, acls.role_of_member, self.disable
         )
-        self._disk = StoreWriter(directory, image_number, lambda answer: _post_to_loop(loop, self._dispatch, answer))
+        self._disk_writer = BackgroundStoreWriter(
+            directory, image_number, lambda answer: _post_to_loop(loop, self._dispatch, answer)
+        )
         self._ticked_at = clock.now()  # loading the files may have taken a long time
         threading.Thread(target=self._exit_on_stall, name="store-watch", daemon=True).start()
         async with self._listening(), asyncio.TaskGroup() as tasks:
             tasks.create_task(self._disable_on_error(self._tick()))
-            tasks.create_task(self._disable_on_error(self._follower.run()))
+            tasks.create_task(self._disable_on_error(self._manager_follower.run()))
             tasks.create_task(self._disable_on_error(self._run_group()))
-            tasks.create_task(self._disable_on_error(acls.run(self._programs.end_forbidden_watches)))
+            tasks.create_task(self._disable_on_error(acls.run(self._client_server.end_forbidden_watches)))
             if disk_problem:
                 tasks.create_task(self._disable_on_error(self._exit_when_files_usable(directory)))
 
@@ -178,7 +180,7 @@ class StoreService:
     async def _tick(self) -> None:
         while True:
             self._ticked_at = clock.now()
-            self._programs.waiting_reason = self._follower.waiting_reason
+            self._client_server.waiting_reason = self._manager_follower.waiting_reason
             self._dispatch(ev.Tick())
             self._report_holdings()
             await asyncio.sleep(TICK_NS / SECOND)
@@ -186,16 +188,16 @@ class StoreService:
     def _report_holdings(self) -> None:
         """Report this node's holdings to the manager, or why its store stays closed, if that may have changed."""
         store = self._store
-        inputs = store.log.table.revision, store.write_refusal(), store.is_readable, store.closed_reason
+        inputs = store.log.table.revision, store.reason_to_refuse_writes(), store.is_readable, store.closed_reason
         if inputs != self._reported_inputs:
             self._reported_inputs = inputs
             if (holdings := local_holdings(store)) is not None:
-                self._follower.set_won(*holdings)
+                self._manager_follower.set_holdings(*holdings)
 
     async def _exit_when_files_usable(self, directory: Path) -> None:
         """Exit as soon as the files are usable, so that the next process starts with them."""
         while True:
-            await asyncio.sleep(REOPEN_SECONDS)
+            await asyncio.sleep(REOPEN_INTERVAL_SECONDS)
             with contextlib.suppress(OSError):
                 await asyncio.to_thread(StoreFiles, directory)
                 os._exit(75)  # EX_TEMPFAIL
@@ -212,7 +214,7 @@ class StoreService:
             self._ticked_at,
             time.process_time(),
         )
-        while clock.now() - progress_at < STALL_NS:
+        while clock.now() - progress_at < STALL_TIMEOUT_NS:
             time.sleep(STALL_POLL_SECONDS)
             if progress != (self._store.log.committed_count, self._ticked_at):
                 progress, progress_at, cpu_seconds = (
@@ -220,7 +222,7 @@ class StoreService:
                     clock.now(),
                     time.process_time(),
                 )
-        if time.process_time() - cpu_seconds >= BUSY_SECONDS:
+        if time.process_time() - cpu_seconds >= BUSY_LOOP_CPU_SECONDS:
             with contextlib.suppress(OSError):  # without the record, the next process tries again
                 if faults.count_stall(self._paths.run, clock.now()) >= faults.STALLS_MAX:
                     self.disable(TimeoutError("the store's process stalls repeatedly"))
@@ -229,12 +231,14 @@ class StoreService:
     async def _run_group(self) -> None:
         while True:
             with contextlib.suppress(group.Ended):  # the manager or the engine is restarting
-                async with await group.join(group_name(self._node, self._peer), config=self._config) as self._group:
+                async with await group.join(
+                    group_name(self._node, self._peer), config=self._config_path
+                ) as self._group:
                     async for event in self._group:
                         self._on_group_event(event)
             self._group = None
             self._dispatch(ev.ViewStarted())  # without arguments: this node is in no view
-            await asyncio.sleep(REJOIN_SECONDS)
+            await asyncio.sleep(REJOIN_DELAY_SECONDS)
 
     def _on_group_event(self, event: group.Event) -> None:
         if isinstance(event, group.View):
@@ -246,15 +250,15 @@ class StoreService:
             return  # It is from another software release. The two stores then stay closed.
         self._dispatch(ev.MessageDelivered(message, event.is_own))
 
-    async def _send(self, message: peer_messages.Message) -> None:
+    async def _send(self, message: peer_messages.StorePeerMessage) -> None:
         joined_group = self._group
         try:
             if joined_group is None:
                 raise group.Ended("this node is in no group")
             await joined_group.send(peer_messages.encode(message))
         except group.GroupError:
-            if isinstance(message, peer_messages.Proposed):
-                self._dispatch(ev.NotSent(message.number))
+            if isinstance(message, peer_messages.EntryProposal):
+                self._dispatch(ev.ProposalDeliveryUnknown(message.number))
             elif joined_group is not None:
                 await self._resync_after_loss(joined_group, message.view)
 
@@ -264,7 +268,7 @@ class StoreService:
         The other node is waiting for that message. Usually a view change has caused the loss, and the nodes synchronise
         in the new view anyway.
         """
-        await asyncio.sleep(LOST_SECONDS)
+        await asyncio.sleep(VIEW_CHANGE_WAIT_SECONDS)
         if self._group is joined_group and joined_group.view.id == view:
             await joined_group.leave()
 
@@ -277,47 +281,47 @@ class StoreService:
     def _handle_event(self, event: ev.Event) -> None:
         for effect in self._store.handle(event, clock.now()):
             match effect:
-                case fx.Send():
+                case fx.SendStoreMessage():
                     self._start_send(effect.message)
-                case fx.Save() | fx.Replace():
-                    self._disk.write(effect)
+                case fx.AppendToJournal() | fx.RewriteStoreFiles():
+                    self._disk_writer.write(effect)
                 case fx.SetUnbrokenMark():
-                    self._write_mark(effect.mark)
-                case fx.Answer():
-                    self._programs.answer(effect.number, effect.answer)
-                case fx.Changed():
-                    self._programs.on_changed(effect.events)
+                    self._write_unbroken_mark(effect.mark)
+                case fx.AnswerClient():
+                    self._client_server.send_reply(effect.request_number, effect.reply)
+                case fx.ChangesCommitted():
+                    self._client_server.on_changed(effect.events)
                 case fx.StateReplaced():
-                    self._programs.reset_watches()
-                case fx.Rejoin():
+                    self._client_server.reset_watches()
+                case fx.RejoinGroup():
                     if self._group is not None:
                         self._spawn(self._group.leave())
                 case fx.BackUpValues():
                     self._save_discarded_values(effect.image)
                 case fx.LogLine():
-                    self._log_note(effect)
+                    self._write_log_line(effect)
         self._disk_and_replica_set = self._store.disk, self._store.log.replica_set
         if self._store.closed_reason:
-            self._programs.end_watches()
+            self._client_server.end_watches_on_close()
 
-    def _log_note(self, note: fx.LogLine) -> None:
-        fields: dict[str, Said] = {"node": self._peer, **note.fields}
+    def _write_log_line(self, line: fx.LogLine) -> None:
+        fields: dict[str, LocalizedText] = {"node": self._peer, **line.fields}
         # The store has stopped serving, or has stepped aside. The cause is a message key too.
-        if note.code in ("closed", "aside"):
-            fields["why"] = say(f"store.{note.fields['cause']}", node=self._peer)
-        self._log.write(note.severity, "store", {"what": say(f"store.{note.code}", **fields)})
+        if line.code in ("closed", "aside"):
+            fields["why"] = say(f"store.{line.fields['cause']}", node=self._peer)
+        self._log.write(line.severity, "store", {"what": say(f"store.{line.code}", **fields)})
 
-    def _save_discarded_values(self, image: Image) -> None:
+    def _save_discarded_values(self, image: StoreSnapshot) -> None:
         """Save the values of a discarded image to a file for the operator. `quorate store status` lists the file until
         it is removed.
         """
         values, timestamp = persistent_values(image.rows), time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
         # The name depends only on the revision. It stays the same if the nodes synchronise again before this one has
         # copied the other's values.
-        path = self._paths.state / f"{FORK_FILE_PREFIX}{image.revision}.json"
+        path = self._paths.state_dir / f"{DISCARDED_VALUES_FILE_PREFIX}{image.revision}.json"
         try:
             atomic_file.write(
-                path, backup.encode(values, node=self._node, taken=timestamp, revision=image.revision), 0o600
+                path, backup.encode_backup(values, node=self._node, taken_at=timestamp, revision=image.revision), 0o600
             )
         except OSError as error:
             self._log.write(
@@ -326,7 +330,7 @@ class StoreService:
             return
         self._log.write("warning", "store", {"what": say("store.fork", path=str(path), node=self._peer)})
 
-    def _start_send(self, message: peer_messages.Message) -> None:
+    def _start_send(self, message: peer_messages.StorePeerMessage) -> None:
         self._spawn(self._send(message))  # tasks start in the order of their creation
 
     def _spawn(self, work: Awaitable[None]) -> None:
@@ -334,23 +338,23 @@ class StoreService:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    def _read_mark(self) -> UnbrokenMark | None:
+    def _read_unbroken_mark(self) -> ContinuityMarker | None:
         try:
-            return decode_msgpack(self._mark_path.read_bytes(), UnbrokenMark)
+            return decode_msgpack(self._unbroken_mark_path.read_bytes(), ContinuityMarker)
         except (FileNotFoundError, msgspec.MsgspecError):
             return None
 
-    def _write_mark(self, mark: UnbrokenMark | None) -> None:
+    def _write_unbroken_mark(self, mark: ContinuityMarker | None) -> None:
         if mark is None:
-            self._mark_path.unlink(missing_ok=True)
+            self._unbroken_mark_path.unlink(missing_ok=True)
         else:
             # With `recycles`, the replaced file is kept as reserved space for later writes.
-            run_reserve.write(self._mark_path, msgspec.msgpack.encode(mark), 0o600, recycles=True)
+            run_reserve.write(self._unbroken_mark_path, msgspec.msgpack.encode(mark), 0o600, recycles=True)
 
     @contextlib.asynccontextmanager
     async def _listening(self) -> AsyncIterator[None]:
         client_socket = listen_for_group(self._paths.run / requests.SOCKET_NAME, backlog=64)
-        async with await asyncio.start_unix_server(self._programs.serve, sock=client_socket):
+        async with await asyncio.start_unix_server(self._client_server.serve, sock=client_socket):
             if not self._has_etcd:
                 yield
                 return
@@ -358,23 +362,25 @@ class StoreService:
             etcd_socket = listen(path, 0o600, backlog=4)
             if os.geteuid() == 0:
                 os.chown(path, unprivileged.account(requests.ETCD_USER)[0], -1)
-            async with await asyncio.start_unix_server(partial(self._programs.serve, is_etcd=True), sock=etcd_socket):
+            async with await asyncio.start_unix_server(
+                partial(self._client_server.serve, is_etcd=True), sock=etcd_socket
+            ):
                 yield
 
     def _handle_locally(
         self, request: ClientRequest, writer: asyncio.StreamWriter
-    ) -> requests.Reply | requests.StoreState | None:
+    ) -> requests.StoreReply | requests.StoreState | None:
         """Return the reply to a request that the process handles itself, or None if the state machine must handle it."""
         match request:
-            case requests.AskState():
+            case requests.StoreStateRequest():
                 return self._current_state()
-            case requests.Accept():
+            case requests.AcceptLossRequest():
                 return self._accept_loss(request)
-            case requests.Part():  # this node is asked to leave the store, but to stay in the cluster
+            case requests.LeaveStoreRequest():  # this node is asked to leave the store, but to stay in the cluster
                 return self._leave_store()
-            case requests.Release(holder=None):
+            case requests.ReleaseClaimRequest(holder=None):
                 return self._release_refusal(request.name)
-            case requests.Claim() if request.holder:
+            case requests.ClaimRequest() if request.holder:
                 self._holder_connections = {
                     holder: connection
                     for holder, connection in self._holder_connections.items()
@@ -383,7 +389,7 @@ class StoreService:
                 self._holder_connections[request.holder] = writer
         return None
 
-    def _release_refusal(self, name: str) -> requests.Refused | requests.Unavailable | None:
+    def _release_refusal(self, name: str) -> requests.RefusedReply | requests.UnavailableReply | None:
         """Return a refusal if a command may still run under the claim, and None otherwise.
 
         Releasing such a claim would soon give it two holders.
@@ -393,22 +399,22 @@ class StoreService:
         if holder is None or not holder.name or (holder.node, holder.boot) != (self._node, clock.boot_id()):
             return None
         if holder.name in self._holder_connections and not self._holder_connections[holder.name].is_closing():
-            return requests.Refused(code="held-by-command", about=name)
-        return requests.Unavailable("starting") if clock.now() - self._started_at < RECLAIM_NS else None
+            return requests.RefusedReply(code="held-by-command", subject=name)
+        return requests.UnavailableReply("starting") if clock.now() - self._started_at < CLAIM_REPEAT_WAIT_NS else None
 
-    def _leave_store(self) -> requests.Refused | requests.Unavailable | requests.StoreState:
+    def _leave_store(self) -> requests.RefusedReply | requests.UnavailableReply | requests.StoreState:
         """Make this node leave the store, if that is allowed."""
         store = self._store
-        if store.has_stepped_aside and store.reason != "left-store":
-            return requests.Unavailable(store.reason)
-        if not store.has_stepped_aside:
+        if store.has_withdrawn and store.unavailable_reason != "left-store":
+            return requests.UnavailableReply(store.unavailable_reason)
+        if not store.has_withdrawn:
             if not store.is_replicating:
                 # The other node is not replicating, so only this node has the data.
-                return requests.Refused(code="other-away", about=self._peer)
+                return requests.RefusedReply(code="other-away", subject=self._peer)
             if key := store.log.table.leased_key_of(self._node):
-                return requests.Refused(code="in-use", about=key.removeprefix(claims.PREFIX.decode()))
+                return requests.RefusedReply(code="in-use", subject=key.removeprefix(claims.CLAIM_KEY_PREFIX.decode()))
             if any(store.clients.pending_changes()):
-                return requests.Refused(code="too-many")
+                return requests.RefusedReply(code="too-many")
             self._dispatch(ev.LeaveRequested(is_store_only=True))
         return self._current_state()
 
@@ -419,35 +425,38 @@ class StoreService:
             node=self._node,
             other=self._peer,
             mode=store.mode.value,
-            why=store.write_refusal(),
+            why=store.reason_to_refuse_writes(),
             generation=store.log.replica_set.generation,
             revision=table.revision,
             keys=len(table.rows),
             leases=len(table.leases),
             claims=store.clients.claim_count,
             bytes=table.size,
-            is_released=store.is_released,
+            is_released=store.is_withdrawal_confirmed,
             kept=self._discarded_files(),
         )
 
     def _discarded_files(self) -> tuple[str, ...]:
         """Return the files with discarded values, which an operator may still need."""
-        state = self._paths.state
+        state = self._paths.state_dir
         return tuple(
-            str(path) for path in sorted((*state.glob(f"{FORK_FILE_PREFIX}*.json"), *state.glob("store.damaged-*")))
+            str(path)
+            for path in sorted((*state.glob(f"{DISCARDED_VALUES_FILE_PREFIX}*.json"), *state.glob("store.damaged-*")))
         )
 
-    def _accept_loss(self, request: requests.Accept) -> requests.Reply | requests.StoreState:
+    def _accept_loss(self, request: requests.AcceptLossRequest) -> requests.StoreReply | requests.StoreState:
         """Handle an operator's decision to use this disk's values, although the other node may have had newer ones."""
         if request.node != self._peer:
-            return requests.Refused(code="other-name")  # The request does not name the other node.
-        if reason := self._store.accept_loss_refusal():
-            return requests.Refused(code=reason) if reason == "is-open" else requests.Unavailable(reason)
-        self._dispatch(ev.AcceptLoss(at_ms=time.time_ns() // 1_000_000))
+            return requests.RefusedReply(code="other-name")  # The request does not name the other node.
+        if reason := self._store.reason_to_refuse_data_loss():
+            return requests.RefusedReply(code=reason) if reason == "is-open" else requests.UnavailableReply(reason)
+        self._dispatch(ev.DataLossAccepted(at_ms=time.time_ns() // 1_000_000))
         return self._current_state()
 
 
-def _post_to_loop(loop: asyncio.AbstractEventLoop, dispatch: object, answer: ev.Saved | ev.NotSaved) -> None:
+def _post_to_loop(
+    loop: asyncio.AbstractEventLoop, dispatch: object, answer: ev.WriteCompleted | ev.WriteFailed
+) -> None:
     assert callable(dispatch)
     with contextlib.suppress(RuntimeError):  # the loop is closed
         loop.call_soon_threadsafe(dispatch, answer)

@@ -16,12 +16,12 @@ from itertools import groupby
 
 from quorate.core.store.table import KeyTable
 from quorate.model.access.table import STORE, WATCHES
-from quorate.model.store.entries import Event, is_within
-from quorate.model.store.requests import Refused, Watch, WatchEnded, WatchEvents, Watching
+from quorate.model.store.entries import KeyEvent, is_key_in_range
+from quorate.model.store.requests import RefusedReply, WatchEnded, WatchEvents, WatchRequest, WatchStarted
 
 # The history that is kept for watches that have not started yet.
-EVENTS_MAX = 10_000
-BYTES_MAX = 8 * 1024 * 1024
+HISTORY_EVENTS_MAX = 10_000
+HISTORY_BYTES_MAX = 8 * 1024 * 1024
 # The history that is kept for a watch that is behind: about 200 transactions of the largest size, which can be
 # committed at once.
 BACKLOG_BYTES_MAX = 24 * 1024 * 1024
@@ -29,10 +29,10 @@ BACKLOG_BYTES_MAX = 24 * 1024 * 1024
 # because a revision is never split.
 TURN_BYTES = 64 * 1024  # for one watch
 SLICE_BYTES = 512 * 1024  # for one call of `deliver`
-_EVENT_BYTES = 64  # the overhead of an event, besides its key and value
-_REVISION_BYTES = 256  # the overhead of a revision, and its whole cost for a watch of other keys
+_EVENT_OVERHEAD_BYTES = 64  # the overhead of an event, besides its key and value
+_REVISION_OVERHEAD_BYTES = 256  # the overhead of a revision, and its whole cost for a watch of other keys
 
-Send = Callable[[Watching | WatchEvents | WatchEnded | Refused], None]
+SendWatchReply = Callable[[WatchStarted | WatchEvents | WatchEnded | RefusedReply], None]
 
 
 class _Revision:
@@ -40,25 +40,29 @@ class _Revision:
 
     __slots__ = ("_sorted_keys", "events", "number", "size")
 
-    def __init__(self, number: int, events: Iterable[Event]) -> None:
+    def __init__(self, number: int, events: Iterable[KeyEvent]) -> None:
         self.number, self.events = number, tuple(events)
         self._sorted_keys = sorted(event.key for event in self.events)
-        self.size = _REVISION_BYTES + sum(
-            _EVENT_BYTES + len(event.key) + (len(event.row.value) if event.row is not None else 0)
+        self.size = _REVISION_OVERHEAD_BYTES + sum(
+            _EVENT_OVERHEAD_BYTES + len(event.key) + (len(event.row.value) if event.row is not None else 0)
             for event in self.events
         )
 
-    def matches(self, request: Watch) -> bool:
+    def matches(self, request: WatchRequest) -> bool:
         """Return whether any of the events matches a watch, without visiting them all."""
         keys = self._sorted_keys
         index = bisect_left(keys, request.key)
-        return self.number >= request.since and index < len(keys) and is_within(keys[index], request.key, request.end)
+        return (
+            self.number >= request.start_revision
+            and index < len(keys)
+            and is_key_in_range(keys[index], request.key, request.end)
+        )
 
 
 @dataclass(slots=True)
 class _Watcher:
-    request: Watch
-    send: Send
+    request: WatchRequest
+    send: SendWatchReply
     has_room: Callable[[], bool]
     uid: int
     position: int  # the position of its next revision in the history
@@ -73,16 +77,27 @@ class ChangeFeed:
         self._reset(table)
 
     def _reset(self, table: KeyTable) -> None:
-        self._history: dict[int, _Revision] = {}  # by position, from `_first` up to but excluding `_end`
-        self._first = self._end = self._event_count = self._byte_count = 0
+        self._history: dict[
+            int, _Revision
+        ] = {}  # by position, from `_first_position` up to but excluding `_end_position`
+        self._first_position = self._end_position = self._event_count = self._byte_count = 0
         self._oldest_revision = self._reset_revision = (
             table.revision
         )  # the first revision in the history, and the table's revision at the reset
-        events = (Event(row.changed, key, row) for key, row in table.rows.items() if row.changed == table.revision)
+        events = (
+            KeyEvent(row.mod_revision, key, row)
+            for key, row in table.rows.items()
+            if row.mod_revision == table.revision
+        )
         self._append(_Revision(table.revision, events))
 
     def watch(
-        self, name: Hashable, request: Watch, send: Send, uid: int = 0, has_room: Callable[[], bool] = lambda: True
+        self,
+        name: Hashable,
+        request: WatchRequest,
+        send: SendWatchReply,
+        uid: int = 0,
+        has_room: Callable[[], bool] = lambda: True,
     ) -> bool:
         """Start a watch for the user `uid`, replacing any of the same name. Return whether it is running.
 
@@ -92,16 +107,18 @@ class ChangeFeed:
         limit, total = STORE.limits[WATCHES], len(self._watchers)
         user_watch_count = sum(watcher.uid == uid for watcher in self._watchers.values())
         if not (limit.has_room(user_watch_count, total) if uid else total < limit.root):
-            send(Refused(code="many-watches"))
+            send(RefusedReply(code="many-watches"))
             return False
-        send(Watching())
-        if request.since and request.since < self._oldest_revision:
+        send(WatchStarted())
+        if request.start_revision and request.start_revision < self._oldest_revision:
             send(WatchEnded(self._oldest_revision))
             return False
-        position = self._end
-        if request.since:
-            position = self._first + bisect_left(
-                range(self._first, self._end), request.since, key=lambda at: self._history[at].number
+        position = self._end_position
+        if request.start_revision:
+            position = self._first_position + bisect_left(
+                range(self._first_position, self._end_position),
+                request.start_revision,
+                key=lambda history_position: self._history[history_position].number,
             )
         self._watchers[name] = _Watcher(request, send, has_room, uid, position)
         return True
@@ -116,34 +133,37 @@ class ChangeFeed:
     @property
     def has_pending_events(self) -> bool:
         """Whether a watch is behind the history."""
-        return any(watcher.position < self._end for watcher in self._watchers.values())
+        return any(watcher.position < self._end_position for watcher in self._watchers.values())
 
-    def record(self, events: Iterable[Event]) -> None:
+    def record(self, events: Iterable[KeyEvent]) -> None:
         """Append the events of one or more whole revisions, and cancel the watches that are now too far behind."""
         for number, group in groupby(events, key=lambda event: event.revision):
             if number > self._reset_revision:
                 self._append(_Revision(number, group))
-        oldest_needed = min((watcher.position for watcher in self._watchers.values()), default=self._end)
-        while self._first < self._end - 1 and (
+        oldest_needed = min((watcher.position for watcher in self._watchers.values()), default=self._end_position)
+        while self._first_position < self._end_position - 1 and (
             self._byte_count > BACKLOG_BYTES_MAX
-            or (self._first < oldest_needed and (self._event_count > EVENTS_MAX or self._byte_count > BYTES_MAX))
+            or (
+                self._first_position < oldest_needed
+                and (self._event_count > HISTORY_EVENTS_MAX or self._byte_count > HISTORY_BYTES_MAX)
+            )
         ):
             self._forget_oldest()
-        if oldest_needed < self._first:
-            self._cancel([name for name, watcher in self._watchers.items() if watcher.position < self._first])
+        if oldest_needed < self._first_position:
+            self._cancel([name for name, watcher in self._watchers.items() if watcher.position < self._first_position])
 
     def deliver(self) -> bool:
         """Give a turn to the watches that are behind and have room, until one slice of work is done. Return whether any
         had a turn.
         """
-        work = 0
+        work_bytes = 0
         for name, watcher in tuple(self._watchers.items()):
-            if watcher.position < self._end and watcher.has_room():
+            if watcher.position < self._end_position and watcher.has_room():
                 self._watchers[name] = self._watchers.pop(name)
-                work += self._advance(watcher)
-                if work >= SLICE_BYTES:
+                work_bytes += self._advance(watcher)
+                if work_bytes >= SLICE_BYTES:
                     break
-        return work > 0
+        return work_bytes > 0
 
     def cancel_all(self, table: KeyTable) -> None:
         """Cancel all watches, because the next changes do not continue those that were delivered."""
@@ -152,32 +172,32 @@ class ChangeFeed:
 
     def _advance(self, watcher: _Watcher) -> int:
         """Send a watch its next revisions in one message, and return the amount of work."""
-        request, events, work = watcher.request, list[Event](), 0
-        while watcher.position < self._end and work < TURN_BYTES:
+        request, events, work_bytes = watcher.request, list[KeyEvent](), 0
+        while watcher.position < self._end_position and work_bytes < TURN_BYTES:
             revision = self._history[watcher.position]
             watcher.position += 1
             if revision.matches(request):
-                events += [event for event in revision.events if is_within(event.key, request.key, request.end)]
-                work += revision.size
+                events += [event for event in revision.events if is_key_in_range(event.key, request.key, request.end)]
+                work_bytes += revision.size
             else:
-                work += _REVISION_BYTES
+                work_bytes += _REVISION_OVERHEAD_BYTES
         if events:
             watcher.send(WatchEvents(tuple(events)))
-        return work
+        return work_bytes
 
     def _cancel(self, names: list[Hashable]) -> None:
         for name in names:
             self._watchers.pop(name).send(WatchEnded(self._oldest_revision))
 
     def _append(self, revision: _Revision) -> None:
-        self._history[self._end] = revision
-        self._end += 1
+        self._history[self._end_position] = revision
+        self._end_position += 1
         self._event_count += len(revision.events)
         self._byte_count += revision.size
 
     def _forget_oldest(self) -> None:
-        revision = self._history.pop(self._first)
-        self._first += 1
+        revision = self._history.pop(self._first_position)
+        self._first_position += 1
         self._event_count -= len(revision.events)
         self._byte_count -= revision.size
         self._oldest_revision = revision.number + 1

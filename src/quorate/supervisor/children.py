@@ -28,7 +28,7 @@ import msgspec
 
 from quorate.host import kept_settings, memory, places
 from quorate.host.disk import coming
-from quorate.host.listening import ANSWERS, ETCD, METRICS, PAGES
+from quorate.host.listening import ANSWERS, CONSOLE_LISTENER, ETCD_LISTENER, METRICS_LISTENER
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
 from quorate.host.places import file_version
@@ -37,7 +37,7 @@ from quorate.model.promises import has_feeder
 from quorate.model.settings.parts import ConsoleTable
 
 from . import engine_switch, preloading
-from .engine_switch import module_command as _program
+from .engine_switch import module_command
 from .notify import Notifier
 
 _LOADING_NICE = 10  # the nice value of the web console while it loads
@@ -45,7 +45,7 @@ _LOADING_NICE = 10  # the nice value of the web console while it loads
 UNPRIVILEGED_LOGS = {"answers": LogForOthers(), "console": LogForOthers(), "etcd": LogForOthers()}
 
 
-class Child(msgspec.Struct):
+class ChildProcess(msgspec.Struct):
     """A process that the supervisor starts.
 
     If `program` is a list of arguments, it is executed. If it is a function, it is called in a fork and returns the
@@ -59,7 +59,7 @@ class Child(msgspec.Struct):
     program: list[str] | Callable[..., int]
     pid: int = 0  # Its PID; 0 while it is not running.
     started_at: int = 0
-    start_at: int | None = None  # When it is due to be restarted.
+    restart_at: int | None = None  # When it is due to be restarted.
     failure_count: int = 0
     failure_times: list[int] = msgspec.field(default_factory=list)
     exit_code: int | None = None  # Its last exit code.
@@ -69,7 +69,7 @@ class Child(msgspec.Struct):
     # Set for a standby: a child that loads its code but opens nothing until it gets `START_SIGNAL`. The value names the
     # process or engine that it will become.
     standby_for: str = ""
-    node: str = ""  # The node name under which it joins the cluster, if other nodes know it by that name.
+    node_name: str = ""  # The node name under which it joins the cluster, if other nodes know it by that name.
     # Modules that the supervisor imports before it forks this child (`preloading`).
     modules: tuple[str, ...] = ()
     # The addresses that it listens on, by the name of the service.
@@ -86,62 +86,67 @@ def send_signal(pid: int, signal_number: signal.Signals) -> None:
             pass  # It has just exited, and will be reaped next.
 
 
-def children_of(node_settings: settings.Settings, config: Path) -> list[Child]:
+def children_for_settings(node_settings: settings.Settings, config: Path) -> list[ChildProcess]:
     """Return the children that these settings call for.
 
     The engine, Corosync (if quorate runs it), the disk processes and the watchdog feeder are separate programs. The
     others are forks.
     """
-    disks = [arbiter.name for arbiter in node_settings.arbiters if arbiter.kind == "disk"]
+    disk_names = [arbiter.name for arbiter in node_settings.arbiters if arbiter.kind == "disk"]
     upcoming_disks = [
         arbiter
         # the quorum disks that are being added
         for arbiter in coming.noted(places.places(node_settings).run)
-        if not any(arbiter.is_equivalent(other) for other in node_settings.arbiters)
+        if not any(arbiter.is_equivalent(configured_arbiter) for configured_arbiter in node_settings.arbiters)
     ]
     all_settings = msgspec.structs.replace(node_settings, source="")
-    without_console = msgspec.structs.replace(all_settings, console=ConsoleTable())
+    settings_without_console = msgspec.structs.replace(all_settings, console=ConsoleTable())
     console_modules = preloading.CONSOLE_MODULES if node_settings.console.is_enabled else ()
     store_table = node_settings.store
     store_settings, has_store = (
         (store_table.nodes, store_table.listen is not None, node_settings.node),
         node_settings.node in store_table.nodes,
     )
-    etcd_addresses = {ETCD: store_table.listen} if has_store and store_table.listen else {}
+    etcd_addresses = {ETCD_LISTENER: store_table.listen} if has_store and store_table.listen else {}
     console_addresses = {
         name: address
-        for name, address in ((PAGES, node_settings.console.listen), (METRICS, node_settings.console.metrics))
+        for name, address in (
+            (CONSOLE_LISTENER, node_settings.console.listen),
+            (METRICS_LISTENER, node_settings.console.metrics_listen),
+        )
         if address is not None
     }
     answer_addresses = {ANSWERS: node_settings.alerts.listen} if node_settings.alerts.listen else {}
-    self_fences = has_feeder(
+    needs_feeder = has_feeder(
         node_settings.watchdog.timeout_ms if node_settings.watchdog.device else 0, node_settings.arbiters
     )
     return [
-        *(Child(name, program) for name, program in engine_switch.programs(node_settings.engine, config)),
+        *(ChildProcess(name, program) for name, program in engine_switch.engine_programs(node_settings.engine, config)),
         *(
-            Child(
+            ChildProcess(
                 f"disk-{name}",
-                _program("quorate.host.disk.service", config, "--arbiter", name),
-                settings_snapshot=without_console,
+                module_command("quorate.host.disk.service", config, "--arbiter", name),
+                settings_snapshot=settings_without_console,
             )
-            for name in disks
+            for name in disk_names
         ),
         *(
-            Child(
+            ChildProcess(
                 f"disk-{arbiter.name}",
-                _program("quorate.host.disk.service", config, "--arbiter", arbiter.name),
+                module_command("quorate.host.disk.service", config, "--arbiter", arbiter.name),
                 settings_snapshot=arbiter,
             )
             for arbiter in upcoming_disks
         ),
-        *([Child("watchdog", _program("quorate.host.watchdog.feeder", config))] if self_fences else []),
-        Child("scheduler", lambda: _run_module("quorate.host.scheduler.worker", node_settings)),
-        Child("manager", lambda: _run_module("quorate.host.manager.daemon", node_settings), node=node_settings.node),
-        Child("tools", lambda: _serve_tools(config)),
+        *([ChildProcess("watchdog", module_command("quorate.host.watchdog.feeder", config))] if needs_feeder else []),
+        ChildProcess("scheduler", lambda: _run_module("quorate.host.scheduler.worker", node_settings)),
+        ChildProcess(
+            "manager", lambda: _run_module("quorate.host.manager.daemon", node_settings), node_name=node_settings.node
+        ),
+        ChildProcess("tools", lambda: _serve_tools(config)),
         *(
             [
-                Child(
+                ChildProcess(
                     "answers",
                     lambda sockets: _run_alert_receiver(node_settings, sockets),
                     listen_addresses=answer_addresses,
@@ -150,7 +155,7 @@ def children_of(node_settings: settings.Settings, config: Path) -> list[Child]:
             if answer_addresses
             else []
         ),
-        Child(
+        ChildProcess(
             "courier",
             lambda: _run_peer_service(node_settings, config),
             settings_snapshot=all_settings,
@@ -158,7 +163,7 @@ def children_of(node_settings: settings.Settings, config: Path) -> list[Child]:
         ),
         *(
             [
-                Child(
+                ChildProcess(
                     "store",
                     lambda: _run_store(node_settings, config),
                     settings_snapshot=store_settings,
@@ -170,7 +175,7 @@ def children_of(node_settings: settings.Settings, config: Path) -> list[Child]:
         ),
         *(
             [
-                Child(
+                ChildProcess(
                     "etcd",
                     partial(_run_etcd_api, node_settings),
                     settings_snapshot=(store_table, node_settings.node),
@@ -183,7 +188,7 @@ def children_of(node_settings: settings.Settings, config: Path) -> list[Child]:
         ),
         *(
             [
-                Child(
+                ChildProcess(
                     "console",
                     lambda sockets: _run_console(node_settings, config, sockets),
                     settings_snapshot=all_settings,
@@ -217,25 +222,28 @@ class SettingsWatcher:
         switch: engine_switch.EngineSwitch,
         notifier: Notifier,
     ) -> None:
-        self._switch, self._notifier = switch, notifier
+        self._engine_switch, self._notifier = switch, notifier
         self._settings, self._config, self._log = node_settings, config, log
-        self._path = places.places(node_settings).state / kept_settings.AGREED_FILE
+        self._agreed_settings_path = places.places(node_settings).state_dir / kept_settings.AGREED_SETTINGS_FILE
         self._run_dir = places.places(node_settings).run
         # The version of each file that was last seen.
-        self._agreed_mark, self._config_mark = file_version(self._path), file_version(config)
-        self._upcoming_disks_mark = file_version(coming.list_path(self._run_dir))
+        self._agreed_file_version, self._config_file_version = (
+            file_version(self._agreed_settings_path),
+            file_version(config),
+        )
+        self._upcoming_disks_file_version = file_version(coming.pending_disks_path(self._run_dir))
 
-    def __call__(self) -> list[Child] | None:
+    def __call__(self) -> list[ChildProcess] | None:
         """Return the new list of children if something has changed, otherwise None."""
-        if (mark := file_version(self._path)) != self._agreed_mark:
-            self._agreed_mark = mark
+        if (version := file_version(self._agreed_settings_path)) != self._agreed_file_version:
+            self._agreed_file_version = version
             coming.clear_pending(self._run_dir)
             return self._reload_agreed_settings()
-        if (mark := file_version(coming.list_path(self._run_dir))) != self._upcoming_disks_mark:
-            self._upcoming_disks_mark = mark
-            return children_of(self._settings, self._config)
-        if (mark := file_version(self._config)) != self._config_mark:
-            self._config_mark = mark
+        if (version := file_version(coming.pending_disks_path(self._run_dir))) != self._upcoming_disks_file_version:
+            self._upcoming_disks_file_version = version
+            return children_for_settings(self._settings, self._config)
+        if (version := file_version(self._config)) != self._config_file_version:
+            self._config_file_version = version
             return self._reload_local_tables()
         return None
 
@@ -244,11 +252,11 @@ class SettingsWatcher:
         links = [link for link in self._settings.my_links if not isinstance(link, settings.SerialLink)]
         return (
             {(link.addresses[self._settings.node], link.port) for link in links}
-            if self._switch.engine == "heartbeat"
+            if self._engine_switch.engine == "heartbeat"
             else ()
         )
 
-    def _reload_local_tables(self) -> list[Child] | None:
+    def _reload_local_tables(self) -> list[ChildProcess] | None:
         """Return the children after an edit of the `console` or `store` table in quorate.toml, which takes effect at
         once.
 
@@ -264,21 +272,21 @@ class SettingsWatcher:
         self._settings = msgspec.structs.replace(
             self._settings, console=file_settings.console, store=file_settings.store
         )
-        return children_of(self._settings, self._config)
+        return children_for_settings(self._settings, self._config)
 
-    def _reload_agreed_settings(self) -> list[Child] | None:
+    def _reload_agreed_settings(self) -> list[ChildProcess] | None:
         try:
             node_settings = kept_settings.node_settings(self._config)
         except (places.PlaceError, settings.SettingsError) as error:
             self._log.write("warning", "settings", {"advice": str(error)})
             return None
-        if node_settings.engine != self._switch.engine:
+        if node_settings.engine != self._engine_switch.engine:
             return None
-        previous, self._settings = self._settings, node_settings
+        previous_settings, self._settings = self._settings, node_settings
         self._notifier.nodes = node_names(node_settings)
-        if msgspec.structs.replace(previous, source="") == msgspec.structs.replace(node_settings, source=""):
+        if msgspec.structs.replace(previous_settings, source="") == msgspec.structs.replace(node_settings, source=""):
             return None
-        return children_of(node_settings, self._config)
+        return children_for_settings(node_settings, self._config)
 
 
 def node_names(node_settings: settings.Settings) -> list[str]:

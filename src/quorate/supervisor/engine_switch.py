@@ -5,7 +5,7 @@ directory, so it does not survive a reboot. The switch becomes final when the no
 engine.
 
 If the nodes do not find each other on the new engine, the manager reverts the request. In case no manager is able to,
-the supervisor also reverts a switch that is not agreed within `UNAGREED_NS`. Normally that timeout does not expire,
+the supervisor also reverts a switch that is not agreed within `AGREEMENT_TIMEOUT_NS`. Normally that timeout does not expire,
 because the cluster agrees on the engine or the manager repeats the request.
 """
 
@@ -23,21 +23,21 @@ from quorate.model import python, settings
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.untrusted import decode_json
 
-UNAGREED_NS = 60 * SECOND
+AGREEMENT_TIMEOUT_NS = 60 * SECOND
 _POLL_NS = 100 * MILLISECOND  # The poll interval while a switch is in progress.
 _SETTINGS_POLL_NS = SECOND
 Programs = list[tuple[str, list[str]]]
 
 
-def programs(engine: str, config: Path) -> Programs:
+def engine_programs(engine: str, config: Path) -> Programs:
     """Return the name and command line of the engine process, preceded by Corosync's if quorate runs it. Raises
     PlaceError.
     """
     corosync = [] if engine == "heartbeat" else corosync_process.child_commands()
-    return [*(("corosync", command) for command in corosync), ("engine", engine_program(engine, config))]
+    return [*(("corosync", command) for command in corosync), ("engine", engine_command(engine, config))]
 
 
-def engine_program(engine: str, config: Path) -> list[str]:
+def engine_command(engine: str, config: Path) -> list[str]:
     return module_command(
         "quorate.host.engine.heartbeat" if engine == "heartbeat" else "quorate.host.engine.corosync", config
     )
@@ -76,7 +76,7 @@ class EngineSwitch:
         if self.engine != self._agreed_engine and now >= self._next_settings_check:
             self._next_settings_check, self._agreed_engine = now + _SETTINGS_POLL_NS, self._configured_engine()
         self.next_engine = "" if self.engine == self._agreed_engine else self._agreed_engine
-        if not self.next_engine or now - max(self._switch_started_at, request.at) < UNAGREED_NS:
+        if not self.next_engine or now - max(self._switch_started_at, request.at) < AGREEMENT_TIMEOUT_NS:
             return False
         self._log.write(
             "error",
@@ -103,16 +103,16 @@ class EngineSwitch:
 
     def standby_program(self) -> list[str]:
         """Return the command line of `next_engine`."""
-        return engine_program(self.next_engine, self._config)
+        return engine_command(self.next_engine, self._config)
 
     def next_poll_at(self, now: int) -> int | None:
         """Return when to poll again while a switch is scheduled or in progress, otherwise None."""
         request = self._request
-        if request is None or now > request.at + UNAGREED_NS:
+        if request is None or now > request.at + AGREEMENT_TIMEOUT_NS:
             return None
         return request.at if now < request.at else now + _POLL_NS
 
-    def programs(self) -> Programs:
+    def switch_to_requested_engine(self) -> Programs:
         """Switch to the requested engine, and return its programs. If it cannot be started, return none; the manager
         then reverts its request.
         """
@@ -123,7 +123,7 @@ class EngineSwitch:
                 corosync_process.check_configuration(
                     msgspec.structs.replace(kept_settings.node_settings(self._config), engine=self.engine)
                 )
-            return programs(self.engine, self._config)
+            return engine_programs(self.engine, self._config)
         except (places.PlaceError, settings.SettingsError) as error:
             self._log.write("error", "settings", {"advice": f"{self.engine} cannot be started: {error}"})
             return []

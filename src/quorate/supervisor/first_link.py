@@ -18,11 +18,11 @@ from quorate.host.engine.link_set import make_links
 from quorate.host.log import Log
 from quorate.model import settings
 from quorate.model.ids import SECOND
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 
 from .notify import Notifier
 
-GRACE_NS = 10 * SECOND
+MISSING_LINK_TIMEOUT_NS = 10 * SECOND
 _RETRY_SECONDS = 0.5
 _SIGNALS = frozenset({signal.SIGTERM, signal.SIGINT, signal.SIGHUP})
 
@@ -36,7 +36,7 @@ def wait_for_first_link(
     LinkError if the addresses stay missing and the cluster has never used them, and whatever
     `kept_settings.node_settings` raises.
     """
-    paths, started_at, config_mark, logged_problem = (
+    paths, started_at, config_version, logged_problem = (
         places.places(node_settings),
         clock.now(),
         places.file_version(config),
@@ -44,13 +44,13 @@ def wait_for_first_link(
     )
     previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
     try:
-        while problem := missing_links(node_settings):
+        while problem := missing_links_problem(node_settings):
             if problem != logged_problem:
                 logged_problem = problem
                 log.write("error", "no-link-yet", {"cause": problem})
-                last_exit.record_wait(paths.run, problem)
-            is_overdue = clock.now() - started_at >= GRACE_NS
-            if is_overdue and not _has_agreed_link(node_settings, paths.state):
+                last_exit.record_link_wait(paths.run, problem)
+            is_overdue = clock.now() - started_at >= MISSING_LINK_TIMEOUT_NS
+            if is_overdue and not _has_agreed_link(node_settings, paths.state_dir):
                 raise LinkError(problem)
             # systemd holds up the boot until the unit is ready, and a later unit may bring the address.
             notifier.report_waiting(f"Waiting for a heartbeat link: {problem}", is_ready=is_overdue)
@@ -59,16 +59,16 @@ def wait_for_first_link(
                 return None
             if signal_info is not None:
                 log.reopen()
-            if config_mark != (config_mark := places.file_version(config)):
+            if config_version != (config_version := places.file_version(config)):
                 node_settings = kept_settings.node_settings(config)
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
         if logged_problem:
-            last_exit.clear(paths.run)
+            last_exit.clear_reason(paths.run)
     return node_settings
 
 
-def missing_links(node_settings: settings.Settings) -> str:
+def missing_links_problem(node_settings: settings.Settings) -> str:
     """Return why no link can be opened yet, or "" if there is no reason to wait.
 
     There is no reason to wait if a link can be opened. Nor is there one if no link failed for a missing address or
@@ -76,7 +76,7 @@ def missing_links(node_settings: settings.Settings) -> str:
     """
     errors = []
     for link in (
-        make_links(Agreed.from_settings(node_settings), node_settings.node_id)
+        make_links(AgreedSettings.from_settings(node_settings), node_settings.node_id)
         if node_settings.engine == "heartbeat"
         else ()
     ):
@@ -92,7 +92,7 @@ def missing_links(node_settings: settings.Settings) -> str:
 
 def _has_agreed_link(node_settings: settings.Settings, state_dir: Path) -> bool:
     """Return whether the settings that the cluster has agreed on contain one of this node's addresses or devices."""
-    agreed = kept_settings.load_agreed(state_dir)
+    agreed = kept_settings.load_agreed_settings(state_dir)
     name = None if agreed is None else agreed.name_of(node_settings.node_id)
     if agreed is None or name is None:
         return False

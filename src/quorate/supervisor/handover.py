@@ -21,8 +21,8 @@ from quorate.host.stop_signals import STOP_SIGNALS
 from quorate.model.python import interpreter_options
 from quorate.model.untrusted import decode_json
 
-from .children import Child
-from .listeners import Handed
+from .children import ChildProcess
+from .listeners import InheritedSocket
 
 FILE_NAME = "handover"
 # These stay pending until the new supervisor handles them.
@@ -51,8 +51,8 @@ class ChildRecord(msgspec.Struct, frozen=True, kw_only=True):
     program: list[str]  # Its command line; empty for a fork.
     pid: int = msgspec.field(name="process")
     started_at: int
-    failures: int
-    failed_at: list[int]
+    failure_count: int = msgspec.field(name="failures")
+    failure_times: list[int] = msgspec.field(name="failed_at")
     node: str
 
 
@@ -65,18 +65,18 @@ class Handover(msgspec.Struct, frozen=True, kw_only=True):
     request_id: str = msgspec.field(name="request")  # The id of the reload request.
     children: tuple[ChildRecord, ...]
     # Empty for a release that cannot inherit sockets; its processes bind their own.
-    listeners: tuple[Handed, ...] = ()
+    listeners: tuple[InheritedSocket, ...] = ()
 
 
-def child_record(child: Child) -> ChildRecord:
+def child_record(child: ChildProcess) -> ChildRecord:
     return ChildRecord(
         name=child.name,
         program=child.program if isinstance(child.program, list) else [],
         pid=child.pid,
         started_at=child.started_at,
-        failures=child.failure_count,
-        failed_at=child.failure_times,
-        node=child.node,
+        failure_count=child.failure_count,
+        failure_times=child.failure_times,
+        node=child.node_name,
     )
 
 

@@ -18,13 +18,13 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host.listening import PAGES, bound, open_guard_socket, remove_socket_id, write_socket_id
+from quorate.host.listening import CONSOLE_LISTENER, bound, open_guard_socket, remove_socket_id, write_socket_id
 from quorate.host.log import Log
 
 Address = tuple[str, int]
 
 
-class Handed(msgspec.Struct, frozen=True, kw_only=True):
+class InheritedSocket(msgspec.Struct, frozen=True, kw_only=True):
     """A socket that is passed to the next supervisor."""
 
     name: str
@@ -37,7 +37,7 @@ class Listeners:
     supervisor.
     """
 
-    def __init__(self, run_dir: Path, log: Log, inherited: Iterable[Handed] = ()) -> None:
+    def __init__(self, run_dir: Path, log: Log, inherited: Iterable[InheritedSocket] = ()) -> None:
         self._run_dir, self._log = run_dir, log
         self._bound: dict[str, tuple[Address, socket.socket]] = {}
         self._logged_errors: dict[str, str] = {}
@@ -45,7 +45,7 @@ class Listeners:
         for record in inherited:
             os.set_inheritable(record.fd, False)
             self._bound[record.name] = (record.address, socket.socket(fileno=record.fd))
-        if PAGES not in self._bound:  # `PAGES` names the socket of the web console.
+        if CONSOLE_LISTENER not in self._bound:  # `CONSOLE_LISTENER` names the socket of the web console.
             remove_socket_id(run_dir)
 
     def bind_missing(self, addresses: Mapping[str, Address]) -> frozenset[str]:
@@ -70,7 +70,7 @@ class Listeners:
             with contextlib.suppress(OSError):
                 self._port_reservations[address] = open_guard_socket(*address)
 
-    def keep_only(self, names: Collection[str]) -> None:
+    def close_all_except(self, names: Collection[str]) -> None:
         """Close all sockets except the named ones, because the settings no longer need them."""
         for name in self._bound.keys() - set(names):
             self._close(name)
@@ -79,17 +79,17 @@ class Listeners:
         """Return the bound sockets for these addresses, by name."""
         return {name: self._bound[name][1] for name in addresses if name in self._bound}
 
-    def close_others(self, addresses: Mapping[str, Address]) -> None:
+    def close_unused_in_fork(self, addresses: Mapping[str, Address]) -> None:
         """In a forked child, close the sockets that it does not use. It would otherwise keep their ports bound."""
         for name, (_, listener) in self._bound.items():
             if name not in addresses:
                 listener.close()
         self.reserve_heartbeat_ports(())
 
-    def sockets_to_hand_over(self) -> tuple[Handed, ...]:
+    def sockets_to_hand_over(self) -> tuple[InheritedSocket, ...]:
         """Return the bound sockets in the form in which they are passed to the next supervisor."""
         return tuple(
-            Handed(name=name, address=address, fd=listener.fileno())
+            InheritedSocket(name=name, address=address, fd=listener.fileno())
             for name, (address, listener) in self._bound.items()
         )
 
@@ -97,7 +97,7 @@ class Listeners:
         listener = None
         try:
             listener = bound(*address)
-            if name == PAGES:
+            if name == CONSOLE_LISTENER:
                 write_socket_id(self._run_dir)
         except OSError as error:
             if listener is not None:
@@ -111,7 +111,7 @@ class Listeners:
     def _close(self, name: str) -> None:
         _, listener = self._bound.pop(name)
         listener.close()
-        if name == PAGES:
+        if name == CONSOLE_LISTENER:
             remove_socket_id(self._run_dir)
 
     def _log_bind_error(self, name: str, text: str) -> None:

@@ -76,11 +76,13 @@ ETCD_MODULES = ("quorate.store.etcd.process", "quorate.model.words.english.store
 def shared_modules(node_settings: settings.Settings) -> tuple[str, ...]:
     """Return the modules to import before forking."""
     kinds = {arbiter.kind for arbiter in node_settings.arbiters if arbiter.nature is not Nature.POSTPONE}
-    remotes = ("quorate.host.remote.calls",) if _may_have_remotes(places.places(node_settings).state / "cib") else ()
+    remotes = (
+        ("quorate.host.remote.calls",) if _may_have_remotes(places.places(node_settings).state_dir / "cib") else ()
+    )
     return (*_SHARED_MODULES, *(f"quorate.host.arbiters.{kind}" for kind in sorted(kinds)), *remotes)
 
 
-def load(modules: Iterable[str]) -> None:
+def preload_modules(modules: Iterable[str]) -> None:
     """Import modules for the forks that follow.
 
     No garbage is collected, because that takes time and leaves gaps in memory pages. Each fork would allocate in those
@@ -106,13 +108,13 @@ def _clear_type_cache() -> None:
         sys._clear_type_cache()
 
 
-def load_late(modules: tuple[str, ...]) -> None:
+def preload_for_one_fork(modules: tuple[str, ...]) -> None:
     """Import modules for one fork. Errors are ignored: the fork imports them again, and its exit is logged if that
     fails.
     """
     if any(module not in sys.modules for module in modules):
         with contextlib.suppress(Exception):
-            load(modules)
+            preload_modules(modules)
 
 
 def _may_have_remotes(cib_dir: Path) -> bool:

@@ -19,7 +19,7 @@ from quorate.host import run_reserve
 from quorate.host.places import file_version
 from quorate.model.untrusted import decode_json
 
-FORMAT = 1  # A release that does not know this version of the handover file cannot take over.
+HANDOVER_FORMAT = 1  # A release that does not know this version of the handover file cannot take over.
 _REQUEST_FILE, _STATUS_FILE = "reload", "supervisor"
 _T = TypeVar("_T")
 
@@ -39,7 +39,7 @@ class SupervisorStatus(msgspec.Struct, frozen=True):
 
     pid: int = msgspec.field(name="process")  # The supervisor's PID.
     version: str = __version__
-    format: int = FORMAT
+    format: int = HANDOVER_FORMAT
     engine_replaced_at: int = msgspec.field(
         default=0, name="engine_at"
     )  # When the engine was started to replace another one, in BOOTTIME ns; 0 if it was not.
@@ -50,12 +50,12 @@ class SupervisorStatus(msgspec.Struct, frozen=True):
     is_finished: bool = msgspec.field(default=True, name="is_over")
 
 
-class Reloads:
+class ReloadFiles:
     """The supervisor's end of the protocol: it reads the request file and writes the status file."""
 
     def __init__(self, run_dir: Path) -> None:
         self._run_dir = run_dir
-        self._request_mark = file_version(
+        self._request_file_version = file_version(
             run_dir / _REQUEST_FILE
         )  # Ignore a request that was meant for a previous run.
         self.status = SupervisorStatus(os.getpid())
@@ -66,11 +66,11 @@ class Reloads:
 
     def poll_request(self) -> ReloadRequest | None:
         """Return the reload request if there is a new one, otherwise None."""
-        mark = file_version(self._run_dir / _REQUEST_FILE)
-        if mark == self._request_mark:
+        version = file_version(self._run_dir / _REQUEST_FILE)
+        if version == self._request_file_version:
             return None
-        self._request_mark = mark
-        return _read(self._run_dir / _REQUEST_FILE, ReloadRequest)
+        self._request_file_version = version
+        return _read_struct(self._run_dir / _REQUEST_FILE, ReloadRequest)
 
     def update_status(self, status: SupervisorStatus) -> None:
         if status == self.status:
@@ -89,11 +89,11 @@ def request_reload(run_dir: Path, request: ReloadRequest) -> None:
 
 def read_status(run_dir: Path) -> SupervisorStatus | None:
     """Read the supervisor's status. Return None if no supervisor is running, or if it does not support reloading."""
-    return _read(run_dir / _STATUS_FILE, SupervisorStatus)
+    return _read_struct(run_dir / _STATUS_FILE, SupervisorStatus)
 
 
-def _read(path: Path, kind: type[_T]) -> _T | None:
+def _read_struct(path: Path, struct_type: type[_T]) -> _T | None:
     try:
-        return decode_json(path.read_bytes(), kind)
+        return decode_json(path.read_bytes(), struct_type)
     except (OSError, msgspec.MsgspecError):
         return None

@@ -23,8 +23,8 @@ def main(path: str) -> Callable[[], int]:
     inherited = handover.read_handover(Path(path))
     config = Path(inherited.config)
     node_settings = kept_settings.node_settings(config)
-    state_format.write_format(places.places(node_settings).state)
-    preloading.load(preloading.shared_modules(node_settings))
+    state_format.write_format(places.places(node_settings).state_dir)
+    preloading.preload_modules(preloading.shared_modules(node_settings))
     os.set_inheritable(inherited.lock_fd, False)
     if inherited.notify_socket:
         os.environ["NOTIFY_SOCKET"] = inherited.notify_socket

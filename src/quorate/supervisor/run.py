@@ -24,13 +24,13 @@ from quorate.model.files import authkey
 from quorate.model.ids import SECOND
 
 from . import engine_switch, preloading
-from .children import SettingsWatcher, children_of, node_names
+from .children import SettingsWatcher, children_for_settings, node_names
 from .first_link import wait_for_first_link
 from .handover import Handover
 from .listeners import Listeners
 from .notify import Notifier
 from .succession import ReloadCoordinator
-from .supervisor import EXIT_CONFIGURATION, EXIT_LEFT, Supervisor
+from .supervisor import EXIT_CONFIGURATION, EXIT_LEFT_CLUSTER, Supervisor
 
 _LOCK_WAIT_NS = 3 * SECOND  # How long to wait for a previous supervisor to exit.
 
@@ -63,10 +63,10 @@ def _lock_run_dir(paths: places.Places) -> int:
     supervisor that is exiting.
     """
     descriptor = os.open(paths.run / "supervisor.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    until = clock.now() + _LOCK_WAIT_NS
-    while not (is_held := _try_lock(descriptor)) and clock.now() < until:
+    deadline = clock.now() + _LOCK_WAIT_NS
+    while not (is_locked := _try_lock(descriptor)) and clock.now() < deadline:
         time.sleep(0.02)
-    if not is_held:
+    if not is_locked:
         holder = os.pread(descriptor, 32, 0).decode(errors="replace").strip() or "unknown"
         os.close(descriptor)
         raise _AlreadyRunningError(
@@ -110,27 +110,27 @@ def run_node(config: str | None) -> int:
     try:
         node_settings = kept_settings.node_settings(path)
         paths = places.places(node_settings)
-        state_format.check_format(paths.state)
+        state_format.check_format(paths.state_dir)
         places.make_places(paths)
         if node_settings.engine == "heartbeat":  # Corosync has its own key.
             _check_keys(Path(node_settings.key_file))
         else:
             corosync_process.check_configuration(node_settings)
         lock_fd = _lock_run_dir(paths)
-        state_format.write_format(paths.state)
+        state_format.write_format(paths.state_dir)
     except (places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
         if paths is not None and not isinstance(error, _AlreadyRunningError):
-            last_exit.record(paths.run, str(error))
+            last_exit.record_reason(paths.run, str(error))
         return EXIT_CONFIGURATION
-    last_exit.clear(paths.run)
+    last_exit.clear_reason(paths.run)
     realtime.name_process("quorate")
     log = Log(node_settings.node, "supervisor", node_settings.log_file)
     if warning := builds.pin_to_copy():  # Import only from a copy of the installed files from now on.
         log.write("warning", "settings", {"advice": warning})
     for warning in node_settings.warnings():
         log.write("warning", "settings", {"advice": warning})
-    if not (paths.state / "cib").exists():
+    if not (paths.state_dir / "cib").exists():
         _warn_on_first_start(node_settings, log)
     os.chdir("/")
     try:
@@ -145,7 +145,11 @@ def _supervise(node_settings: settings.Settings, config: Path, lock_fd: int, log
         current_settings = wait_for_first_link(node_settings, config, log, Notifier(os.environ.get("NOTIFY_SOCKET")))
     except (LinkError, places.PlaceError, settings.SettingsError) as error:
         return report_start_failure(error, log, node_settings)
-    return EXIT_LEFT if current_settings is None else build_supervisor(current_settings, config, lock_fd, log).run()
+    return (
+        EXIT_LEFT_CLUSTER
+        if current_settings is None
+        else build_supervisor(current_settings, config, lock_fd, log).run()
+    )
 
 
 def build_supervisor(
@@ -161,17 +165,17 @@ def build_supervisor(
     watcher = SettingsWatcher(node_settings, config, log, switch, notifier)
     run_dir = places.places(node_settings).run
     listeners = Listeners(run_dir, log, inherited.listeners if inherited is not None else ())
-    succession = ReloadCoordinator(run_dir, config, lock_fd, notifier.socket_address, log, listeners, inherited)
-    children = children_of(node_settings, config)
+    reload_coordinator = ReloadCoordinator(run_dir, config, lock_fd, notifier.socket_address, log, listeners, inherited)
+    children = children_for_settings(node_settings, config)
     return Supervisor(
         node_settings,
         log,
         children,
         preloading.shared_modules(node_settings),
         poll_children=watcher,
-        switch=switch,
+        engine_switcher=switch,
         notifier=notifier,
-        succession=succession,
+        reload_coordinator=reload_coordinator,
         listeners=listeners,
-        heartbeats=watcher.heartbeat_addresses,
+        heartbeat_addresses=watcher.heartbeat_addresses,
     )

@@ -1,7 +1,7 @@
 """The supervisor's part in `quorate reload`, which puts a newly installed version into use on a running node.
 
 On a request, the running supervisor tests the installed version (`trial`) and then execs it (`handover`). The new
-supervisor continues the reload by replacing the other processes (`Replacement`). Each step is reported to the waiting
+supervisor continues the reload by replacing the other processes (`ProcessReplacement`). Each step is reported to the waiting
 command (`reloading`). Any failure before the exec leaves everything unchanged.
 
 A child is either a separately executed program or a fork of the supervisor. The successor of a program is started with
@@ -26,7 +26,7 @@ from quorate.model import python
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import reloading
-from .children import Child, send_signal
+from .children import ChildProcess, send_signal
 from .handover import BLOCKED_SIGNALS, Handover, child_record, hand_over
 from .listeners import Listeners
 
@@ -39,11 +39,11 @@ from .listeners import Listeners
 
 POLL_NS = 20 * MILLISECOND  # The interval between two steps.
 _SUCCESSOR_PREFIX = "next "
-_READY_NS = 120 * SECOND  # How long a program may take to load.
+_LOAD_TIMEOUT_NS = 120 * SECOND  # How long a program may take to load.
 _EXIT_WAIT_NS = {"engine": 800 * MILLISECOND}
 _EXIT_WAIT_NS_DEFAULT = 5 * SECOND
 _ENGINE_LOSS_NOTICED_NS = 2 * SECOND  # By then the manager has noticed that its engine is gone.
-_REJOIN_NS = 60 * SECOND  # The longest wait for the old view to return; it may have changed for another reason.
+_REJOIN_TIMEOUT_NS = 60 * SECOND  # The longest wait for the old view to return; it may have changed for another reason.
 _REPLACEMENT_ORDER = ("engine", "manager", "disk-", "watchdog")
 
 _Steps = Generator[None, None, None]
@@ -55,7 +55,7 @@ def _replacement_rank(name: str) -> int:
     )
 
 
-class Replacement:
+class ProcessReplacement:
     """Replaces the processes of the previous supervisor. Call `advance(now)` every `POLL_NS` until `is_finished`.
 
     `step` names the process that is being replaced, and `problems` lists what failed. While `is_between_engines` is
@@ -65,7 +65,9 @@ class Replacement:
     `liveness` reads the record in which the manager publishes its PID, its liveness timestamp and its view.
     """
 
-    def __init__(self, children: dict[str, Child], start_child: Callable[[Child], None], liveness: StampReader) -> None:
+    def __init__(
+        self, children: dict[str, ChildProcess], start_child: Callable[[ChildProcess], None], liveness: StampReader
+    ) -> None:
         self.step = ""
         self.problems: list[str] = []
         self.is_finished = self.is_between_engines = False
@@ -90,7 +92,7 @@ class Replacement:
             self.step = name
             if name == "engine":
                 yield from self._replace_engine()
-            elif name in ("manager", "watchdog") and self._lacks_renewals():
+            elif name in ("manager", "watchdog") and self._may_lack_renewals():
                 self.problems.append(
                     f"the old {name} process keeps running, because the new one needs the new engine's renewals"
                 )
@@ -105,38 +107,40 @@ class Replacement:
                 yield from self._replace_fork(name)
         self.step = ""
 
-    def _lacks_renewals(self) -> bool:
+    def _may_lack_renewals(self) -> bool:
         """Return whether the node has a watchdog feeder and still runs the old engine.
 
         That engine may not give the feeder the renewals (proof of contact with other nodes) that it needs.
         """
-        return "watchdog" in self._children and "engine" in self._old_pids and not self._is_new("engine")
+        return "watchdog" in self._children and "engine" in self._old_pids and not self._is_replaced("engine")
 
-    def _view(self) -> int:
+    def _manager_view(self) -> int:
         """Return the current manager's view, one bit per node; 0 if it has not published one."""
         record = self._liveness.read_all()
         return 0 if record is None or record[0] != self._children["manager"].pid else record[2]
 
     def _wait_until(self, condition: Callable[[], bool], timeout_ns: int) -> _Steps:
-        until = self._now + timeout_ns
-        while not condition() and self._now < until:
+        deadline = self._now + timeout_ns
+        while not condition() and self._now < deadline:
             yield
 
     def _replace_engine(self) -> _Steps:
-        old_view = self._view()
+        old_view = self._manager_view()
         yield from self._replace_program("engine")
-        if self._is_new("engine"):
-            yield from self._wait_until(lambda: not self._view(), _ENGINE_LOSS_NOTICED_NS)
+        if self._is_replaced("engine"):
+            yield from self._wait_until(lambda: not self._manager_view(), _ENGINE_LOSS_NOTICED_NS)
             # Wait until all members of the old view are back.
-            yield from self._wait_until(lambda: not old_view & ~self._view(), _REJOIN_NS)
+            yield from self._wait_until(lambda: not old_view & ~self._manager_view(), _REJOIN_TIMEOUT_NS)
 
     def _replace_manager(self) -> _Steps:
-        old_view = self._view()
+        old_view = self._manager_view()
         for name in ("scheduler", "manager"):
             self._restart(name, signal.SIGKILL)
-        yield from self._wait_until(lambda: self._is_new("manager") and not old_view & ~self._view(), _REJOIN_NS)
+        yield from self._wait_until(
+            lambda: self._is_replaced("manager") and not old_view & ~self._manager_view(), _REJOIN_TIMEOUT_NS
+        )
 
-    def _is_new(self, name: str) -> bool:
+    def _is_replaced(self, name: str) -> bool:
         return self._children[name].pid not in (0, self._old_pids[name])
 
     def _restart(self, name: str, signal_number: signal.Signals) -> None:
@@ -148,7 +152,9 @@ class Replacement:
 
     def _replace_fork(self, name: str) -> _Steps:
         self._restart(name, signal.SIGTERM)
-        yield from self._wait_until(lambda: name not in self._children or self._is_new(name), _EXIT_WAIT_NS_DEFAULT)
+        yield from self._wait_until(
+            lambda: name not in self._children or self._is_replaced(name), _EXIT_WAIT_NS_DEFAULT
+        )
         self._restart(name, signal.SIGKILL)
 
     def _replace_program(self, name: str, stop_signal: signal.Signals = signal.SIGTERM) -> _Steps:
@@ -158,10 +164,10 @@ class Replacement:
         # With `--tolerant`, the engine keeps running even if none of its links can be opened.
         program = [*old_child.program, "--tolerant"] if name == "engine" else old_child.program
         # `is_final`: it is not restarted if it exits.
-        successor = Child(name, [*program, WAIT], is_final=True, standby_for=name)
+        successor = ChildProcess(name, [*program, WAIT], is_final=True, standby_for=name)
         self._children[_SUCCESSOR_PREFIX + name] = successor
         self._start_child(successor)
-        yield from self._wait_until(lambda: not successor.pid or is_ready(successor.pid), _READY_NS)
+        yield from self._wait_until(lambda: not successor.pid or is_ready(successor.pid), _LOAD_TIMEOUT_NS)
         if self._children.get(name) is not old_child or old_child.pid != self._old_pids[name]:
             self._discard(successor)  # The old process has exited in the meantime, and has already been restarted.
             return
@@ -190,7 +196,7 @@ class Replacement:
         send_signal(successor.pid, START_SIGNAL)
         self.is_between_engines = False
 
-    def _discard(self, successor: Child) -> None:
+    def _discard(self, successor: ChildProcess) -> None:
         send_signal(successor.pid, signal.SIGKILL)
         self._children.pop(_SUCCESSOR_PREFIX + successor.name, None)
 
@@ -224,13 +230,13 @@ class ReloadCoordinator:
         )
         self._listeners = listeners
         self._inherited = inherited
-        self._reloads = reloading.Reloads(run_dir)
+        self._reloads = reloading.ReloadFiles(run_dir)
         self._request: reloading.ReloadRequest | None = None
-        self._replacement: Replacement | None = None
-        self._children: dict[str, Child] = {}
+        self._replacement: ProcessReplacement | None = None
+        self._children: dict[str, ChildProcess] = {}
 
     def take_over(
-        self, children: dict[str, Child], start_child: Callable[[Child], None], liveness: StampReader
+        self, children: dict[str, ChildProcess], start_child: Callable[[ChildProcess], None], liveness: StampReader
     ) -> None:
         """Take over from the previous supervisor, if there was one, and record its running processes in `children`."""
         self._children, self._start_child = children, start_child
@@ -240,13 +246,13 @@ class ReloadCoordinator:
                 # Corosync is already running, so the new list of children lacks it. It is still a child of this
                 # process.
                 if child is None and record.name == "corosync":
-                    child = children[record.name] = Child(record.name, record.program)
+                    child = children[record.name] = ChildProcess(record.name, record.program)
                 elif child is None:  # The current settings do not need it.
-                    child = children[record.name] = Child(record.name, record.program, is_final=True)
+                    child = children[record.name] = ChildProcess(record.name, record.program, is_final=True)
                     send_signal(record.pid, signal.SIGTERM)
-                child.pid, child.started_at, child.node = record.pid, record.started_at, record.node
-                child.failure_count, child.failure_times = record.failures, record.failed_at
-            self._replacement = Replacement(children, start_child, liveness)
+                child.pid, child.started_at, child.node_name = record.pid, record.started_at, record.node
+                child.failure_count, child.failure_times = record.failure_count, record.failure_times
+            self._replacement = ProcessReplacement(children, start_child, liveness)
             self._reloads.status = msgspec.structs.replace(
                 self._reloads.status, request_id=self._inherited.request_id, has_begun=True, is_finished=False
             )
@@ -275,7 +281,7 @@ class ReloadCoordinator:
                 self._refuse(reload_request, blocker)
                 return
             self._request = reload_request
-            options = ["--config", str(self._config), "--format", str(reloading.FORMAT)]
+            options = ["--config", str(self._config), "--format", str(reloading.HANDOVER_FORMAT)]
             # The installed version may be an earlier release, so use the name that all releases have.
             program = [
                 reload_request.python,
@@ -284,7 +290,7 @@ class ReloadCoordinator:
                 "quorate.host.supervisor.trial",
                 *options,
             ]
-            self._children[_TRIAL_CHILD] = Child(_TRIAL_CHILD, program, is_final=True)
+            self._children[_TRIAL_CHILD] = ChildProcess(_TRIAL_CHILD, program, is_final=True)
             self._start_child(self._children[_TRIAL_CHILD])
         else:
             engine = self._children["engine"]
@@ -312,7 +318,7 @@ class ReloadCoordinator:
     def _check_trial(
         self,
         reload_request: reloading.ReloadRequest,
-        trial: Child,
+        trial: ChildProcess,
         now: int,
         blocker: str,
         are_signals_handled: Callable[[], bool],
@@ -369,7 +375,7 @@ class ReloadCoordinator:
         self._log.write("warning", "reload-refused", {"cause": cause})
         self._report_status(reload_request.request_id, problems=(cause,))
 
-    def _advance_replacement(self, replacement: Replacement, now: int) -> None:
+    def _advance_replacement(self, replacement: ProcessReplacement, now: int) -> None:
         replacement.advance(now)
         request_id, problems = self._reloads.status.request_id, tuple(replacement.problems)
         if not replacement.is_finished:

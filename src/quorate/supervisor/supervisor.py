@@ -47,35 +47,35 @@ from quorate.model.entries import StopSignal
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import engine_switch, preloading
-from .children import UNPRIVILEGED_LOGS, Child, restarts_on_settings_change, send_signal
+from .children import UNPRIVILEGED_LOGS, ChildProcess, restarts_on_settings_change, send_signal
 from .handover import BLOCKED_SIGNALS
 from .listeners import Listeners
 from .notify import Notifier
 from .succession import ReloadCoordinator
 
-EXIT_LEFT = 0
-EXIT_NOT_EMPTIED = 3  # A manager's exit code: it has left the cluster, but services may still be running.
+EXIT_LEFT_CLUSTER = 0
+EXIT_SERVICES_NOT_STOPPED = 3  # A manager's exit code: it has left the cluster, but services may still be running.
 EXIT_INTERNAL = 70
-EXIT_NODE = 75
+EXIT_NODE_MUST_GO_DOWN = 75
 EXIT_CONFIGURATION = 78
 
-_EXIT_REASONS = {EXIT_INTERNAL: "the manager failed repeatedly", EXIT_NODE: "the node had to go down"}
+_EXIT_REASONS = {EXIT_INTERNAL: "the manager failed repeatedly", EXIT_NODE_MUST_GO_DOWN: "the node had to go down"}
 # The delays before successive restarts of a child.
 _RESTART_DELAYS_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2000, 5000))
-_STEADY_NS = 30 * SECOND  # The restart delay is reset for a child that has run this long.
+_STABLE_RUN_TIME_NS = 30 * SECOND  # The restart delay is reset for a child that has run this long.
 _CHECK_INTERVAL_NS = 500 * MILLISECOND
-_STARTING_NS = 30 * SECOND  # The time limit for a manager that has not written a liveness timestamp yet.
+_MANAGER_START_TIMEOUT_NS = 30 * SECOND  # The time limit for a manager that has not written a liveness timestamp yet.
 _OOM_SCORE = -900  # For the supervisor and the engine, so that the OOM killer picks other processes first.
 _SHUTDOWN_WAIT_NS = 2 * SECOND  # The time that the engine gets to announce that it is leaving.
 _SPARE_ENGINE = "spare engine"  # The key in `_children` of the next engine, while it waits on standby.
 # The time that an engine gets to announce that it is leaving when another engine replaces it.
-_ENGINE_EXIT_NS = 800 * MILLISECOND
+_ENGINE_EXIT_TIMEOUT_NS = 800 * MILLISECOND
 _FORKS_THAT_OPEN_THE_LOG = ("scheduler", "courier", "store")
 # These reopen the log on SIGHUP.
 _CHILDREN_THAT_OPEN_THE_LOG = ("engine", "manager", "watchdog", *_FORKS_THAT_OPEN_THE_LOG)
-# The supervisor exits if the manager fails more often than this within `_MANAGER_FAILURES_NS`.
+# The supervisor exits if the manager fails more often than this within `_MANAGER_FAILURE_WINDOW_NS`.
 _MANAGER_FAILURES_MAX = 5
-_MANAGER_FAILURES_NS = 60 * SECOND
+_MANAGER_FAILURE_WINDOW_NS = 60 * SECOND
 
 
 class Supervisor:
@@ -91,20 +91,20 @@ class Supervisor:
         self,
         node_settings: settings.Settings,
         log: Log,
-        children: list[Child],
+        children: list[ChildProcess],
         shared_modules: tuple[str, ...],
-        poll_children: Callable[[], list[Child] | None] = lambda: None,
-        switch: engine_switch.EngineSwitch | None = None,
+        poll_children: Callable[[], list[ChildProcess] | None] = lambda: None,
+        engine_switcher: engine_switch.EngineSwitch | None = None,
         notifier: Notifier | None = None,
-        succession: ReloadCoordinator | None = None,
+        reload_coordinator: ReloadCoordinator | None = None,
         listeners: Listeners | None = None,
-        heartbeats: Callable[[], Collection[tuple[str, int]]] = tuple,
+        heartbeat_addresses: Callable[[], Collection[tuple[str, int]]] = tuple,
     ) -> None:
         self._notifier = notifier or Notifier(None)
-        self._succession = succession
-        self._heartbeat_addresses = heartbeats
+        self._reload_coordinator = reload_coordinator
+        self._heartbeat_addresses = heartbeat_addresses
         self._listeners = listeners or Listeners(places.places(node_settings).run, log)
-        self._switch = switch
+        self._engine_switcher = engine_switcher
         # Set during a switch: the old engine must exit before the new one starts.
         self._engine_exit_deadline: int | None = None
         self._poll_children = poll_children
@@ -113,16 +113,16 @@ class Supervisor:
         self._run_dir = places.places(node_settings).run
         # Reads the manager's liveness timestamp.
         self._liveness = StampReader(places.places(node_settings).stamp)
-        self._stall_ns = node_settings.manager_stall_ms * MILLISECOND
+        self._manager_stall_ns = node_settings.manager_stall_ms * MILLISECOND
         # When the supervisor itself last resumed from a stall. The manager's silence before then does not count.
         self._awake_since = clock.now()
         self._checked_at = clock.now()
-        self._signals: list[int] = []
+        self._pending_signals: list[int] = []
         self._stop_signals = StopSignals()
-        self._stop_signal: StopSignal | None = None
-        self._stop_count = 0
+        self._last_stop_signal: StopSignal | None = None
+        self._stop_signal_count = 0
         self._exit_code: int | None = None  # The supervisor's exit code, once it has decided to exit.
-        self._is_emptied = False  # According to the manager's last exit code.
+        self._are_services_stopped = False  # According to the manager's last exit code.
         self._wakeup_reader, self._wakeup_writer = socket.socketpair()
         self._children = {child.name: child for child in children}
 
@@ -132,24 +132,26 @@ class Supervisor:
         realtime.set_oom_score(_OOM_SCORE)
         self._log.write("notice", "started", {"process": "The node", "version": __version__})
         # After a reload, the previous supervisor's children are already running.
-        if self._succession is not None:
-            self._succession.take_over(self._children, self._start_child, self._liveness)
-        programs = [child.name for child in self._children.values() if isinstance(child.program, list)]
+        if self._reload_coordinator is not None:
+            self._reload_coordinator.take_over(self._children, self._start_child, self._liveness)
+        program_names = [child.name for child in self._children.values() if isinstance(child.program, list)]
         early_children = [
-            self._children[name] for name in dict.fromkeys(("corosync", "engine", *programs)) if name in self._children
+            self._children[name]
+            for name in dict.fromkeys(("corosync", "engine", *program_names))
+            if name in self._children
         ]
         for child in early_children:
             if not child.pid:
                 self._start_child(child)
         memory.set_mmap_threshold()
-        preloading.load(self._shared_modules)
+        preloading.preload_modules(self._shared_modules)
         for child in self._children.values():
             if child not in early_children and not child.pid:
                 self._start_child(child)
         while self._exit_code is None:
             self._run_once()
         self._notifier.report_stopping(
-            "Exiting" if self._exit_code == EXIT_LEFT else f"Exiting with code {self._exit_code}: see the log"
+            "Exiting" if self._exit_code == EXIT_LEFT_CLUSTER else f"Exiting with code {self._exit_code}: see the log"
         )
         self._stop_children()
         self._record_exit(self._exit_code)
@@ -157,15 +159,15 @@ class Supervisor:
 
     def _record_exit(self, code: int) -> None:
         """Record the reason for the exit, for `quorate doctor`. A child that could not start has recorded its own."""
-        if code == EXIT_LEFT:
-            last_exit.clear(self._run_dir)
+        if code == EXIT_LEFT_CLUSTER:
+            last_exit.clear_reason(self._run_dir)
         elif code in _EXIT_REASONS or not last_exit.is_recorded(self._run_dir):
-            last_exit.record(
+            last_exit.record_reason(
                 self._run_dir, f"{_EXIT_REASONS.get(code, 'a process could not start')} (exit code {code})"
             )
 
     def _run_once(self) -> None:
-        select.select([self._wakeup_reader.fileno(), self._stop_signals.fileno()], [], [], self._timeout())
+        select.select([self._wakeup_reader.fileno(), self._stop_signals.fileno()], [], [], self._select_timeout_s())
         try:
             self._wakeup_reader.recv(4096)
         except BlockingIOError:
@@ -173,41 +175,47 @@ class Supervisor:
         now = clock.now()
         if now - self._checked_at > 2 * SECOND:
             self._awake_since = now
-        while self._signals:
-            self._on_signal(self._signals.pop(0))
+        while self._pending_signals:
+            self._on_signal(self._pending_signals.pop(0))
         for stop_signal in self._stop_signals.read():
             self._on_stop_signal(stop_signal)
-        self._reap(now)
+        self._reap_children(now)
         for child in self._children.values():
-            if child.start_at is not None and now >= child.start_at:
+            if child.restart_at is not None and now >= child.restart_at:
                 self._start_child(child)
-        is_replacing_engine = self._succession is not None and self._succession.is_replacing_engine
+        is_replacing_engine = self._reload_coordinator is not None and self._reload_coordinator.is_replacing_engine
         if (
-            self._succession is not None
+            self._reload_coordinator is not None
             and self._exit_code is None
-            and (not self._stop_count or self._succession.is_between_engines)
+            and (not self._stop_signal_count or self._reload_coordinator.is_between_engines)
         ):
-            self._succession.advance(now, self._reload_blocker(), lambda: {*self._signals} <= {signal.SIGCHLD})
+            self._reload_coordinator.advance(
+                now, self._reload_blocker(), lambda: {*self._pending_signals} <= {signal.SIGCHLD}
+            )
         if (
-            self._switch is not None
+            self._engine_switcher is not None
             and self._exit_code is None
             and not is_replacing_engine
-            and (not self._stop_count or self._engine_exit_deadline is not None)
+            and (not self._stop_signal_count or self._engine_exit_deadline is not None)
         ):
-            self._change_engine(self._switch, now)
+            self._change_engine(self._engine_switcher, now)
         if now - self._checked_at >= _CHECK_INTERVAL_NS:
             self._checked_at = now
             self._check_manager_liveness(now)
             self._check_sockets()
-            if (children := self._poll_children()) is not None and self._exit_code is None and not self._stop_count:
+            if (
+                (children := self._poll_children()) is not None
+                and self._exit_code is None
+                and not self._stop_signal_count
+            ):
                 self._update_children(children)
 
-    def _timeout(self) -> float:
+    def _select_timeout_s(self) -> float:
         now = clock.now()
-        deadlines = [child.start_at for child in self._children.values() if child.start_at is not None]
-        if self._switch is not None and (poll_at := self._switch.next_poll_at(now)) is not None:
+        deadlines = [child.restart_at for child in self._children.values() if child.restart_at is not None]
+        if self._engine_switcher is not None and (poll_at := self._engine_switcher.next_poll_at(now)) is not None:
             deadlines.append(poll_at)
-        if self._succession is not None and (poll_at := self._succession.next_poll_at(now)) is not None:
+        if self._reload_coordinator is not None and (poll_at := self._reload_coordinator.next_poll_at(now)) is not None:
             deadlines.append(poll_at)
         return max(0, min([self._checked_at + _CHECK_INTERVAL_NS, *deadlines]) - now) / SECOND
 
@@ -216,7 +224,7 @@ class Supervisor:
             wakeup_socket.setblocking(False)
         signal.set_wakeup_fd(self._wakeup_writer.fileno(), warn_on_full_buffer=False)
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD):
-            signal.signal(number, lambda received, _: self._signals.append(received))
+            signal.signal(number, lambda received, _: self._pending_signals.append(received))
         # Stop signals are read together with their sender. The handler is only for those that arrived earlier.
         signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
         # Signals that arrived during a handover from the previous supervisor are delivered now.
@@ -224,9 +232,11 @@ class Supervisor:
 
     def _reload_blocker(self) -> str:
         """Return why this supervisor cannot hand over to the next one now, or "" if it can."""
-        if self._stop_count:
+        if self._stop_signal_count:
             return "this node is leaving the cluster"
-        if self._engine_exit_deadline is not None or (self._switch is not None and self._switch.next_engine):
+        if self._engine_exit_deadline is not None or (
+            self._engine_switcher is not None and self._engine_switcher.next_engine
+        ):
             return "the engine is being changed; try again when that has finished"
         if not self._children["manager"].pid:
             return "the manager has exited and is being restarted; try again in a moment, and see the log"
@@ -237,7 +247,7 @@ class Supervisor:
             self._log.reopen()
             for child in self._children.values():
                 if child.name in UNPRIVILEGED_LOGS:
-                    UNPRIVILEGED_LOGS[child.name].send_log(self._log)
+                    UNPRIVILEGED_LOGS[child.name].send_descriptor(self._log)
                 elif (
                     child.name in _CHILDREN_THAT_OPEN_THE_LOG or child.name.startswith("disk-")
                 ) and not child.standby_for:
@@ -246,20 +256,20 @@ class Supervisor:
             self._on_stop_signal(StopSignal(name=signal.Signals(number).name))
 
     def _on_stop_signal(self, stop_signal: StopSignal) -> None:
-        self._stop_count += 1
-        self._stop_signal = stop_signal
+        self._stop_signal_count += 1
+        self._last_stop_signal = stop_signal
         manager = self._children["manager"]
-        if self._stop_count < 3 and manager.pid:
+        if self._stop_signal_count < 3 and manager.pid:
             forward_to_manager(stop_signal, manager.pid)
-        elif self._stop_count == 1 and manager.start_at is not None:
+        elif self._stop_signal_count == 1 and manager.restart_at is not None:
             # No manager is running: start the next one now, so that it moves the services away.
-            manager.start_at = clock.now()
+            manager.restart_at = clock.now()
         else:
-            self._exit_code = EXIT_LEFT
+            self._exit_code = EXIT_LEFT_CLUSTER
         self._log.write("notice", "stopping", {"process": "The node", "cause": stop_signal.format()})
         self._notifier.report_stopping("Leaving the cluster: services are moving to other nodes")
 
-    def _reap(self, now: int) -> None:
+    def _reap_children(self, now: int) -> None:
         while True:
             try:
                 pid, status = os.waitpid(-1, os.WNOHANG)
@@ -272,27 +282,27 @@ class Supervisor:
                 child.pid = 0
                 self._on_child_exited(child, status, now)
 
-    def _on_child_exited(self, child: Child, status: int, now: int) -> None:
+    def _on_child_exited(self, child: ChildProcess, status: int, now: int) -> None:
         child.exit_code = code = os.waitstatus_to_exitcode(status)
         if child.is_final:  # It is not to be restarted.
             return
         if child.is_restart_requested:
-            child.is_restart_requested, child.start_at = False, now
+            child.is_restart_requested, child.restart_at = False, now
             return
         if child.name == "manager" and self._exit_with_manager(code):
             return
-        if child.name == "manager" and self._switch is not None:
-            self._switch.on_manager_exited(now)
-        is_first_start = not child.failure_times and now - child.started_at < _STEADY_NS
+        if child.name == "manager" and self._engine_switcher is not None:
+            self._engine_switcher.on_manager_exited(now)
+        is_first_start = not child.failure_times and now - child.started_at < _STABLE_RUN_TIME_NS
         if child.name == "engine" and code == EXIT_CONFIGURATION and is_first_start:
             self._exit_code = EXIT_CONFIGURATION  # The engine has logged the reason.
             return
-        if now - child.started_at > _STEADY_NS:
+        if now - child.started_at > _STABLE_RUN_TIME_NS:
             child.failure_count = 0
         delay_ns = _RESTART_DELAYS_NS[min(child.failure_count, len(_RESTART_DELAYS_NS) - 1)]
         child.failure_count += 1
-        child.failure_times = [at for at in child.failure_times if now - at < _MANAGER_FAILURES_NS] + [now]
-        child.start_at = now + delay_ns
+        child.failure_times = [at for at in child.failure_times if now - at < _MANAGER_FAILURE_WINDOW_NS] + [now]
+        child.restart_at = now + delay_ns
         exit_reason = f"exit code {code}" if code >= 0 else f"signal {signal.Signals(-code).name}"
         self._log.write(
             "error",
@@ -313,11 +323,11 @@ class Supervisor:
         """Set the supervisor's exit code if the manager's exit code means that the node stops. Return whether the
         supervisor exits.
         """
-        self._is_emptied = code == EXIT_LEFT
-        if code in (EXIT_LEFT, EXIT_NOT_EMPTIED) or self._stop_count > 1:
-            self._exit_code = EXIT_LEFT
-        elif code == EXIT_NODE:
-            self._exit_code = EXIT_NODE
+        self._are_services_stopped = code == EXIT_LEFT_CLUSTER
+        if code in (EXIT_LEFT_CLUSTER, EXIT_SERVICES_NOT_STOPPED) or self._stop_signal_count > 1:
+            self._exit_code = EXIT_LEFT_CLUSTER
+        elif code == EXIT_NODE_MUST_GO_DOWN:
+            self._exit_code = EXIT_NODE_MUST_GO_DOWN
         elif code == EXIT_CONFIGURATION and not self._children["manager"].failure_times:
             self._exit_code = EXIT_CONFIGURATION
         return self._exit_code is not None
@@ -326,41 +336,44 @@ class Supervisor:
         """Kill the manager if its liveness timestamp is too old, and report its membership to systemd."""
         manager = self._children["manager"]
         if not manager.pid:
-            if not self._stop_count:
+            if not self._stop_signal_count:
                 self._notifier.report_waiting("Restarting the manager; services keep running")
             return
         record = self._liveness.read_all()  # (PID, liveness timestamp, view as one bit per node)
         if record is not None and record[0] == manager.pid:
-            if not self._stop_count:
+            if not self._stop_signal_count:
                 self._notifier.report_members(record[2])
             age_ns = now - max(record[1], self._awake_since)
-            limit = self._stall_ns
+            limit_ns = self._manager_stall_ns
         else:
-            age_ns, limit = now - max(manager.started_at, self._awake_since), max(_STARTING_NS, self._stall_ns)
-        if age_ns > limit:
+            age_ns, limit_ns = (
+                now - max(manager.started_at, self._awake_since),
+                max(_MANAGER_START_TIMEOUT_NS, self._manager_stall_ns),
+            )
+        if age_ns > limit_ns:
             self._log.write("critical", "manager-killed", {"age_ms": str(age_ns // MILLISECOND)})
             send_signal(manager.pid, signal.SIGKILL)
 
     def _check_sockets(self) -> None:
         """Bind the missing ports. A child whose port was in use by another program is restarted once the port is free."""
         self._listeners.reserve_heartbeat_ports(self._heartbeat_addresses())
-        if self._succession is not None and self._succession.is_replacing:
+        if self._reload_coordinator is not None and self._reload_coordinator.is_replacing:
             return  # A process of an older release may have bound the port itself.
         for child in self._children.values():
             if child.pid and not child.is_restart_requested and self._listeners.bind_missing(child.listen_addresses):
                 child.is_restart_requested = True
                 send_signal(child.pid, signal.SIGTERM)
 
-    def _update_children(self, children: list[Child]) -> None:
+    def _update_children(self, children: list[ChildProcess]) -> None:
         """Start, restart or stop children so that they match the list for new settings."""
         new_children = {child.name: child for child in children}
         for name, child in list(self._children.items()):
             is_same = name in new_children and child.settings_snapshot == new_children[name].settings_snapshot
             if name in new_children:
-                is_renamed = child.node != new_children[name].node
-                child.program, child.node, child.settings_snapshot = (
+                is_renamed = child.node_name != new_children[name].node_name
+                child.program, child.node_name, child.settings_snapshot = (
                     new_children[name].program,
-                    new_children[name].node,
+                    new_children[name].node_name,
                     new_children[name].settings_snapshot,
                 )
                 child.modules, child.listen_addresses = new_children[name].modules, new_children[name].listen_addresses
@@ -379,18 +392,18 @@ class Supervisor:
             if restarts_on_settings_change(name) or name == "watchdog":
                 self._children[name] = new_children[name]
                 self._start_child(new_children[name])
-        self._listeners.keep_only({name for child in self._children.values() for name in child.listen_addresses})
+        self._listeners.close_all_except({name for child in self._children.values() for name in child.listen_addresses})
 
     def _change_engine(self, switch: engine_switch.EngineSwitch, now: int) -> None:
         engines = [self._children[name] for name in ("engine", "corosync") if name in self._children]
         if self._engine_exit_deadline is None:
             is_due = switch.is_due(now)
-            self._keep_spare(switch)
+            self._keep_spare_engine(switch)
             if not is_due:
                 return
-            self._engine_exit_deadline = now + _ENGINE_EXIT_NS
+            self._engine_exit_deadline = now + _ENGINE_EXIT_TIMEOUT_NS
             for child in engines:
-                child.is_final, child.start_at = True, None
+                child.is_final, child.restart_at = True, None
                 send_signal(child.pid, signal.SIGTERM)
         if any(child.pid for child in engines):  # The old and the new engine use the same ports.
             if now > self._engine_exit_deadline:
@@ -402,7 +415,7 @@ class Supervisor:
         for child in engines:
             del self._children[child.name]
         spare = self._children.pop(_SPARE_ENGINE, None)
-        for name, program in switch.programs():
+        for name, program in switch.switch_to_requested_engine():
             if name == "engine" and spare is not None and spare.pid and spare.standby_for == switch.engine:
                 child, spare = spare, None
                 child.program, child.is_final, child.standby_for = [*program, "--tolerant"], False, ""
@@ -410,7 +423,9 @@ class Supervisor:
                 self._children[name] = child
                 send_signal(child.pid, START_SIGNAL)
             else:
-                child = self._children[name] = Child(name, [*program, "--tolerant"] if name == "engine" else program)
+                child = self._children[name] = ChildProcess(
+                    name, [*program, "--tolerant"] if name == "engine" else program
+                )
                 self._start_child(child)
             # This marks it as a restart, so a failure to start does not shut the node down; the old engine is restored
             # instead.
@@ -418,7 +433,7 @@ class Supervisor:
         if spare is not None:
             send_signal(spare.pid, signal.SIGKILL)
 
-    def _keep_spare(self, switch: engine_switch.EngineSwitch) -> None:
+    def _keep_spare_engine(self, switch: engine_switch.EngineSwitch) -> None:
         """Keep the next engine loaded on standby, because loading takes longer than the cluster should be without an
         engine.
         """
@@ -430,29 +445,29 @@ class Supervisor:
         if spare is None and switch.next_engine:
             # With `WAIT`, the engine loads but opens nothing until it gets `START_SIGNAL`.
             program = [*switch.standby_program(), "--tolerant", WAIT]
-            spare = self._children[_SPARE_ENGINE] = Child(
+            spare = self._children[_SPARE_ENGINE] = ChildProcess(
                 "engine", program, is_final=True, standby_for=switch.next_engine
             )
             self._start_child(spare)
 
-    def _start_child(self, child: Child) -> None:
-        child.start_at = None
+    def _start_child(self, child: ChildProcess) -> None:
+        child.restart_at = None
         child.started_at = clock.now()
         sys.stdout.flush()
         sys.stderr.flush()
         if child.name in UNPRIVILEGED_LOGS:
-            UNPRIVILEGED_LOGS[child.name].prepare()
-        preloading.load_late(child.modules)
+            UNPRIVILEGED_LOGS[child.name].create_socket_pair()
+        preloading.preload_for_one_fork(child.modules)
         self._listeners.bind_missing(child.listen_addresses)
         parent = os.getpid()
         pid = os.fork()
         if pid == 0:
             self._run_child(child, parent)
         child.pid = pid
-        if child.name == "manager" and self._stop_signal is not None:
-            forward_to_manager(self._stop_signal, pid)
+        if child.name == "manager" and self._last_stop_signal is not None:
+            forward_to_manager(self._last_stop_signal, pid)
 
-    def _run_child(self, child: Child, parent: int) -> None:
+    def _run_child(self, child: ChildProcess, parent: int) -> None:
         """Run the child's program in the forked process. Never returns."""
         code = EXIT_INTERNAL
         try:
@@ -468,7 +483,7 @@ class Supervisor:
             self._wakeup_reader.close()
             self._wakeup_writer.close()
             self._stop_signals.close()
-            self._listeners.close_others(child.listen_addresses)
+            self._listeners.close_unused_in_fork(child.listen_addresses)
             # Each child opens the log itself, and closes it when the file is rotated.
             self._log.set_descriptor(STANDARD_ERROR)
             if child.name not in ("corosync", "engine", "watchdog") and not child.name.startswith("disk-"):
@@ -513,17 +528,17 @@ class Supervisor:
             child for child in self._children.values() if child.name in ("corosync", "engine", "watchdog")
         ]
         for child in self._children.values():
-            is_graceful = child in graceful_children and self._exit_code == EXIT_LEFT
+            is_graceful = child in graceful_children and self._exit_code == EXIT_LEFT_CLUSTER
             if child.name == "watchdog":
-                is_graceful = is_graceful and self._is_emptied or self._exit_code == EXIT_CONFIGURATION
+                is_graceful = is_graceful and self._are_services_stopped or self._exit_code == EXIT_CONFIGURATION
             if child.name == "watchdog" and not is_graceful:
                 # This tells the feeder that its supervisor is gone while services may still be running.
                 send_signal(child.pid, ORPHANED_SIGNAL)
                 child.pid = 0
             send_signal(child.pid, signal.SIGTERM if is_graceful else signal.SIGKILL)
-        until = clock.now() + _SHUTDOWN_WAIT_NS
+        deadline = clock.now() + _SHUTDOWN_WAIT_NS
         while any(child.pid for child in self._children.values()):
-            if clock.now() > until:
+            if clock.now() > deadline:
                 for child in graceful_children:
                     send_signal(child.pid, signal.SIGKILL)
                 break

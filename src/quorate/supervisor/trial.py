@@ -38,16 +38,16 @@ def check_can_take_over(config: Path, format: int) -> settings.Settings:
     """
     if sys.version_info < _OLDEST_PYTHON:
         raise TrialError(f"quorate needs Python 3.11 or later, and {sys.executable} is {sys.version.split()[0]}")
-    if format != reloading.FORMAT:
+    if format != reloading.HANDOVER_FORMAT:
         raise TrialError(
             f"The running quorate cannot be replaced by version {__version__} while it runs: their handover formats "
             f"differ (format {format}, "
-            f"here {reloading.FORMAT}). Use maintenance (docs/upgrade.md)"
+            f"here {reloading.HANDOVER_FORMAT}). Use maintenance (docs/upgrade.md)"
         )
     try:
         node_settings = kept_settings.node_settings(config)
         paths = places.places(node_settings)
-        state_format.check_format(paths.state)
+        state_format.check_format(paths.state_dir)
         if node_settings.engine == "heartbeat":
             keys.load_keys(Path(node_settings.key_file))
         else:
@@ -65,7 +65,7 @@ def check_can_take_over(config: Path, format: int) -> settings.Settings:
             *store_modules,
         )
     )
-    _read_state(paths.state / "cib")
+    _check_stored_cib(paths.state_dir / "cib")
     return node_settings
 
 
@@ -77,13 +77,13 @@ def _import_modules(modules: tuple[str, ...]) -> None:
             raise TrialError(f"quorate is only partly installed ({name}: {error}): install it again") from None
 
 
-def _read_state(directory: Path) -> None:
+def _check_stored_cib(directory: Path) -> None:
     """Read the newest intact configuration, as the next manager will."""
-    numbers = sorted(
+    generation_numbers = sorted(
         (int(match[1]) for path in directory.glob("cib-*") if (match := GENERATION_NAME.fullmatch(path.name))),
         reverse=True,
     )
-    for number in numbers:
+    for number in generation_numbers:
         try:
             generation = decode_generation(number, (directory / f"cib-{number}.xml").read_bytes())
         except FileNotFoundError:
@@ -96,7 +96,7 @@ def _read_state(directory: Path) -> None:
                     f"{directory}/cib-{number}.xml: version {__version__} cannot read it: {error}"
                 ) from None
             return
-    if numbers:
+    if generation_numbers:
         raise TrialError(f"{directory}: version {__version__} can read none of the stored configurations")
 
 

@@ -28,8 +28,8 @@ from .failure import CommandFailed, Exit
 RUN_DIR_DEFAULT = "/run/quorate"
 CONFIG_BYTES_MAX = 1 << 20
 SOCKET_NAME = "manager.sock"
-CONNECT_SECONDS = 5.0  # also how long to wait for a crashed manager to restart
-ANSWER_SECONDS = 30.0
+CONNECT_TIMEOUT_SECONDS = 5.0  # also how long to wait for a crashed manager to restart
+REPLY_TIMEOUT_SECONDS = 30.0
 RECONNECT_SECONDS = 10.0  # how long to wait for a restarting manager after a lost reply
 
 AnswerT = TypeVar("AnswerT", bound=msgspec.Struct)
@@ -59,7 +59,7 @@ def raw_settings(path: str) -> dict[str, object]:
         return tomllib.loads(text_of(file.read(CONFIG_BYTES_MAX)))
 
 
-def request_id() -> str:
+def new_request_id() -> str:
     return secrets.token_hex(12)
 
 
@@ -71,9 +71,11 @@ class ManagerTransport(Protocol):
 
     def new_key(self) -> str: ...
     def next_serial(self) -> int: ...
-    def ask(self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = ANSWER_SECONDS) -> AnswerT: ...
+    def ask(
+        self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = REPLY_TIMEOUT_SECONDS
+    ) -> AnswerT: ...
     def change(
-        self, request: protocol.Request, request_key: str, *, timeout: float = ANSWER_SECONDS
+        self, request: protocol.Request, request_key: str, *, timeout: float = REPLY_TIMEOUT_SECONDS
     ) -> protocol.Reply: ...
     def close(self) -> None: ...
 
@@ -101,38 +103,42 @@ class Connection:
 
     def new_key(self) -> str:
         """Return a new id for a request that must be executed only once."""
-        return request_id()
+        return new_request_id()
 
     def next_serial(self) -> int:
         self._serial += 1
         return self._serial
 
-    def ask(self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = ANSWER_SECONDS) -> AnswerT:
+    def ask(
+        self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = REPLY_TIMEOUT_SECONDS
+    ) -> AnswerT:
         """Send a read-only request and return the reply. Raises CommandFailed(102) if there is no manager, or (124) on
         a timeout.
         """
         try:
-            return _expect(self._roundtrip(request, timeout), answer)
+            return _require_reply_type(self._roundtrip(request, timeout), answer)
         except _ConnectionLost:
-            self._reconnect(_boottime() + int(RECONNECT_SECONDS * 1e9))
+            self._reconnect(_boottime_ns() + int(RECONNECT_SECONDS * 1e9))
             try:
-                return _expect(self._roundtrip(request, timeout), answer)
+                return _require_reply_type(self._roundtrip(request, timeout), answer)
             except _ConnectionLost as error:
                 raise CommandFailed(
                     Exit.DISCONNECT, f"Connection to the cluster on {self.path} was lost: {error}"
                 ) from None
 
-    def change(self, request: protocol.Request, request_key: str, *, timeout: float = ANSWER_SECONDS) -> protocol.Reply:
+    def change(
+        self, request: protocol.Request, request_key: str, *, timeout: float = REPLY_TIMEOUT_SECONDS
+    ) -> protocol.Reply:
         """Send a change so that it is executed at most once. If the reply is lost, reconnect and ask for the outcome."""
         try:
-            return _expect(self._roundtrip(request, timeout), protocol.Reply)
+            return _require_reply_type(self._roundtrip(request, timeout), protocol.Reply)
         except _ConnectionLost:
             pass
-        deadline = _boottime() + int(RECONNECT_SECONDS * 1e9)
+        deadline = _boottime_ns() + int(RECONNECT_SECONDS * 1e9)
         while True:
             self._reconnect(deadline)
             try:
-                outcome_reply = _expect(
+                outcome_reply = _require_reply_type(
                     self._roundtrip(
                         protocol.Fate(
                             serial=self.next_serial(), request=request_key, user=self.user, client=self.client
@@ -148,9 +154,9 @@ class Connection:
                         message=str(outcome_reply.data.get("message", "")),
                         data=outcome_reply.data.get("data"),
                     )
-                return _expect(self._roundtrip(request, timeout), protocol.Reply)
+                return _require_reply_type(self._roundtrip(request, timeout), protocol.Reply)
             except _ConnectionLost as error:
-                if _boottime() > deadline:
+                if _boottime_ns() > deadline:
                     raise CommandFailed(
                         Exit.INDETERMINATE,
                         f"The answer was lost and the cluster on {self.path} does not come back ({error}): "
@@ -162,7 +168,7 @@ class Connection:
             try:
                 return self._open_socket()
             except ConnectionRefusedError:  # a crashed manager left the socket behind, and is being restarted
-                return self._reconnect(_boottime() + int(CONNECT_SECONDS * 1e9))
+                return self._reconnect(_boottime_ns() + int(CONNECT_TIMEOUT_SECONDS * 1e9))
             except OSError as error:
                 raise self._connect_error(error) from None
         return self._socket
@@ -176,13 +182,13 @@ class Connection:
             try:
                 return self._open_socket()
             except OSError as error:
-                if isinstance(error, PermissionError) or _boottime() > deadline:
+                if isinstance(error, PermissionError) or _boottime_ns() > deadline:
                     raise self._connect_error(error) from None
             time.sleep(0.05)
 
     def _open_socket(self) -> socket.socket:
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        connection.settimeout(CONNECT_SECONDS)
+        connection.settimeout(CONNECT_TIMEOUT_SECONDS)
         try:
             connection.connect(self.path)
         except OSError:
@@ -208,7 +214,7 @@ class Connection:
             connection.sendall(frames.frame(data), socket.MSG_NOSIGNAL)  # SIGPIPE would kill the command
             while True:
                 answer = protocol.decode_answer(frames.receive(connection, protocol.FRAME_BYTES_MAX))
-                if not isinstance(answer, protocol.Changed) and answer.serial == request.serial:
+                if not isinstance(answer, protocol.ChangeNotification) and answer.serial == request.serial:
                     return answer
         except TimeoutError:
             self.close()
@@ -225,7 +231,7 @@ class Connection:
             raise _ConnectionLost(str(error)) from None
 
 
-def _boottime() -> int:
+def _boottime_ns() -> int:
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
 
@@ -233,7 +239,7 @@ class _ConnectionLost(Exception):
     """The connection broke before the reply was complete."""
 
 
-def _expect(answer: protocol.Answer, expected_type: type[AnswerT]) -> AnswerT:
+def _require_reply_type(answer: protocol.Answer, expected_type: type[AnswerT]) -> AnswerT:
     if isinstance(answer, expected_type):
         return answer
     if isinstance(answer, protocol.Reply):  # a refusal arrives as a plain `Reply`

@@ -9,7 +9,7 @@ CLOCK_SKEW_WARNING_MS = 2_000  # the same threshold as in `quorate doctor`
 def format_duration(ms: float) -> str:
     """Format a duration roughly, such as `5 years`, `3 minutes` or `12 s`."""
     seconds = ms / 1000
-    for unit, length in (("years", 31_556_952), ("days", 86_400), ("hours", 3600), ("minutes", 60)):
-        if seconds >= 2 * length:
-            return f"{seconds / length:.0f} {unit}"
+    for unit, unit_seconds in (("years", 31_556_952), ("days", 86_400), ("hours", 3600), ("minutes", 60)):
+        if seconds >= 2 * unit_seconds:
+            return f"{seconds / unit_seconds:.0f} {unit}"
     return f"{seconds:.0f} s"

@@ -60,7 +60,7 @@ class NoSuchNode(CommandFailed):
 __all__ = ["CommandFailed", "Exit", "NoSuchNode", "NotFound", "errno_text", "exit_description"]
 
 
-def fail(code: int, text: str) -> int:
+def print_error_and_return(code: int, text: str) -> int:
     """Print an error message on standard error, and return `code` for use as the exit code."""
     print(f"error: {text}", file=sys.stderr)
     return code

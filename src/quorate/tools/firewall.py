@@ -18,7 +18,7 @@ from typing import Any, Literal
 import msgspec
 
 from quorate.core.doctor import MachineProblem, NetworkInterface
-from quorate.model.sentences import Said, say, with_remedy
+from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.settings import SerialLink, Settings
 from quorate.model.untrusted import decode_json
 
@@ -26,7 +26,7 @@ from quorate.model.untrusted import decode_json
 # If that cannot be decided, both branches are followed, so a port counts as closed only if every branch ends in a drop.
 
 
-Match = bool | None  # None means unknown
+MatchResult = bool | None  # None means unknown
 Verdict = Literal["accept", "drop", "return", "jump", "goto", "next"]
 _DEPTH_MAX = 16  # the maximum nesting of jumps, as in the kernel
 
@@ -34,7 +34,7 @@ _DEPTH_MAX = 16  # the maximum nesting of jumps, as in the kernel
 class Packet(msgspec.Struct, frozen=True, kw_only=True):
     """The first packet of a connection from another machine. A field that is "" is unknown."""
 
-    version: int  # 4 or 6.
+    ip_version: int = msgspec.field(name="version")  # 4 or 6.
     protocol: str
     port: int
     source: str = ""
@@ -45,28 +45,28 @@ class Packet(msgspec.Struct, frozen=True, kw_only=True):
 class FirewallRule(msgspec.Struct, frozen=True):
     """A firewall rule, evaluated for one packet."""
 
-    matches: Match
+    match_result: MatchResult
     verdict: Verdict
-    chain: str = ""  # For a jump or goto.
+    target_chain: str = ""  # For a jump or goto.
 
 
-def _all_match(matches: Iterable[Match]) -> Match:
+def _all_match(matches: Iterable[MatchResult]) -> MatchResult:
     """Combine matches with a three-valued AND."""
     values = set(matches)
     return False if False in values else None if None in values else True
 
 
-def _any_match(matches: Iterable[Match]) -> Match:
+def _any_match(matches: Iterable[MatchResult]) -> MatchResult:
     """Combine matches with a three-valued OR."""
     values = set(matches)
     return True if True in values else None if None in values else False
 
 
-def _negate_if(is_negated: bool, match: Match) -> Match:
+def _negate_if(is_negated: bool, match: MatchResult) -> MatchResult:
     return match if match is None else match != is_negated
 
 
-def _is_within(address: str, network: str) -> Match:
+def _address_match(address: str, network: str) -> MatchResult:
     try:
         subnet = ipaddress.ip_network(network, strict=False)
         return ipaddress.ip_address(address) in subnet if address else False if subnet.is_loopback else None
@@ -74,7 +74,7 @@ def _is_within(address: str, network: str) -> Match:
         return None
 
 
-def _interface_match(packet: Packet, name: str, wildcard: str) -> Match:
+def _interface_match(packet: Packet, name: str, wildcard: str) -> MatchResult:
     if not packet.interface:
         return False if name == "lo" else None
     return packet.interface.startswith(name[:-1]) if name.endswith(wildcard) else packet.interface == name
@@ -96,16 +96,16 @@ def _possible_verdicts(
         return {"accept"}
     verdicts: set[str] = set()
     for rule in chains.get(name, ()):
-        if rule.matches is False or rule.verdict == "next":
+        if rule.match_result is False or rule.verdict == "next":
             continue
         rule_verdicts = (
-            _possible_verdicts(chains, rule.chain, depth + 1, verdicts_by_chain)
+            _possible_verdicts(chains, rule.target_chain, depth + 1, verdicts_by_chain)
             if rule.verdict in ("jump", "goto")
             else {rule.verdict}
         )
         may_return = rule.verdict == "jump" and "return" in rule_verdicts
         verdicts |= rule_verdicts - {"return"} if may_return else rule_verdicts
-        if rule.matches and not may_return:
+        if rule.match_result and not may_return:
             break
     else:
         verdicts.add("return")
@@ -117,16 +117,16 @@ def _possible_verdicts(
 
 
 Json = Any
-_FAMILIES = {4: ("inet", "ip"), 6: ("inet", "ip6")}
+_NFTABLES_FAMILIES = {4: ("inet", "ip"), 6: ("inet", "ip6")}
 _PROTOCOL_NUMBERS = {"tcp": 6, "udp": 17}
-_OTHER_PROTOCOLS = ("tcp", "udp", "icmp", "icmpv6", "igmp", "sctp", "dccp", "esp", "ah", "udplite")
+_TRANSPORT_PROTOCOLS = ("tcp", "udp", "icmp", "icmpv6", "igmp", "sctp", "dccp", "esp", "ah", "udplite")
 _STATEMENTS_WITHOUT_EFFECT = ("counter", "log", "mangle", "continue")
 
 
 def _dropping_nftables_chain(ruleset: Sequence[Mapping[str, Json]], packet: Packet) -> tuple[str, str, str] | None:
     """Return the family, table and name of a chain that drops the packet, or None if no chain does."""
     for chain in (entry["chain"] for entry in ruleset if "chain" in entry):
-        if chain.get("hook") != "input" or chain["family"] not in _FAMILIES[packet.version]:
+        if chain.get("hook") != "input" or chain["family"] not in _NFTABLES_FAMILIES[packet.ip_version]:
             continue
         table_key = chain["family"], chain["table"]
         if any(
@@ -160,7 +160,7 @@ def _nftables_rules(
     statements: Sequence[Mapping[str, Json]], packet: Packet, sets: Mapping[str, Json]
 ) -> Iterator[FirewallRule]:
     """Convert the statements of one nftables rule to evaluated rules. A verdict map gives one rule for each entry."""
-    matches: list[Match] = []
+    matches: list[MatchResult] = []
     for statement in statements:
         ((kind, value),) = statement.items()
         if kind == "match":
@@ -177,27 +177,28 @@ def _nftables_rules(
             matches.append(None)  # an unknown statement may also be a condition
 
 
-def _rule_for_statement(matches: Match, statement: Mapping[str, Json]) -> FirewallRule:
+def _rule_for_statement(match_result: MatchResult, statement: Mapping[str, Json]) -> FirewallRule:
     """Convert a verdict statement to a rule. An unknown statement counts as one that may accept the packet."""
     ((kind, value),) = statement.items()
     if kind in ("jump", "goto"):
-        return FirewallRule(matches, "jump" if kind == "jump" else "goto", value["target"])
+        return FirewallRule(match_result, "jump" if kind == "jump" else "goto", value["target"])
     if kind in ("drop", "reject", "return"):
-        return FirewallRule(matches, "return" if kind == "return" else "drop")
+        return FirewallRule(match_result, "return" if kind == "return" else "drop")
     return FirewallRule(
-        matches if kind in ("accept", "continue") else matches and None, "next" if kind == "continue" else "accept"
+        match_result if kind in ("accept", "continue") else match_result and None,
+        "next" if kind == "continue" else "accept",
     )
 
 
-def _nftables_match(left: Json, right: Json, operator: str, packet: Packet, sets: Mapping[str, Json]) -> Match:
+def _nftables_match(left: Json, right: Json, operator: str, packet: Packet, sets: Mapping[str, Json]) -> MatchResult:
     if not isinstance(left, dict):
         return None
     payload = left.get("payload", {})
     header = payload.get("protocol")
     if (
         header in ("ip", "ip6")
-        and header != _FAMILIES[packet.version][1]
-        or header in _OTHER_PROTOCOLS
+        and header != _NFTABLES_FAMILIES[packet.ip_version][1]
+        or header in _TRANSPORT_PROTOCOLS
         and header != packet.protocol
     ):
         # the rule tests a header that this packet does not have, so it cannot match with any operator
@@ -213,7 +214,7 @@ def _nftables_match(left: Json, right: Json, operator: str, packet: Packet, sets
     return _negate_if(operator == "!=", _any_match(_field_match(field, value, packet) for value in values))
 
 
-def _field_match(field: str, value: Json, packet: Packet) -> Match:
+def _field_match(field: str, value: Json, packet: Packet) -> MatchResult:
     if field == "dport" and isinstance(value, dict) and "range" in value:
         return bool(value["range"][0] <= packet.port <= value["range"][1])
     if isinstance(value, dict) and "prefix" in value:
@@ -226,9 +227,9 @@ def _field_match(field: str, value: Json, packet: Packet) -> Match:
         case "protocol" | "nexthdr" | "meta l4proto":
             return value in (packet.protocol, _PROTOCOL_NUMBERS[packet.protocol])
         case "meta nfproto":
-            return value == f"ipv{packet.version}"
+            return value == f"ipv{packet.ip_version}"
         case "saddr" | "daddr":
-            return _is_within(packet.source if field == "saddr" else packet.destination, str(value))
+            return _address_match(packet.source if field == "saddr" else packet.destination, str(value))
         case "meta iifname" | "meta iif":
             return _interface_match(packet, str(value), "*")
         case "ct state":
@@ -242,7 +243,7 @@ def _field_match(field: str, value: Json, packet: Packet) -> Match:
 # iptables-extensions(8).
 
 
-_VERDICTS: Mapping[str, Verdict] = {
+_VERDICT_BY_IPTABLES_TARGET: Mapping[str, Verdict] = {
     "ACCEPT": "accept",
     "DROP": "drop",
     "REJECT": "drop",
@@ -276,14 +277,14 @@ def _is_closed_by_iptables(saved_rules: str, packet: Packet) -> bool:
             chains[chain].append(FirewallRule(matches, "jump" if args[index] == "-j" else "goto", target))
         else:
             chains[chain].append(
-                FirewallRule(matches, _VERDICTS[target])
-                if target in _VERDICTS
+                FirewallRule(matches, _VERDICT_BY_IPTABLES_TARGET[target])
+                if target in _VERDICT_BY_IPTABLES_TARGET
                 else FirewallRule(matches and None, "accept")  # an unknown target may accept the packet
             )
     return _is_dropped(chains, "INPUT", policies.get("INPUT", "ACCEPT"))
 
 
-def _iptables_matches(args: Sequence[str], packet: Packet) -> Iterator[Match]:
+def _iptables_matches(args: Sequence[str], packet: Packet) -> Iterator[MatchResult]:
     for index, arg in enumerate(args):
         if arg.startswith("-") and (index == 0 or args[index - 1] != "--comment"):
             yield _negate_if(
@@ -291,12 +292,12 @@ def _iptables_matches(args: Sequence[str], packet: Packet) -> Iterator[Match]:
             )
 
 
-def _iptables_match(option: str, value: str, packet: Packet) -> Match:
+def _iptables_match(option: str, value: str, packet: Packet) -> MatchResult:
     match option:
         case "-p":
             return value in (packet.protocol, "all")
         case "-s" | "-d":
-            return _is_within(packet.source if option == "-s" else packet.destination, value)
+            return _address_match(packet.source if option == "-s" else packet.destination, value)
         case "-i":
             return _interface_match(packet, value, "+")
         case "--dport" | "--dports":
@@ -316,7 +317,7 @@ def _iptables_match(option: str, value: str, packet: Packet) -> Match:
 
 
 PROBLEM_CODE = "port-closed"
-SERVICES = {(5405, "udp"): "quorate", (7480, "tcp"): "quorate-console"}  # as in packages/firewall
+FIREWALL_SERVICE_BY_PORT = {(5405, "udp"): "quorate", (7480, "tcp"): "quorate-console"}  # as in packages/firewall
 _SERVICE_FILES = {
     "firewalld": "/usr/lib/firewalld/services/quorate.xml",
     "ufw": "/etc/ufw/applications.d/quorate",
@@ -338,7 +339,7 @@ def _program_output(program: str, *args: str) -> str:
         return ""
 
 
-def problems(
+def firewall_problems(
     settings: Settings, interfaces: Mapping[str, NetworkInterface], run: RunProgram = _program_output
 ) -> Iterator[MachineProblem]:
     """Yield one problem for each port that the firewall blocks. `run` runs a program and returns its output."""
@@ -360,18 +361,20 @@ def problems(
                 place=say("confinement.firewall"),
                 said=with_remedy(description, fix[0]),
                 lines=fix[1],
-                fatal=False,
+                is_fatal=False,
             )
 
 
-def _expected_packets(settings: Settings, interfaces: Mapping[str, NetworkInterface]) -> Iterator[tuple[Said, Packet]]:
+def _expected_packets(
+    settings: Settings, interfaces: Mapping[str, NetworkInterface]
+) -> Iterator[tuple[LocalizedText, Packet]]:
     """Yield the packets that other machines send to this one, each with its purpose."""
 
-    def packet(protocol: str, local_address: str, port: int, source: str = "") -> Packet:
+    def make_packet(protocol: str, local_address: str, port: int, source: str = "") -> Packet:
         address = ipaddress.ip_address(local_address)
         nic = interfaces.get(str(address))
         return Packet(
-            version=address.version,
+            ip_version=address.version,
             protocol=protocol,
             port=port,
             source=source,
@@ -389,28 +392,33 @@ def _expected_packets(settings: Settings, interfaces: Mapping[str, NetworkInterf
         if not isinstance(link, SerialLink) and is_reachable(local_address := link.addresses[settings.node]):
             peer_addresses = (address for node, address in link.addresses.items() if node != settings.node)
             yield from (
-                (say("confinement.for-link", name=link.name), packet("udp", local_address, link.port, other))
-                for other in peer_addresses
+                (
+                    say("confinement.for-link", name=link.name),
+                    make_packet("udp", local_address, link.port, peer_address),
+                )
+                for peer_address in peer_addresses
             )
     listeners = (
         (say("confinement.for-console"), settings.console.listen),
-        (say("confinement.for-metrics"), settings.console.metrics),
+        (say("confinement.for-metrics"), settings.console.metrics_listen),
         (say("confinement.for-answers"), settings.alerts.listen),
     )
     yield from (
-        (purpose, packet("tcp", *endpoint)) for purpose, endpoint in listeners if endpoint and is_reachable(endpoint[0])
+        (purpose, make_packet("tcp", *endpoint))
+        for purpose, endpoint in listeners
+        if endpoint and is_reachable(endpoint[0])
     )
 
 
-def _fix_for_blocked_port(packet: Packet, run: RunProgram) -> tuple[Said, tuple[str, ...]] | None:
+def _fix_for_blocked_port(packet: Packet, run: RunProgram) -> tuple[LocalizedText, tuple[str, ...]] | None:
     """Return the remedy and its commands, or None if the packet is not blocked."""
-    program = "iptables" if packet.version == 4 else "ip6tables"
+    program = "iptables" if packet.ip_version == 4 else "ip6tables"
     saved_rules = run(f"{program}-save", "-t", "filter")
     is_closed_by_iptables = _is_closed_by_iptables(saved_rules, packet)
     chain = _dropping_nftables_chain(
         decode_json(run("nft", "--json", "list", "ruleset") or "{}").get("nftables", ()), packet
     )
-    port, service = f"{packet.port}/{packet.protocol}", SERVICES.get((packet.port, packet.protocol))
+    port, service = f"{packet.port}/{packet.protocol}", FIREWALL_SERVICE_BY_PORT.get((packet.port, packet.protocol))
     if is_closed_by_iptables and ":ufw" in saved_rules:
         return say("confinement.open-port"), (
             f"ufw allow {service if service and os.path.exists(_SERVICE_FILES['ufw']) else port}",
@@ -436,13 +444,13 @@ def _fix_for_blocked_port(packet: Packet, run: RunProgram) -> tuple[Said, tuple[
 
 def _zone_option(packet: Packet, run: RunProgram) -> str:
     """Return the `--zone` option for the firewalld zone that handles this packet, or "" for the default zone."""
-    zone, by_source, by_interface = "", "", ""
+    zone, source_zone, interface_zone = "", "", ""
     for line in run("firewall-cmd", "--get-active-zones").splitlines():
         kind, *names = line.split() or [""]
         if not line.startswith(" "):
             zone = kind
         elif kind == "interfaces:" and packet.interface in names:
-            by_interface = zone
-        elif kind == "sources:" and packet.source and any(_is_within(packet.source, name) for name in names):
-            by_source = zone
-    return f"--zone={shlex.quote(matching_zone)} " if (matching_zone := by_source or by_interface) else ""
+            interface_zone = zone
+        elif kind == "sources:" and packet.source and any(_address_match(packet.source, name) for name in names):
+            source_zone = zone
+    return f"--zone={shlex.quote(matching_zone)} " if (matching_zone := source_zone or interface_zone) else ""

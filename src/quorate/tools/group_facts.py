@@ -54,7 +54,9 @@ class GroupFacts(msgspec.Struct, frozen=True):
 
     def addresses(self, name: str) -> list[str]:
         """Return a node's address on each of its links."""
-        return [link_address for link in self.settings.links if (link_address := address(link, name)) is not None]
+        return [
+            link_address for link in self.settings.links if (link_address := node_link_address(link, name)) is not None
+        ]
 
     def is_connected(self, peer: str, link: str) -> bool:
         return any(
@@ -62,7 +64,7 @@ class GroupFacts(msgspec.Struct, frozen=True):
         )
 
 
-def address(link: Link, name: str) -> str | None:
+def node_link_address(link: Link, name: str) -> str | None:
     """Return a node's address on a link (without the port), or its device on a serial link.
 
     Return None if the link does not reach the node.
@@ -102,7 +104,7 @@ def run_real_command(call: Invocation, runs_until_interrupted: bool = False) -> 
 
     If the command `runs_until_interrupted` and this is the caller's own process, the command replaces this process.
     """
-    real_path = real_command(os.path.basename(call.name))
+    real_path = real_command_path(os.path.basename(call.name))
     if real_path is None:
         call.print_error(
             f"{call.name}: this node does not use the embedded engine, and the real command is not installed: "
@@ -129,7 +131,7 @@ def run_real_command(call: Invocation, runs_until_interrupted: bool = False) -> 
     return result.returncode
 
 
-def real_command(name: str, directories: tuple[str, ...] = REAL_COMMAND_DIRECTORIES) -> str | None:
+def real_command_path(name: str, directories: tuple[str, ...] = REAL_COMMAND_DIRECTORIES) -> str | None:
     """Return the path of Corosync's program of this name, or None. It is an ELF binary, whereas quorate's version is a
     script.
     """
@@ -174,19 +176,19 @@ def cmap_keys(facts: GroupFacts) -> dict[str, tuple[str, str]]:
     cmap["runtime.votequorum.two_node"] = ("u8", str(int(settings.quorum.two_node)))
     cmap["totem.cluster_name"] = ("str", status.cluster)
     for number, link in enumerate(settings.my_links):
-        cmap[f"totem.interface.{number}.bindnetaddr"] = ("str", address(link, settings.node) or "")
+        cmap[f"totem.interface.{number}.bindnetaddr"] = ("str", node_link_address(link, settings.node) or "")
     cmap["totem.token"] = ("u32", str(settings.token_ms))
     cmap["totem.transport"] = ("str", settings.engine)
     cmap["totem.version"] = ("u32", "2")
     return cmap
 
 
-def statistics(facts: GroupFacts) -> dict[str, tuple[str, str]]:
+def stats_map_keys(facts: GroupFacts) -> dict[str, tuple[str, str]]:
     """Return the keys of the `stats` map, which say which links to which nodes are up."""
     stats = {}
     for node in facts.settings.nodes:
         for number, link in enumerate(facts.settings.my_links):
-            if address(link, node.name) is None or node.name == facts.settings.node:
+            if node_link_address(link, node.name) is None or node.name == facts.settings.node:
                 continue
             prefix = f"stats.knet.node{node.id}.link{number}."
             stats[prefix + "connected"] = ("u8", str(int(facts.is_connected(node.name, link.name))))

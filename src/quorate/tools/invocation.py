@@ -22,31 +22,31 @@ if TYPE_CHECKING:
     from .client import ManagerTransport
 
 # The names under which the commands in `pacemaker_commands` are called and installed.
-COMMANDS = (
+COMPAT_COMMANDS = (
     "attrd_updater", "cibadmin", "cibsecret", "crm", "corosync-cfgtool", "corosync-cmapctl", "corosync-quorumtool",
     "crm_attribute", "crm_diff", "crm_error", "crm_failcount", "crm_master", "crm_mon", "crm_node", "crm_report",
     "crm_resource", "crm_rule", "crm_shadow", "crm_simulate", "crm_standby", "crm_ticket", "crm_verify", "crmadmin",
     "iso8601", "stonith_admin",
 )  # fmt: skip
 # The programs that pcs and crmsh call in the directory of Pacemaker's daemons. Users do not run them directly.
-DAEMONS = ("pacemaker-based", "pacemaker-controld", "pacemaker-fenced", "pacemaker-schedulerd")
+PACEMAKER_DAEMONS = ("pacemaker-based", "pacemaker-controld", "pacemaker-fenced", "pacemaker-schedulerd")
 
 INPUT_BYTES_MAX = 64 * 1024 * 1024
 STDIN = "-"  # the file name that means standard input
 
 
-class Sink(Protocol):
+class TextSink(Protocol):
     """An output stream for text."""
 
     def write(self, text: str, /) -> object: ...
 
 
-class Terminal(msgspec.Struct, frozen=True):
+class TerminalSink(msgspec.Struct, frozen=True):
     """An output stream to a terminal. It escapes all text, even documents for programs, so that none can control the
     terminal.
     """
 
-    sink: Sink
+    sink: TextSink
 
     def write(self, text: str, /) -> None:
         self.sink.write(escape_for_terminal(text))
@@ -61,8 +61,8 @@ class Invocation(msgspec.Struct, kw_only=True):
 
     name: str
     args: list[str]
-    out: Sink
-    err: Sink
+    out: TextSink
+    err: TextSink
     cwd: str = "/"
     environ: Mapping[str, str] = msgspec.field(default_factory=dict)
     read_input: Callable[[], bytes] = bytes
@@ -71,7 +71,9 @@ class Invocation(msgspec.Struct, kw_only=True):
     stdin_is_tty: bool = False
     interactive: bool = False  # runs in the caller's own process, so it may refresh the screen and prompt
     wall_clock: Callable[[], float] = msgspec.field(default=time.time, name="wall")
-    wire: ManagerTransport | None = None  # the connection to a manager that is not reached through its socket
+    manager_transport: ManagerTransport | None = msgspec.field(
+        default=None, name="wire"
+    )  # the connection to a manager that is not reached through its socket
     may_run_agents: bool = (
         # Whether agents may be run to get their metadata. False if the configuration is untrusted, because nothing that
         # it names may be executed.
@@ -135,7 +137,7 @@ class Invocation(msgspec.Struct, kw_only=True):
         self.err.write(escape_lines(text) + "\n")
 
     def for_command(
-        self, name: str, args: list[str], *, out: Sink | None = None, err: Sink | None = None
+        self, name: str, args: list[str], *, out: TextSink | None = None, err: TextSink | None = None
     ) -> Invocation:
         """Return an invocation of another command by the same caller (crm_standby is crm_attribute with other
         arguments).
@@ -153,12 +155,12 @@ class Invocation(msgspec.Struct, kw_only=True):
             stdin_is_tty=self.stdin_is_tty,
             interactive=self.interactive,
             wall_clock=self.wall_clock,
-            wire=self.wire,
+            manager_transport=self.manager_transport,
             may_run_agents=self.may_run_agents,
         )
 
 
-Execute = Callable[
+CommandExecutor = Callable[
     [Invocation], int
 ]  # runs a command by its name and returns the exit code; implemented by `pacemaker_commands.execute`
 
@@ -173,7 +175,7 @@ def read_bounded(file: BinaryIO, name: str) -> bytes:
     return data
 
 
-def write_private(path: str, data: str | bytes) -> None:
+def write_private_file(path: str, data: str | bytes) -> None:
     """Write a file that holds a configuration, and so may hold passwords.
 
     A new file is accessible to its owner only, whatever the umask. An existing file keeps its permissions. Raises
@@ -218,13 +220,13 @@ def _read_zone(path: str) -> bytes:
         return file.read()
 
 
-def from_process(name: str, args: list[str]) -> Invocation:
+def invocation_from_process(name: str, args: list[str]) -> Invocation:
     """Return the invocation for which this process was started."""
     is_tty = sys.stdout.isatty()
     return Invocation(
         name=name,
         args=args,
-        out=Terminal(sys.stdout) if is_tty else sys.stdout,
+        out=TerminalSink(sys.stdout) if is_tty else sys.stdout,
         err=sys.stderr,
         cwd=_working_directory(),
         environ=dict(os.environ),

@@ -20,10 +20,10 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK, MASKED, VALUE_BYTES_MAX, names_a_secret
 
 HIDDEN = MASKED  # the text that replaces a masked value
-PATTERN_CHARACTERS_MAX = 200
-NAMES_MAX = 500  # the most names that are counted separately
+NAME_PATTERN_CHARACTERS_MAX = 200
+COUNTED_NAMES_MAX = 500  # the most names that are counted separately
 NAME_CHARACTERS_MAX = 64
-OVERFLOW_NAME = "others"  # the name under which values are counted once `NAMES_MAX` is reached
+OVERFLOW_NAME = "others"  # the name under which values are counted once `COUNTED_NAMES_MAX` is reached
 
 # name=value, name: value, name => value, with or without quotes; and --name value
 _NAME_PREFIX = lazy_pattern(
@@ -63,8 +63,8 @@ class SecretMasker:
     def __init__(self, names: Sequence[str] = ()) -> None:
         patterns = []
         for name in names:
-            if len(name) > PATTERN_CHARACTERS_MAX:
-                raise MaskError(f"a pattern of {len(name)} characters; {PATTERN_CHARACTERS_MAX} are allowed")
+            if len(name) > NAME_PATTERN_CHARACTERS_MAX:
+                raise MaskError(f"a pattern of {len(name)} characters; {NAME_PATTERN_CHARACTERS_MAX} are allowed")
             try:
                 re.compile(name)
             except re.error as error:
@@ -81,7 +81,7 @@ class SecretMasker:
             is_secret = names_a_secret(name) or (
                 self._extra_names is not None and self._extra_names.fullmatch(name) is not None
             )
-            if len(self._is_secret_cache) < 10 * NAMES_MAX:
+            if len(self._is_secret_cache) < 10 * COUNTED_NAMES_MAX:
                 self._is_secret_cache[name] = is_secret
         return is_secret
 
@@ -159,7 +159,7 @@ class SecretMasker:
         if unquoted_value in ("", HIDDEN) or unquoted_value.startswith(MARK):
             return value
         name = name.lstrip("-")[:NAME_CHARACTERS_MAX]
-        self.counts[name if name in self.counts or len(self.counts) < NAMES_MAX else OVERFLOW_NAME] += 1
+        self.counts[name if name in self.counts or len(self.counts) < COUNTED_NAMES_MAX else OVERFLOW_NAME] += 1
         return HIDDEN
 
 
@@ -197,27 +197,27 @@ def mask_command_line(name: str, args: Sequence[str]) -> str:
     If an argument is itself the name of a secret, the value is somewhere among the other arguments, so all of them are
     dropped.
     """
-    masks, program = SecretMasker(), os.path.basename(name)
+    masker, program = SecretMasker(), os.path.basename(name)
     # file names need not be UTF-8, but the history must be
     args = [arg.encode(errors="replace").decode() for arg in args]
-    if program == "cibsecret" or any(_is_secret_name(part, masks) for arg in args for part in arg.split()):
+    if program == "cibsecret" or any(_is_secret_name(part, masker) for arg in args for part in arg.split()):
         return f"{program} {HIDDEN}"
-    return " ".join((program, *(_mask_argument(arg, masks) for arg in args)))[:COMMAND_LINE_CHARACTERS_MAX]
+    return " ".join((program, *(_mask_argument(arg, masker) for arg in args)))[:COMMAND_LINE_CHARACTERS_MAX]
 
 
-def _is_secret_name(arg: str, masks: SecretMasker) -> bool:
+def _is_secret_name(arg: str, masker: SecretMasker) -> bool:
     """Return whether an argument names a secret, as `passwd`, `--parameter=passwd` and `-ppasswd` do, but
     `passwd=VALUE` does not.
     """
     option, equals, value = arg.partition("=")
     if not equals:
-        return masks.is_secret(arg) or (arg.startswith("-") and masks.is_secret(arg[2:]))
-    return option.startswith("-") and masks.is_secret(value)
+        return masker.is_secret(arg) or (arg.startswith("-") and masker.is_secret(arg[2:]))
+    return option.startswith("-") and masker.is_secret(value)
 
 
-def _mask_argument(arg: str, masks: SecretMasker) -> str:
+def _mask_argument(arg: str, masker: SecretMasker) -> str:
     name, equals, _ = mask_urls(arg).partition("=")  # The password of a URL can hold a "=".
-    if equals and masks.is_secret(name.lstrip("-")):
-        return f"{masks.mask_text(name)}={HIDDEN}"  # What precedes the first "=" can be a URL with a password.
-    text = masks.mask_text(arg)
+    if equals and masker.is_secret(name.lstrip("-")):
+        return f"{masker.mask_text(name)}={HIDDEN}"  # What precedes the first "=" can be a URL with a password.
+    text = masker.mask_text(arg)
     return text if text != arg else shlex.quote(arg)

@@ -61,7 +61,7 @@ def read_keys(path: Path) -> tuple[authkey.AuthKey, ...]:
         data = os.read(descriptor, authkey.FILE_BYTES_MAX + 1) if stat.S_ISREG(file_stat.st_mode) else b""
     finally:
         os.close(descriptor)
-    return authkey.check_and_parse(
+    return authkey.check_and_parse_key_file(
         data, mode=file_stat.st_mode, owner_uid=file_stat.st_uid, reader_uid=os.geteuid(), source=str(path)
     )
 
@@ -72,7 +72,7 @@ def write_atomically(target: Path, text: str | bytes, mode: int) -> None:
     atomic_file.write(target, text.encode() if isinstance(text, str) else text, mode)
 
 
-def is_local(address: str) -> bool:
+def is_local_address(address: str) -> bool:
     """Return whether an address belongs to this machine. The kernel refuses to bind a socket to any other address."""
     with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
@@ -82,7 +82,7 @@ def is_local(address: str) -> bool:
         return True
 
 
-def is_running(settings: Settings) -> bool:
+def is_manager_running(settings: Settings) -> bool:
     """Return whether a manager accepts connections on this node's socket."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
         probe.settimeout(1)
@@ -93,7 +93,7 @@ def is_running(settings: Settings) -> bool:
         return True
 
 
-def has_exited(settings: Settings) -> bool:
+def has_stack_exited(settings: Settings) -> bool:
     """Return whether this node's stack has exited completely, so that it can be started again.
 
     The supervisor is the process that starts and watches the stack's other processes. It exits after the manager, so
@@ -102,19 +102,19 @@ def has_exited(settings: Settings) -> bool:
     try:
         descriptor = os.open(os.path.join(settings.run_dir, "supervisor.lock"), os.O_RDONLY | os.O_CLOEXEC)
     except OSError:  # the stack has never run, or belongs to another user
-        return not is_running(settings)
+        return not is_manager_running(settings)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
         return False
     finally:
         os.close(descriptor)
-    return not is_running(settings)
+    return not is_manager_running(settings)
 
 
-def running_status(settings: Settings) -> protocol.StatusReply | None:
+def query_manager_status(settings: Settings) -> protocol.StatusReply | None:
     """Return the status from this node's manager, without the CIB, or None if no manager answers."""
-    if not is_running(settings):
+    if not is_manager_running(settings):
         return None
     try:
         with Connection(settings.run_dir, client="quorate") as connection:

@@ -37,11 +37,17 @@ class CommandOption(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def opt(
-    names: str, text: str, value: str = "", *, optional: bool = False, group: str = "Options", hidden: bool = False
+    names: str,
+    help_text: str,
+    metavar: str = "",
+    *,
+    optional: bool = False,
+    group: str = "Options",
+    hidden: bool = False,
 ) -> CommandOption:
     """Declare an option. `names` is a space-separated list, such as "Q query"."""
     return CommandOption(
-        names=tuple(names.split()), help_text=text, metavar=value, optional=optional, group=group, hidden=hidden
+        names=tuple(names.split()), help_text=help_text, metavar=metavar, optional=optional, group=group, hidden=hidden
     )
 
 

@@ -22,8 +22,8 @@ from quorate.model.promise_summary import summarize_promises
 from .client import Connection, run_dir
 
 # what a partition may do; "keep" means keep its resources running
-RIGHTS = ("keep", "fence", "write", "take-over")
-POLLED_MAX = 10  # A service is polled if only its next monitor notices that it has exited.
+PARTITION_RIGHTS = ("keep", "fence", "write", "take-over")
+POLLED_SERVICES_SHOWN_MAX = 10  # A service is polled if only its next monitor notices that it has exited.
 
 
 def query_status(environ: dict[str, str], *, cib: bool = False) -> protocol.StatusReply:
@@ -66,7 +66,7 @@ def format_status(reply: protocol.StatusReply) -> str:
     if lines:
         lines.append("")
     quorum = "yes" if reply.quorate else "NO"
-    granted_rights = [right for right in RIGHTS if right in reply.rights]
+    granted_rights = [right for right in PARTITION_RIGHTS if right in reply.rights]
     lines += [
         f"Cluster:  {reply.cluster}, engine {reply.engine}, version {reply.version}",
         f"Node:     {reply.node} (id {reply.node_id}), controller {reply.controller_state or 'not started'}",
@@ -91,11 +91,13 @@ def format_status(reply: protocol.StatusReply) -> str:
         ]
     if reply.polled_services:
         overflow_text = (
-            f" and {len(reply.polled_services) - POLLED_MAX} more" if len(reply.polled_services) > POLLED_MAX else ""
+            f" and {len(reply.polled_services) - POLLED_SERVICES_SHOWN_MAX} more"
+            if len(reply.polled_services) > POLLED_SERVICES_SHOWN_MAX
+            else ""
         )
         lines += [
             "",
-            f"Polled:   {', '.join(reply.polled_services[:POLLED_MAX])}{overflow_text}; on this node, only the next "
+            f"Polled:   {', '.join(reply.polled_services[:POLLED_SERVICES_SHOWN_MAX])}{overflow_text}; on this node, only the next "
             "monitor notices when they exit",
         ]
     return "\n".join(map(escape_one_line, lines)) + "\n"
@@ -104,7 +106,7 @@ def format_status(reply: protocol.StatusReply) -> str:
 def format_node_state(node: protocol.NodeInfo) -> str:
     if not node.in_view:
         return "absent"
-    if not node.manager:
+    if not node.has_manager:
         return "up, manager absent"
     return "member" if node.synced else "member, joining"
 

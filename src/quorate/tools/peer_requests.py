@@ -26,14 +26,14 @@ from .client import run_dir
 from .failure import CommandFailed, Exit
 
 RETRY_SECONDS = 20.0  # how long to retry; a membership change may take this long
-_PAUSE_SECONDS = 0.5
+_RETRY_PAUSE_SECONDS = 0.5
 # message codes of the answers that mean "the node left" and "the node did not answer in time"
-_LOST_ANSWER_REASONS = (peer_requests.WENT_AWAY.code, "errands.late")
+_LOST_ANSWER_REASONS = (peer_requests.NODE_LEFT_PROBLEM.code, "errands.late")
 _RETRY_EXIT_CODES = (Exit.TIMEOUT, Exit.PROTOCOL)
 # Added to the socket timeout. When the request's own timeout expires, the service still sends a reply that names the
 # nodes that did not answer, and that reply must have time to arrive.
-_MARGIN_SECONDS = 10.0
-_UNCHANGED = peer_requests.encode(0)  # the answer of a node that did not store a secret
+_TIMEOUT_MARGIN_SECONDS = 10.0
+_NOT_STORED_ANSWER = peer_requests.encode(0)  # the answer of a node that did not store a secret
 
 SendRequest = Callable[..., peer_requests.PeerAnswers]  # a replacement for `ask_peers`
 
@@ -43,14 +43,14 @@ def _boottime_s() -> float:
 
 
 def store_secret(
-    environ: Mapping[str, str], secret: Secret, ask: SendRequest | None = None
+    environ: Mapping[str, str], secret: Secret, request_sender: SendRequest | None = None
 ) -> peer_requests.PeerAnswers:
     """Change one secret on all nodes that are up, as `store_secrets` does."""
-    return store_secrets(environ, [secret], ask)[0]
+    return store_secrets(environ, [secret], request_sender)[0]
 
 
 def store_secrets(
-    environ: Mapping[str, str], secrets: Sequence[Secret], ask: SendRequest | None = None
+    environ: Mapping[str, str], secrets: Sequence[Secret], request_sender: SendRequest | None = None
 ) -> list[peer_requests.PeerAnswers]:
     """Change secrets on all nodes that are up, and return the nodes' answers for each secret.
 
@@ -58,22 +58,24 @@ def store_secrets(
     their clocks. If a node still keeps another value, its answer has `problem` set.
     """
     versions: dict[tuple[str, str], list[int]] = {}
-    for stored_secret in stored_secrets(environ, ask):
+    for stored_secret in stored_secrets(environ, request_sender):
         versions.setdefault(stored_secret.key, []).append(stored_secret.changed_at)
     outcomes = []
     for secret in secrets:
         change = msgspec.structs.replace(secret, changed_at=next_version(versions.get(secret.key, ()), time.time_ns()))
-        outcome = ask_until_answered(environ, peer_requests.KeepSecrets(secrets=(change,)), None, ask)
-        refusals = _find_refusals(environ, change, outcome, ask)
+        outcome = ask_until_answered(
+            environ, peer_requests.StoreSecretsRequest(secrets=(change,)), None, request_sender
+        )
+        refusals = _find_refusals(environ, change, outcome, request_sender)
         outcomes.append(msgspec.structs.replace(outcome, answers={**outcome.answers, **refusals}))
     return outcomes
 
 
-def stored_secrets(environ: Mapping[str, str], ask: SendRequest | None = None) -> list[Secret]:
+def stored_secrets(environ: Mapping[str, str], request_sender: SendRequest | None = None) -> list[Secret]:
     """Return the secrets of all nodes that answer, including deletion records. A secret appears once for each node that
     has it.
     """
-    answers = ask_until_answered(environ, peer_requests.AllSecrets(), None, ask).answers
+    answers = ask_until_answered(environ, peer_requests.ListSecretsRequest(), None, request_sender).answers
     return [secret for answer in answers.values() if not answer.problem for secret in _secrets_in(answer)]
 
 
@@ -82,18 +84,22 @@ def _secrets_in(answer: peer_requests.NodeAnswer) -> list[Secret]:
 
 
 def _find_refusals(
-    environ: Mapping[str, str], change: Secret, outcome: peer_requests.PeerAnswers, ask: SendRequest | None
+    environ: Mapping[str, str], change: Secret, outcome: peer_requests.PeerAnswers, request_sender: SendRequest | None
 ) -> dict[str, peer_requests.NodeAnswer]:
     """Return a refusal for each node that did not accept the change.
 
     A node that reports storing nothing has either rejected the change or already has the value (for example because the
     request was repeated). Its secrets are read back to find out which.
     """
-    nodes = tuple(node for node, answer in outcome.answers.items() if not answer.problem and answer.data == _UNCHANGED)
+    nodes = tuple(
+        node for node, answer in outcome.answers.items() if not answer.problem and answer.data == _NOT_STORED_ANSWER
+    )
     if not nodes:
         return {}
     refusals = {}
-    for node, answer in ask_until_answered(environ, peer_requests.AllSecrets(), nodes, ask).answers.items():
+    for node, answer in ask_until_answered(
+        environ, peer_requests.ListSecretsRequest(), nodes, request_sender
+    ).answers.items():
         if answer.problem or [secret.value for secret in _secrets_in(answer) if secret.key == change.key] != [
             change.value
         ]:
@@ -106,15 +112,15 @@ def _find_refusals(
 
 def ask_until_answered(
     environ: Mapping[str, str],
-    request: peer_requests.Work,
+    request: peer_requests.PeerTask,
     nodes: tuple[str, ...] | None,
-    ask: SendRequest | None = None,
+    request_sender: SendRequest | None = None,
 ) -> peer_requests.PeerAnswers:
     """Send an idempotent request, and repeat it for nodes whose answer was lost.
 
     An answer can get lost during a membership change, even though the node has executed the request.
     """
-    send_request = ask or ask_peers
+    send_request = request_sender or ask_peers
     answers: dict[str, peer_requests.NodeAnswer] = {}
     deadline = _boottime_s() + RETRY_SECONDS
     while True:
@@ -125,15 +131,15 @@ def ask_until_answered(
                 raise
         else:
             answers |= outcome.answers
-            nodes = tuple(name for name, answer in answers.items() if answer.reason in _LOST_ANSWER_REASONS)
+            nodes = tuple(name for name, answer in answers.items() if answer.message_code in _LOST_ANSWER_REASONS)
             if not nodes or _boottime_s() > deadline:
                 return msgspec.structs.replace(outcome, answers=answers)
-        time.sleep(_PAUSE_SECONDS)
+        time.sleep(_RETRY_PAUSE_SECONDS)
 
 
 def ask_peers(
     environ: Mapping[str, str],
-    request: peer_requests.Work,
+    request: peer_requests.PeerTask,
     nodes: tuple[str, ...] | None,
     *,
     timeout_seconds: float = 30.0,
@@ -147,7 +153,7 @@ def ask_peers(
         peer_requests.PeerRequest(work=request, nodes=nodes, timeout_ms=int(timeout_seconds * 1000))
     )
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
-        connection.settimeout(timeout_seconds + _MARGIN_SECONDS)
+        connection.settimeout(timeout_seconds + _TIMEOUT_MARGIN_SECONDS)
         try:
             connection.connect(path)
             connection.sendall(frames.frame(body), socket.MSG_NOSIGNAL)  # SIGPIPE would kill the command

@@ -38,7 +38,7 @@ from quorate.model.access.table import CONNECTIONS, TOOLS
 
 from .client import run_dir
 from .failure import CommandFailed, Exit
-from .invocation import INPUT_BYTES_MAX, Invocation, Terminal
+from .invocation import INPUT_BYTES_MAX, Invocation, TerminalSink
 from .workers import WorkerPool
 
 # The most concurrent calls; further ones wait to be accepted. `TOOLS` is this socket's entry in the authorization
@@ -57,7 +57,7 @@ SOCKET_NAME = "tools.sock"
 _CREDENTIALS = struct.Struct("iII")
 
 
-def installed_version() -> tuple[int, int]:
+def installed_code_fingerprint() -> tuple[int, int]:
     """Return a fingerprint of the installed code, or (0, 0) if it has been removed.
 
     An installation replaces every file, so the inode and modification time of one file are enough.
@@ -70,8 +70,8 @@ def installed_version() -> tuple[int, int]:
 
 
 _FINGERPRINT_FILE = os.path.join(_build.installed_directory(), "__init__.py")
-_LOADED_VERSION = (
-    installed_version()
+_LOADED_CODE_FINGERPRINT = (
+    installed_code_fingerprint()
     # The fingerprint of the code that is loaded. The supervisor imports this module at startup, and a restarted server
     # is a fork of the supervisor, so the value also holds after a restart.
 )
@@ -97,12 +97,12 @@ def parse_call(body: bytes) -> ClientCall:
     """Parse the body of a call. Raises CallerDisconnected when it is not a call."""
     fields = [field.decode(errors="surrogateescape") for field in body.split(b"\0")]
     try:
-        count = int(fields[0])
-        argv = fields[1 : 1 + count]
-        environ_count = int(fields[1 + count])
-        environ = dict(entry.partition("=")[::2] for entry in fields[2 + count : 2 + count + environ_count])
-        cwd, flags = fields[2 + count + environ_count], fields[3 + count + environ_count]
-        if len(argv) != count or count < 1 or len(fields) != 4 + count + environ_count:
+        arg_count = int(fields[0])
+        argv = fields[1 : 1 + arg_count]
+        environ_count = int(fields[1 + arg_count])
+        environ = dict(entry.partition("=")[::2] for entry in fields[2 + arg_count : 2 + arg_count + environ_count])
+        cwd, flags = fields[2 + arg_count + environ_count], fields[3 + arg_count + environ_count]
+        if len(argv) != arg_count or arg_count < 1 or len(fields) != 4 + arg_count + environ_count:
             raise ValueError(f"{len(fields)} fields")
         umask = int(flags[3:], 8) if flags[3:] else UMASK
     except (ValueError, IndexError) as error:
@@ -118,14 +118,14 @@ def parse_call(body: bytes) -> ClientCall:
     )
 
 
-class Channel:
+class ClientChannel:
     """The connection to the client of one call. It sends and receives frames in order and enforces the size limits."""
 
     def __init__(self, connection: socket.socket) -> None:
         self.connection = connection
-        self._pending: list[bytes] = []
-        self._pending_kind = b"1"
-        self._pending_bytes = 0
+        self._output_buffer: list[bytes] = []
+        self._buffered_frame_kind = b"1"
+        self._buffered_bytes = 0
         self._sent_bytes = 0
 
     def receive(self, limit: int, *, allow_idle: bool = True) -> tuple[bytes, bytes]:
@@ -159,23 +159,23 @@ class Channel:
 
     def write(self, kind: bytes, text: str) -> None:
         data = text.encode(errors="surrogateescape")
-        if kind != self._pending_kind:
+        if kind != self._buffered_frame_kind:
             self.flush()
-            self._pending_kind = kind
-        self._pending.append(data)
-        self._pending_bytes += len(data)
-        if self._pending_bytes >= FLUSH_BYTES:
+            self._buffered_frame_kind = kind
+        self._output_buffer.append(data)
+        self._buffered_bytes += len(data)
+        if self._buffered_bytes >= FLUSH_BYTES:
             self.flush()
 
     def flush(self) -> None:
-        if self._pending:
-            data = b"".join(self._pending)
-            self._pending.clear()
-            self._pending_bytes = 0
+        if self._output_buffer:
+            data = b"".join(self._output_buffer)
+            self._output_buffer.clear()
+            self._buffered_bytes = 0
             self._sent_bytes += len(data)
             if self._sent_bytes > OUTPUT_BYTES_MAX:
                 raise CallerDisconnected("too much output")
-            self._send(self._pending_kind, data)
+            self._send(self._buffered_frame_kind, data)
 
     def read_input(self) -> bytes:
         self.flush()
@@ -196,10 +196,10 @@ class Channel:
     def finish(self, code: int) -> None:
         """Send the remaining output and the exit code in a single write."""
         tail = _frame(b"0", b"%d" % code)
-        if self._pending:
-            data = b"".join(self._pending)
-            self._pending.clear()
-            tail = _frame(self._pending_kind, data) + tail
+        if self._output_buffer:
+            data = b"".join(self._output_buffer)
+            self._output_buffer.clear()
+            tail = _frame(self._buffered_frame_kind, data) + tail
         self._send_bytes(tail)
 
     def send_run_locally(self) -> None:
@@ -219,7 +219,7 @@ class Channel:
 class ChannelSink(msgspec.Struct, frozen=True):
     """A text stream that writes to the client's standard output (`kind` 1) or standard error (`kind` 2)."""
 
-    channel: Channel
+    channel: ClientChannel
     kind: bytes
 
     def write(self, text: str, /) -> None:
@@ -234,7 +234,7 @@ def _frame(kind: bytes, data: bytes) -> bytes:
     return kind + len(data).to_bytes(4, "big") + data
 
 
-class Server:
+class ToolServer:
     """The tool server.
 
     The constructor takes these callbacks:
@@ -262,7 +262,7 @@ class Server:
         self._is_allowed = is_allowed
         self._needs_worker = needs_worker
         self._pool: WorkerPool | None = None
-        self._slots = threading.BoundedSemaphore(CALLS_MAX)
+        self._call_slots = threading.BoundedSemaphore(CALLS_MAX)
         self._listener: socket.socket | None = None
 
     def use_pool(self, pool: WorkerPool) -> None:
@@ -291,25 +291,25 @@ class Server:
         assert listener is not None
         with listener:
             while True:
-                self._slots.acquire()
+                self._call_slots.acquire()
                 try:
                     connection, _ = listener.accept()
                 except OSError:  # the listener is closed and its backlog is empty
-                    self._slots.release()
+                    self._call_slots.release()
                     break
-                threading.Thread(target=self._serve_one, args=(connection,), daemon=True).start()
+                threading.Thread(target=self._serve_connection, args=(connection,), daemon=True).start()
         if self._pool is not None:
             self._pool.close()
         deadline = _boottime() + SHUTDOWN_GRACE_SECONDS
         for _ in range(CALLS_MAX):
-            self._slots.acquire(timeout=max(0.0, deadline - _boottime()))
+            self._call_slots.acquire(timeout=max(0.0, deadline - _boottime()))
 
     def close(self) -> None:
         """Stop accepting new calls."""
         if self._listener is not None:
             self._listener.shutdown(socket.SHUT_RDWR)
 
-    def _serve_one(self, connection: socket.socket) -> None:
+    def _serve_connection(self, connection: socket.socket) -> None:
         try:
             with connection:
                 self._dispatch_call(connection)
@@ -318,24 +318,28 @@ class Server:
         except Exception:  # a bug: abort only this call, and send the traceback to the journal
             traceback.print_exc()
         finally:
-            self._slots.release()
+            self._call_slots.release()
 
     def _dispatch_call(self, connection: socket.socket) -> None:
         connection.settimeout(CLIENT_TIMEOUT_SECONDS)
         _pid, uid, _gid = _CREDENTIALS.unpack(
             connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
         )
-        channel = Channel(connection)
+        channel = ClientChannel(connection)
         kind, body = channel.receive(CALL_BYTES_MAX, allow_idle=False)
         if kind != b"C":
             raise CallerDisconnected(f"frame {kind!r} instead of a call")
         call = parse_call(body)
-        if not self._is_allowed(uid) or installed_version() != _LOADED_VERSION or self._needs_client(call):
+        if (
+            not self._is_allowed(uid)
+            or installed_code_fingerprint() != _LOADED_CODE_FINGERPRINT
+            or self._needs_client(call)
+        ):
             channel.send_run_locally()
             return
         # the time zone is process-wide, so a caller with a different time zone needs a worker process
         if self._needs_worker(call) or call.environ.get("TZ") != os.environ.get("TZ"):
-            if self._pool is None or not self._pool.hand_over(connection, body):
+            if self._pool is None or not self._pool.submit_call(connection, body):
                 channel.send_run_locally()
             return
         self.run_call(channel, call)
@@ -349,17 +353,17 @@ class Server:
             os.environ["TZ"] = call.environ["TZ"]
         time.tzset()
         try:
-            self.run_call(Channel(connection), call)
+            self.run_call(ClientChannel(connection), call)
         except (CallerDisconnected, OSError):
             pass  # the client is gone, so there is no one to report to
 
-    def run_call(self, channel: Channel, call: ClientCall) -> None:
+    def run_call(self, channel: ClientChannel, call: ClientCall) -> None:
         """Run the call's command, and send its output and exit code to the client."""
         out = ChannelSink(channel, b"1")
         invocation = Invocation(
             name=call.name,
             args=call.args,
-            out=Terminal(out) if call.stdout_tty else out,
+            out=TerminalSink(out) if call.stdout_tty else out,
             err=ChannelSink(channel, b"2"),
             cwd=call.cwd,
             environ={**call.environ, "QUORATE_RUN": self.directory},
@@ -384,7 +388,7 @@ def run(environ: Mapping[str, str], directory: str = "", on_forked: Callable[[],
     from . import pacemaker_commands as cli
     from . import preloaded  # noqa: F401 - the commands are loaded before the first call
 
-    server = Server(
+    server = ToolServer(
         directory,
         cli.execute,
         lambda call: (

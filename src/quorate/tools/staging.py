@@ -20,7 +20,7 @@ from quorate.model.settings import SettingsError
 from .failure import CommandFailed, Exit
 
 
-def echo(lines: Sequence[str]) -> None:
+def print_lines(lines: Sequence[str]) -> None:
     """Print lines in a single write, with control characters escaped so that each stays one line.
 
     If the reader has closed the pipe, exit silently with status 141.
@@ -38,8 +38,8 @@ def print_document(data: bytes) -> None:
 
 def show_change(difference: Sequence[str], predicted_actions: Sequence[str]) -> None:
     """Print the diff of a configuration change, and what the cluster would do as a result."""
-    echo(["The configuration would change:", *difference, "", "The cluster would then:"])
-    echo([f"  {line}" for line in predicted_actions or ["do nothing"]])
+    print_lines(["The configuration would change:", *difference, "", "The cluster would then:"])
+    print_lines([f"  {line}" for line in predicted_actions or ["do nothing"]])
 
 
 def ask_confirmation(question: str = "Change it", declined_message: str = "Nothing was changed") -> bool:
@@ -61,7 +61,7 @@ CONFIG_HELP = "This node's quorate.toml. Default: $QUORATE_CONFIG, else the file
 config_option = click.option("--config", metavar="PATH", help=CONFIG_HELP)
 
 
-def report_errors(command: Callable[_P, int]) -> Callable[_P, int]:
+def with_error_reporting(command: Callable[_P, int]) -> Callable[_P, int]:
     """Decorate a command so that it prints a CommandFailed or SettingsError to stderr, prefixed with `error:`, and
     returns the exit code.
     """
@@ -80,7 +80,7 @@ def report_errors(command: Callable[_P, int]) -> Callable[_P, int]:
     return run
 
 
-def report_failures(command: Callable[_P, int]) -> Callable[_P, int]:
+def with_quorate_error_prefix(command: Callable[_P, int]) -> Callable[_P, int]:
     """Decorate a command so that it prints a CommandFailed to stderr, prefixed with `quorate:`, and returns the exit
     code.
     """

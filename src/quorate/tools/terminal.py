@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-BOLD, RED, GREEN, YELLOW, ALARM = "1", "31", "32", "33", "1;31"  # ANSI style codes
+BOLD, RED, GREEN, YELLOW, BOLD_RED = "1", "31", "32", "33", "1;31"  # ANSI style codes
 
 
 class ColourRule(msgspec.Struct, frozen=True):

@@ -54,9 +54,9 @@ def _resolve_day(day_name: str, now: float) -> datetime.date:
     return today - datetime.timedelta(days=days_ago)
 
 
-def _parse_time_of_day(day: datetime.date, clock: str) -> int | None:
+def _parse_time_of_day(day: datetime.date, time_text: str) -> int | None:
     for time_format in _TIME_FORMATS:
-        if (timestamp := _parse_local_time(f"{day.isoformat()} {clock}", f"%Y-%m-%d {time_format}")) is not None:
+        if (timestamp := _parse_local_time(f"{day.isoformat()} {time_text}", f"%Y-%m-%d {time_format}")) is not None:
             return timestamp
     return None
 

@@ -19,7 +19,7 @@ import threading
 import traceback
 from collections.abc import Callable
 
-PROCESSES_MAX = 4  # further calls wait
+WORKERS_MAX = 4  # further calls wait
 _BODY_BYTES_MAX = 64 * 1024  # a request must fit in one message
 _POLLRDHUP = 0x2000
 
@@ -52,7 +52,7 @@ class WorkerPool:
         child_end.close()
         return cls(parent_end, pid)
 
-    def hand_over(self, connection: socket.socket, body: bytes) -> bool:
+    def submit_call(self, connection: socket.socket, body: bytes) -> bool:
         """Pass a call to the fork server, and return whether it was accepted.
 
         A call is not accepted if its body is too long or the fork server is gone. The client must then run the command
@@ -72,7 +72,7 @@ class WorkerPool:
 
 
 def _run_fork_server(channel: socket.socket, serve: Callable[[socket.socket, bytes], None]) -> int:
-    """Fork a worker for each call, at most `PROCESSES_MAX` at a time. Return the exit code when the tool server closes
+    """Fork a worker for each call, at most `WORKERS_MAX` at a time. Return the exit code when the tool server closes
     the channel.
     """
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
@@ -84,7 +84,7 @@ def _run_fork_server(channel: socket.socket, serve: Callable[[socket.socket, byt
         if not descriptors:
             return 0  # the tool server has exited
         while worker_count:
-            exited_pid, _ = os.waitpid(-1, 0 if worker_count >= PROCESSES_MAX else os.WNOHANG)
+            exited_pid, _ = os.waitpid(-1, 0 if worker_count >= WORKERS_MAX else os.WNOHANG)
             if not exited_pid:
                 break
             worker_count -= 1

@@ -176,7 +176,7 @@ class Script:
         )
 
     def do_confirm(self, rig: ControllerRig, words: list[str]) -> None:
-        request = protocol.FenceConfirmed(serial=1, request="c1", target=words[0], client="stonith_admin")
+        request = protocol.ConfirmFencingRequest(serial=1, request="c1", target=words[0], client="stonith_admin")
         rig.carry(rig.fencer.on_operator_request(request, "root", rig.now, rig.state, 1_700_000_000))
 
     def do_hold(self, rig: ControllerRig, words: list[str]) -> None:

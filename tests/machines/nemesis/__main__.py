@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from quorate.lab import needs
+from quorate.lab import missing_prerequisite
 from quorate.lab.kernel import boottime_ns
 from tests.machines import ROOT
 
@@ -82,7 +82,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         for recipe in recipes
         if any(SCENARIOS[name].applies(recipe) for name in arguments.scenarios or SCENARIOS)
     ]
-    if problem := needs() or (None if recipes else "None of these scenarios applies to these recipes."):
+    if problem := missing_prerequisite() or (None if recipes else "None of these scenarios applies to these recipes."):
         print(problem, file=sys.stderr)
         return 2
     options = Options(

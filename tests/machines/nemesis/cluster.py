@@ -15,7 +15,7 @@ import msgspec
 
 from quorate.lab import Laboratory
 from quorate.lab.kernel import boottime_ns
-from quorate.lab.stacks import FLOATING, QuorateStack, StackError
+from quorate.lab.stacks import VIRTUAL_IP, QuorateStack, StackError
 from quorate.lab.timeline import parse_requests
 
 from . import machines
@@ -75,9 +75,9 @@ class Cluster:
         self._requests = _Tail(Path(lab.directory, "client.log"))
         self._injector = Injector(lab, self.recipe)
         lab.power_on()
-        self._stack.all_online(lab, self.recipe.nodes)
+        self._stack.wait_until_online(lab, self.recipe.nodes)
         self._stack.configure(lab, self.recipe.nodes[0], machines.configuration(self.recipe))
-        lab.client_start(FLOATING, every_ms=CLIENT_EVERY_MS)
+        lab.start_client(VIRTUAL_IP, every_ms=CLIENT_EVERY_MS)
         self._await_service()
 
     def close(self) -> None:
@@ -155,7 +155,7 @@ class Cluster:
                 return self._administrator.is_asked()
             case Until.SERVED:
                 request = self._lab.last_request()
-                return request is not None and request.began > since and request.answer in wait.nodes
+                return request is not None and request.started_at > since and request.answer in wait.nodes
             case Until.FENCE_ATTEMPT:
                 return [event["event"] for event in self._events()].count("switch-order") >= 2
 
@@ -167,8 +167,10 @@ class Cluster:
             machines.path_on_host(self._lab, node, machines.STOP_DELAY).write_text("")
         self._wait(Wait(2 * PATIENCE_S, Until.COMMANDS_ENDED))
         try:
-            self._stack.settled(self._lab, self.recipe.nodes, (), RECOVERY_S)
-            self._stack.until("the settings are put back", self._administrator.restore_settings, RECOVERY_S, step=1.0)
+            self._stack.wait_until_settled(self._lab, self.recipe.nodes, (), RECOVERY_S)
+            self._stack.wait_until(
+                "the settings are put back", self._administrator.restore_settings, RECOVERY_S, interval_s=1.0
+            )
             self._await_service()
         except StackError as error:
             return str(error)
@@ -178,19 +180,22 @@ class Cluster:
         """Wait until the cluster is whole and the client is still served a second later: a node may be about to be reset."""
 
         def is_steady() -> bool:
-            self._stack.settled(self._lab, self.recipe.nodes, (machines.SERVICE,), RECOVERY_S)
+            self._stack.wait_until_settled(self._lab, self.recipe.nodes, (machines.SERVICE,), RECOVERY_S)
             since, boots = boottime_ns(), self._boots()
             time.sleep(1.0)
             request = self._lab.last_request()
             return (
-                request is not None and request.answer is not None and request.began > since and boots == self._boots()
+                request is not None
+                and request.answer is not None
+                and request.started_at > since
+                and boots == self._boots()
             )
 
-        self._stack.until("the client is served", is_steady, RECOVERY_S)
+        self._stack.wait_until("the client is served", is_steady, RECOVERY_S)
         self._whole_since = boottime_ns()
 
     def _boots(self) -> list[tuple[int, bool]]:
-        return [(state["boots"], state["runs"]) for state in self._lab.order("state")["nodes"].values()]
+        return [(state["boots"], state["runs"]) for state in self._lab.send_command("state")["nodes"].values()]
 
     def _events(self) -> list[dict[str, Any]]:
         return [event for event in self._lab.events() if event["t"] >= self._began]
@@ -200,7 +205,9 @@ class Cluster:
         lines = (line.split() for line in self._writes.read().splitlines())
         writes = [Write(node, int(started), int(at)) for node, started, at in lines]
         answers = [
-            Answer(request.answer, request.ended) for request in parse_requests(self._requests.read()) if request.answer
+            Answer(request.answer, request.ended_at)
+            for request in parse_requests(self._requests.read())
+            if request.answer
         ]
         shots, pauses = [], []
         for event in self._events():

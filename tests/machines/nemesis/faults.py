@@ -9,7 +9,7 @@ import signal
 from collections.abc import Iterator
 
 from quorate.lab import Laboratory
-from quorate.lab.plan import CLIENT
+from quorate.lab.plan import CLIENT_NAME
 from tests.cluster.third_party import THIRD
 
 from .recipes import Recipe
@@ -41,11 +41,11 @@ class Injector:
         """Inject the fault. Return False if there is nothing to strike, as when the daemon's node is off."""
         match fault.kind:
             case Kind.POWER_CUT:
-                self._lab.unplug(fault.node)
+                self._lab.unplug_power(fault.node)
             case Kind.ARBITER_CRASH:
-                self._lab.unplug(THIRD)
+                self._lab.unplug_power(THIRD)
             case Kind.CABLES_PULLED:
-                self._lab.cut(fault.node)
+                self._lab.cut_network(fault.node)
             case Kind.PAUSE:
                 self._lab.pause(fault.node)
             case Kind.KILL | Kind.FREEZE:
@@ -66,7 +66,7 @@ class Injector:
             case Kind.ARBITER_CRASH:
                 self._lab.power_on(THIRD)
             case Kind.CABLES_PULLED:
-                self._lab.heal(fault.node)
+                self._lab.restore_network(fault.node)
             case Kind.PAUSE if self._lab.state(fault.node)["runs"]:
                 self._lab.resume(fault.node)
             case Kind.FREEZE:
@@ -93,7 +93,7 @@ class Injector:
         """Bring the networks, the quorum disk and the power switch into the state that the lasting faults demand."""
         dropped = {path for fault in self.lasting for path in self._paths(fault)}
         if dropped != self._dropped:
-            self._lab.drop(dropped)
+            self._lab.drop_frames(dropped)
             self._dropped = dropped
         if self._recipe.voter == "disk" and changed.kind in (Kind.ARBITER_CUT, Kind.ISOLATION):
             if not any(Fault(kind, changed.node) in self.lasting for kind in (Kind.ARBITER_CUT, Kind.ISOLATION)):
@@ -104,7 +104,7 @@ class Injector:
 
     def _set_switch_mode(self) -> None:
         modes = [fault.value for fault in self.lasting if fault.kind is Kind.FENCE_FAILURE]
-        self._lab.switch_mode("hang" if self._recipe.has_dead_switch else modes[-1] if modes else "ok")
+        self._lab.set_fence_device_mode("hang" if self._recipe.has_dead_switch else modes[-1] if modes else "ok")
 
     def _paths(self, fault: Fault) -> Iterator[tuple[str, str, str]]:
         """Yield the paths on which the fault drops all frames."""
@@ -115,7 +115,7 @@ class Injector:
             Kind.ONE_WAY_CUT: heartbeats,
             Kind.ARBITER_CUT: [(THIRD, "net0")] if THIRD in peers else [],
             **dict.fromkeys(
-                (Kind.ISOLATION, Kind.PAUSE), [*heartbeats, *((peer, "net0") for peer in (*peers, CLIENT))]
+                (Kind.ISOLATION, Kind.PAUSE), [*heartbeats, *((peer, "net0") for peer in (*peers, CLIENT_NAME))]
             ),
         }
         for peer, network in ends.get(fault.kind, ()):

@@ -14,10 +14,10 @@ from pathlib import Path
 
 from quorate.core.arbitration import disk_format
 from quorate.host.disk.setup import create_disk
-from quorate.lab import Laboratory, Plan
-from quorate.lab.stacks import FLOATING, Configuration, QuorateStack
-from quorate.lab.stacks.configuration import power, primitive
-from quorate.lab.stacks.quorate import BIN
+from quorate.lab import Laboratory, LabPlan
+from quorate.lab.stacks import VIRTUAL_IP, Configuration, QuorateStack
+from quorate.lab.stacks.configuration import fence_device_primitive, primitive
+from quorate.lab.stacks.quorate import BIN_DIR
 from quorate.model import python
 from quorate.model.arbiters import Arbiter
 from quorate.model.files import authkey
@@ -48,7 +48,7 @@ _OPTIONS = {
 }
 
 
-def plan_lab(recipe: Recipe, mutant: str = "") -> Plan:
+def plan_lab(recipe: Recipe, mutant: str = "") -> LabPlan:
     defence = recipe.defence
     plan = QuorateStack().plan(recipe.nodes, heartbeat_networks=("net1",), two_node=defence.two_node)
     files = {**plan.files, SETTINGS: (_settings(recipe, plan.files[SETTINGS][0]), 0o644), **_service_files()}
@@ -68,7 +68,7 @@ def plan_lab(recipe: Recipe, mutant: str = "") -> Plan:
     elif recipe.voter == "witness":
         _, node_files = third_party.witness_files()
         third_boot.append(python.module("quorate.cli.quorate_witness", "run"))
-    quorate = (f"{BIN}/python", "-EP", str(INSIDE / "mutated.py"), mutant) if mutant else (f"{BIN}/quorate",)
+    quorate = (f"{BIN_DIR}/python", "-EP", str(INSIDE / "mutated.py"), mutant) if mutant else (f"{BIN_DIR}/quorate",)
     return dataclasses.replace(
         plan,
         nodes=(*recipe.nodes, THIRD) if recipe.has_third_machine else recipe.nodes,
@@ -76,7 +76,7 @@ def plan_lab(recipe: Recipe, mutant: str = "") -> Plan:
         node_files=node_files,
         boot=((*quorate, "run", "--config", SETTINGS),),
         node_boot={THIRD: tuple(tuple(argv) for argv in third_boot)},
-        watchdog=WATCHDOG if defence.watchdog else "",
+        watchdog=WATCHDOG if defence.has_watchdog else "",
         reboots=True,
         boot_s=BOOT_S,
     )
@@ -86,7 +86,7 @@ def make_shared_files(lab: Laboratory, recipe: Recipe) -> Path:
     """Make the service's file and the quorum disks, give each node a hard link to them, and return the path of the service's file."""
     shared_file = _share(lab, recipe, SHARED_FILE, 0)
     if recipe.voter == "disk":
-        keys = authkey.parse(lab.plan.files["/etc/quorate/authkey"][0], "authkey")
+        keys = authkey.parse_key_file(lab.plan.files["/etc/quorate/authkey"][0], "authkey")
         disk_keys = tuple(disk_format.derive_key(key.secret) for key in keys)
         for device in DISKS:
             create_disk(_share(lab, recipe, device, disk_cluster.DISK_BYTES), "laboratory", (1, 2), disk_keys)
@@ -105,7 +105,7 @@ def configuration(recipe: Recipe) -> Configuration:
     if recipe.voter == "witness":
         resources.append(third_party.with_witness_switches().resources[0])
     elif recipe.defence.stonith:
-        resources.append(power(recipe.nodes))
+        resources.append(fence_device_primitive(recipe.nodes))
     if recipe.has_dead_switch:
         properties["failover-time"] = "10s"  # with a fence device, the default leaves time for the longest stop
     return Configuration(properties=properties, resources=tuple(resources), defaults={"resource-stickiness": "200"})
@@ -122,10 +122,10 @@ def _share(lab: Laboratory, recipe: Recipe, path: str, size: int) -> Path:
 def _settings(recipe: Recipe, text: str) -> str:
     defence = recipe.defence
     quorum = (
-        f"wait_for_all = {str(defence.wait_for_all).lower()}\nauto_tie_breaker = {str(defence.tie_breaker).lower()}"
+        f"wait_for_all = {str(defence.wait_for_all).lower()}\nauto_tie_breaker = {str(defence.has_tie_breaker).lower()}"
     )
     text = text.replace("wait_for_all = false", quorum)
-    if defence.watchdog:
+    if defence.has_watchdog:
         text += f'[watchdog]\ndevice = "{WATCHDOG}"\ntimeout_ms = {WATCHDOG_MS}\n'
     return text + "".join(_arbiter_table(arbiter) for arbiter in defence.arbiters)
 
@@ -149,7 +149,7 @@ def _service_files() -> Files:
     script = (INSIDE / "service.sh").read_text()
     writer = shlex.join(python.script_argv(str(INSIDE / "writer.py")))
     for name, value in {
-        "ADDRESS": FLOATING,
+        "ADDRESS": VIRTUAL_IP,
         "WRITER": writer,
         "SHARED_FILE": SHARED_FILE,
         "STOP_DELAY": STOP_DELAY,

@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.simulation.campaigns.random_faults.plan import RECIPES as SIMULATED
-from quorate.simulation.campaigns.random_faults.plan import Recipe as Defence
+from quorate.simulation.campaigns.random_faults.plan import DefenceRecipe as Defence
 from tests.machines import ROOT
 
 MANUAL = Path(ROOT, "docs", "split-brain.md")
@@ -114,7 +114,7 @@ RECIPES = {
                 name="three-lapse",
                 description="three nodes, watchdog, no fence device",
                 stonith=False,
-                watchdog=True,
+                has_watchdog=True,
                 sizes=(3,),
             )
         ),
@@ -122,7 +122,7 @@ RECIPES = {
             Defence(
                 name="three-dead-switch",
                 description="three nodes, watchdog, a silent fence device",
-                watchdog=True,
+                has_watchdog=True,
                 sizes=(3,),
             )
         ),

@@ -62,7 +62,7 @@ class Episode:
 
     def can_win(self, node: str) -> bool:
         """Return whether the node may continue without the other one."""
-        return not self.recipe.defence.tie_breaker or node == self.recipe.nodes[0]
+        return not self.recipe.defence.has_tie_breaker or node == self.recipe.nodes[0]
 
     def spare_active(self) -> None:
         if self.can_win(self.active):
@@ -331,9 +331,9 @@ def storm(episode: Episode) -> None:
 def daemons(recipe: Recipe) -> list[str]:
     """Return the daemons that may fail. With neither a fence device nor a watchdog, the feeder and its parent stand in for the watchdog."""
     names = ["manager", "manager", "engine", "scheduler"]
-    if recipe.has_switch or recipe.defence.watchdog:
+    if recipe.has_switch or recipe.defence.has_watchdog:
         names.append("supervisor")
-    if recipe.defence.watchdog:
+    if recipe.defence.has_watchdog:
         names.append("feeder")
     if recipe.voter == "disk":
         names.append("disk")

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from quorate.lab import Plan
+from quorate.lab import LabPlan
 from quorate.lab.stacks import QuorateStack
 
 from .programs import ETCD, postgres
@@ -50,9 +50,9 @@ done
 """
 
 
-def plan(patroni: str, *, synchronous: bool, with_etcd: bool, rate: int) -> Plan:
+def plan(patroni: str, *, synchronous: bool, with_etcd: bool, rate: int) -> LabPlan:
     """`with_etcd`: in place of quorate. `rate`: pgbench's transactions a second."""
-    made = QuorateStack().plan(NODES, two_node=True, as_real=True)
+    made = QuorateStack().plan(NODES, two_node=True, like_production=True)
     path = "/etc/quorate/quorate.toml"
     settings, mode = made.files[path]
     files = {
@@ -76,7 +76,7 @@ def plan(patroni: str, *, synchronous: bool, with_etcd: bool, rate: int) -> Plan
     return dataclasses.replace(made, files=files, node_files=node_files, node_boot=node_boot, environment=environment)
 
 
-def _configuration(plan: Plan, node: str, synchronous: bool, with_etcd: bool) -> Mapping[str, Any]:
+def _configuration(plan: LabPlan, node: str, synchronous: bool, with_etcd: bool) -> Mapping[str, Any]:
     """JSON is YAML, too. The power cut of a laboratory ends all processes, and not the kernel: so `fsync` would only take time."""
     address = plan.address(node)
     hosts = ",".join(f"{plan.address(each)}:2379" for each in NODES)
@@ -107,7 +107,7 @@ def _configuration(plan: Plan, node: str, synchronous: bool, with_etcd: bool) ->
     }
 
 
-def _etcd(plan: Plan, node: str) -> tuple[str, ...]:
+def _etcd(plan: LabPlan, node: str) -> tuple[str, ...]:
     urls = {each: f"http://{plan.address(each)}" for each in NODES}
     return (
         str(ETCD),

@@ -13,7 +13,7 @@ import msgspec
 from quorate.host import clock
 from quorate.lab import Laboratory, LaboratoryError
 from quorate.lab.stacks import QuorateStack
-from quorate.lab.stacks.configuration import FLOATING, first_configuration
+from quorate.lab.stacks.configuration import VIRTUAL_IP, initial_configuration_xml
 from quorate.model.ids import SECOND
 from quorate.tools.failure import CommandFailed
 from quorate.tools.store.client import StoreConnection
@@ -29,7 +29,7 @@ _BEHIND_NS = 60 * SECOND  # by then a standby that is promoted at all accepts co
 _PATRONI_LOG = "/var/log/patroni.log"
 _RECENT = 200  # commits before a fault that are looked for after it. In the end all are
 _ADDRESS = f"""\
-crm configure primitive pg-address IPaddr2 params ip={FLOATING} cidr_netmask=24 op monitor interval=30s timeout=120s \\
+crm configure primitive pg-address IPaddr2 params ip={VIRTUAL_IP} cidr_netmask=24 op monitor interval=30s timeout=120s \\
     op start timeout=120s op stop timeout=120s
 crm configure location pg-address-at-primary pg-address rule -inf: not_defined service-demo-leader"""
 PRIMARY, STANDBY = "power of the primary", "power of the standby"
@@ -78,8 +78,10 @@ class Databases:
 
     def configure(self) -> None:
         """The fencing of docs/install.md, and the address of docs/patroni.md."""
-        QuorateStack().all_online(self._lab)
-        self._lab.run(NODES[0], ["cibadmin", "--modify", "--allow-create", "--xml-text", first_configuration(NODES)])
+        QuorateStack().wait_until_online(self._lab)
+        self._lab.run(
+            NODES[0], ["cibadmin", "--modify", "--allow-create", "--xml-text", initial_configuration_xml(NODES)]
+        )
         self._lab.run(NODES[0], ["sh", "-c", _ADDRESS])
 
     def commits(self) -> list[Commit]:
@@ -107,7 +109,7 @@ class Databases:
         if not self._with_etcd:
             if not all(map(self._has_store, NODES)):
                 return ""
-            if FLOATING not in self._lab.run(leaders[0], ["ip", "-4", "address", "show"], check=False).stdout:
+            if VIRTUAL_IP not in self._lab.run(leaders[0], ["ip", "-4", "address", "show"], check=False).stdout:
                 return ""
         return str(leaders[0])
 
@@ -149,24 +151,24 @@ class Databases:
         standby = _other(primary)
         victim = standby if fault == STANDBY else primary if fault == PRIMARY else chance.choice(NODES)
         boots, known = self._boots(), max(0, len(self.commits()) - _RECENT)
-        self._lab.switch_mode({SLOW: "slow", FAILING: "fail", CONFIRMED: "fail"}.get(fencing, "ok"))
+        self._lab.set_fence_device_mode({SLOW: "slow", FAILING: "fail", CONFIRMED: "fail"}.get(fencing, "ok"))
         struck = clock.now()
         if fault in (PRIMARY, STANDBY):
             self._lab.power_off(victim)
         else:
-            self._lab.cut(victim, *(("net0",) if fault == REPLICATION else ()))
+            self._lab.cut_network(victim, *(("net0",) if fault == REPLICATION else ()))
         if fencing in (FAILING, CONFIRMED):
             time.sleep(FAILING_SECONDS)
             if fencing == CONFIRMED:
                 self._lab.run(_other(victim), ["stonith_admin", "--confirm", victim])
             else:
-                self._lab.switch_mode("ok")
+                self._lab.set_fence_device_mode("ok")
         if fault == CABLES and not self._with_etcd:
             self._await_fencing(boots)
         self._await_commits(struck)
-        self._lab.switch_mode("ok")
+        self._lab.set_fence_device_mode("ok")
         if fault in (CABLES, REPLICATION):
-            self._lab.heal(victim)
+            self._lab.restore_network(victim)
         self._lab.power_on()  # whoever is off, or was fenced and not started again
         now, server_now = self.settle()
         recent = self.commits()[known:]

@@ -15,8 +15,8 @@ import click
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.lab import Laboratory
 from quorate.lab.machine import LaboratoryError
-from quorate.lab.stacks.configuration import FLOATING, web_server_files
-from quorate.lab.stacks.quorate import SYSTEM_LOG, QuorateStack
+from quorate.lab.stacks.configuration import VIRTUAL_IP, web_server_files
+from quorate.lab.stacks.quorate import SYSLOG_SCRIPT, QuorateStack
 from quorate.lab.stacks.stack import StackError
 
 from .controller import EXAMPLE, TOP, Controller, Missing, Played, install
@@ -46,7 +46,7 @@ class Story:
         self.stack = QuorateStack()
         self.controller = controller
         self.nodes: tuple[str, ...] = NODES
-        self.variables: dict[str, object] = {"floating_address": FLOATING, "token_ms": TOKEN_MS}
+        self.variables: dict[str, object] = {"floating_address": VIRTUAL_IP, "token_ms": TOKEN_MS}
 
     def play(self, title: str, *options: str, book: Path = EXAMPLE, fails: bool = False, **variables: object) -> Played:
         click.echo(f"== {title}")
@@ -92,11 +92,11 @@ class Story:
     def serves(self, address: str) -> str:
         """The node that answers a client outside the cluster."""
         began = boottime_ns()
-        self.lab.client_start(address)
+        self.lab.start_client(address)
         try:
             return self.lab.await_answer(began, 60).answer or ""
         finally:
-            self.lab.client_stop()
+            self.lab.stop_client()
 
     def is_resting(self) -> bool:
         status = self.stack.status(self.lab, "n1")
@@ -122,7 +122,7 @@ def with_bad_input(story: Story) -> None:
 def from_nothing(story: Story) -> None:
     story.lab.power_on(*NODES)
     played = story.play("First run: from nothing")
-    expect(all(played.changed.values()), f"each node has changed, and {story.serves(FLOATING)} serves {FLOATING}")
+    expect(all(played.changed.values()), f"each node has changed, and {story.serves(VIRTUAL_IP)} serves {VIRTUAL_IP}")
     before = story.configuration()
     played = story.play("Second run")
     expect(played.changed == dict.fromkeys(NODES, 0) and story.configuration() == before, "changed=0 on each node")
@@ -162,7 +162,7 @@ def with_a_new_node(story: Story) -> None:
     story.nodes = (*NODES, ADDED)
     story.lab.power_on(ADDED)
     story.play("A fourth node in the inventory")
-    story.stack.all_online(story.lab)
+    story.stack.wait_until_online(story.lab)
     expect(story.serves(OTHER_ADDRESS) == "n1", f"{ADDED} is online, and n1 still serves")
     played = story.play("The same again")
     expect(played.changed == dict.fromkeys(story.nodes, 0), "changed=0 on each node")
@@ -170,20 +170,22 @@ def with_a_new_node(story: Story) -> None:
 
 def with_half_a_cluster(story: Story) -> None:
     lab, before = story.lab, story.configuration()
-    lab.switch_mode("fail")
-    lab.unplug(ADDED)
-    story.stack.until(f"{ADDED} is lost", lambda: ADDED not in story.stack.online(lab, "n1"))
-    played = story.play(f"{ADDED} is lost, and cannot be fenced", fails=True, floating_address=FLOATING, quorate_wait=0)
+    lab.set_fence_device_mode("fail")
+    lab.unplug_power(ADDED)
+    story.stack.wait_until(f"{ADDED} is lost", lambda: ADDED not in story.stack.online_nodes(lab, "n1"))
+    played = story.play(
+        f"{ADDED} is lost, and cannot be fenced", fails=True, floating_address=VIRTUAL_IP, quorate_wait=0
+    )
     expect(
         f"{ADDED} is unreachable and may still run" in played.words and story.configuration() == before,
         "refused, nothing has changed",
     )
-    lab.unplug("n3")
-    story.stack.until(
+    lab.unplug_power("n3")
+    story.stack.wait_until(
         "no quorum",
         lambda: not json.loads(lab.run("n1", ["quorate", "status", "--json"], check=False).stdout)["quorate"],
     )
-    played = story.play("Half of the cluster is lost", fails=True, floating_address=FLOATING, quorate_wait=0)
+    played = story.play("Half of the cluster is lost", fails=True, floating_address=VIRTUAL_IP, quorate_wait=0)
     expect(
         "has no quorum (2 of 4 votes)" in played.words and story.configuration() == before,
         "refused, nothing has changed",
@@ -205,10 +207,10 @@ ALL = (with_bad_input, *SHORT, with_other_modules, with_a_new_node, with_half_a_
 @click.option("--all", "is_all", is_flag=True, help="Also bad input, the other modules, a fourth node, and lost nodes.")
 def main(version: str, is_all: bool) -> None:
     plan = QuorateStack().plan(
-        (*NODES, ADDED), files=web_server_files(), as_real=True, observe=(FLOATING, OTHER_ADDRESS)
+        (*NODES, ADDED), files=web_server_files(), like_production=True, observe=(VIRTUAL_IP, OTHER_ADDRESS)
     )
     files = {path: content for path, content in plan.files.items() if not path.startswith("/etc/quorate/")}
-    plan = dataclasses.replace(plan, files=files, boot=tuple(argv for argv in plan.boot if SYSTEM_LOG in argv))
+    plan = dataclasses.replace(plan, files=files, boot=tuple(argv for argv in plan.boot if SYSLOG_SCRIPT in argv))
     LOG.parent.mkdir(parents=True, exist_ok=True)
     LOG.write_text("")
     try:
@@ -224,7 +226,7 @@ def main(version: str, is_all: bool) -> None:
             for part in ALL if is_all else SHORT:
                 part(story)
             expect(
-                not lab.double_holders(FLOATING) and not lab.double_holders(OTHER_ADDRESS),
+                not lab.overlapping_holdings(VIRTUAL_IP) and not lab.overlapping_holdings(OTHER_ADDRESS),
                 "no address was ever on two nodes",
             )
     except (Failed, LaboratoryError, Missing, StackError) as error:

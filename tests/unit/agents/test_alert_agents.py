@@ -110,7 +110,7 @@ def test_each_agent_tells_what_it_can_do_and_what_it_is_not_for(agent: str):
 
 
 def test_all_is_trouble_but_the_end_of_it(alerting: ModuleType):
-    told = {(row.kind, row.task): not row.clears for row in RULES_BY_CODE.values()}
+    told = {(row.kind, row.task): not row.clears_subject for row in RULES_BY_CODE.values()}
     told |= {("takeover", "decided"): False, ("takeover", "decided-now"): False, ("takeover", "question"): True}
     told |= {("quorum", "lost"): True, ("quorum", "gained"): False, ("fencing-owed", "settled"): False}
     told |= {("split-brain", "split-brain"): True, ("test", "test"): False, ("attribute", ""): False}

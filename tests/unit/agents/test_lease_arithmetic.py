@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from quorate.core.doctor.services import DEFAULT_LEASE_PLAN
-from quorate.model.arbiters.lease import LeasePlan, longest_ms, timing_problems, usable_ms
+from quorate.model.arbiters.lease import LeasePlan, longest_use_ms, timing_problems, usable_ms
 from quorate.model.words import in_words
 from tests import REPO_ROOT
 
@@ -33,7 +33,7 @@ def test_a_slow_clock_stops_before_a_fast_one_grants():
     for lease, drift in itertools.product((1, 100, 8_000, 60_000), (0, 1, 10_000, 100_000)):
         # What the holder measures as its usable time lasts, by the granter's clock, no longer than the lease.
         assert usable_ms(lease, drift) * 1_000_000 <= lease * (1_000_000 - drift)
-        assert longest_ms(lease, drift) >= lease
+        assert longest_use_ms(lease, drift) >= lease
 
 
 def told(made: LeasePlan) -> list[str]:

@@ -100,7 +100,7 @@ def test_a_node_mends_the_state_directory_that_a_command_has_made(tmp_path: Path
     state = tmp_path / "lib/quorate"
     (state / "shadow").mkdir(parents=True)
     state.chmod(0o755)
-    places.make_places(places.Places(run=tmp_path / "run", state=state))
+    places.make_places(places.Places(run=tmp_path / "run", state_dir=state))
     assert rights(state) == 0o750 and rights(tmp_path / "run") == 0o755
 
 
@@ -109,7 +109,7 @@ def test_a_disk_on_which_others_have_folders_stays_open_to_them(tmp_path: Path) 
     for name, mended in (("cib", 0o750), ("web", 0o755)):
         (disk / name).mkdir(parents=True)
         disk.chmod(0o755)
-        places.make_places(places.Places(run=tmp_path / "run", state=disk))
+        places.make_places(places.Places(run=tmp_path / "run", state_dir=disk))
         assert rights(disk) == mended
 
 

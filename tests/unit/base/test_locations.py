@@ -17,5 +17,5 @@ def test_the_installation_is_found_on_both_sides_of_a_link(
     (tmp_path / target).mkdir(parents=True)
     (tmp_path / link).parent.mkdir(exist_ok=True)
     (tmp_path / link).symlink_to(tmp_path / target)
-    monkeypatch.setattr(_build, "_installed", str(tmp_path / "local/lib/python3.11/site-packages/quorate"))
-    assert locations.prefixes()[1:] == (tmp_path / "opt", tmp_path / "local")
+    monkeypatch.setattr(_build, "_installed_directory", str(tmp_path / "local/lib/python3.11/site-packages/quorate"))
+    assert locations.installation_prefixes()[1:] == (tmp_path / "opt", tmp_path / "local")

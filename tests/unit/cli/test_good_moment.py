@@ -10,7 +10,7 @@ from quorate.cli import reload_lock
 from quorate.cli.reload_lock import ReloadLock
 from quorate.host.places import Places
 from quorate.model.messages import protocol
-from quorate.simulation.campaigns.life.cluster import first_settings
+from quorate.simulation.campaigns.life.cluster import initial_settings
 
 
 @pytest.mark.parametrize(("other", "has_come"), [("far", True), ("n2", False)])
@@ -28,9 +28,9 @@ def test_only_a_member_that_is_reloaded_is_waited_for(
         return protocol.Reply(serial=1)
 
     monkeypatch.setattr(reload_lock, "ask", ask)
-    monkeypatch.setattr(ReloadLock, "_objection", lambda self: "")
+    monkeypatch.setattr(ReloadLock, "_wait_reason", lambda self: "")
     monkeypatch.setattr(reload_lock.time, "sleep", lambda seconds: None)
-    moment = ReloadLock(Places(run=tmp_path, state=tmp_path), first_settings(("n1", "n2")), lambda text: None)
+    moment = ReloadLock(Places(run=tmp_path, state_dir=tmp_path), initial_settings(("n1", "n2")), lambda text: None)
     if has_come:
         moment.acquire(0)
     else:

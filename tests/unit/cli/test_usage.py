@@ -25,14 +25,14 @@ TOLD = (
     NodeUsage(
         node="n1",
         total_mib=64 * GIB,
-        others_mib=4 * GIB,
+        non_service_mib=4 * GIB,
         cpus=8,
         services=(ServiceUsage(name="app", memory_mib=20 * GIB, peak_mib=30 * GIB, cpu_percent=150),),
     ),
     NodeUsage(
         node="n2",
         total_mib=64 * GIB,
-        others_mib=4 * GIB,
+        non_service_mib=4 * GIB,
         cpus=8,
         services=(
             ServiceUsage(name="db", memory_mib=37 * GIB, peak_mib=37 * GIB),

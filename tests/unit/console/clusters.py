@@ -123,7 +123,7 @@ def nodes(*up: str) -> tuple[protocol.NodeInfo, ...]:
             id=number,
             name=name,
             in_view=name in up,
-            manager=name in up,
+            has_manager=name in up,
             synced=name in up,
             boot_id="b",
             feature_set="3.20.1",
@@ -141,7 +141,7 @@ def links(lan: bool, cable: bool) -> tuple[protocol.LinkState, ...]:
 
 
 def arbiter(last: str) -> protocol.ArbiterState:
-    return protocol.ArbiterState(name="disk", kind="disk", granted=last == "granted", last=last)
+    return protocol.ArbiterState(name="disk", kind="disk", granted=last == "granted", last_verdict=last)
 
 
 def fence(state: str) -> protocol.FenceRecord:
@@ -195,7 +195,7 @@ NODE_LOST = msgspec.structs.replace(
     rights=("keep", "fence", "write"),
     banners=("db2 IS LOST",),
     controller_state="S_TRANSITION_ENGINE",
-    waiting=(protocol.WaitReason(code="fencing", text="db2 IS LOST"),),
+    wait_reasons=(protocol.WaitReason(code="fencing", text="db2 IS LOST"),),
     cib=demo_cib(state(1, SITE_FAILED, pair("fail-count-site#monitor_10000", "2")) + state(2, ON_DB2, is_up=False)),
 )
 # `crm resource stop pg-clone`: two instances without a node

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorate.console.reading.snapshot import build_snapshot
-from quorate.console.reading.status import status
+from quorate.console.reading.status import build_console_status
 from quorate.console.values import Status
 from quorate.model.messages import protocol
 from quorate.model.zones import UTC, LocalTime
@@ -49,7 +49,7 @@ def reply(
             id=i,
             name=f"n{i}",
             in_view=True,
-            manager=True,
+            has_manager=True,
             synced=True,
             boot_id=f"boot-{i}-long",
             feature_set="3.19.0",
@@ -63,7 +63,7 @@ def reply(
 
 
 def read(given: protocol.StatusReply, at: int = AT + 60) -> Status:
-    return status(build_snapshot(given, LocalTime(at, UTC)), {})
+    return build_console_status(build_snapshot(given, LocalTime(at, UTC)), {})
 
 
 POWER = history("power", recorded("power", "start", AT - 500), agent='type="fence_test" class="stonith"')

@@ -13,7 +13,7 @@ from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from quorate.console.api.routes import routes
-from quorate.console.cluster import Principal, Refused
+from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.manager import LiveCluster
 from quorate.console.web.page import refusal_response
 
@@ -24,13 +24,13 @@ ROOT = Principal(user="root", scope="configure")
 
 
 async def _refused(request: Request, error: Exception) -> Response:
-    assert isinstance(error, Refused)
+    assert isinstance(error, RequestRefused)
     return refusal_response(request, error)
 
 
 def app(found: LiveCluster, who: Principal = ROOT) -> ASGIApp:
     """The API as behind the door."""
-    inner = Starlette(routes=routes(found), exception_handlers={Refused: _refused})
+    inner = Starlette(routes=routes(found), exception_handlers={RequestRefused: _refused})
 
     async def outer(scope: Scope, receive: Receive, send: Send) -> None:
         scope.setdefault("state", {})["visitor"] = who

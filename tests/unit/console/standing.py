@@ -64,7 +64,7 @@ class Standing:
         """What the manager has said since."""
         effects = self.nodes.effects["n1"]
         for effect in effects[self._told :]:
-            if isinstance(effect, fx.Answer) and effect.client in self._writers:
+            if isinstance(effect, fx.AnswerClient) and effect.client in self._writers:
                 self._writers[effect.client].write(frame(protocol.encode(effect.answer)))
         self._told = len(effects)
 

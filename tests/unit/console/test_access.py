@@ -17,9 +17,9 @@ from quorate.host import places
 from quorate.host.listening import write_socket_id
 from quorate.host.log import Log
 from quorate.host.web.access import token_hash
-from quorate.model.state.console import REGISTRY_FILE, Book, Scope, Token
+from quorate.model.state.console import REGISTRY_FILE, ApiToken, Book, TokenScope
 from quorate.peer_requests.visitors import sessions
-from quorate.peer_requests.visitors.judge import REVOKED_SESSIONS_FILE, Refused
+from quorate.peer_requests.visitors.judge import REVOKED_SESSIONS_FILE, ConsoleRequestRefused
 from quorate.peer_requests.visitors.sessions import RevokedSessions
 from tests import build
 
@@ -28,7 +28,7 @@ from .visiting import Courier
 
 FORM = {"content-type": "application/x-www-form-urlencoded", "origin": "https://n1:7480"}
 HOURS = 3600
-PROGRAM = Token(
+PROGRAM = ApiToken(
     name="watch", user="anna", scope="read", sha256=token_hash("qc_x"), created_at=0, expires_at=90 * 86_400
 )
 
@@ -43,14 +43,14 @@ class House:
         self.directory = directory
         self.courier = Courier(directory, lambda: self.now)
         self.console = Console(chosen, places.places(chosen), Log("n1", "console", str(directory / "log")))
-        self.console.gate.ask = self.courier.ask
+        self.console.authenticator.ask = self.courier.ask
         self.say(Book(key="k" * 64, tokens=(PROGRAM,)))
-        self.app = self.console.application([Route("/", self.page), Route("/broken", self.broken)])
+        self.app = self.console.build_application([Route("/", self.page), Route("/broken", self.broken)])
 
     def say(self, book: Book) -> None:
         self.courier.say(book)
 
-    def invite(self, user: str, scope: Scope) -> str:
+    def invite(self, user: str, scope: TokenScope) -> str:
         return self.courier.judge.create_login_code(user, scope, "root")
 
     async def page(self, request: Request) -> Response:
@@ -138,7 +138,7 @@ def test_what_a_proxy_asks_for_is_no_token(house: House) -> None:
 def test_leaving_ends_the_session_for_its_copies_too(house: House) -> None:
     cookie = house.enter(house.invite("anna", "read")).headers["set-cookie"]
     text = cookie.partition(";")[0]
-    session = sessions.read_session(text.partition("=")[2], house.courier.judge.key, "")
+    session = sessions.read_session(text.partition("=")[2], house.courier.judge.session_key, "")
     assert session is not None and sessions.read_session(text.partition("=")[2], "k" * 64, "") is None, (
         "it belongs to one node"
     )
@@ -210,13 +210,13 @@ def test_without_tls_a_session_ends_with_the_socket(tmp_path: Path) -> None:
     """While nobody had the port, anybody on the machine could have been sent the cookie."""
     courier = Courier(tmp_path, lambda: 1_000, is_plain=True)
     courier.say(Book(key="k" * 64))
-    with pytest.raises(Refused, match="is not listening"):
+    with pytest.raises(ConsoleRequestRefused, match="is not listening"):
         courier.judge.log_in(courier.judge.create_login_code("anna", "read", "root"))
     write_socket_id(tmp_path)
     proof = f"session {courier.judge.log_in(courier.judge.create_login_code('anna', 'read', 'root')).cookie}"
     assert asyncio.run(courier.judge.authenticate(proof)).user == "anna"
     write_socket_id(tmp_path)
-    with pytest.raises(Refused, match="no session"):
+    with pytest.raises(ConsoleRequestRefused, match="no session"):
         asyncio.run(courier.judge.authenticate(proof))
 
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from quorate.console.cluster import Principal, Refused
+from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.live import actions, visible_status
-from quorate.console.live.actions import Submitter
+from quorate.console.live.actions import RequestSubmitter
 from quorate.console.live.visible_status import VisibleStatus, local_now
 from quorate.console.manager import LiveCluster
 from quorate.console.reading.status import digest
@@ -19,7 +19,7 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.zones import UTC, LocalTime
-from quorate.simulation.campaigns.life.cluster import first_settings
+from quorate.simulation.campaigns.life.cluster import initial_settings
 from tests.unit.core.manager.arbitration_inputs_helpers import PERSON
 
 from .acts_helpers import OPERATOR, post
@@ -90,13 +90,13 @@ def test_an_act_is_refused_when_its_effects_have_become_others(tmp_path: Path) -
 def test_what_happens_beside_an_act_does_not_refuse_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also when the configuration changes while the act is on its way."""
     standing = cluster(2)
-    patch = Submitter.apply_patch
+    patch = RequestSubmitter.apply_patch
     beside = [
         b'<rsc_location id="m" rsc="db" node="n1" score="5"/>',
         b'<rsc_location id="l" rsc="db" node="n2" score="9"/>',
     ]
 
-    async def overtaken(doing: Submitter, *given: Any) -> None:
+    async def overtaken(doing: RequestSubmitter, *given: Any) -> None:
         if beside:
             standing.change(b"<constraints>%s</constraints>" % beside.pop(), "constraints")
         await patch(doing, *given)
@@ -107,7 +107,7 @@ def test_what_happens_beside_an_act_does_not_refuse_it(tmp_path: Path, monkeypat
         standing.change(
             b'<constraints><rsc_location id="k" rsc="db" node="n2" score="5"/></constraints>', "constraints"
         )
-        monkeypatch.setattr(Submitter, "apply_patch", overtaken)
+        monkeypatch.setattr(RequestSubmitter, "apply_patch", overtaken)
         done = await post(
             found, "/resources/web/move", {"node": "n2"}, if_match=effects.headers["etag"], idempotency_key="k"
         )
@@ -249,16 +249,16 @@ def test_an_act_of_two_parts_that_was_cut_off_is_done_to_its_end_by_the_next_att
     standing = cluster(2)
     standing.ran("web", "n1", "monitor", rc=1, at=1_700_000_100, interval_ms=10_000)
     standing.ran("web", "n2", rc=1)
-    send, lost = Submitter.send, Refused(504, "indeterminate", "The connection was lost")
+    send, lost = RequestSubmitter.send, RequestRefused(504, "indeterminate", "The connection was lost")
 
-    async def only_one(self: Submitter, id: str, request: protocol.Request, who: VisibleStatus) -> None:
+    async def only_one(self: RequestSubmitter, id: str, request: protocol.Request, who: VisibleStatus) -> None:
         if any(isinstance(each, protocol.ClearHistory) for each in standing.asked):
             raise lost
         await send(self, id, request, who)
 
     async def work(found: LiveCluster) -> None:
         with monkeypatch.context() as broken:
-            broken.setattr(Submitter, "send", only_one)
+            broken.setattr(RequestSubmitter, "send", only_one)
             assert (await post(found, "/resources/web/cleanup", idempotency_key="k")).status == 504
         assert (await post(found, "/resources/web/cleanup", idempotency_key="k")).status == 200
 
@@ -310,7 +310,7 @@ def test_a_question_is_answered_once(tmp_path: Path, monkeypatch: pytest.MonkeyP
         assert wrong.status == 400 and "now or no" in wrong.json["detail"]
         link = Principal(user="", incident="n3-b-n3")
         assert (await post(found, "/nodes/n2/standby", who=link)).status == 403
-        (shown,) = (await found.incident(link, link.incident)).questions
+        (shown,) = (await found.incident_timeline(link, link.incident)).questions
         assert shown.id == question.id and [choice.word for choice in shown.choices] == ["now", "no"]
         assert (await post(found, path, {"word": "now"}, who=link)).status == 200
         assert (await found.status(ROOT)).questions == ()
@@ -318,7 +318,7 @@ def test_a_question_is_answered_once(tmp_path: Path, monkeypatch: pytest.MonkeyP
         (incident,) = (await found.status(ROOT)).incidents  # answered, with who and when
         assert incident.id == "n3-b-n3" and incident.ended_at is not None
         assert incident.text.text == "n3 was lost, and the link of n3-b-n3 approved the failover of its services"
-        marks = (await found.incident(ROOT, incident.id)).marks
+        marks = (await found.incident_timeline(ROOT, incident.id)).marks
         assert [mark.kind for mark in marks][:3] == ["lost", "decision", "decision"] and all(
             mark.at >= BEGAN for mark in marks
         )
@@ -564,11 +564,11 @@ def test_an_overtaken_change_is_not_committed(tmp_path: Path) -> None:
 
     async def work(found: LiveCluster) -> None:
         given = (await found.configuration(ROOT)).replace(b'id="db" class', b'id="db" description="x" class')
-        change = await found.stage(ROOT, given)
+        change = await found.stage_change(ROOT, given)
         standing.change(
             b'<constraints><rsc_location id="l" rsc="db" node="n2" score="5"/></constraints>', "constraints"
         )
-        assert (await found.change(ROOT, change.id)).is_stale
+        assert (await found.staged_change(ROOT, change.id)).is_stale
         refused = await post(found, f"/changes/{change.id}/commit", who=ROOT)
         assert refused.status == 412 and refused.json["rc"] == 103
         assert (await asked(app(found), "DELETE", f"/api/v1/changes/{change.id}")).status == 204
@@ -588,10 +588,10 @@ def test_the_doctor_speaks_of_what_a_change_would_bring(tmp_path: Path) -> None:
     standing = cluster(2)
 
     async def work() -> None:
-        async with live(standing, tmp_path, settings=first_settings(["n1", "n2"])) as found:
+        async with live(standing, tmp_path, settings=initial_settings(["n1", "n2"])) as found:
             given = await found.configuration(ROOT)
             mail = b'<primitive id="mail" class="ocf" provider="pacemaker" type="Dummy"/><primitive id="db"'
-            change = await found.stage(ROOT, given.replace(b'<primitive id="db"', mail))
+            change = await found.stage_change(ROOT, given.replace(b'<primitive id="db"', mail))
             assert [each.code for each in change.effects.findings] == ["doctor.no-monitor", "doctor.no-stickiness"]
             assert all("mail" in each.text for each in change.effects.findings)
 

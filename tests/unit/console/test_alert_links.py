@@ -14,8 +14,8 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from quorate.console.access import alert_links
-from quorate.console.access.entry import SessionGate
-from quorate.console.cluster import Cluster, Refused
+from quorate.console.access.entry import SessionAuthenticator
+from quorate.console.cluster import Cluster, RequestRefused
 from quorate.console.values import Incident, Text
 from quorate.console.web.guard import Guard
 from quorate.console.web.page import refusal_response
@@ -55,15 +55,15 @@ class House:
         self.now = AT + 10
         self.courier = Courier(directory, lambda: self.now)
         self.courier.say(Book(key=KEY, url="https://n1:7480"))
-        self.book = self.courier.where.console / REGISTRY_FILE
-        self.entry = SessionGate(self.courier.ask, "n1", is_plain=False)
+        self.book = self.courier.where.console_dir / REGISTRY_FILE
+        self.entry = SessionAuthenticator(self.courier.ask, "n1", is_plain=False)
         self.links = Links("demo", directory / "authkey", registry_path=self.book)
         routes = [
             *alert_links.routes(self.entry, cast(Cluster, self), directory / "m.sock"),
             Route("/incidents/{name}", self.page),
         ]
         self.app = Guard(
-            Starlette(routes=routes, exception_handlers={Refused: self.refused}), self.entry, {"n1"}, lambda: 0
+            Starlette(routes=routes, exception_handlers={RequestRefused: self.refused}), self.entry, {"n1"}, lambda: 0
         )
 
     async def incidents(self) -> tuple[Incident, ...]:
@@ -74,7 +74,7 @@ class House:
         return PlainTextResponse(f"{visitor.user!r} {visitor.scope} {visitor.incident}")
 
     async def refused(self, request: Request, refused: Exception) -> Response:
-        return refusal_response(request, cast(Refused, refused))
+        return refusal_response(request, cast(RequestRefused, refused))
 
     def link(self, kind: str = "node", **values: str) -> str:
         event = AlertEvent(sequence=1, id="1", kind=kind, at=0, wall=AT, values=values)

@@ -7,14 +7,14 @@ import re
 import pytest
 from starlette.routing import Route
 
-from quorate.console.access.entry import PUBLIC_PATHS, SessionGate
+from quorate.console.access.entry import PUBLIC_PATHS, SessionAuthenticator
 from quorate.console.process import Console, build_routes
 from quorate.console.web.guard import Guard
 from quorate.host import places
 from quorate.host.log import Log
 from quorate.host.web.access import token_hash
 from quorate.model.messages import protocol, visits
-from quorate.model.state.console import Book, Token
+from quorate.model.state.console import ApiToken, Book
 from tests import build
 
 from .asking import ask
@@ -27,7 +27,7 @@ async def nobody(request: visits.Request) -> protocol.Answer:
     raise AssertionError(request)
 
 
-ENTRY = SessionGate(nobody, "n1", is_plain=False)
+ENTRY = SessionAuthenticator(nobody, "n1", is_plain=False)
 ROUTES = [each for each in build_routes(ENTRY, CHOSEN, places.places(CHOSEN), {})[0] if isinstance(each, Route)]
 BEHIND = [
     (method, each.path)
@@ -35,7 +35,7 @@ BEHIND = [
     for method in sorted(each.methods or ())
     if not each.path.startswith(PUBLIC_PATHS)
 ]
-ANNA = Token(name="t", user="anna", scope="read", sha256=token_hash("qc_t"), created_at=0, expires_at=9**12)
+ANNA = ApiToken(name="t", user="anna", scope="read", sha256=token_hash("qc_t"), created_at=0, expires_at=9**12)
 
 
 @pytest.fixture(scope="module")
@@ -45,8 +45,8 @@ def console(tmp_path_factory: pytest.TempPathFactory) -> tuple[Guard, str]:
     courier = Courier(place, lambda: 1_000)
     courier.say(Book(key="k" * 64, tokens=(ANNA,)))
     made = Console(CHOSEN, courier.where, Log("n1", "console", str(place / "log")))
-    made.gate.ask = courier.ask
-    return made.application(list(ROUTES)), courier.cookie(made.gate, "root")
+    made.authenticator.ask = courier.ask
+    return made.build_application(list(ROUTES)), courier.cookie(made.authenticator, "root")
 
 
 def test_there_are_pages_an_api_and_metrics() -> None:

@@ -70,7 +70,7 @@ def test_each_role_at_each_route(tmp_path: Path, who: Principal) -> None:
             assert answer.status < 500
 
     run(standing, tmp_path, work)
-    assert not any(isinstance(request, protocol.CibChange | protocol.FenceAsked) for request in standing.asked)
+    assert not any(isinstance(request, protocol.CibChange | protocol.FenceNodeRequest) for request in standing.asked)
 
 
 def _may(who: Principal, scope: Scope, path: str) -> bool:

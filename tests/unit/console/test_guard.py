@@ -12,7 +12,7 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response, StreamingResponse
 from starlette.routing import Route
 
-from quorate.console.cluster import Principal, Refused
+from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.web import guard as guards
 from quorate.console.web.guard import FORM_TOKEN, Authentication, Guard, form_token, read_form
 from tests.waiting import PATIENCE_SECONDS
@@ -37,16 +37,16 @@ class TestDoor:
     async def counts(self) -> bool:
         return self.is_good
 
-    async def visit(self, request: Request) -> Authentication | None:
+    async def authenticate(self, request: Request) -> Authentication | None:
         user = request.headers.get("x-user")
         if request.url.path.startswith(("/static/", "/enter")):
             return None
         if user is None:
-            raise Refused(401, "who", "Say who you are.", remedy="quorate console open")
+            raise RequestRefused(401, "who", "Say who you are.", remedy="quorate console open")
         form = "" if "x-program" in request.headers else "secret"
         return Authentication(principal=Principal(user), client=user, form_token=form, is_valid=self.counts)
 
-    async def client(self, request: Request, body: bytes) -> str:
+    async def public_client_key(self, request: Request, body: bytes) -> str:
         return request.headers.get("x-session", "") or body.decode() * body.startswith(b"link")
 
 

@@ -10,19 +10,19 @@ import pytest
 from lxml import etree
 from msgspec.structs import replace
 
-from quorate.console.cluster import Principal, Refused
+from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.reading.incidents import incident_records, timeline
-from quorate.console.reading.resources import explain_placement, resources
+from quorate.console.reading.resources import explain_placement, top_level_resources
 from quorate.console.reading.snapshot import build_snapshot
-from quorate.console.reading.status import status
+from quorate.console.reading.status import build_console_status
 from quorate.console.values import Fault, Proof, TimeLine, Why
 from quorate.core.events import AgentExited
 from quorate.core.executor.results import exit_outcome
 from quorate.model import entries
 from quorate.model.cib.status_marks import localized_reason_attribute
-from quorate.model.messages.protocol import ArbiterState, FenceRecord, Loss, StatusReply
-from quorate.model.sentences import Said, Sentence, say
-from quorate.model.words import fields_of, in_words, table
+from quorate.model.messages.protocol import ArbiterState, FenceRecord, NodeLoss, StatusReply
+from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.words import in_words, table, template_fields
 from quorate.model.zones import UTC, LocalTime
 from tests.console.standin import StandIn
 
@@ -52,7 +52,7 @@ class Seen(StandIn):
 
     def __init__(self, given: StatusReply, proof: Proof | None = None) -> None:
         self.look = build_snapshot(given, LocalTime(AT + 60, UTC))
-        super().__init__(status(self.look, {}))
+        super().__init__(build_console_status(self.look, {}))
         self.proof = proof
 
     async def why(self, who: Principal, resource: str) -> Why:
@@ -63,7 +63,7 @@ class Seen(StandIn):
     async def incident(self, who: Principal, name: str) -> TimeLine:
         return next(
             timeline(self.look, case)
-            for case in incident_records(self.look, tuple(resources(self.look)))
+            for case in incident_records(self.look, tuple(top_level_resources(self.look)))
             if case.incident.id == name
         )
 
@@ -90,7 +90,7 @@ def read_all(cluster: Seen) -> list[str]:
     return [f"{path}: {text}" for path in paths for text in english(page(cluster, path, headers=CHINESE))]
 
 
-def failed(said: Said, rc: int = 1, op_status: int = 0) -> str:
+def failed(said: LocalizedText, rc: int = 1, op_status: int = 0) -> str:
     """The start of `server`, as the status section has it."""
     record = recorded("server", "start", AT, rc=rc, status=op_status, reason=escape(in_words(said)))
     more = "".join(
@@ -107,13 +107,13 @@ def failed(said: Said, rc: int = 1, op_status: int = 0) -> str:
         AgentExited(key="k", rc=1, reason=AGENTS),
         AgentExited(key="k", rc=1, timed_out=True),
         AgentExited(key="k", rc=1, timed_out=True, reason=AGENTS),
-        AgentExited(key="k", rc=1, timed_out=True, alive=True),
+        AgentExited(key="k", rc=1, timed_out=True, is_still_alive=True),
         AgentExited(key="k", rc=1, killed=True),
-        AgentExited(key="k", rc=5, missing=True),
+        AgentExited(key="k", rc=5, is_not_installed=True),
         AgentExited(
             key="k",
             rc=5,
-            missing=True,
+            is_not_installed=True,
             said=say("reasons.agent-not-found", agent="ocf:p:a", file="p/a", folders=("/x",)),
         ),
         AgentExited(key="k", rc=3),
@@ -183,7 +183,7 @@ def test_an_arbiter_that_postpones_a_takeover() -> None:
 
 
 def test_a_node_that_is_lost_without_fencing() -> None:
-    loss = Loss(
+    loss = NodeLoss(
         node="n2",
         boot_id="boot-2-long",
         loss_number=1,
@@ -206,11 +206,11 @@ def every(part: str) -> Iterator[Sentence]:
     for name, template in table("english", part).items():
         lists = {
             field
-            for field in fields_of(template)
+            for field in template_fields(template)
             if re.search(rf"{{{field}:(and|or|spaced|clauses|row|is\|are)}}", template)
         }
         yield Sentence(
-            f"{part}.{name}", {field: ("n1", "n2") if field in lists else "n1" for field in fields_of(template)}
+            f"{part}.{name}", {field: ("n1", "n2") if field in lists else "n1" for field in template_fields(template)}
         )
 
 
@@ -237,7 +237,7 @@ def test_a_refusal_has_no_english(said: Sentence) -> None:
     cluster = Seen(reply(RUNNING, node(2)))
 
     async def refuse(who: Principal) -> None:
-        raise Refused(409, "error", said, remedy=say("reasons.look"))
+        raise RequestRefused(409, "error", said, remedy=say("reasons.look"))
 
     cluster.status = refuse  # type: ignore[assignment, method-assign]
     assert list(english(page(cluster, "/", status=409, headers=CHINESE))) == []

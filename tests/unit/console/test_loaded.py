@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from quorate.host.web.access import token_hash
-from quorate.model.state.console import Book, Token
+from quorate.model.state.console import ApiToken, Book
 from tests import REPO_ROOT, build
 
 from . import standing
@@ -20,7 +20,7 @@ from .visiting import Courier
 PROGRAM = (
     "import sys, quorate.console.process; print([name for name in sys.modules if name.startswith(tuple(sys.argv[1:]))])"
 )
-TOKEN = Token(name="t", user="root", scope="read", sha256=token_hash("qc_t"), created_at=0, expires_at=9**12)
+TOKEN = ApiToken(name="t", user="root", scope="read", sha256=token_hash("qc_t"), created_at=0, expires_at=9**12)
 
 # The console, as the supervisor forks it, under several requests. Prints what it has imported itself.
 CONSOLE = """

@@ -14,10 +14,10 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 from starlette.applications import Starlette
 
-from quorate.console.cluster import Refused
+from quorate.console.cluster import RequestRefused
 from quorate.console.metrics import drbd, own, pacemaker, page, quorum
 from quorate.console.metrics.routes import routes
-from quorate.console.metrics.samples import Family, Samples
+from quorate.console.metrics.samples import MetricFamily, MetricSamples
 from quorate.host import clock
 from quorate.model.cib import parse_fragment
 from quorate.model.messages.protocol import StatusReply
@@ -42,7 +42,7 @@ FAMILIES = {
     for module in (quorum, drbd, own, page, pacemaker, quorum, own)
     for held in vars(module).values()
     for family in (held.values() if isinstance(held, dict) else (held,))
-    if isinstance(family, Family)
+    if isinstance(family, MetricFamily)
 }
 
 Rows = dict[tuple[str, ...], float]
@@ -80,7 +80,9 @@ def test_what_is_stopped_has_one_row_without_a_node() -> None:
 
 
 def test_the_node_of_a_primary_by_the_store_has_a_row() -> None:
-    reply = msgspec.structs.replace(HEALTHY, won=(("db1", WonKeysReport(keys=1)), ("db2", WonKeysReport(claims=1))))
+    reply = msgspec.structs.replace(
+        HEALTHY, leader_keys_by_node=(("db1", WonKeysReport(won_keys=1)), ("db2", WonKeysReport(claims=1)))
+    )
     assert rows(reply)["quorate_store_keys_won"] == {("shop", "db1"): 1}
 
 
@@ -252,7 +254,7 @@ class FakeCluster:
     async def reply(self) -> StatusReply:
         self.asked += 1
         if self.is_down:
-            raise Refused(503, "down", "The manager does not answer.")
+            raise RequestRefused(503, "down", "The manager does not answer.")
         return HEALTHY
 
 
@@ -363,8 +365,8 @@ def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest
 
 
 def test_texts_and_numbers_are_read_as_they_were() -> None:
-    sheet, hostile = Samples(), 'a"b\\n\\\n{x="1"} é'
-    family = Family(name="x", text="first\nsecond \\", labels=("name", "at"))
+    sheet, hostile = MetricSamples(), 'a"b\\n\\\n{x="1"} é'
+    family = MetricFamily(name="x", help_text="first\nsecond \\", labels=("name", "at"))
     for number, value in enumerate((float("inf"), -float("inf"), 1_797_856_063, 0.1)):
         sheet.put(family, value, name=hostile, at=str(number))
     (found,) = text_string_to_metric_families(sheet.render().decode())
@@ -374,7 +376,7 @@ def test_texts_and_numbers_are_read_as_they_were() -> None:
 
 def test_a_family_takes_only_its_labels() -> None:
     with pytest.raises(ValueError, match="quorate_up has the labels cluster, node, not cluster"):
-        Samples().put(own.UP, 1, cluster="shop")
+        MetricSamples().put(own.UP, 1, cluster="shop")
 
 
 def test_alerts_and_dashboard_name_metrics_that_exist() -> None:

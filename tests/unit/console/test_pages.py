@@ -12,7 +12,7 @@ from lxml import etree, html
 from msgspec.structs import replace
 from starlette.requests import Request
 
-from quorate.console.cluster import Principal, Refused
+from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.live.actions import _outcome_unknown_error
 from quorate.console.live.connection import ManagerUnavailable, refusal_for_answer
 from quorate.console.pages.language import Localizer
@@ -163,7 +163,7 @@ def test_who_comes_by_a_link_answers_the_question_of_its_incident() -> None:
     assert "It is done" in ask(app, "GET", answer.headers["location"]).text
 
     async def forgotten(who: Principal, name: str) -> TimeLine:
-        raise Refused(404, "nosuch", "It is not known")
+        raise RequestRefused(404, "nosuch", "It is not known")
 
     cluster.incident = forgotten  # type: ignore[method-assign]
     over = ask(app, "GET", answer.headers["location"])
@@ -345,11 +345,11 @@ def test_a_form_without_seen_effects_does_nothing() -> None:
 
 def test_a_refusal_is_told_and_nothing_is_done() -> None:
     cluster = StandIn()
-    cluster.refuses = Refused(403, "insufficient-priv", "guest may not do this")
+    cluster.refuses = RequestRefused(403, "insufficient-priv", "guest may not do this")
     app = application(cluster)
     answer = send(app, "/act/standby", {"node": "db1", "etag": "41-7"})
     assert answer.status == 403 and "guest may not do this" in answer.text
-    cluster.refuses = Refused(409, "busy", "The node is joining")
+    cluster.refuses = RequestRefused(409, "busy", "The node is joining")
     answer = send(app, "/act/standby", {"node": "db1", "etag": "41-7"})
     assert (
         answer.status == 409
@@ -368,12 +368,12 @@ def test_when_the_answer_was_lost_the_page_does_not_say_that_nothing_was_done() 
 
 def test_a_remedy_is_a_command_or_a_sentence() -> None:
     cluster = StandIn()
-    cluster.refuses = Refused(403, "scope", "No", remedy="See `crm status` first")
+    cluster.refuses = RequestRefused(403, "scope", "No", remedy="See `crm status` first")
     tree = html.document_fromstring(send(application(cluster), "/act/standby", {"node": "db1", "etag": "41-7"}).text)
     assert texts(tree, "//main//code") == ["crm status"] and "What to do: See crm status first" in " ".join(
         texts(tree, "//main//p")
     )
-    cluster.refuses = Refused(403, "scope", "No", remedy="quorate console open")
+    cluster.refuses = RequestRefused(403, "scope", "No", remedy="quorate console open")
     tree = html.document_fromstring(send(application(cluster), "/act/standby", {"node": "db1", "etag": "41-7"}).text)
     assert texts(tree, "//main//code") == ["quorate console open"]
 

@@ -13,7 +13,7 @@ from quorate.console.cluster import Principal
 from quorate.console.live import workers
 from quorate.console.manager import LiveCluster
 from quorate.console.values import Fault, Proof
-from quorate.simulation.campaigns.life.cluster import first_settings
+from quorate.simulation.campaigns.life.cluster import initial_settings
 from tests.waiting import PATIENCE_SECONDS
 
 from .acts_helpers import post
@@ -41,7 +41,7 @@ def proved(
     monkeypatch.setattr(workers, "PROOF_WORKER", (sys.executable, "-c", program))
 
     async def inner() -> None:
-        async with live(cluster(2), directory, settings=first_settings(["n1", "n2"])) as found:
+        async with live(cluster(2), directory, settings=initial_settings(["n1", "n2"])) as found:
             await work(found)
 
     asyncio.run(inner())
@@ -64,7 +64,7 @@ def test_one_at_a_time_of_the_present_configuration_or_a_staged_change(
         proof = await ended(found)
         assert proof.faults == (Fault(id="c1", text="0", kind="node", verdict="survives"),) and not proof.is_stale
         given = (await found.configuration(ROOT)).replace(b'id="db" class', b'id="db" description="x" class')
-        change = await found.stage(ROOT, given)
+        change = await found.stage_change(ROOT, given)
         assert (await post(found, f"/changes/{change.id}/proof", who=ROOT)).json["change"] == change.id
         await ended(found)
         assert [each.change for each in await found.proofs(ROOT)] == [
@@ -84,7 +84,7 @@ def test_one_at_a_time_of_the_present_configuration_or_a_staged_change(
 def test_each_person_has_a_turn(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     async def work(found: LiveCluster) -> None:
         given = (await found.configuration(ROOT)).replace(b'id="db" class', b'id="db" description="x" class')
-        change = await found.stage(ROOT, given)
+        change = await found.stage_change(ROOT, given)
         assert (await post(found, "/proofs", who=Principal(user="hacluster", scope="configure"))).status == 202
         assert (await post(found, f"/changes/{change.id}/proof", who=ROOT)).status == 202
         assert (await post(found, "/proofs", who=ROOT)).json["code"] == "busy"
@@ -118,7 +118,7 @@ def test_the_worker_plays_faults_and_compares(monkeypatch: pytest.MonkeyPatch, t
         accepted = given.replace(
             b'name="run-without-defence" value="true"', b'name="two-nodes-without-defence" value="accepted"'
         )
-        await found.prove(ROOT, (await found.stage(ROOT, accepted)).id)
+        await found.prove(ROOT, (await found.stage_change(ROOT, accepted)).id)
         changed = await ended(found)
         assert [fault.text for fault in changed.faults] == ["n1 loses power"], changed.faults
 

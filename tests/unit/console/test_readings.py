@@ -10,7 +10,7 @@ from lxml import etree
 
 from quorate.console.actions.plan import predict
 from quorate.console.reading.incidents import incident_records, timeline
-from quorate.console.reading.resources import explain_placement, resources
+from quorate.console.reading.resources import explain_placement, top_level_resources
 from quorate.console.reading.snapshot import build_snapshot, parse_cib
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
@@ -43,7 +43,7 @@ def test_a_takeover_is_told_from_the_loss_to_the_last_start() -> None:
     seen = build_snapshot(
         reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(FENCED,)), LocalTime(AT + 60, UTC)
     )
-    (case,) = incident_records(seen, tuple(resources(seen)))
+    (case,) = incident_records(seen, tuple(top_level_resources(seen)))
     assert (case.incident.id, case.incident.began_at, case.incident.ended_at) == ("n2-boot-2-l", AT, AT + 4)
     line = timeline(seen, case)
     assert [(mark.at - AT, mark.kind) for mark in line.marks] == [
@@ -73,7 +73,7 @@ def test_a_takeover_is_not_over_while_a_service_is_being_started(began: str) -> 
         ),
         LocalTime(AT + 1, UTC),
     )
-    (case,) = incident_records(seen, tuple(resources(seen)))
+    (case,) = incident_records(seen, tuple(top_level_resources(seen)))
     assert case.incident.ended_at is None
 
 
@@ -83,17 +83,17 @@ def test_what_a_lost_node_had_begun_keeps_no_incident_open() -> None:
         reply(TAKEN_OVER, node(2, history("ip", stop), state=GONE), presences=("online", "down"), fences=(FENCED,)),
         LocalTime(AT + 60, UTC),
     )
-    (case,) = incident_records(seen, tuple(resources(seen)))
+    (case,) = incident_records(seen, tuple(top_level_resources(seen)))
     assert case.incident.ended_at == AT + 4
 
 
 def test_a_loss_without_fencing_is_remembered_with_what_was_said() -> None:
-    loss = protocol.Loss(
+    loss = protocol.NodeLoss(
         node="n2", boot_id="boot-2-long", loss_number=1, lost_at=AT, decision="no", decided_by="anna", decided_at=AT + 5
     )
-    back = msgspec.structs.replace(loss, back_at=AT + 9)
+    back = msgspec.structs.replace(loss, returned_at=AT + 9)
     seen = build_snapshot(reply(RUNNING, node(2), losses=(back,)), LocalTime(AT + 60, UTC))
-    (case,) = incident_records(seen, tuple(resources(seen)))
+    (case,) = incident_records(seen, tuple(top_level_resources(seen)))
     assert (case.incident.id, case.incident.began_at, case.incident.ended_at) == ("n2-boot-2-l", AT, AT + 9)
     assert case.incident.text.text == "n2 was lost, and anna declined the failover of its services"
     assert [(mark.at - AT, mark.kind) for mark in timeline(seen, case).marks] == [
@@ -180,7 +180,7 @@ def test_a_failure_names_its_reason_and_hides_its_secrets() -> None:
             "All services are running. n2 is unreachable on link a",
         ),
         (
-            {"arbiters": (protocol.ArbiterState(name="lock", kind="lock", granted=True, last="silent"),)},
+            {"arbiters": (protocol.ArbiterState(name="lock", kind="lock", granted=True, last_verdict="silent"),)},
             "All services are running. The arbiter lock does not answer",
         ),
     ],

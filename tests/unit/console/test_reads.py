@@ -15,8 +15,8 @@ from starlette.requests import Request
 
 from quorate.console import manager
 from quorate.console.api.reads import on_get_events
-from quorate.console.cluster import Principal, Refused
-from quorate.console.live.workers import WAITING_MAX
+from quorate.console.cluster import Principal, RequestRefused
+from quorate.console.live.workers import QUEUED_JOBS_MAX
 from quorate.console.manager import LiveCluster
 from quorate.console.values import Standby
 from quorate.core import events as ev
@@ -152,10 +152,10 @@ def test_many_questions_for_reasons_do_not_hold_up_an_act(tmp_path: Path, monkey
     monkeypatch.setattr(manager, "explain_placement", lambda seen, name: goes_on.wait(PATIENCE_SECONDS) and None)
 
     async def work(found: LiveCluster) -> None:
-        names = [f"/api/v1/resources/r{number}/why" for number in range(WAITING_MAX)]
+        names = [f"/api/v1/resources/r{number}/why" for number in range(QUEUED_JOBS_MAX)]
         waiting = [asyncio.create_task(asked(app(found), "GET", name)) for name in names]
         try:
-            while found._viewer._unrestricted_cache._scheduler_queue.job_count(ROOT.user) < WAITING_MAX:
+            while found._viewer._unrestricted_cache._scheduler_queue.job_count(ROOT.user) < QUEUED_JOBS_MAX:
                 await asyncio.sleep(0.01)
             one_more = await asked(app(found), "GET", "/api/v1/resources/web/why")
             assert (one_more.status, one_more.json["code"]) == (503, "busy")
@@ -226,7 +226,7 @@ def test_the_stream_of_events(tmp_path: Path) -> None:
         standing.flush()
         assert (await asyncio.wait_for(anext(pieces), 30)).startswith(b"event: changed")  # type: ignore[arg-type]
         await pieces.aclose()  # type: ignore[attr-defined]
-        with pytest.raises(Refused):
+        with pytest.raises(RequestRefused):
             await on_get_events(found, Request({"type": "http", "state": {"visitor": Principal(user="stranger")}}))
 
     run(standing, tmp_path, work)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.console.actions.changes import StagedStore
+from quorate.console.actions.changes import StagedChangeFile
 
 from .reads_helpers import ROOT
 from .standing import cluster, live
@@ -27,20 +27,22 @@ def test_a_staged_change_is_there_after_a_restart(tmp_path: Path) -> None:
     standing, path = cluster(2), tmp_path / "staged"
 
     async def work() -> None:
-        async with live(standing, tmp_path, store=StagedStore(path)) as found:
+        async with live(standing, tmp_path, store=StagedChangeFile(path)) as found:
             given = await found.configuration(ROOT)
             kept, dropped = [
-                await found.stage(ROOT, given.replace(b'id="db" class', b'id="db" description="%s" class' % text))
+                await found.stage_change(
+                    ROOT, given.replace(b'id="db" class', b'id="db" description="%s" class' % text)
+                )
                 for text in (b"x", b"y")
             ]
-            await found.drop(ROOT, dropped.id)
+            await found.drop_change(ROOT, dropped.id)
         (tmp_path / "again").mkdir()
-        async with live(standing, tmp_path / "again", store=StagedStore(path)) as again:
-            assert await again.change(ROOT, kept.id) == kept
-            assert (await again.commit(ROOT, kept.id, etag=kept.effects.etag)).text.code == "effects.done"
+        async with live(standing, tmp_path / "again", store=StagedChangeFile(path)) as again:
+            assert await again.staged_change(ROOT, kept.id) == kept
+            assert (await again.commit_change(ROOT, kept.id, etag=kept.effects.etag)).text.code == "effects.done"
 
     asyncio.run(work())
-    assert path.stat().st_mode & 0o777 == 0o600 and StagedStore(path).loaded_changes == {}
+    assert path.stat().st_mode & 0o777 == 0o600 and StagedChangeFile(path).loaded_changes == {}
     db = standing.nodes.managers["n1"].state.cib.find_id("db")
     assert db is not None and db.get("description") == "x"
 
@@ -48,8 +50,8 @@ def test_a_staged_change_is_there_after_a_restart(tmp_path: Path) -> None:
 def test_the_file_of_an_earlier_version_is_read(tmp_path: Path) -> None:
     path = tmp_path / "staged"
     path.write_bytes(FORMAT_1)
-    (found,) = StagedStore(path).loaded_changes.values()
-    assert (found.id, found.by, found.patch, found.epoch) == ("a1", "anna", b"<diff/>", (0, 7))
+    (found,) = StagedChangeFile(path).loaded_changes.values()
+    assert (found.id, found.author, found.patch, found.epoch) == ("a1", "anna", b"<diff/>", (0, 7))
     assert found.staged_effects is not None and found.staged_effects.text.text == "Done"
 
 
@@ -57,7 +59,7 @@ def test_the_file_of_an_earlier_version_is_read(tmp_path: Path) -> None:
 def test_the_file_of_a_later_version_stays_as_it_is(tmp_path: Path, text: bytes) -> None:
     path, told = tmp_path / "staged", list[str]()
     path.write_bytes(text)
-    store = StagedStore(path, told.append)
+    store = StagedChangeFile(path, told.append)
     store.drop("a")
     assert store.loaded_changes == {} and path.read_bytes() == text and "reads format 1" in told[0]
 
@@ -73,9 +75,9 @@ def test_a_full_disk_takes_nothing_that_was_kept(tmp_path: Path, monkeypatch: py
 
     monkeypatch.setattr(os, "write", full)
     begins = b"{"  # there is room for the first line only
-    assert [*StagedStore(path, told.append).loaded_changes] == ["a1"] and path.read_bytes() == FORMAT_1
+    assert [*StagedChangeFile(path, told.append).loaded_changes] == ["a1"] and path.read_bytes() == FORMAT_1
     begins = b"nothing"
-    store = StagedStore(path, told.append)
+    store = StagedChangeFile(path, told.append)
     begins = b"quorate-staged"
     store.rewrite(store.loaded_changes.values())
     assert len(told) == 2 and all("No space left" in text for text in told)

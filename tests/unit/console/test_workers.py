@@ -11,8 +11,14 @@ from typing import Any
 
 import pytest
 
-from quorate.console.actions.changes import BYTES_MAX, COUNT_MAX, StagedChange, StagedChanges, StagedStore
-from quorate.console.cluster import Principal, Refused
+from quorate.console.actions.changes import (
+    STAGED_BYTES_MAX,
+    STAGED_COUNT_MAX,
+    StagedChange,
+    StagedChangeFile,
+    StagedChanges,
+)
+from quorate.console.cluster import Principal, RequestRefused
 from quorate.console.live import workers as module
 from quorate.console.live.workers import Workers
 from quorate.tools.failure import CommandFailed
@@ -63,15 +69,15 @@ async def until(is_so: Callable[[], object]) -> None:
 
 def test_work_comes_back_from_its_process(tmp_path: Path) -> None:
     async def work(workers: Workers) -> None:
-        assert await workers.run_job(workers.actions, "anna", os.getpid) != os.getpid()
-        assert await workers.run_job(workers.actions, "anna", max, 3, 2**100) == 2**100
+        assert await workers.run_job(workers.action_queue, "anna", os.getpid) != os.getpid()
+        assert await workers.run_job(workers.action_queue, "anna", max, 3, 2**100) == 2**100
         with pytest.raises(CommandFailed, match="not so") as caught:
-            await workers.run_job(workers.actions, "anna", refused, "not so")
+            await workers.run_job(workers.action_queue, "anna", refused, "not so")
         assert caught.value.code == 78
         with pytest.raises(RuntimeError, match="KeyError"):
-            await workers.run_job(workers.actions, "anna", failed)
-        with pytest.raises(Refused, match="too much memory"):
-            await workers.run_job(workers.actions, "anna", greedy)
+            await workers.run_job(workers.action_queue, "anna", failed)
+        with pytest.raises(RequestRefused, match="too much memory"):
+            await workers.run_job(workers.action_queue, "anna", greedy)
 
     run(work)
 
@@ -79,25 +85,27 @@ def test_work_comes_back_from_its_process(tmp_path: Path) -> None:
 def test_endless_work_holds_up_only_who_has_asked_for_it(tmp_path: Path) -> None:
     async def work(workers: Workers) -> None:
         file = tmp_path / "process"
-        busy = [asyncio.ensure_future(workers.run_job(workers.documents, "anna", endless, str(file))) for _ in range(3)]
+        busy = [
+            asyncio.ensure_future(workers.run_job(workers.upload_queue, "anna", endless, str(file))) for _ in range(3)
+        ]
         await until(lambda: file.exists() and file.read_text())
-        assert await workers.run_job(workers.actions, "anna", len, "abc") == 3, "an act of hers, too"
-        assert await workers.run_job(workers.actions, "root", len, "abc") == 3
-        assert await workers.run_job(workers.decisions, "root", len, "abc") == 3
+        assert await workers.run_job(workers.action_queue, "anna", len, "abc") == 3, "an act of hers, too"
+        assert await workers.run_job(workers.action_queue, "root", len, "abc") == 3
+        assert await workers.run_job(workers.decision_queue, "root", len, "abc") == 3
         for each in busy:
             each.cancel()
         await asyncio.wait(busy)
         await until(lambda: not is_there(int(file.read_text())))
-        assert await workers.run_job(workers.documents, "root", len, "abc") == 3
+        assert await workers.run_job(workers.upload_queue, "root", len, "abc") == 3
 
     run(work)
 
 
 def test_work_is_given_up_when_its_time_is_over(tmp_path: Path) -> None:
     async def work(workers: Workers) -> None:
-        workers.documents.seconds = 1
-        with pytest.raises(Refused, match="more than 1 s") as caught:
-            await workers.run_job(workers.documents, "anna", endless, str(tmp_path / "a"))
+        workers.upload_queue.timeout_s = 1
+        with pytest.raises(RequestRefused, match="more than 1 s") as caught:
+            await workers.run_job(workers.upload_queue, "anna", endless, str(tmp_path / "a"))
         assert caught.value.status == 503
         await until(lambda: not is_there(int((tmp_path / "a").read_text())))
 
@@ -105,17 +113,17 @@ def test_work_is_given_up_when_its_time_is_over(tmp_path: Path) -> None:
 
 
 def test_one_person_has_so_much_waiting_and_no_more(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(module, "WAITING_MAX", 2)
+    monkeypatch.setattr(module, "QUEUED_JOBS_MAX", 2)
 
     async def work(workers: Workers) -> None:
         busy = [
-            asyncio.ensure_future(workers.run_job(workers.documents, "anna", endless, str(tmp_path / "a")))
+            asyncio.ensure_future(workers.run_job(workers.upload_queue, "anna", endless, str(tmp_path / "a")))
             for _ in range(2)
         ]
         await asyncio.sleep(0)
-        with pytest.raises(Refused, match="Too many"):
-            await workers.run_job(workers.documents, "anna", len, "")
-        assert await workers.run_job(workers.actions, "berta", len, "") == 0
+        with pytest.raises(RequestRefused, match="Too many"):
+            await workers.run_job(workers.upload_queue, "anna", len, "")
+        assert await workers.run_job(workers.action_queue, "berta", len, "") == 0
         for each in busy:
             each.cancel()
         await asyncio.wait(busy)
@@ -129,16 +137,16 @@ def test_acts_and_staged_changes_are_worked_out_there(tmp_path: Path) -> None:
     async def work(workers: Workers) -> None:
         async with live(standing, tmp_path, workers=workers) as found:
             given = await found.configuration(ROOT)
-            change = await found.stage(ROOT, given.replace(b'id="db" class', b'id="db" description="x" class'))
-            assert await found.change(ROOT, change.id) == change
-            with pytest.raises(Refused, match="has this configuration already"):
-                await found.stage(ROOT, given)
-            with pytest.raises(Refused) as caught:
-                await found.stage(
+            change = await found.stage_change(ROOT, given.replace(b'id="db" class', b'id="db" description="x" class'))
+            assert await found.staged_change(ROOT, change.id) == change
+            with pytest.raises(RequestRefused, match="has this configuration already"):
+                await found.stage_change(ROOT, given)
+            with pytest.raises(RequestRefused) as caught:
+                await found.stage_change(
                     Principal("guest", "configure"), given.replace(b'id="db" class', b'id="db" description="y" class')
                 )
             assert caught.value.status == 403
-            assert (await found.commit(ROOT, change.id, etag=change.effects.etag)).text.code == "effects.done"
+            assert (await found.commit_change(ROOT, change.id, etag=change.effects.etag)).text.code == "effects.done"
 
     run(work)
     db = standing.nodes.managers["n1"].state.cib.find_id("db")
@@ -146,14 +154,14 @@ def test_acts_and_staged_changes_are_worked_out_there(tmp_path: Path) -> None:
 
 
 def test_who_stages_most_loses_his_oldest() -> None:
-    changes = StagedChanges(StagedStore())
+    changes = StagedChanges(StagedChangeFile())
 
     def stage(id: str, by: str, size: int = 1) -> str:
-        changes.add(StagedChange(id=id, by=by, created_at=0, patch=bytes(size), lines=(), epoch=(0, 1)))
+        changes.add(StagedChange(id=id, author=by, created_at=0, patch=bytes(size), diff_lines=(), epoch=(0, 1)))
         return id
 
     own = stage("own", "root")
-    many = [stage(f"many-{number}", "anna") for number in range(2 * COUNT_MAX)]
-    assert list(changes._by_id) == [own, *many[1 - COUNT_MAX :]]
-    large = [stage(f"large-{number}", "anna", BYTES_MAX // 2) for number in range(3)]
+    many = [stage(f"many-{number}", "anna") for number in range(2 * STAGED_COUNT_MAX)]
+    assert list(changes._by_id) == [own, *many[1 - STAGED_COUNT_MAX :]]
+    large = [stage(f"large-{number}", "anna", STAGED_BYTES_MAX // 2) for number in range(3)]
     assert own in changes._by_id and large[-1] in changes._by_id and large[0] not in changes._by_id

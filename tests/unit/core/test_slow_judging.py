@@ -9,11 +9,18 @@ from quorate.core.slowness import diagnose_wait
 from quorate.model.agents.waits import BlockDevice, FileSystem, ProcessSample, Socket, WaitSample
 from quorate.model.words import in_words
 
-DISK = FileSystem(point="/srv", type="ext4", source="/dev/mapper/data", device="253:0")
-NFS = FileSystem(point="/mnt", type="nfs4", source="10.0.0.1:/srv/n")
+DISK = FileSystem(mount_point="/srv", type="ext4", source="/dev/mapper/data", device="253:0")
+NFS = FileSystem(mount_point="/mnt", type="nfs4", source="10.0.0.1:/srv/n")
 SHELL = ProcessSample(pid=1, parent=0, name="sh", states="SSSS", call="wait4")
 CAT = ProcessSample(
-    pid=2, parent=1, name="cat", states="DDDD", call="read", file="/srv/x", file_system=DISK, functions=("io_schedule",)
+    pid=2,
+    parent=1,
+    name="cat",
+    states="DDDD",
+    call="read",
+    file="/srv/x",
+    file_system=DISK,
+    kernel_stack=("io_schedule",),
 )
 DATABASE = Socket(kind="unix", state="open", peer="/run/pg", peer_pids=(9,))
 PSQL = ProcessSample(pid=2, parent=1, name="psql", states="SSSS", call="poll", sockets=(DATABASE,))
@@ -25,7 +32,7 @@ CURL = ProcessSample(
     call="poll",
     sockets=(Socket(kind="tcp", state="open", peer="10.0.0.9:80"),),
 )
-SLEEP = ProcessSample(pid=3, parent=1, name="sleep", states="SSSS", call="clock_nanosleep", sleeps_s=60)
+SLEEP = ProcessSample(pid=3, parent=1, name="sleep", states="SSSS", call="clock_nanosleep", requested_sleep_s=60)
 
 
 def changed(process: ProcessSample, **fields: object) -> ProcessSample:
@@ -33,7 +40,7 @@ def changed(process: ProcessSample, **fields: object) -> ProcessSample:
 
 
 def look(*processes: ProcessSample, **device: object) -> WaitSample:
-    found = msgspec.structs.replace(BlockDevice(name="/dev/mapper/data", completed=9), **device)
+    found = msgspec.structs.replace(BlockDevice(name="/dev/mapper/data", completed_requests=9), **device)
     return WaitSample(main_pid=1, window_ms=1000, processes=(SHELL, *processes), devices={"253:0": found})
 
 
@@ -56,7 +63,7 @@ def look(*processes: ProcessSample, **device: object) -> WaitSample:
                     parent=8,
                     name="postgres",
                     states="SSSS",
-                    part="service",
+                    belongs_to="service",
                     call="epoll_wait",
                     has_waiting_title=True,
                 ),
@@ -108,7 +115,7 @@ def test_processes_that_all_wait_for_each_other_are_judged_once() -> None:
 
 def test_a_process_of_which_not_all_moments_are_known() -> None:
     """It was found at the end of a socket before it was known to belong to the operation."""
-    child = ProcessSample(pid=2, parent=1, name="sh", states="RR", ran_ms=900)
+    child = ProcessSample(pid=2, parent=1, name="sh", states="RR", cpu_ms=900)
     assert diagnose_wait(look(child)) is None
     found = diagnose_wait(look(child, changed(child, pid=3, states="RRRR")))
     assert found is not None and found.code == "busy"

@@ -42,7 +42,7 @@ def test_the_kernel_ends_the_node_at_once_and_no_disk_is_waited_for(
     """`o` lets each disk write first, and the services write on for as long. So may a log on such a disk."""
     trigger, gate = tmp_path / "trigger", threading.Event()
     monkeypatch.setattr(clock, "in_own_pid_namespace", lambda: False)
-    monkeypatch.setattr(self_fencing, "SYSRQ", str(trigger))
+    monkeypatch.setattr(self_fencing, "SYSRQ_TRIGGER_FILE", str(trigger))
     log = Log("n1", "manager", str(tmp_path / "log"))
     monkeypatch.setattr(log, "write", lambda *words: gate.wait())
     self_fencing.end_node(how, ("/bin/false",), log)

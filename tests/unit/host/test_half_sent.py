@@ -64,7 +64,7 @@ async def trickle(
 
 def test_the_tool_server_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tools, "FRAME_TIMEOUT_SECONDS", SHORT)
-    server = tools.Server(str(tmp_path), lambda call: 0, lambda call: False, is_allowed=lambda uid: True)
+    server = tools.ToolServer(str(tmp_path), lambda call: 0, lambda call: False, is_allowed=lambda uid: True)
     server.listen()
     thread = threading.Thread(target=server.serve, daemon=True)
     thread.start()
@@ -101,7 +101,7 @@ def test_the_lock_service_and_the_witness(monkeypatch: pytest.MonkeyPatch) -> No
 
 
 def test_the_courier_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(courier, "_REQUEST_SECONDS", SHORT)
+    monkeypatch.setattr(courier, "_REQUEST_TIMEOUT_SECONDS", SHORT)
     chosen = build.settings(f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n')
     path = tmp_path / "courier.sock"
 
@@ -131,7 +131,7 @@ def test_the_scheduler_goes_on_with_the_next_one(tmp_path: Path, monkeypatch: py
             each.settimeout(PATIENCE_SECONDS / 4)
             each.connect(str(tmp_path / "s.sock"))
         half.sendall(struct.pack(">I", 1000))
-        whole.sendall(frames.frame(msgspec.msgpack.encode(worker.SchedulerJob(key=7, wall=1, cib=b"<cib/>"))))
+        whole.sendall(frames.frame(msgspec.msgpack.encode(worker.SchedulerJob(key=7, wall_seconds=1, cib=b"<cib/>"))))
         reader, answers = frames.FrameReader(1 << 20), list[bytes]()
         while len(answers) < 2:  # the first says who it is
             data = whole.recv(65_536)

@@ -6,16 +6,16 @@ import msgspec
 import pytest
 
 from quorate.host.kept_settings import (
-    AGREED_FILE,
+    AGREED_SETTINGS_FILE,
     SUPERSEDED_FILE,
-    apply_agreed,
-    load_agreed,
-    matches_agreed,
+    apply_agreed_settings,
+    load_agreed_settings,
+    matches_agreed_settings,
     node_settings,
-    store_agreed,
+    store_agreed_settings,
 )
 from quorate.host.places import PlaceError, load_settings
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import rename_node
 
 TEXT = """# our web servers
@@ -44,9 +44,9 @@ def config(tmp_path: Path) -> Path:
     return path
 
 
-def agreed_of(config: Path, **changes: object) -> Agreed:
+def agreed_of(config: Path, **changes: object) -> AgreedSettings:
     return msgspec.structs.replace(
-        Agreed.from_settings(load_settings(config)), **{"epoch": 1, "identity": "a"} | changes
+        AgreedSettings.from_settings(load_settings(config)), **{"epoch": 1, "identity": "a"} | changes
     )
 
 
@@ -55,64 +55,64 @@ def test_without_agreed_settings_the_file_counts(config: Path) -> None:
 
 
 def test_what_was_agreed_counts_and_links_are_the_files(config: Path) -> None:
-    assert apply_agreed(config, config.parent, agreed_of(config, token_ms=3_000)) is False
+    assert apply_agreed_settings(config, config.parent, agreed_of(config, token_ms=3_000)) is False
     assert load_settings(config).token_ms == 3_000 and config.read_text().startswith("# our web servers")
-    assert matches_agreed(load_settings(config))
+    assert matches_agreed_settings(load_settings(config))
     config.write_text(config.read_text().replace("3000", "5000").replace("10.0.0.", "10.9.9."))
-    assert not matches_agreed(load_settings(config))
+    assert not matches_agreed_settings(load_settings(config))
     started = node_settings(config)
     assert started.token_ms == 3_000
     assert started.links == load_settings(config).links
     assert (
-        apply_agreed(config, config.parent, agreed_of(config, token_ms=4_000, epoch=2)) is True
+        apply_agreed_settings(config, config.parent, agreed_of(config, token_ms=4_000, epoch=2)) is True
     )  # what somebody has edited stays
     assert load_settings(config).token_ms == 5_000 and node_settings(config).token_ms == 4_000
 
 
 def test_an_edited_file_that_is_no_wish_any_more_is_remembered(config: Path) -> None:
-    assert load_agreed(config.parent, SUPERSEDED_FILE) is None
+    assert load_agreed_settings(config.parent, SUPERSEDED_FILE) is None
     for passed in (agreed_of(config, token_ms=700), None, None):
-        store_agreed(config.parent, passed, SUPERSEDED_FILE)
-        assert load_agreed(config.parent, SUPERSEDED_FILE) == passed
+        store_agreed_settings(config.parent, passed, SUPERSEDED_FILE)
+        assert load_agreed_settings(config.parent, SUPERSEDED_FILE) == passed
 
 
 def test_the_engine_is_the_files(config: Path) -> None:
-    store_agreed(config.parent, agreed_of(config))
+    store_agreed_settings(config.parent, agreed_of(config))
     config.write_text('engine = "corosync"\n' + config.read_text())
     assert node_settings(config).engine == "corosync"
 
 
 def test_a_state_of_another_cluster_is_not_started_on(config: Path) -> None:
-    store_agreed(config.parent, agreed_of(config))
+    store_agreed_settings(config.parent, agreed_of(config))
     config.write_text(config.read_text().replace('"web"', '"shop"'))
     with pytest.raises(PlaceError, match='belongs to the cluster "web", .* names "shop"; to join that one .*: mv '):
         node_settings(config)
 
 
 def test_a_removed_node_does_not_start_by_itself(config: Path) -> None:
-    store_agreed(config.parent, agreed_of(config, nodes=load_settings(config).nodes[1:]))
+    store_agreed_settings(config.parent, agreed_of(config, nodes=load_settings(config).nodes[1:]))
     with pytest.raises(PlaceError, match="n1 is not a node of web any more"):
         node_settings(config)
 
 
 def test_a_node_finds_its_new_name_by_its_id(config: Path) -> None:
     renamed = rename_node(agreed_of(config), "n1", "db1")
-    store_agreed(config.parent, renamed)
+    store_agreed_settings(config.parent, renamed)
     assert node_settings(config).node == "db1"  # also when the file could not be written
-    store_agreed(config.parent, agreed_of(config))
-    assert apply_agreed(config, config.parent, renamed) is False
+    store_agreed_settings(config.parent, agreed_of(config))
+    assert apply_agreed_settings(config, config.parent, renamed) is False
     assert load_settings(config).node == "db1"
 
 
 def test_a_damaged_copy_is_none_and_a_newer_one_is_refused(config: Path) -> None:
-    store_agreed(config.parent, agreed_of(config))
-    path = config.parent / AGREED_FILE
+    store_agreed_settings(config.parent, agreed_of(config))
+    path = config.parent / AGREED_SETTINGS_FILE
     data = path.read_bytes()
     path.write_bytes(data[:-9] + b"x" + data[-8:])
-    assert load_agreed(config.parent) is None
+    assert load_agreed_settings(config.parent) is None
     path.write_bytes(b"quorate-settings 2 whatever\n")
     with pytest.raises(PlaceError, match="was written by a newer release"):
-        load_agreed(config.parent)
+        load_agreed_settings(config.parent)
 
 
 def test_version_1_is_read(tmp_path: Path) -> None:
@@ -122,6 +122,6 @@ def test_version_1_is_read(tmp_path: Path) -> None:
     )
     text += '"epoch":7,"identity":"c0ffee"}\n'
     digest = "7c650f9c14c104e2ac9d092d52b0e6cf6a34bff5da909734e92322c220910e98"
-    (tmp_path / AGREED_FILE).write_text(f"quorate-settings 1 sha256={digest}\n{text}")
-    agreed = load_agreed(tmp_path)
-    assert agreed is not None and (agreed.cluster, agreed.epoch, agreed.identity) == ("web", 7, "c0ffee")
+    (tmp_path / AGREED_SETTINGS_FILE).write_text(f"quorate-settings 1 sha256={digest}\n{text}")
+    agreed = load_agreed_settings(tmp_path)
+    assert agreed is not None and (agreed.cluster, agreed.epoch, agreed.cluster_id) == ("web", 7, "c0ffee")

@@ -48,7 +48,7 @@ def test_an_unmount_is_reported_with_a_name_that_can_be_recorded(tmp_path: Path)
     places: list[str] = []
     watch = KernelWatch(mock.Mock(), mock.Mock(), mock.Mock(), places.append)
     (tmp_path / "mountinfo").write_bytes(b"")
-    with open(tmp_path / "mountinfo", "rb") as table, watch._poll:
+    with open(tmp_path / "mountinfo", "rb") as table, watch._epoll:
         watch._mount_table_fd, watch._mounts = table.fileno(), frozenset({b"/tmp/caf\xe9"})
         watch._check_mounts()
     assert [place.encode() for place in places] == [rb"/tmp/caf\xe9"]
@@ -61,7 +61,7 @@ def test_mounts_are_still_known_while_events_are_disabled(tmp_path: Path, monkey
     monkeypatch.setattr(clock, "now", lambda: now[0])
     watch = KernelWatch(mock.Mock(), mock.Mock(), mock.Mock(), mock.Mock())
     watch.guard.is_disabled = True
-    with watch._poll:
+    with watch._epoll:
         for name in (b"old", b"new"):
             table.write_bytes(mountinfo(name))
             now[0] += 2 * SECOND

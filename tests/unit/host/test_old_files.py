@@ -97,7 +97,7 @@ def test_an_alerts_journal(written: Path) -> None:
     told: list[object] = []
     journal = AlertJournal(written / "run", written, lambda *said: told.append(said))
     queued, done = journal.load()
-    assert isinstance(queued, alerts.Queued) and (queued.event.values["desc"], queued.destinations) == (
+    assert isinstance(queued, alerts.AlertQueued) and (queued.event.values["desc"], queued.destinations) == (
         "lost",
         (("mail", "duty"),),
     )

@@ -15,8 +15,8 @@ from quorate.base import atomic_file
 from quorate.core import events
 from quorate.host import places, run_reserve
 from quorate.host.agents.agents_log import DEBUG_LOG_VARIABLE, AgentsLog
-from quorate.host.manager.reserve import Reserve
-from quorate.host.manager.run_directory import CHECK_INTERVAL_NS, RECOVERED_NS, RunDirectoryCheck
+from quorate.host.manager.reserve import DiskSpaceReserve
+from quorate.host.manager.run_directory import CHECK_INTERVAL_NS, RECOVERY_DELAY_NS, RunDirectoryCheck
 from quorate.host.shared_record import RecordWriter
 from quorate.host.stamp import StampReader, StampWriter
 from quorate.model.messages import protocol
@@ -98,10 +98,10 @@ def test_a_full_run_directory_is_reported_once_and_so_is_its_recovery(run: Path,
     drain(run)
     check.check(4 * CHECK_INTERVAL_NS)
     assert codes == ["run-directory-full"]
-    check.check(3 * CHECK_INTERVAL_NS + RECOVERED_NS)
+    check.check(3 * CHECK_INTERVAL_NS + RECOVERY_DELAY_NS)
     assert codes == ["run-directory-full", "run-directory-room"]
     requests = [event.request for event in posted if isinstance(event, events.Asked)]
-    assert [request.task for request in requests if isinstance(request, protocol.AlertRaised)] == codes
+    assert [request.task for request in requests if isinstance(request, protocol.RaiseAlertRequest)] == codes
     assert [request.value for request in requests if isinstance(request, protocol.AttributeSet)] == [
         None,
         str(run),
@@ -110,8 +110,8 @@ def test_a_full_run_directory_is_reported_once_and_so_is_its_recovery(run: Path,
 
 
 def test_the_reserve_of_the_state_directory_holds_inodes_too(run: Path) -> None:
-    reserve = Reserve(run, 1024 * 1024)
+    reserve = DiskSpaceReserve(run, 1024 * 1024)
     reserve.fill()
     flood(run, "inodes")
-    assert reserve.release()
+    assert reserve.release_step()
     atomic_file.write(run / "promise", b"kept", 0o600)

@@ -7,11 +7,11 @@ import pytest
 
 from quorate.host.kept_settings import update_config_file
 from quorate.model.settings import Settings, SettingsError
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import set_options
 
 FILE = 'cluster = "demo"  # ours\nnode = "n1"\n[[nodes]]\nname = "n1"\nid = 1\n'
-AGREED = Agreed.from_settings(Settings.parse(FILE, ""))
+AGREED = AgreedSettings.from_settings(Settings.parse(FILE, ""))
 
 
 def test_it_is_written_whole_with_its_rights_and_the_former_one_is_kept(tmp_path):

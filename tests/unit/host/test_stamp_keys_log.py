@@ -149,11 +149,11 @@ def test_who_may_not_open_the_log_is_given_the_new_file(tmp_path: Path) -> None:
     supervisor, console = (Log("n1", name, str(path)) for name in ("supervisor", "console"))
     logs = LogForOthers()
     assert logs.fileno() == -1
-    logs.send_log(supervisor)  # there is no child yet
-    logs.prepare()
+    logs.send_descriptor(supervisor)  # there is no child yet
+    logs.create_socket_pair()
     path.rename(tmp_path / "log.1")
     supervisor.reopen()
-    logs.send_log(supervisor)
+    logs.send_descriptor(supervisor)
     assert select.select([logs], [], [], PATIENCE_SECONDS)[0]
     logs.take(console)
     logs.take(console)  # there is no other one

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab.machine import copy_directories, copy_settings
+from quorate.lab.machine import copy_directories, copy_tree
 
 USER = 4321
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
@@ -38,7 +38,7 @@ def test_a_copy_keeps_its_owner_and_loses_its_privileges(source: Path, tmp_path:
     os.setxattr(file, "security.capability", struct.pack("<5I", 0x02000001, 1 << 10, 0, 0, 0))  # CAP_NET_BIND_SERVICE
     os.mknod(source / "service/device", stat.S_IFCHR | 0o666, os.stat(os.devnull).st_rdev)
     os.mkfifo(source / "service/pipe")
-    copy_settings(str(source), str(tmp_path / "copy"))
+    copy_tree(str(source), str(tmp_path / "copy"))
     copy = tmp_path / "copy/service/file"
     assert names(tmp_path / "copy") == ["service", "service/file", "service/link"]
     assert {(path.lstat().st_uid, path.lstat().st_gid) for path in (tmp_path / "copy").rglob("*")} == {(USER, USER)}
@@ -66,7 +66,7 @@ def test_an_entry_that_becomes_a_link_is_not_followed(
         return status
 
     monkeypatch.setattr(os, "fstat", replace_after_fstat)
-    copy_settings(str(source), str(tmp_path / "copy"))
+    copy_tree(str(source), str(tmp_path / "copy"))
     assert (source / name).is_symlink() and (tmp_path / "copy/service/file").read_text() == "text"
 
 
@@ -75,7 +75,7 @@ def test_settings_are_copied_while_a_package_is_being_installed(
 ) -> None:
     listdir = os.listdir
     monkeypatch.setattr(os, "listdir", lambda path: [*listdir(path), "gone.dpkg-new"])
-    copy_settings(str(source), str(tmp_path / "copy"))
+    copy_tree(str(source), str(tmp_path / "copy"))
     assert names(tmp_path / "copy") == ["service", "service/file"]
 
 
@@ -87,7 +87,7 @@ def test_a_file_that_cannot_be_copied_is_reported(
 
     monkeypatch.setattr(shutil, "copyfileobj", fail)
     with pytest.raises(OSError, match="full"):
-        copy_settings(str(source), str(tmp_path / "copy"))
+        copy_tree(str(source), str(tmp_path / "copy"))
 
 
 def test_directories_of_others_are_left_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

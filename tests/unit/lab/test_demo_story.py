@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.lab.demonstration import StoryStep, first_of_each, log_steps, story_text, switch_steps
+from quorate.lab.demonstration import TimelineStep, format_timeline, log_steps, switch_steps, without_repeats
 
 LOG = """\
 1970-01-01T00:00:01.000Z n2 manager notice view-changed: old
@@ -15,13 +15,13 @@ Traceback (most recent call last):
 
 def test_steps_of_a_log_are_on_the_one_clock() -> None:
     assert log_steps(LOG, since=3_000_000_000, wall_minus_boottime_ns=7_000_000_000) == [
-        StoryStep(3_500_000_000, "n2", "view-changed: lost=n1")
+        TimelineStep(3_500_000_000, "n2", "view-changed: lost=n1")
     ]
 
 
 def test_the_first_of_several_witnesses_speaks() -> None:
-    steps = [StoryStep(5, "n3", "same"), StoryStep(4, "n2", "same"), StoryStep(6, "n2", "other")]
-    assert first_of_each(steps) == [StoryStep(4, "n2", "same"), StoryStep(6, "n2", "other")]
+    steps = [TimelineStep(5, "n3", "same"), TimelineStep(4, "n2", "same"), TimelineStep(6, "n2", "other")]
+    assert without_repeats(steps) == [TimelineStep(4, "n2", "same"), TimelineStep(6, "n2", "other")]
 
 
 def test_the_switch_and_the_telling() -> None:
@@ -30,7 +30,7 @@ def test_the_switch_and_the_telling() -> None:
         {"t": 2_000_000_000, "event": "switch-order", "by": "n2", "action": "off", "plug": "n1"},
         {"t": 3_000_000_000, "event": "switch-confirmed", "by": "n2", "action": "off", "plug": "n1"},
     ]
-    assert story_text(switch_steps(events, since=2), zero=1_000_000_000).splitlines() == [
+    assert format_timeline(switch_steps(events, since=2), origin_ns=1_000_000_000).splitlines() == [
         "    +1.000 s  n2      orders the power switch: off n1",
         "    +2.000 s  switch  confirms: off n1",
     ]

@@ -50,7 +50,7 @@ def test_every_kind_of_fault_and_command_occurs() -> None:
 def test_the_nodes_get_the_settings_of_the_recipe(name: str) -> None:
     text, _ = machines.plan_lab(RECIPES[name]).files[machines.SETTINGS]
     settings, defence = Settings.parse(text.replace("{node}", "n1"), "quorate.toml"), RECIPES[name].defence
-    assert [(arbiter.kind, arbiter.hold) for arbiter in settings.arbiters] == [
-        (arbiter.kind, arbiter.hold) for arbiter in defence.arbiters
+    assert [(arbiter.kind, arbiter.always_holds_grant) for arbiter in settings.arbiters] == [
+        (arbiter.kind, arbiter.always_holds_grant) for arbiter in defence.arbiters
     ]
-    assert bool(settings.watchdog.device) == defence.watchdog
+    assert bool(settings.watchdog.device) == defence.has_watchdog

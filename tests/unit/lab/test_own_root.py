@@ -32,10 +32,12 @@ def user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     for name in ("subuid", "subgid"):
         (tmp_path / name).write_text(f"{os.getuid()}:100000:65536\n")
     monkeypatch.setattr(
-        own_root, "RANGES", {str(tmp_path / Path(file).name): option for file, option in own_root.RANGES.items()}
+        own_root,
+        "SUBID_FILES",
+        {str(tmp_path / Path(file).name): option for file, option in own_root.SUBID_FILES.items()},
     )
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.setenv(own_root.OWNERS, "{}")  # `enter` sets it; this way it is removed after the test
+    monkeypatch.setenv(own_root.OWNERS_VARIABLE, "{}")  # `enter` sets it; this way it is removed after the test
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setattr(os, "execvp", run)
     return tmp_path
@@ -43,7 +45,7 @@ def user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def test_the_same_command_runs_again_as_root_of_a_namespace(user: Path) -> None:
     with pytest.raises(Ran) as ran:
-        own_root.enter([str(user / "gone")])
+        own_root.enter_user_namespace([str(user / "gone")])
     assert ran.value.args == ("unshare", "--user", "--map-root-user", "--map-auto", "--", *sys.orig_argv)
 
 
@@ -51,40 +53,40 @@ def test_owners_that_the_namespace_hides_are_handed_in(user: Path, monkeypatch: 
     """As nobody's, a directory for the sockets of a database would be closed to it."""
     (user / "run/database").mkdir(parents=True)
     status = os.stat(user)
-    monkeypatch.setattr(own_root, "OWNED", (f"{user}/run/*",))
+    monkeypatch.setattr(own_root, "COPIED_DIRECTORY_GLOBS", (f"{user}/run/*",))
     monkeypatch.setattr(os, "lstat", lambda path: os.stat_result((status.st_mode, 0, 0, 0, 105, 106, 0, 0, 0, 0)))
     with pytest.raises(Ran):
-        own_root.enter([])
-    assert own_root.owners() == {f"{user}/run/database": (105, 106)}
+        own_root.enter_user_namespace([])
+    assert own_root.host_directory_owners() == {f"{user}/run/database": (105, 106)}
 
 
 def test_root_stays_where_it_is(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 0)
-    assert own_root.enter([]) is None
+    assert own_root.enter_user_namespace([]) is None
 
 
 def test_a_system_that_gives_users_no_namespaces_is_named_with_the_way_out(user: Path) -> None:
     (user / "unshare").write_text("#!/bin/sh\necho 'unshare: unshare failed: Operation not permitted' >&2\nexit 1\n")
-    told = own_root.enter([])
+    told = own_root.enter_user_namespace([])
     assert told is not None and "Operation not permitted" in told and told.endswith("Type the same as root (sudo).")
     (user / "newuidmap").unlink()
-    assert "apt-get install util-linux uidmap" in str(own_root.enter([]))
+    assert "apt-get install util-linux uidmap" in str(own_root.enter_user_namespace([]))
 
 
 def test_a_missing_range_of_subordinate_ids_is_named_with_a_free_one(user: Path) -> None:
     (user / "unshare").write_text("#!/bin/sh\necho 'unshare: no line matching user in /etc/subuid' >&2\nexit 1\n")
     (user / "subuid").write_text("# others\nanna:100000:65536\nbert:165536:65536\n")
-    told = str(own_root.enter([]))
+    told = str(own_root.enter_user_namespace([]))
     assert f"has none in {user}/subuid: sudo usermod --add-subuids 231072-296607 " in told and "subgid" not in told
     (user / "subgid").unlink()
-    assert "--add-subuids 231072-296607 --add-subgids 231072-296607 " in str(own_root.enter([]))
+    assert "--add-subuids 231072-296607 --add-subgids 231072-296607 " in str(own_root.enter_user_namespace([]))
 
 
 def test_a_child_that_a_refused_unshare_leaves_holds_nobody_up(user: Path) -> None:
     """That of util-linux waits for ever for its parent, with the parent's output open."""
     sleep = shutil.which("sleep", path=os.defpath)
     (user / "unshare").write_text(f"#!/bin/sh\n{sleep} 1000 &\necho $! >{user}/child\necho no >&2\nexit 1\n")
-    assert "does not (no)" in str(own_root.enter([]))
+    assert "does not (no)" in str(own_root.enter_user_namespace([]))
     child = Path("/proc") / (user / "child").read_text().strip()
     until(lambda: not child.exists() or ") Z " in (child / "stat").read_text())
 

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.lab.keeper import PowerSwitch
 from quorate.lab.machine import Machine
-from quorate.lab.plan import Plan
+from quorate.lab.plan import LabPlan
 
 
 def test_a_node_is_off_when_nothing_of_it_is_left(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -18,16 +18,16 @@ def test_a_node_is_off_when_nothing_of_it_is_left(monkeypatch: pytest.MonkeyPatc
         pass
 
     async def asked() -> list[str]:
-        machine, has_ended = Machine(Plan(nodes=("n1",), networks=("net0",)), "n1", "", {}, print), asyncio.Event()
+        machine, has_ended = Machine(LabPlan(nodes=("n1",), networks=("net0",)), "n1", "", {}, print), asyncio.Event()
         switch = PowerSwitch({"n1": machine}, 0.0, 0.0, lambda event, **fields: None)
-        found = [await switch.answer("n2", ["status", "n1"])]
+        found = [await switch.handle_request("n2", ["status", "n1"])]
         machine.process = SimpleNamespace(end=has_ended.wait)  # type: ignore[assignment]
         cutting = asyncio.create_task(machine.power_off())
         await asyncio.sleep(0.01)
-        found.append(await switch.answer("n2", ["status", "n1"]))
+        found.append(await switch.handle_request("n2", ["status", "n1"]))
         has_ended.set()
         await cutting
-        return [*found, await switch.answer("n2", ["status", "n1"])]
+        return [*found, await switch.handle_request("n2", ["status", "n1"])]
 
     monkeypatch.setattr(Machine, "_delete_interfaces", nothing)
     assert asyncio.run(asked()) == ["off", "on", "off"]
@@ -49,7 +49,7 @@ def test_the_last_order_counts_while_a_machine_boots(then: tuple[str, ...], boot
     async def play() -> None:
         switch = PowerSwitch({"n1": cast(Machine, Recorded())}, 0.0, 0.01, lambda event, **fields: None)
         for action in ("reboot", *then):
-            assert await switch.answer("n2", [action, "n1"]) == "ok"
+            assert await switch.handle_request("n2", [action, "n1"]) == "ok"
         assert "on" not in done[:-1]
         await asyncio.sleep(0.1)
 

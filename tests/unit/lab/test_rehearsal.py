@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.cli.lab import RehearsalError, adapt_for_lab, nodes_of
+from quorate.cli.lab import LabConfigurationError, adapt_for_lab, cluster_node_names
 
 CIB = etree.fromstring("""\
 <cib><configuration><crm_config/>
@@ -43,9 +43,9 @@ def test_services_run_themselves_when_asked_for() -> None:
 
 
 def test_nodes_are_those_of_the_file() -> None:
-    assert nodes_of(CIB) == ("a", "b")
-    assert nodes_of(None) == ()
-    with pytest.raises(RehearsalError, match="has a node b, but --nodes does not"):
+    assert cluster_node_names(CIB) == ("a", "b")
+    assert cluster_node_names(None) == ()
+    with pytest.raises(LabConfigurationError, match="has a node b, but --nodes does not"):
         adapt_for_lab(CIB, ("a",), real_agents=False)
-    with pytest.raises(RehearsalError, match="no <configuration> in the file, but <html>"):
-        nodes_of(etree.fromstring("<html/>"))
+    with pytest.raises(LabConfigurationError, match="no <configuration> in the file, but <html>"):
+        cluster_node_names(etree.fromstring("<html/>"))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab.lab import typed
+from quorate.lab.lab import quorate_command
 from tests import REPO_ROOT
 
 
@@ -17,9 +17,9 @@ def test_a_program_outside_of_the_path_is_named_by_its_place(tmp_path: Path, mon
     program.touch(0o755)
     monkeypatch.setattr(sys, "argv", [str(program)])
     monkeypatch.setenv("PATH", "/nowhere")
-    assert typed() == str(program)
+    assert quorate_command() == str(program)
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert typed() == "quorate"
+    assert quorate_command() == "quorate"
 
 
 def test_the_former_command_means_the_laboratory_that_is_up() -> None:

@@ -26,7 +26,7 @@ def test_a_saved_state_with_thousands_of_digits_is_damaged(field: bytes) -> None
 
 @pytest.mark.parametrize("field", [b"promised=", b"lineage=", b"generation=", b"journal="])
 def test_a_promise_with_thousands_of_digits_is_damaged(field: bytes) -> None:
-    promise = files.Promise(promised=2**64 - 1)
+    promise = files.EpochPromise(promised_epoch=2**64 - 1)
     data = files.encode_promise(promise)
     assert files.parse_promise(data) == promise
     assert files.parse_promise(data.replace(field, field + _LONG)) is None
@@ -59,6 +59,6 @@ def test_only_the_first_mistakes_of_a_file_are_listed(count: int, last: str) -> 
 
 
 def test_a_line_of_the_shell_has_a_limited_number_of_words() -> None:
-    assert len(lexer.split("a " * lexer.LINE_WORDS_MAX)) == lexer.LINE_WORDS_MAX
+    assert len(lexer.split_line("a " * lexer.LINE_WORDS_MAX)) == lexer.LINE_WORDS_MAX
     with pytest.raises(lexer.LanguageError, match="more than 50000 words"):
-        lexer.split("a " * (lexer.LINE_WORDS_MAX + 2))
+        lexer.split_line("a " * (lexer.LINE_WORDS_MAX + 2))

@@ -60,8 +60,8 @@ def test_a_pid_file_whose_name_is_no_text_is_passed_over(tmp_path: Path, monkeyp
 
 
 def test_link_faults_that_are_not_sound_count_as_none() -> None:
-    assert link_faults.decode('[["small-mtu","a","n2",0,"",' + "[" * 3000) == ()
-    assert link_faults.decode(f'[["small-mtu","a","n2",{10**30}]]') == ()
+    assert link_faults.decode_faults('[["small-mtu","a","n2",0,"",' + "[" * 3000) == ()
+    assert link_faults.decode_faults(f'[["small-mtu","a","n2",{10**30}]]') == ()
 
 
 def test_names_are_written_out_at_every_depth() -> None:

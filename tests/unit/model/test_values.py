@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import quorate
-from quorate.model.options import resource_value
+from quorate.model.options import resource_option_value
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import boolean, parse_integer, parse_score
 
@@ -87,7 +87,7 @@ def test_integers_and_scores_are_read_from_text() -> None:
     ],
 )
 def test_meta_attributes_are_read_as_values_of_their_type(name: str, text: str | None, value: object) -> None:
-    assert resource_value(name, text) == value
+    assert resource_option_value(name, text) == value
 
 
 def test_nobody_else_keeps_a_list_of_true_and_false() -> None:

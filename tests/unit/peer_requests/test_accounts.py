@@ -10,7 +10,7 @@ import pytest
 
 from quorate.host.accounts import DirectoryUnavailable, NoSuchUser, groups_of, name_of
 from quorate.peer_requests.visitors import judge
-from quorate.peer_requests.visitors.judge import FALLBACK_NS, LOOKUP_INTERVAL_NS, Accounts
+from quorate.peer_requests.visitors.judge import CACHE_FALLBACK_NS, LOOKUP_INTERVAL_NS, UserGroupCache
 
 
 class Directory:
@@ -18,9 +18,9 @@ class Directory:
 
     def __init__(self) -> None:
         self.asked = 0
-        self.now = FALLBACK_NS
+        self.now = CACHE_FALLBACK_NS
         self.says: Callable[[], tuple[str, ...]] = lambda: ("ops",)
-        self.accounts = Accounts(self._find, lambda: self.now)
+        self.accounts = UserGroupCache(self._find, lambda: self.now)
 
     def _find(self, user: str) -> tuple[str, ...]:
         self.asked += 1
@@ -54,7 +54,7 @@ def test_a_silent_directory_takes_nothing_from_who_was_known_lately() -> None:
     directory = Directory()
     assert directory.groups() == ("ops",)
     directory.says = silent
-    directory.now += FALLBACK_NS - 1
+    directory.now += CACHE_FALLBACK_NS - 1
     assert directory.groups() == ("ops",)
     directory.now += 1
     with pytest.raises(DirectoryUnavailable):
@@ -64,7 +64,7 @@ def test_a_silent_directory_takes_nothing_from_who_was_known_lately() -> None:
 
 
 def test_a_directory_that_hangs_is_asked_once_and_holds_up_nobody_else(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(judge, "DIRECTORY_SECONDS", 0.05)
+    monkeypatch.setattr(judge, "LOOKUP_TIMEOUT_SECONDS", 0.05)
     directory = Directory()
 
     async def run() -> None:

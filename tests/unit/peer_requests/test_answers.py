@@ -53,7 +53,7 @@ def test_a_token_gets_there_without_the_name_of_a_user(
     "question",
     [
         frame(protocol.encode(protocol.CibQuery(serial=1))),
-        frame(protocol.encode(protocol.TakeoverAsked(serial=1, request="r", node="n2", decision="now"))),
+        frame(protocol.encode(protocol.FailoverDecisionRequest(serial=1, request="r", node="n2", decision="now"))),
         frame(b"x" * (QUESTION_BYTES_MAX + 1)),
         frame(b"nonsense"),
         frame(hostile.no_text(protocol.encode(protocol.AnswerGiven(serial=1, token="t")), "token")),

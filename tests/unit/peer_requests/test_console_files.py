@@ -13,7 +13,14 @@ from quorate.host import clock, places
 from quorate.host.arbiters.tls import TlsError
 from quorate.host.secrets import SecretStore
 from quorate.host.web.certificate import create_certificate
-from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE_FILE, REGISTRY_FILE, Book, SessionRevocation, Token
+from quorate.model.state.console import (
+    AUTHORITY_FILE,
+    CERTIFICATE_FILE,
+    REGISTRY_FILE,
+    ApiToken,
+    Book,
+    SessionRevocation,
+)
 from quorate.peer_requests import console as courier_console
 from quorate.peer_requests.console import ConsoleFiles
 from tests import build
@@ -76,8 +83,8 @@ def test_a_certificate_stays_until_it_is_due(tmp_path: Path, monkeypatch: pytest
 def test_the_book_has_tokens_and_closings_and_no_key_of_the_authority(tmp_path: Path) -> None:
     node = Node(tmp_path)
     node.files.make_keys()
-    token = Token(name="watch", user="anna", scope="read", sha256="00", created_at=1, expires_at=2)
-    node.store.merge((token.to_secret(5), SessionRevocation(user="DOMAIN\\berta", at=7).to_secret(5)))
+    token = ApiToken(name="watch", user="anna", scope="read", sha256="00", created_at=1, expires_at=2)
+    node.store.merge((token.to_secret(5), SessionRevocation(user="DOMAIN\\berta", revoked_at=7).to_secret(5)))
     node.files.refresh()
     assert (node.book().tokens, node.book().revocations) == ((token,), {"DOMAIN\\berta": 7})
     assert "PRIVATE" not in node.read(REGISTRY_FILE)

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.console.cluster import Principal, Refused, Scope
+from quorate.console.cluster import Principal, RequestRefused, Scope
 from quorate.console.live.visible_status import monotonic_seconds
 from quorate.console.manager import LiveCluster
 from quorate.console.values import Answer, Cleanup, Clear, ConsoleAction, Maintenance, Move, Run, Standby
@@ -19,7 +19,7 @@ from quorate.host.alerts.alert_links import incident_link
 from quorate.host.web.access import token_hash
 from quorate.model.alerts import AlertEvent
 from quorate.model.messages import protocol, visits
-from quorate.model.state.console import Book, Token
+from quorate.model.state.console import ApiToken, Book
 from tests.unit.console.standing import BEGAN, Standing, cluster
 from tests.unit.console.visiting import Courier
 from tests.unit.core.manager.arbitration_inputs_helpers import PERSON
@@ -36,8 +36,8 @@ ADDED = protocol.CibChange(
 )
 
 
-def token(user: str, scope: Scope) -> Token:
-    return Token(
+def token(user: str, scope: Scope) -> ApiToken:
+    return ApiToken(
         name=f"{user}-{scope}",
         user=user,
         scope=scope,
@@ -68,7 +68,7 @@ def proof(user: str, scope: Scope) -> str:
 
 
 def visitor(user: str, scope: Scope) -> Principal:
-    return Principal(user, scope, proof=proof(user, scope))
+    return Principal(user, scope, credential=proof(user, scope))
 
 
 @asynccontextmanager
@@ -102,7 +102,7 @@ def test_the_console_itself_may_look_and_is_shown_no_secrets(tmp_path: Path) -> 
     async def work(courier: Courier, found: LiveCluster) -> None:
         for request in (
             ADDED,
-            protocol.FenceAsked(serial=1, request="f", target="n2", action="off", user="root"),
+            protocol.FenceNodeRequest(serial=1, request="f", target="n2", action="off", user="root"),
             protocol.CibQuery(serial=1, user="root"),
             protocol.SettingsQuery(serial=1, user="root"),
         ):
@@ -122,7 +122,7 @@ def test_a_request_has_the_rights_of_who_has_proved_who_he_is(tmp_path: Path) ->
 
     async def work(courier: Courier, found: LiveCluster) -> None:
         async def rc(whose: str, request: protocol.Request) -> int:
-            answer = await courier.ask(visits.For(serial=3, proof=whose, request=request))
+            answer = await courier.ask(visits.ForwardedRequest(serial=3, proof=whose, request=request))
             assert getattr(answer, "serial", 3) == 3
             return int(getattr(answer, "rc", 0))
 
@@ -144,7 +144,7 @@ def test_a_request_has_the_rights_of_who_has_proved_who_he_is(tmp_path: Path) ->
         assert await rc(proof("root", "operate"), every) == 4
         assert await rc(proof("root", "configure"), ADDED) == 4, "the console sends patches"
         assert await rc(proof("root", "configure"), msgspec.structs.replace(adding, forced=True)) == 4
-        assert await rc(proof("root", "configure"), protocol.Shutdown(serial=1, request="s")) == 4
+        assert await rc(proof("root", "configure"), protocol.ShutdownRequest(serial=1, request="s")) == 4
         assert await rc(proof("root", "configure"), adding) == 0
 
     run(standing, tmp_path, work)
@@ -179,11 +179,11 @@ def test_the_scope_operate_permits_each_act_and_nothing_else(tmp_path: Path) -> 
 
     async def work(courier: Courier, found: LiveCluster) -> None:
         for act in ACTS:
-            assert (await found.do(visitor("root", "operate"), act)).request, act
-        assert (await found.do(visitor("mover", "operate"), Move(resource="web", node="n2"))).request
+            assert (await found.run_action(visitor("root", "operate"), act)).request, act
+        assert (await found.run_action(visitor("mover", "operate"), Move(resource="web", node="n2"))).request
         given = await found.configuration(visitor("root", "configure"))
         operator = Principal(
-            "root", "configure", proof=proof("root", "operate")
+            "root", "configure", credential=proof("root", "operate")
         )  # the console claims more than was proved
         for old, new in (
             (b'name="stonith-enabled" value="false"', b'name="stonith-enabled" value="true"'),
@@ -191,9 +191,9 @@ def test_the_scope_operate_permits_each_act_and_nothing_else(tmp_path: Path) -> 
             (b'type="Dummy"', b'type="anything"'),
         ):
             assert old in given
-            change = await found.stage(operator, given.replace(old, new))
-            with pytest.raises(Refused, match="more of the configuration"):
-                await found.commit(operator, change.id)
+            change = await found.stage_change(operator, given.replace(old, new))
+            with pytest.raises(RequestRefused, match="more of the configuration"):
+                await found.commit_change(operator, change.id)
 
     run(standing, tmp_path, work)
 
@@ -208,20 +208,22 @@ def test_the_link_of_an_alert_gives_the_one_answer(tmp_path: Path) -> None:
         (incident,) = await found.incidents()
         (question,) = (await found.status(visitor("root", "read"))).questions
         who = Principal(
-            "", incident=incident.id, proof=f"session {courier.judge.start_alert_session(given, incident.id).cookie}"
+            "",
+            incident=incident.id,
+            credential=f"session {courier.judge.start_alert_session(given, incident.id).cookie}",
         )
         other = Principal(
-            "", incident=incident.id, proof=f"session {courier.judge.start_alert_session(given, 'another').cookie}"
+            "", incident=incident.id, credential=f"session {courier.judge.start_alert_session(given, 'another').cookie}"
         )
-        assert (await found.incident(who, incident.id)).questions
+        assert (await found.incident_timeline(who, incident.id)).questions
         for request in (
-            protocol.TakeoverAsked(serial=1, request="t", node="n2", decision="now"),
+            protocol.FailoverDecisionRequest(serial=1, request="t", node="n2", decision="now"),
             ADDED,
             protocol.StatusQuery(serial=1),
         ):
-            answer = await courier.ask(visits.For(proof=who.proof, request=request))
+            answer = await courier.ask(visits.ForwardedRequest(proof=who.credential, request=request))
             assert isinstance(answer, protocol.Reply) and answer.rc == 4
-        assert (await found.do(other, Answer(question=question.id, word="no"))).request, (
+        assert (await found.run_action(other, Answer(question=question.id, word="no"))).request, (
             "it is about the node of the alert"
         )
 
@@ -236,16 +238,16 @@ def test_requests_of_one_user_take_no_places_of_another(tmp_path: Path, monkeypa
     async def work(courier: Courier, found: LiveCluster) -> None:
         wait = protocol.WaitIdle(serial=1, timeout_ms=600_000)
         waiting = [
-            asyncio.create_task(courier.ask(visits.For(proof=proof("guest", "configure"), request=wait)))
+            asyncio.create_task(courier.ask(visits.ForwardedRequest(proof=proof("guest", "configure"), request=wait)))
             for _ in range(2)
         ]
         while courier.porter._in_flight["guest", protocol.WaitIdle] < 2:
             await asyncio.sleep(0.001)
-        refused = await courier.ask(visits.For(proof=proof("guest", "configure"), request=wait))
+        refused = await courier.ask(visits.ForwardedRequest(proof=proof("guest", "configure"), request=wait))
         assert isinstance(refused, protocol.Reply) and refused.rc == 11
-        looking = visits.For(proof=proof("guest", "configure"), request=protocol.StatusQuery(serial=1))
+        looking = visits.ForwardedRequest(proof=proof("guest", "configure"), request=protocol.StatusQuery(serial=1))
         assert isinstance(await courier.ask(looking), protocol.StatusReply), "who waits can still look, and fence"
-        root = visits.For(proof=proof("root", "read"), request=protocol.StatusQuery(serial=1))
+        root = visits.ForwardedRequest(proof=proof("root", "read"), request=protocol.StatusQuery(serial=1))
         assert isinstance(await courier.ask(root), protocol.StatusReply)
         for task in waiting:
             task.cancel()
@@ -273,7 +275,7 @@ def test_who_has_access_lists_is_known_without_the_other_options(pair: bytes, ar
     )
 
     async def work(courier: Courier, found: LiveCluster) -> None:
-        told = await courier.ask(visits.Judge(proof=proof("guest", "configure")))
+        told = await courier.ask(visits.AuthenticateRequest(proof=proof("guest", "configure")))
         assert isinstance(told, protocol.Reply) and told.data["is_restricted"] is are_there
         (question,) = [each for each in standing.asked if isinstance(each, protocol.CibQuery)]
         assert question.xpath is not None and "enable-acl" in question.xpath
@@ -285,11 +287,13 @@ def test_the_end_of_a_session_is_not_told_to_others(tmp_path: Path) -> None:
     """All who see the same share a look, in the name of one of them."""
 
     async def work(courier: Courier, found: LiveCluster) -> None:
-        gone = Principal("root", "read", proof="token that was revoked")
+        gone = Principal("root", "read", credential="token that was revoked")
         for _ in range(3):
-            looks = (found._viewer.reply_for(who, monotonic_seconds()) for who in (gone, visitor("root", "read"), gone))
+            looks = (
+                found._viewer.status_for(who, monotonic_seconds()) for who in (gone, visitor("root", "read"), gone)
+            )
             told = await asyncio.gather(*looks, return_exceptions=True)
-            assert [type(each) for each in told] == [Refused, protocol.StatusReply, Refused]
+            assert [type(each) for each in told] == [RequestRefused, protocol.StatusReply, RequestRefused]
 
     run(cluster(2), tmp_path, work)
 

@@ -16,7 +16,7 @@ from quorate.model.messages.peer_requests import PeerAnswers
 from quorate.model.messages.protocol import NodeInfo, StatusReply
 from quorate.model.readiness import CouldStart, Look, Readiness, decode_readiness
 from quorate.peer_requests import readiness
-from quorate.peer_requests.work import Worker
+from quorate.peer_requests.work import PeerRequestExecutor
 from quorate.tools.failure import CommandFailed
 from tests.unit.core.doctor.clusters import NOW, POWER, pair_cib, started
 from tests.unit.peer_requests.work_helpers import FILE
@@ -34,7 +34,7 @@ def told() -> StatusReply:
             id=n,
             name=f"n{n}",
             in_view=True,
-            manager=True,
+            has_manager=True,
             synced=True,
             boot_id="",
             feature_set="",
@@ -66,14 +66,14 @@ class Manager:
 
 
 @pytest.fixture
-def worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Worker:
+def worker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> PeerRequestExecutor:
     monkeypatch.setattr(readiness, "Connection", Manager)
     config = tmp_path / "quorate.toml"
     config.write_text(FILE.format(home=tmp_path))
-    return Worker(config, SecretStore(tmp_path / "secrets"))
+    return PeerRequestExecutor(config, SecretStore(tmp_path / "secrets"))
 
 
-def test_a_node_tells_its_facts(worker: Worker) -> None:
+def test_a_node_tells_its_facts(worker: PeerRequestExecutor) -> None:
     answer = worker.execute_request(CouldStart(services=("goods", "gone"), salt=b"salt"))
     assert answer.problem == ""
     found = decode_readiness(answer.data).services
@@ -84,7 +84,7 @@ def test_a_node_tells_its_facts(worker: Worker) -> None:
 
 
 def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(
-    worker: Worker, monkeypatch: pytest.MonkeyPatch
+    worker: PeerRequestExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Both questions must take out the same."""
     looks: list[Look] = []
@@ -113,8 +113,10 @@ def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(
     assert first == second and "n2" in first and "127.0.0.2" not in first
 
 
-def test_the_command_compares_the_nodes_that_can_answer(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
-    def ask_peers(environ: object, work: peer_requests.Work, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:  # noqa: ANN401
+def test_the_command_compares_the_nodes_that_can_answer(
+    worker: PeerRequestExecutor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def ask_peers(environ: object, work: peer_requests.PeerTask, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:  # noqa: ANN401
         return PeerAnswers(node="n1", answers={name: worker.execute_request(work) for name in nodes})
 
     monkeypatch.setattr(checking, "ask_peers", ask_peers)
@@ -129,6 +131,6 @@ def test_the_command_compares_the_nodes_that_can_answer(worker: Worker, monkeypa
 def test_services_are_named_by_their_parts() -> None:
     configuration = pair_cib(POWER, DUMMY, status=started("power"))
     (found,) = find_services(configuration, NOW, ("goods",))
-    assert (found.id, found.parts, found.active) == ("shop", ("goods", "gone"), ("n2",))
+    assert (found.id, found.primitive_ids, found.active_nodes) == ("shop", ("goods", "gone"), ("n2",))
     with pytest.raises(CommandFailed, match="There is no service x; there are: shop"):
         find_services(configuration, NOW, ("x",))

@@ -22,7 +22,7 @@ from quorate.host.places import Places
 from quorate.model.access.table import CONNECTIONS, LOGIN
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE_FILE, REGISTRY_FILE, Book
 from quorate.peer_requests.visitors import login_socket
-from quorate.peer_requests.visitors.judge import Authenticator, Refused
+from quorate.peer_requests.visitors.judge import Authenticator, ConsoleRequestRefused
 from quorate.peer_requests.visitors.login_socket import LoginSocket
 from tests import build
 from tests.waiting import PATIENCE_SECONDS
@@ -37,13 +37,13 @@ RUNNER = CliRunner(**{word: False for word in inspect.signature(CliRunner).param
 def house(directory: Path, table: str = TABLE) -> LoginSocket:
     """The desk of a node whose console listens."""
     chosen = build.settings(table)
-    where = Places(run=directory, state=directory)
-    where.console.mkdir(exist_ok=True)
-    (where.console / CERTIFICATE_FILE).write_text(PEM)
-    (where.console / AUTHORITY_FILE).write_text(PEM)
-    (where.console / REGISTRY_FILE).write_bytes(msgspec.json.encode(Book(key="k")))
+    where = Places(run=directory, state_dir=directory)
+    where.console_dir.mkdir(exist_ok=True)
+    (where.console_dir / CERTIFICATE_FILE).write_text(PEM)
+    (where.console_dir / AUTHORITY_FILE).write_text(PEM)
+    (where.console_dir / REGISTRY_FILE).write_bytes(msgspec.json.encode(Book(key="k")))
     write_socket_id(directory)
-    return LoginSocket(Authenticator(where, is_plain=False), chosen, where)
+    return LoginSocket(Authenticator(where, is_plain_http=False), chosen, where)
 
 
 def opened(directory: Path, *words: str, made: LoginSocket | None = None) -> Result:
@@ -107,13 +107,13 @@ def test_what_is_not_ready_says_so(node: Path, monkeypatch: pytest.MonkeyPatch) 
 
 
 def test_many_links_of_one_make_none_of_another_void(node: Path) -> None:
-    judge = Authenticator(Places(run=node, state=node), is_plain=False)
+    judge = Authenticator(Places(run=node, state_dir=node), is_plain_http=False)
     code = judge.create_login_code("root", "configure", "root")
     for _ in range(300):
         judge.create_login_code("rita", "read", "rita")
     assert judge.log_in(code)
-    with pytest.raises(Refused):
-        judge.check_code(code)  # it opens once
+    with pytest.raises(ConsoleRequestRefused):
+        judge.check_login_code(code)  # it opens once
 
 
 def test_half_questions_of_one_keep_no_other_out(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -42,8 +42,8 @@ def test_everybody_is_asked_and_who_is_not_there_is_named(desk: OpenPeerRequests
     assert desk.is_complete("k")
     assert desk.close("k") == {
         "n1": NodeAnswer(data=b"1"),
-        "n2": peer_requests.refusal_answer(peer_requests.WENT_AWAY),
-        "n3": peer_requests.refusal_answer(peer_requests.NOT_UP),
+        "n2": peer_requests.refusal_answer(peer_requests.NODE_LEFT_PROBLEM),
+        "n3": peer_requests.refusal_answer(peer_requests.NODE_OFFLINE_PROBLEM),
     }
 
 

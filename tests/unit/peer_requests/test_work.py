@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from quorate.host import kept_settings
 from quorate.host.secrets import SecretStore
-from quorate.model.messages.peer_requests import Fit
-from quorate.model.settings.agreed import Agreed
+from quorate.model.messages.peer_requests import CheckSettingsRequest
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import set_options
-from quorate.peer_requests.work import Worker
+from quorate.peer_requests.work import PeerRequestExecutor
 from quorate.tools.node_files import read_settings
 
 from .work_helpers import FILE
@@ -17,10 +17,10 @@ def test_a_file_is_edited_only_if_it_says_something_else_than_it_was_written_fro
     config, state = tmp_path / "quorate.toml", tmp_path / "state"
     config.write_text(FILE.format(home=tmp_path))
     state.mkdir()
-    written = Agreed.from_settings(read_settings(config))
+    written = AgreedSettings.from_settings(read_settings(config))
     following = set_options(written, {"token_ms": "2000"})
-    worker = Worker(config, SecretStore(tmp_path / "secrets"))
-    kept_settings.store_agreed(state, written)
-    assert worker._dispatch(Fit(agreed=following)).is_behind
+    worker = PeerRequestExecutor(config, SecretStore(tmp_path / "secrets"))
+    kept_settings.store_agreed_settings(state, written)
+    assert worker._dispatch(CheckSettingsRequest(agreed=following)).is_behind
     config.write_text(FILE.format(home=tmp_path).replace("two_node", "wait_for_all = false\ntwo_node"))
-    assert not worker._dispatch(Fit(agreed=following)).is_behind
+    assert not worker._dispatch(CheckSettingsRequest(agreed=following)).is_behind

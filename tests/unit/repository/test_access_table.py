@@ -11,7 +11,7 @@ from typing import Any, get_args, get_type_hints
 
 import pytest
 
-from quorate.console.api.endpoint import ROOT
+from quorate.console.api.endpoint import API_ROOT
 from quorate.console.api.routes import ENDPOINTS
 from quorate.core.plain_locks import PlainOperation
 from quorate.host.sockets import admission, credentials
@@ -80,13 +80,13 @@ def test_every_listening_socket_is_in_the_table() -> None:
 
 def test_every_request_type_is_in_the_table() -> None:
     store = names_of(get_type_hints(requests.NumberedRequest)["request"])
-    api = {ROOT + row.path for row in ENDPOINTS} | {f"{ROOT}/events", f"{ROOT}/openapi.json"}
+    api = {API_ROOT + row.path for row in ENDPOINTS} | {f"{API_ROOT}/events", f"{API_ROOT}/openapi.json"}
     expected = (
         (table.MANAGER, names_of(protocol.Request)),
         (table.STORE, store),
         (table.GATEWAY, set(re.findall(r'"(/v3/[a-z/]+|/version)"', sources()["store/etcd/application.py"]))),
         (table.ENGINE, names_of(group.EngineRequest, applications.GroupRequest, control.ControlRequest)),
-        (table.PEER_REQUESTS, names_of(peer_requests.Work)),
+        (table.PEER_REQUESTS, names_of(peer_requests.PeerTask)),
         (table.REMOTE_NODE, names_of(remote.ToRemote)),
         (table.CONSOLE, paths_in("console/") | api | {"/duty", "/answer"}),
         (table.METRICS, paths_in("console/metrics/")),

@@ -11,13 +11,13 @@ from quorate.arbiter_servers.lock_service import config as arbiter
 from quorate.arbiter_servers.witness import config as witness
 from quorate.lab.relay import CONSOLE_PORT
 from quorate.model.messages import enrolment, remote
-from quorate.model.settings.options import OPTIONS
+from quorate.model.settings.options import SETTINGS_KEYS
 from tests import REPO_ROOT
 
 FILES = REPO_ROOT / "packages/firewall"
 PORTS = {
     "quorate": {
-        f"{next(key.default for key in OPTIONS if (key.table, key.name) == ('links', 'port'))}/udp",
+        f"{next(key.default for key in SETTINGS_KEYS if (key.table, key.name) == ('links', 'port'))}/udp",
         f"{enrolment.PORT}/tcp",
     },
     "quorate-remote": {f"{remote.PORT}/tcp"},

@@ -22,8 +22,8 @@ from quorate.core.store.machine import TICK_NS, Store
 from quorate.host import clock
 from quorate.host.web.server import bind, make_server
 from quorate.model.ids import SECOND
-from quorate.model.store.entries import Image
-from quorate.store.etcd.application import Application, UserAuthorizer
+from quorate.model.store.entries import StoreSnapshot
+from quorate.store.etcd.application import EtcdApplication, UserAuthorizer
 from quorate.store.etcd.link import StoreLink
 from quorate.store.programs import ClientServer
 
@@ -33,29 +33,29 @@ ME = pwd.getpwuid(os.getuid()).pw_name
 class Alone:
     """`node`: the store's machine, whose disk answers at once."""
 
-    def __init__(self, image: Image = Image()) -> None:
+    def __init__(self, image: StoreSnapshot = StoreSnapshot()) -> None:
         self.node = Store("n1", "n2", "b1", "d1", image, None, seed=7, now=clock.now())
         self.programs = ClientServer(self.node, "n2", self.happens, lambda request, writer: None)
 
     def open(self) -> None:
-        self.happens(ev.ManagerReport(boot="b2", is_off=True, may_take_over=True))
-        self.happens(ev.AcceptLoss(at_ms=1_000))
+        self.happens(ev.ManagerReport(boot="b2", is_off=True, may_fail_over=True))
+        self.happens(ev.DataLossAccepted(at_ms=1_000))
 
     def happens(self, event: ev.Event) -> None:
         for effect in self.node.handle(event, clock.now()):
             match effect:
-                case fx.Save() | fx.Replace():
-                    self.happens(ev.Saved(effect.number))
-                case fx.Answer():
-                    self.programs.answer(effect.number, effect.answer)
-                case fx.Changed():
+                case fx.AppendToJournal() | fx.RewriteStoreFiles():
+                    self.happens(ev.WriteCompleted(effect.write_number))
+                case fx.AnswerClient():
+                    self.programs.send_reply(effect.request_number, effect.reply)
+                case fx.ChangesCommitted():
                     self.programs.on_changed(effect.events)
                 case fx.StateReplaced():
                     self.programs.reset_watches()
                 case _:
                     pass
         if self.node.closed_reason:
-            self.programs.end_watches()
+            self.programs.end_watches_on_close()
 
 
 class Client:
@@ -118,7 +118,7 @@ def served(store: Alone, directory: Path, allow: dict[str, str] | None = None) -
         port = listening.getsockname()[1]
         link, lease_link = StoreLink(directory / "store"), StoreLink(directory / "store")
         server = make_server(
-            Application(
+            EtcdApplication(
                 "n1",
                 f"http://127.0.0.1:{port}",
                 link,

@@ -33,7 +33,7 @@ class Client:
         return await self.answer()
 
     async def answer(self) -> Any:
-        return requests.decode_answer(await frames.read(self.reader, requests.FRAME_BYTES_MAX)).answer
+        return requests.decode_reply(await frames.read(self.reader, requests.FRAME_BYTES_MAX)).reply
 
     async def count_granted(
         self, make: Callable[[int], Any], before: Callable[[], None] = lambda: None, uid: int | None = None
@@ -41,7 +41,7 @@ class Client:
         """Return how many requests succeed before the first refusal."""
         for count in range(20_000):
             before()
-            if isinstance(await self.ask(make(count), uid), requests.Refused | requests.Unavailable):
+            if isinstance(await self.ask(make(count), uid), requests.RefusedReply | requests.UnavailableReply):
                 return count
         raise AssertionError("there is no limit")
 
@@ -94,5 +94,7 @@ class Rig:
         asyncio.run(whole())
 
 
-def put(number: int, count: int = 1, size: int = 0) -> requests.Do:
-    return requests.Do(Transaction(then=tuple(Put(b"/%d/%d" % (number, place), bytes(size)) for place in range(count))))
+def put(number: int, count: int = 1, size: int = 0) -> requests.TransactionRequest:
+    return requests.TransactionRequest(
+        Transaction(then=tuple(Put(b"/%d/%d" % (number, place), bytes(size)) for place in range(count)))
+    )

@@ -15,9 +15,9 @@ from quorate.model.messages import protocol
 from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
 from quorate.model.sentences import say
 from quorate.model.store import won
-from quorate.model.store.requests import Unavailable, unavailable_message
+from quorate.model.store.requests import UnavailableReply, unavailable_message
 from quorate.model.words import in_words
-from quorate.store.facts import ANSWER_SECONDS, ManagerFollower, peer_state, wait_reason
+from quorate.store.facts import ANSWER_TIMEOUT_SECONDS, ManagerStatusFollower, peer_report, store_wait_reason
 
 
 def status(presence: str, device: str = "power", state: str = "success", boot: str = "b2") -> StatusReply:
@@ -25,7 +25,7 @@ def status(presence: str, device: str = "power", state: str = "success", boot: s
         id=2,
         name="n2",
         in_view=False,
-        manager=False,
+        has_manager=False,
         synced=False,
         boot_id="b2",
         feature_set="",
@@ -53,7 +53,7 @@ def status(presence: str, device: str = "power", state: str = "success", boot: s
 
 
 def is_off(reply: StatusReply) -> bool:
-    return peer_state(reply, "n2", is_power_fencing=lambda fence: fence.device in ("power", "manual")).is_off
+    return peer_report(reply, "n2", is_power_fencing=lambda fence: fence.device in ("power", "manual")).is_off
 
 
 def test_a_power_switch_and_a_person_are_believed() -> None:
@@ -86,18 +86,18 @@ def test_no_other_state_counts_as_off(reply: StatusReply) -> None:
 def test_who_is_refused_hears_what_the_cluster_waits_for(presence: str, is_maintenance: bool, words: str) -> None:
     sentences = [say("manager.being-fenced", node=name, devices=("power",)) for name in ("n3", "n2")]
     waiting = [protocol.WaitReason(code="device", text="", said=said) for said in sentences]
-    because = wait_reason(
-        msgspec.structs.replace(status(presence), waiting=tuple(waiting)),
+    because = store_wait_reason(
+        msgspec.structs.replace(status(presence), wait_reasons=tuple(waiting)),
         "n2",
         is_off=False,
         is_maintenance=is_maintenance,
     )
-    said = in_words(unavailable_message(Unavailable("not-off", about="n2", because=because)))
+    said = in_words(unavailable_message(UnavailableReply("not-off", subject="n2", because=because)))
     assert said.startswith("the store waits until n2 is known to be off") and words in said
-    assert words not in in_words(unavailable_message(Unavailable("disk", about="n2", because=because)))
+    assert words not in in_words(unavailable_message(UnavailableReply("disk", subject="n2", because=because)))
 
 
-class Asked(ManagerFollower):
+class Asked(ManagerStatusFollower):
     """`agents`: of the devices in the configuration. `answers`: whether agents tell their metadata. `silent`: one that does not, `hangs`:
     not even that it cannot."""
 
@@ -129,8 +129,8 @@ class Asked(ManagerFollower):
 
     def learns(self, reply: StatusReply) -> bool:
         asyncio.run(self._classify_fencings(None, reply))  # type: ignore[arg-type]
-        return peer_state(
-            reply, "n2", is_power_fencing=lambda fence: self._is_power_fencing.get(fence.id, False)
+        return peer_report(
+            reply, "n2", is_power_fencing=lambda fence: self._cuts_power_by_fencing_id.get(fence.id, False)
         ).is_off
 
 
@@ -201,7 +201,7 @@ def test_what_cannot_be_known_is_asked_for_once_and_what_can_be_again() -> None:
 
 
 def test_a_manager_that_is_not_in_the_cluster_knows_nothing() -> None:
-    assert peer_state(StatusReply(serial=1), "n2", is_power_fencing=lambda _: True) == ManagerReport()
+    assert peer_report(StatusReply(serial=1), "n2", is_power_fencing=lambda _: True) == ManagerReport()
 
 
 def test_the_next_manager_is_asked_at_once(tmp_path: Path) -> None:
@@ -216,9 +216,11 @@ def test_the_next_manager_is_asked_at_once(tmp_path: Path) -> None:
             writer.close()
 
         async with await asyncio.start_unix_server(die, tmp_path / "manager.sock"):
-            following = asyncio.create_task(ManagerFollower(tmp_path / "manager.sock", "b", lambda known: None).run())
+            following = asyncio.create_task(
+                ManagerStatusFollower(tmp_path / "manager.sock", "b", lambda known: None).run()
+            )
             first, second = await asked.get(), await asked.get()
-            assert second - first < ANSWER_SECONDS / 2
+            assert second - first < ANSWER_TIMEOUT_SECONDS / 2
             following.cancel()
 
     asyncio.run(act())
@@ -246,13 +248,13 @@ def test_the_managers_hear_what_this_node_has_won(tmp_path: Path) -> None:
                     writer.write(frames.frame(protocol.encode(answer)))
 
         async with await asyncio.start_unix_server(manage, tmp_path / "manager.sock"):
-            follower = ManagerFollower(tmp_path / "manager.sock", "b", lambda known: None)
-            follower.set_won(won.WonKeysReport(keys=1))
+            follower = ManagerStatusFollower(tmp_path / "manager.sock", "b", lambda known: None)
+            follower.set_holdings(won.WonKeysReport(won_keys=1))
             following = asyncio.create_task(follower.run())
             await asyncio.sleep(0)
-            follower.set_won(won.WonKeysReport(keys=2, claims=1))
+            follower.set_holdings(won.WonKeysReport(won_keys=2, claims=1))
             assert await told.get() == "2,1,,"
-            follower.set_won(won.WonKeysReport())
+            follower.set_holdings(won.WonKeysReport())
             assert await told.get() == "0,0,,"
             following.cancel()
             await asyncio.gather(following, return_exceptions=True)

@@ -7,20 +7,20 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.store.effects import Replace, Save
-from quorate.core.store.events import NotSaved, Saved
-from quorate.model.store.entries import EntryRecord, Image, ReplicaSet, ReplicaSetRecord
-from quorate.store.files import StoreFiles, StoreWriter, Writer
+from quorate.core.store.effects import AppendToJournal, RewriteStoreFiles
+from quorate.core.store.events import WriteCompleted, WriteFailed
+from quorate.model.store.entries import EntryRecord, ReplicaSet, ReplicaSetRecord, StoreSnapshot
+from quorate.store.files import BackgroundStoreWriter, StoreFiles, StoreFileWriter
 
-IMAGE = Image(cluster=9, replica_set=ReplicaSet(1, ("d1", "d2")))
-NEWER = Image(cluster=9, replica_set=ReplicaSet(7, ("d1",)))
+IMAGE = StoreSnapshot(store_id=9, replica_set=ReplicaSet(1, ("d1", "d2")))
+NEWER = StoreSnapshot(store_id=9, replica_set=ReplicaSet(7, ("d1",)))
 
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
     """With an image and a journal of two entries and a crew."""
     found = tmp_path / "store"
-    writer = Writer(found, StoreFiles(found).image_number)
+    writer = StoreFileWriter(found, StoreFiles(found).image_number)
     writer.replace(IMAGE, 1)
     writer.append([EntryRecord(1, b"one"), ReplicaSetRecord(ReplicaSet(2, ("d1",)))])
     writer.append([EntryRecord(2, b"two")])
@@ -42,7 +42,7 @@ def test_a_torn_last_record_is_cut_off_and_the_journal_goes_on(directory: Path) 
     journal.write_bytes(journal.read_bytes()[:-2])
     files = StoreFiles(directory)
     assert files.image.tail == (b"one",)
-    Writer(directory, files.image_number).append([EntryRecord(2, b"other")])
+    StoreFileWriter(directory, files.image_number).append([EntryRecord(2, b"other")])
     assert StoreFiles(directory).image.tail == (b"one", b"other")
 
 
@@ -53,7 +53,7 @@ def test_a_damaged_file_makes_it_a_new_disk_and_is_kept(directory: Path, name: s
     data[9] ^= 0xFF
     (directory / name).write_bytes(data)
     files = StoreFiles(directory)
-    assert files.image == Image() and files.disk_id != former
+    assert files.image == StoreSnapshot() and files.disk_id != former
     assert (Path(files.damaged_path) / "image-1").exists()
 
 
@@ -82,9 +82,9 @@ def test_a_disk_whose_image_is_missing_is_no_member_any_more(directory: Path) ->
     assert files.disk_id != former and files.damaged_path
 
 
-def after_a_late_write(directory: Path) -> Image:
-    late = Writer(directory, 1)
-    Writer(directory, 0).replace(NEWER, 3)
+def after_a_late_write(directory: Path) -> StoreSnapshot:
+    late = StoreFileWriter(directory, 1)
+    StoreFileWriter(directory, 0).replace(NEWER, 3)
     late.append([ReplicaSetRecord(ReplicaSet(3, ("d1", "d2")))])
     return StoreFiles(directory).image
 
@@ -95,27 +95,27 @@ def test_a_late_write_of_a_hanging_writer_lands_in_an_old_file(directory: Path) 
 
 def test_the_planted_bug_late_write_in_new_file_is_caught(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The simulator has no files, so it is planted here: the new image keeps the number of the former one."""
-    replace = Writer.replace
-    monkeypatch.setattr(Writer, "replace", lambda self, image, number: replace(self, image, 1))
+    replace = StoreFileWriter.replace
+    monkeypatch.setattr(StoreFileWriter, "replace", lambda self, image, number: replace(self, image, 1))
     assert after_a_late_write(directory) != NEWER
 
 
 def test_after_an_error_nothing_is_appended_until_all_is_written_anew(tmp_path: Path) -> None:
     directory = tmp_path / "store"
     StoreFiles(directory)
-    answers: list[Saved | NotSaved] = []
+    answers: list[WriteCompleted | WriteFailed] = []
     arrived = threading.Semaphore(0)
 
-    def post(answer: Saved | NotSaved) -> None:
+    def post(answer: WriteCompleted | WriteFailed) -> None:
         answers.append(answer)
         arrived.release()
 
-    disk = StoreWriter(directory, 0, post)
-    disk.write(Save(1, (EntryRecord(1, b"one"),)))  # there is no image yet
-    disk.write(Save(2, (EntryRecord(2, b"two"),)))
-    disk.write(Replace(3, IMAGE))
-    disk.write(Save(4, (EntryRecord(1, b"one"),)))
+    disk = BackgroundStoreWriter(directory, 0, post)
+    disk.write(AppendToJournal(1, (EntryRecord(1, b"one"),)))  # there is no image yet
+    disk.write(AppendToJournal(2, (EntryRecord(2, b"two"),)))
+    disk.write(RewriteStoreFiles(3, IMAGE))
+    disk.write(AppendToJournal(4, (EntryRecord(1, b"one"),)))
     for _ in range(4):
         assert arrived.acquire(timeout=30)
-    assert [type(answer) for answer in answers] == [NotSaved, NotSaved, Saved, Saved]
+    assert [type(answer) for answer in answers] == [WriteFailed, WriteFailed, WriteCompleted, WriteCompleted]
     assert StoreFiles(directory).image.tail == (b"one",)

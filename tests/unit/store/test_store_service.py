@@ -10,7 +10,7 @@ import pytest
 from quorate import group
 from quorate.core.store.machine import Store
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import Image
+from quorate.model.store.entries import StoreSnapshot
 from quorate.model.store.peer_messages import EntriesAck
 from quorate.store import service as module
 from quorate.store.service import group_name
@@ -46,25 +46,25 @@ def test_the_two_meet_anew_when_a_message_was_lost_without_a_new_view(
     present: tuple[int, int, int, int], is_left: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Else both would wait for each other for ever."""
-    monkeypatch.setattr(module, "LOST_SECONDS", 0.0)
+    monkeypatch.setattr(module, "VIEW_CHANGE_WAIT_SECONDS", 0.0)
     service, members = made(), Members(present)
     service._group = members
-    asyncio.run(service._send(EntriesAck(view=VIEW, length=1)))
+    asyncio.run(service._send(EntriesAck(view=VIEW, log_length=1)))
     assert members.is_left is is_left
 
 
 def test_a_node_whose_disk_is_in_trouble_has_not_left_the_store() -> None:
     """It takes part again when the disk recovers."""
     service = made()
-    service._store = Store("n1", "n2", "b1", "", Image(), None, seed=1, now=0, broken="disk-full")
-    service._store.is_released = True
-    assert service._leave_store() == rq.Unavailable("disk-full")
+    service._store = Store("n1", "n2", "b1", "", StoreSnapshot(), None, seed=1, now=0, load_error_code="disk-full")
+    service._store.is_withdrawal_confirmed = True
+    assert service._leave_store() == rq.UnavailableReply("disk-full")
 
 
 def test_a_process_that_applies_a_long_journal_is_not_taken_for_stalled(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its loop does not tick for 50 s. It exits 3 s after the last entry."""
     service, now = made(), [0]
-    service._store, service._ticked_at = Store("n1", "n2", "b1", "d1", Image(), None, seed=1, now=0), 0
+    service._store, service._ticked_at = Store("n1", "n2", "b1", "d1", StoreSnapshot(), None, seed=1, now=0), 0
 
     def sleep(seconds: float) -> None:
         now[0] += int(seconds * 1e9)

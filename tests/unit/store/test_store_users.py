@@ -26,20 +26,20 @@ from .store_users_helpers import ANNA, BERT, OUTSIDER, Rig, put
 
 LIMITS = access.STORE.limits
 EXAMPLES = (
-    requests.AskState(),
-    requests.Read(b"/k"),
-    requests.Do(Transaction(then=(Delete(b"/k"),))),
-    requests.Restore(RestorePart(1, (), 0, True)),
-    requests.Watch(b"/k"),
-    requests.Unwatch(1),
-    requests.Grant(5_000),
-    requests.Renew(1),
-    requests.Revoke(1),
-    requests.Claims(),
-    requests.Claim("other"),
-    requests.Release("backup"),
-    requests.Part(),
-    requests.Accept("n2"),
+    requests.StoreStateRequest(),
+    requests.ReadRequest(b"/k"),
+    requests.TransactionRequest(Transaction(then=(Delete(b"/k"),))),
+    requests.RestoreRequest(RestorePart(1, (), 0, True)),
+    requests.WatchRequest(b"/k"),
+    requests.CancelWatchRequest(1),
+    requests.GrantLeaseRequest(5_000),
+    requests.RenewLeaseRequest(1),
+    requests.RevokeLeaseRequest(1),
+    requests.ListClaimsRequest(),
+    requests.ClaimRequest("other"),
+    requests.ReleaseClaimRequest("backup"),
+    requests.LeaveStoreRequest(),
+    requests.AcceptLossRequest("n2"),
 )
 
 
@@ -58,8 +58,8 @@ def test_a_user_without_rights_gets_nothing(rig: Rig, uid: int, role: Role | Non
     async def test() -> None:
         rig.role = role
         root, user = await rig.connect(0), await rig.connect(uid)
-        assert (await root.ask(requests.Claim("backup"))).is_mine
-        await root.ask(requests.Do(Transaction(then=(Put(b"/k", b"secret"),))))
+        assert (await root.ask(requests.ClaimRequest("backup"))).is_held_by_requester
+        await root.ask(requests.TransactionRequest(Transaction(then=(Put(b"/k", b"secret"),))))
         before = dict(rig.store.node.log.table.rows)
         for request in EXAMPLES:
             assert (await user.ask(request, uid=0)).code == code, request
@@ -71,16 +71,16 @@ def test_a_user_without_rights_gets_nothing(rig: Rig, uid: int, role: Role | Non
 def test_a_member_who_becomes_restricted_keeps_only_the_claim_of_a_running_command(rig: Rig) -> None:
     async def test() -> None:
         anna, bert, watcher = await rig.connect(ANNA), await rig.connect(BERT), await rig.connect(ANNA)
-        assert (await anna.ask(requests.Accept("n2"))).code == "not-root"
-        assert (await anna.ask(requests.Claim("job", 0, "holder"))).is_mine
-        assert await watcher.ask(requests.Watch(b"/k")) == requests.Watching()
+        assert (await anna.ask(requests.AcceptLossRequest("n2"))).code == "not-root"
+        assert (await anna.ask(requests.ClaimRequest("job", 0, "holder"))).is_held_by_requester
+        assert await watcher.ask(requests.WatchRequest(b"/k")) == requests.WatchStarted()
         rig.role = Role.RESTRICTED
         await rig.store.programs.end_forbidden_watches()
         assert (await watcher.answer()).code == "not-permitted"
-        assert (await bert.ask(requests.Release("job", "holder"))).code == "not-permitted"
-        assert (await anna.ask(requests.Claim("job", 0, "holder"))).is_mine
-        assert (await anna.ask(requests.Release("job", "holder"))).node == ""
-        assert (await anna.ask(requests.Claim("job", 0, "holder"))).code == "not-permitted"
+        assert (await bert.ask(requests.ReleaseClaimRequest("job", "holder"))).code == "not-permitted"
+        assert (await anna.ask(requests.ClaimRequest("job", 0, "holder"))).is_held_by_requester
+        assert (await anna.ask(requests.ReleaseClaimRequest("job", "holder"))).node == ""
+        assert (await anna.ask(requests.ClaimRequest("job", 0, "holder"))).code == "not-permitted"
 
     rig.run(test)
 
@@ -89,8 +89,8 @@ def test_a_member_who_becomes_restricted_keeps_only_the_claim_of_a_running_comma
 @pytest.mark.parametrize(
     ("what", "make"),
     [
-        (access.LEASES, lambda _: requests.Grant(9_000_000)),
-        (access.WATCHES, lambda _: requests.Watch(b"/none")),
+        (access.LEASES, lambda _: requests.GrantLeaseRequest(9_000_000)),
+        (access.WATCHES, lambda _: requests.WatchRequest(b"/none")),
         (access.CHANGES, put),
     ],
 )
@@ -112,11 +112,11 @@ def test_claims_are_limited_and_their_renewals_are_not(rig: Rig, monkeypatch: py
 
     async def test() -> None:
         anna, bert, root = await rig.connect(ANNA), await rig.connect(BERT), await rig.connect(0)
-        assert await anna.count_granted(lambda number: requests.Claim(f"a{number}")) == 3
-        assert await bert.count_granted(lambda number: requests.Claim(f"b{number}")) == 2
-        assert (await root.ask(requests.Claim("root"))).is_mine
+        assert await anna.count_granted(lambda number: requests.ClaimRequest(f"a{number}")) == 3
+        assert await bert.count_granted(lambda number: requests.ClaimRequest(f"b{number}")) == 2
+        assert (await root.ask(requests.ClaimRequest("root"))).is_held_by_requester
         for _ in range(2 * LIMITS[access.CHANGES].each):
-            assert (await anna.ask(requests.Claim("a0"))).is_mine
+            assert (await anna.ask(requests.ClaimRequest("a0"))).is_held_by_requester
 
     rig.run(test)
 
@@ -127,7 +127,7 @@ def test_a_user_who_fills_the_store_leaves_room_for_claims_of_root(rig: Rig) -> 
         for step, size in enumerate((50_000, 1_000, 0)):
             await anna.count_granted(lambda number: put(1_000 * step + number, size=size), rig.wait)  # noqa: B023
         assert rig.store.node.log.table.size > LIMITS[access.BYTES].others - 100
-        assert (await root.ask(requests.Claim("backup"))).is_mine
+        assert (await root.ask(requests.ClaimRequest("backup"))).is_held_by_requester
 
     rig.run(test)
 
@@ -156,9 +156,9 @@ def test_silent_connections_keep_nobody_else_out(monkeypatch: pytest.MonkeyPatch
 
     async def test() -> None:
         crowd = [await rig.connect(ANNA) for _ in range(5)]
-        assert (await crowd[-1].ask(requests.Claims())).code == "many-programs"
+        assert (await crowd[-1].ask(requests.ListClaimsRequest())).code == "many-programs"
         for uid in (0, BERT):
-            assert await (await rig.connect(uid)).ask(requests.Claims()) == requests.ClaimList(())
+            assert await (await rig.connect(uid)).ask(requests.ListClaimsRequest()) == requests.ClaimList(())
         assert await crowd[3].reader.read() == b""
 
     rig.run(test)
@@ -182,7 +182,7 @@ def test_many_users_together_take_nothing_from_root() -> None:
 )
 def test_the_gateway_counts_silent_connections_by_user(monkeypatch: pytest.MonkeyPatch, crowd: tuple[int, ...]) -> None:
     uids = iter((0, *crowd, BERT, 0))
-    monkeypatch.setattr(entrance, "_LIMIT", Limit(root=2, each=2, others=2))
+    monkeypatch.setattr(entrance, "_CONNECTION_LIMIT", Limit(root=2, each=2, others=2))
     monkeypatch.setattr(entrance, "socket_owner", lambda *_: next(uids))
     with entrance.PerUserListener(bound("127.0.0.1", 0), {ANNA, BERT}) as listener:
         listener.setblocking(True)

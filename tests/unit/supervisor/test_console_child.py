@@ -10,12 +10,12 @@ import pytest
 
 from quorate.host.disk import coming
 from quorate.host.disk.service import arbiter_of
-from quorate.host.kept_settings import store_agreed
+from quorate.host.kept_settings import store_agreed_settings
 from quorate.host.log import Log
 from quorate.model.arbiters import COMING, Arbiter
 from quorate.model.settings import Settings
-from quorate.model.settings.agreed import Agreed
-from quorate.supervisor.children import SettingsWatcher, children_of
+from quorate.model.settings.agreed import AgreedSettings
+from quorate.supervisor.children import SettingsWatcher, children_for_settings
 from quorate.supervisor.engine_switch import EngineSwitch
 from quorate.supervisor.notify import Notifier
 from tests import build
@@ -35,7 +35,7 @@ def test_only_the_table_starts_it_and_a_change_counts_at_once(config: Path) -> N
     text = config.read_text()
     chosen = Settings.parse(text, str(config))
     log = Log("n1", "supervisor", str(config.with_name("log")))
-    former = {child.name: child for child in children_of(chosen, config)}
+    former = {child.name: child for child in children_for_settings(chosen, config)}
     assert "console" not in former
     renewal = SettingsWatcher(chosen, config, log, EngineSwitch(chosen, config, log), Notifier(None))
     assert renewal() is None
@@ -59,7 +59,7 @@ def test_a_quorum_disk_does_not_mind(tmp_path: Path) -> None:
     disk = '[[arbiters]]\nname = "d"\nkind = "disk"\noptions = { device = "/dev/null" }\n'
     with_it, without = (Settings.parse(build.settings_toml() + disk + table, "f") for table in (TABLE, ""))
     held = [
-        {child.name: child.settings_snapshot for child in children_of(chosen, tmp_path)}["disk-d"]
+        {child.name: child.settings_snapshot for child in children_for_settings(chosen, tmp_path)}["disk-d"]
         for chosen in (with_it, without)
     ]
     assert held[0] == held[1]
@@ -75,9 +75,12 @@ def test_a_quorum_disk_that_is_to_come_is_served_until_the_settings_hold(config:
     assert f"disk-{new.name}" in children and renewal() is None
     assert arbiter_of(chosen, new.name) == new
     agreed = msgspec.structs.replace(
-        Agreed.from_settings(chosen), identity="a", epoch=1, arbiters=(msgspec.structs.replace(new, name="d"),)
+        AgreedSettings.from_settings(chosen),
+        cluster_id="a",
+        epoch=1,
+        arbiters=(msgspec.structs.replace(new, name="d"),),
     )
-    store_agreed(config.parent, agreed)
+    store_agreed_settings(config.parent, agreed)
     assert [child.name for child in renewal() or () if child.name.startswith("disk-")] == ["disk-d"]
     coming.note(config.parent, new)  # by a question that was still open
     assert [child.name for child in renewal() or () if child.name.startswith("disk-")] == ["disk-d"]

@@ -7,7 +7,7 @@ import pytest
 from quorate.host.log import Log
 from quorate.host.places import load_settings, make_places, places
 from quorate.host.wanted_engine import EngineRequest, request_engine
-from quorate.supervisor.engine_switch import UNAGREED_NS, EngineSwitch
+from quorate.supervisor.engine_switch import AGREEMENT_TIMEOUT_NS, EngineSwitch
 from tests import build
 
 SETTINGS = """
@@ -47,9 +47,9 @@ def test_an_engine_that_nobody_agrees_on_does_not_stay(config: Path) -> None:
     assert switch.is_due(100)
     switch.engine = "corosync"
     assert (switch.is_due(200), switch.next_engine) == (False, "heartbeat")
-    assert switch.is_due(200 + UNAGREED_NS)
-    switch.programs()
-    assert (switch.engine, switch.is_due(201 + UNAGREED_NS), switch.next_engine) == ("heartbeat", False, "")
+    assert switch.is_due(200 + AGREEMENT_TIMEOUT_NS)
+    switch.switch_to_requested_engine()
+    assert (switch.engine, switch.is_due(201 + AGREEMENT_TIMEOUT_NS), switch.next_engine) == ("heartbeat", False, "")
 
 
 def test_an_engine_stays_as_long_as_the_manager_says_so(config: Path) -> None:
@@ -58,9 +58,9 @@ def test_an_engine_stays_as_long_as_the_manager_says_so(config: Path) -> None:
     request_engine(run, EngineRequest("corosync", 100))
     assert switch.is_due(100)
     switch.engine = "corosync"
-    request_engine(run, EngineRequest("corosync", UNAGREED_NS))
-    assert not switch.is_due(200 + UNAGREED_NS)
-    assert switch.is_due(2 * UNAGREED_NS)
+    request_engine(run, EngineRequest("corosync", AGREEMENT_TIMEOUT_NS))
+    assert not switch.is_due(200 + AGREEMENT_TIMEOUT_NS)
+    assert switch.is_due(2 * AGREEMENT_TIMEOUT_NS)
 
 
 def test_a_change_ends_with_the_manager_that_knows_of_it(config: Path) -> None:
@@ -78,4 +78,4 @@ def test_an_engine_that_is_agreed_on_stays(config: Path) -> None:
     switch.engine = "corosync"
     config.write_text('engine = "corosync"\n' + config.read_text())
     assert (switch.is_due(200), switch.next_engine) == (False, "")
-    assert not switch.is_due(200 + UNAGREED_NS)
+    assert not switch.is_due(200 + AGREEMENT_TIMEOUT_NS)

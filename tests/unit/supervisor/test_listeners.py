@@ -13,9 +13,9 @@ import pytest
 
 from quorate.host.engine.adapters import LinkError
 from quorate.host.engine.adapters.udp import UdpLink
-from quorate.host.listening import METRICS, PAGES, read_socket_id
+from quorate.host.listening import CONSOLE_LISTENER, METRICS_LISTENER, read_socket_id
 from quorate.host.log import Log
-from quorate.supervisor.listeners import Handed, Listeners
+from quorate.supervisor.listeners import InheritedSocket, Listeners
 from tests.ports import free_port
 
 NEXT = """
@@ -38,12 +38,12 @@ def listeners(tmp_path: Path) -> Listeners:
 
 
 def test_a_socket_and_its_name_stay_until_the_address_changes(listeners: Listeners, tmp_path: Path) -> None:
-    first, second = {PAGES: ("127.0.0.1", free_port())}, {PAGES: ("127.0.0.1", free_port())}
-    assert read_socket_id(tmp_path) == "" and listeners.bind_missing(first) == {PAGES}
+    first, second = {CONSOLE_LISTENER: ("127.0.0.1", free_port())}, {CONSOLE_LISTENER: ("127.0.0.1", free_port())}
+    assert read_socket_id(tmp_path) == "" and listeners.bind_missing(first) == {CONSOLE_LISTENER}
     name = read_socket_id(tmp_path)
     assert name and listeners.bind_missing(first) == frozenset() and read_socket_id(tmp_path) == name
-    assert listeners.bind_missing(second) == {PAGES} and read_socket_id(tmp_path) not in ("", name)
-    listeners.keep_only(())
+    assert listeners.bind_missing(second) == {CONSOLE_LISTENER} and read_socket_id(tmp_path) not in ("", name)
+    listeners.close_all_except(())
     assert read_socket_id(tmp_path) == "" and listeners.sockets_for(second) == {}
 
 
@@ -53,28 +53,28 @@ def test_a_port_that_another_program_has_is_told_once_and_taken_when_it_is_free(
     with socket.socket() as other:
         other.bind(("127.0.0.1", 0))
         other.listen()
-        wanted = {METRICS: ("127.0.0.1", other.getsockname()[1])}
+        wanted = {METRICS_LISTENER: ("127.0.0.1", other.getsockname()[1])}
         assert listeners.bind_missing(wanted) == listeners.bind_missing(wanted) == frozenset()
-    assert listeners.bind_missing(wanted) == {METRICS}
+    assert listeners.bind_missing(wanted) == {METRICS_LISTENER}
     log = (tmp_path / "log").read_text()
-    assert log.count("Address already in use") == 1 and f"port {wanted[METRICS][1]}" in log
-    listeners.keep_only(())
+    assert log.count("Address already in use") == 1 and f"port {wanted[METRICS_LISTENER][1]}" in log
+    listeners.close_all_except(())
 
 
 def test_the_next_supervisor_goes_on_with_them(listeners: Listeners, tmp_path: Path) -> None:
     address = ("127.0.0.1", free_port())
-    listeners.bind_missing({PAGES: address})
+    listeners.bind_missing({CONSOLE_LISTENER: address})
     handed = listeners.sockets_to_hand_over()
-    assert handed == (Handed(name=PAGES, address=address, fd=handed[0].fd),)
+    assert handed == (InheritedSocket(name=CONSOLE_LISTENER, address=address, fd=handed[0].fd),)
     name = read_socket_id(tmp_path)
     with socket.create_connection(address) as visitor:
         visitor.sendall(b"meanwhile")
-        listeners.sockets_for({PAGES: address})[PAGES].setblocking(True)
+        listeners.sockets_for({CONSOLE_LISTENER: address})[CONSOLE_LISTENER].setblocking(True)
         os.set_inheritable(handed[0].fd, True)
         argv = [sys.executable, "-c", NEXT, str(tmp_path), msgspec.json.encode(handed).decode()]
         done = subprocess.run(argv, capture_output=True, text=True, close_fds=False, check=False)
     assert (done.stdout, done.stderr) == ("frozenset() b'meanwhile'\n", "") and read_socket_id(tmp_path) == name
-    listeners.keep_only(())
+    listeners.close_all_except(())
 
 
 def test_the_port_of_heartbeats_is_kept_for_the_next_engine(listeners: Listeners) -> None:

@@ -48,5 +48,5 @@ def test_the_tool_server_imports_nothing_itself(tmp_path: Path) -> None:
 
 
 def test_a_console_that_cannot_be_loaded_does_not_end_the_supervisor() -> None:
-    preloading.load_late(("quorate.supervisor.preloading", "quorate.no_such_module"))
+    preloading.preload_for_one_fork(("quorate.supervisor.preloading", "quorate.no_such_module"))
     assert "quorate.no_such_module" not in sys.modules

@@ -15,12 +15,12 @@ from click.testing import CliRunner
 
 from quorate.cli.reload import reload
 from quorate.host import clock, places, state_format
-from quorate.host.manager.storage import Storage
+from quorate.host.manager.storage import StateStorage
 from quorate.host.stamp import StampReader, StampWriter
 from quorate.model.entries import Position
 from quorate.supervisor import handover, reloading, trial
-from quorate.supervisor.children import Child
-from quorate.supervisor.succession import Replacement
+from quorate.supervisor.children import ChildProcess
+from quorate.supervisor.succession import ProcessReplacement
 from tests import build
 from tests.waiting import PATIENCE_SECONDS, until
 
@@ -44,12 +44,12 @@ def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     )
     where = places.places(places.load_settings(path))
     places.make_places(where)
-    storage = Storage(where.state / "cib")
+    storage = StateStorage(where.state_dir / "cib")
     storage.load()
     storage.save_state(1, Position(1, 1), CIB)
     storage.close()
     (where.run / "supervisor.lock").write_text(f"{os.getpid()}\n")
-    reloading.Reloads(where.run).write_initial_status()
+    reloading.ReloadFiles(where.run).write_initial_status()
     return path
 
 
@@ -62,7 +62,7 @@ def said(config: Path) -> str:
 
 
 def test_a_sound_installation_can_take_over(config: Path) -> None:
-    assert trial.check_can_take_over(config, reloading.FORMAT).node == "n1"
+    assert trial.check_can_take_over(config, reloading.HANDOVER_FORMAT).node == "n1"
 
 
 @pytest.mark.parametrize(
@@ -89,7 +89,7 @@ def test_a_part_of_the_installation_that_is_missing_is_named(config: Path, monke
 
 
 def test_a_supervisor_that_hands_over_something_else_is_not_replaced(config: Path) -> None:
-    reloads = reloading.Reloads(config.parent / "run")
+    reloads = reloading.ReloadFiles(config.parent / "run")
     reloads.update_status(reloading.SupervisorStatus(os.getpid(), format=99))
     assert "their handover formats differ (format 99, here 1). Use maintenance" in said(config)
 
@@ -112,11 +112,11 @@ def test_a_newer_state_is_refused_and_an_older_one_is_marked(tmp_path: Path) -> 
     state_format.check_format(tmp_path)
     assert (tmp_path / "format").read_text() == "2\n"
     for is_bound, written in ((True, "3\n"), (False, "2\n")):
-        state_format.set_bound(tmp_path, is_bound=is_bound)
+        state_format.set_self_fencing_promise(tmp_path, is_bound=is_bound)
         state_format.write_format(tmp_path)
         state_format.check_format(tmp_path)
         assert (tmp_path / "format").read_text() == written
-    (tmp_path / "format").write_text(f"{state_format.FORMAT + 1}\n")
+    (tmp_path / "format").write_text(f"{state_format.NEWEST_FORMAT + 1}\n")
     with pytest.raises(places.PlaceError, match="newer release"):
         state_format.check_format(tmp_path)
 
@@ -181,15 +181,15 @@ class House:
 
     def __init__(self, place: Path, engine: list[str]) -> None:
         self.processes: list[subprocess.Popen[bytes]] = []
-        self.children = {"engine": Child("engine", engine), "manager": Child("manager", lambda: 0)}
+        self.children = {"engine": ChildProcess("engine", engine), "manager": ChildProcess("manager", lambda: 0)}
         for child in self.children.values():
             self.run(child, ["sleep", "600"])
         StampWriter(place / "stamp", clock.now())
-        self.replacement = Replacement(
+        self.replacement = ProcessReplacement(
             self.children, lambda child: self.run(child, child.program), StampReader(place / "stamp")
         )
 
-    def run(self, child: Child, program: list[str] | Callable[[], int]) -> None:
+    def run(self, child: ChildProcess, program: list[str] | Callable[[], int]) -> None:
         made = subprocess.Popen(program if isinstance(program, list) else ["sleep", "600"])
         self.processes.append(made)
         child.pid = made.pid

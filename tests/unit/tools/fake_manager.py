@@ -114,7 +114,7 @@ class FakeManager:
                 id=number,
                 name=f"node{number}",
                 in_view=True,
-                manager=True,
+                has_manager=True,
                 synced=True,
                 boot_id="b",
                 feature_set="3.20.1",
@@ -147,7 +147,7 @@ class FakeManager:
     def _work(self, request: protocol.Request) -> protocol.Answer:
         serial = request.serial
         match request:
-            case protocol.CibQuery() | protocol.CibChange() if request.xpath is not None and not paths.is_quick(
+            case protocol.CibQuery() | protocol.CibChange() if request.xpath is not None and not paths.is_quick_search(
                 request.xpath
             ):
                 return protocol.Reply(serial=serial, rc=64, message="this may take long")

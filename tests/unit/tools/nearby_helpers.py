@@ -11,9 +11,9 @@ from quorate.tools.pacemaker_commands import resource_request
 NOW = 1_700_000_000
 
 
-def places(text: bytes, name: str, *, narrowed: bool) -> list[resources.Location]:
+def places(text: bytes, name: str, *, narrowed: bool) -> list[resources.ResourceLocation]:
     root = etree.fromstring(text)
     if narrowed:
         resource_request.narrow_cib(root, name)
     ws = unpack(root, NOW)
-    return resources.locations(resources.require(ws, name, anonymous=True), name)
+    return resources.resource_locations(resources.require_resource(ws, name, anonymous=True), name)

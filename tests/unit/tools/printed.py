@@ -17,7 +17,7 @@ import msgspec
 
 from quorate.cli.main import SUBCOMMANDS, quorate
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import COMMANDS
+from quorate.tools.invocation import COMPAT_COMMANDS
 from quorate.tools.shell import levels
 from quorate.tools.shell.agents import AgentRegistry
 from quorate.tools.shell.language.parse import keyword_of, parse
@@ -31,7 +31,7 @@ OTHERS = {
     "quorate-arbiter": "quorate.cli.quorate_arbiter:main",
     "quorate-witness": "quorate.cli.quorate_witness:main",
 }
-PROGRAMS = sorted([*COMMANDS, *OTHERS, "quorate"], key=len, reverse=True)
+PROGRAMS = sorted([*COMPAT_COMMANDS, *OTHERS, "quorate"], key=len, reverse=True)
 _PROGRAM = rf"(?:{'|'.join(PROGRAMS)})(?![\w-])"
 _IN_TICKS = re.compile(rf"`({_PROGRAM}[^`]*)`")
 _LIKELY = re.compile(rf"(?<!import )(?<!from ){_PROGRAM} (?!=)")
@@ -68,7 +68,7 @@ NAMED = {
     "quorate init": "answers with an example",
     "quorate init --engine corosync": "answers with an example",
 }
-CONTEXT = ParseContext(find_element=lambda name: None, resolve_agent=AgentRegistry({}).resolve)
+CONTEXT = ParseContext(find_element=lambda name: None, resolve_agent=AgentRegistry({}).resolve_agent_name)
 
 
 class Printed(msgspec.Struct, frozen=True):
@@ -128,7 +128,7 @@ def commands_in(text: str) -> Iterator[str]:
         words = found.split()
         if len(words) < 2:
             continue  # the name of a program, with which something else begins
-        if words[0] not in ("quorate", "crm") or words[1] in SUBCOMMANDS or words[1] in levels.LEVELS:
+        if words[0] not in ("quorate", "crm") or words[1] in SUBCOMMANDS or words[1] in levels.MODULE_BY_LEVEL:
             yield re.split(r"  |, | or | then | on | # |\. ", found)[0].rstrip(".,")
 
 
@@ -152,7 +152,7 @@ def parse_command(text: str) -> None:
     program, *words = shlex.split(text)
     if program == "crm":
         _parse_crm(words)
-    elif program in COMMANDS:
+    elif program in COMPAT_COMMANDS:
         module = pacemaker_commands.command_module(program)
         if hasattr(module, "TABLE"):
             module.TABLE.parse(words)

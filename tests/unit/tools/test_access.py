@@ -110,7 +110,7 @@ class Asked:
 def test_the_groups_of_the_user_that_root_names_go_with_the_request() -> None:
     other = next(each for each in pwd.getpwall() if each.pw_name not in ("root", "hacluster"))
     call, _, _ = capturing_invocation("cibadmin", "-Q", environ={"CIB_user": other.pw_name})
-    call.wire = wire = Asked()
+    call.manager_transport = wire = Asked()
     assert pacemaker_commands.execute(call) == 0
     assert grp.getgrgid(other.pw_gid).gr_name in wire.requests[0].groups
 

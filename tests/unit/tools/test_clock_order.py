@@ -10,13 +10,13 @@ from click.testing import CliRunner
 
 from quorate.cli import console as access
 from quorate.cli import token as token_command
-from quorate.host.manager.fencing_record import FencingRecord
+from quorate.host.manager.fencing_record import FencingRecordFile
 from quorate.host.secrets import SecretStore
 from quorate.model.messages import peer_requests as courier
 from quorate.model.secrets import Secret
 from quorate.model.state import fencings
-from quorate.model.state.console import SessionRevocation, Token, build_registry
-from quorate.model.state.drills import DrillRecord, ServiceCheck
+from quorate.model.state.console import ApiToken, SessionRevocation, build_registry
+from quorate.model.state.drills import DrillRecord, ServiceReadinessCheck
 from quorate.tools import peer_requests
 from quorate.tools.pacemaker_commands import cibsecret
 from tests.unit.tools.pacemaker_commands.cibsecret_helpers import Nodes
@@ -73,8 +73,8 @@ def test_a_damaged_value_from_the_future_can_be_set_again(nodes: Nodes) -> None:
 
 
 def test_a_change_that_is_overtaken_fails(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    def overtake(environ: dict[str, str], work: courier.Work, names: tuple[str, ...] | None) -> courier.PeerAnswers:
-        if isinstance(work, courier.KeepSecrets):
+    def overtake(environ: dict[str, str], work: courier.PeerTask, names: tuple[str, ...] | None) -> courier.PeerAnswers:
+        if isinstance(work, courier.StoreSecretsRequest):
             nodes.stores["n2"].merge([OLD])
         return nodes.errand(environ, work, names)
 
@@ -84,7 +84,7 @@ def test_a_change_that_is_overtaken_fails(nodes: Nodes, monkeypatch: pytest.Monk
 
 
 def test_a_token_from_the_future_is_revoked(nodes: Nodes) -> None:
-    token = Token(name="ci", user="root", scope="read", sha256="0" * 64, created_at=1, expires_at=2**40)
+    token = ApiToken(name="ci", user="root", scope="read", sha256="0" * 64, created_at=1, expires_at=2**40)
     for store in nodes.stores.values():
         store.merge([token.to_secret(FUTURE_NS)])
     CliRunner().invoke(token_command.token, ["revoke", "ci"], catch_exceptions=False)
@@ -92,7 +92,7 @@ def test_a_token_from_the_future_is_revoked(nodes: Nodes) -> None:
 
 
 def test_closing_follows_a_closing_from_the_future(nodes: Nodes) -> None:
-    nodes.stores["n2"].merge([SessionRevocation(user="anna", at=FUTURE_NS // 10**9).to_secret(FUTURE_NS)])
+    nodes.stores["n2"].merge([SessionRevocation(user="anna", revoked_at=FUTURE_NS // 10**9).to_secret(FUTURE_NS)])
     CliRunner().invoke(access.console, ["close", "anna"], catch_exceptions=False)
     assert [build_registry(store.all_secrets()).revocations for store in nodes.stores.values()] == [
         {"anna": FUTURE_NS // 10**9 + 1}
@@ -107,14 +107,16 @@ def test_overwriting_follows_what_is_stored(tmp_path: Path) -> None:
 
 
 def test_the_check_that_comes_later_counts() -> None:
-    first, second = (DrillRecord(checks=(ServiceCheck(service="web", at=at, nodes=()),)) for at in (2000, 1000))
+    first, second = (
+        DrillRecord(checks=(ServiceReadinessCheck(service="web", checked_at=at, nodes=()),)) for at in (2000, 1000)
+    )
     assert first.with_updates(second) == second
 
 
 @pytest.mark.parametrize(("first", "second"), [("fenced", "fencing-failed"), ("fencing-failed", "fenced")])
 def test_the_fencing_that_comes_later_counts(tmp_path: Path, first: str, second: str) -> None:
-    record = FencingRecord(tmp_path)
+    record = FencingRecordFile(tmp_path)
     for code, wall in ((first, 2000), (second, 1000)):
         record.on_report(code, {"target": "n2", "action": "off", "device": "bmc"}, wall)
-    tried = (fencings.parse((tmp_path / fencings.FILE_NAME).read_bytes()) or {})["n2"]
+    tried = (fencings.parse_record((tmp_path / fencings.FILE_NAME).read_bytes()) or {})["n2"]
     assert (tried.failed_at > tried.succeeded_at) == (second == "fencing-failed")

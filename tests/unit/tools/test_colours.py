@@ -24,7 +24,7 @@ from quorate.tools.monitor.options import DisplayOptions
 from quorate.tools.monitor.screen import truncate_to_screen
 from quorate.tools.pacemaker_commands import crm_mon
 from quorate.tools.pacemaker_commands.crm_mon import _COLOUR_RULES
-from quorate.tools.terminal import ALARM, BOLD, GREEN, RED, YELLOW, colourize
+from quorate.tools.terminal import BOLD, BOLD_RED, GREEN, RED, YELLOW, colourize
 from tests.waiting import PATIENCE_SECONDS, until
 
 from .fake_manager import FakeManager
@@ -43,10 +43,10 @@ def styled(line: str, rules: object = _COLOUR_RULES) -> tuple[str, str] | None:
 @pytest.mark.parametrize(
     ("line", "painted", "style"),
     [
-        ("!! FENCING IS DISABLED", "!! FENCING IS DISABLED", ALARM),
+        ("!! FENCING IS DISABLED", "!! FENCING IS DISABLED", BOLD_RED),
         ("Node List:", "Node List:", BOLD),
-        ("Failed Resource Actions:", "Failed Resource Actions:", ALARM),
-        ("  * Current DC: n1 (version 3) - partition WITHOUT quorum", "WITHOUT quorum", ALARM),
+        ("Failed Resource Actions:", "Failed Resource Actions:", BOLD_RED),
+        ("  * Current DC: n1 (version 3) - partition WITHOUT quorum", "WITHOUT quorum", BOLD_RED),
         ("  * Online: [ n1 n2 ]", "Online: [ n1 n2 ]", GREEN),
         ("  * OFFLINE: [ n3 ]", "OFFLINE: [ n3 ]", RED),
         ("  * Node n2 (2): UNCLEAN (offline)", "UNCLEAN (offline)", RED),
@@ -88,9 +88,9 @@ def test_status_links_and_doctor_have_colours_of_their_own() -> None:
     painted = dict(
         filter(None, (styled(line, status_command.COLOURS) for line in overview.format_status(reply).splitlines()))
     )
-    assert painted == {"NO, 1 of 3 votes": ALARM, "none": ALARM, "0 of 1 up": RED}
-    assert styled(overview.format_links(reply.links).splitlines()[1], status_command.COLOURS) == ("DOWN", ALARM)
-    assert styled("UNSAFE  no-fencing  [quorate.toml]", DOCTOR) == ("UNSAFE", ALARM)
+    assert painted == {"NO, 1 of 3 votes": BOLD_RED, "none": BOLD_RED, "0 of 1 up": RED}
+    assert styled(overview.format_links(reply.links).splitlines()[1], status_command.COLOURS) == ("DOWN", BOLD_RED)
+    assert styled("UNSAFE  no-fencing  [quorate.toml]", DOCTOR) == ("UNSAFE", BOLD_RED)
     assert styled("    crm configure primitive f stonith:fence_x", DOCTOR) == (
         "crm configure primitive f stonith:fence_x",
         BOLD,
@@ -150,7 +150,7 @@ def test_crm_can_be_told_to_be_plain(tmp_path: Path) -> None:
 
 
 def test_each_key_switches_its_part_and_back() -> None:
-    for key in options.KEYS:
+    for key in options.TOGGLE_KEYS:
         shown = DisplayOptions()
         first = key.is_on(shown), set(shown.sections), shown.fence_level
         assert options.on_key(shown, key.letter)
@@ -165,9 +165,9 @@ def test_each_key_switches_its_part_and_back() -> None:
 def test_times_come_with_the_operations_and_go_with_them() -> None:
     shown = DisplayOptions()
     options.on_key(shown, "t")
-    assert shown.timing and shown.has_section("operations")
+    assert shown.show_timing and shown.has_section("operations")
     options.on_key(shown, "o")
-    assert not shown.timing and not shown.has_section("operations")
+    assert not shown.show_timing and not shown.has_section("operations")
 
 
 def test_what_has_no_room_is_counted() -> None:
@@ -263,5 +263,5 @@ def test_without_its_terminal_the_live_display_ends(tmp_path: Path) -> None:
 
 
 def test_every_key_has_a_text() -> None:
-    page = options.format_help_page(DisplayOptions(), crm_mon._KEY_TEXTS)
-    assert len(re.findall(r"^[ *\d] \w: \t\w", page, re.MULTILINE)) == len(options.KEYS)
+    page = options.format_help_page(DisplayOptions(), crm_mon._HELP_BY_KEY)
+    assert len(re.findall(r"^[ *\d] \w: \t\w", page, re.MULTILINE)) == len(options.TOGGLE_KEYS)

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import COMMANDS, capturing_invocation
+from quorate.tools.invocation import COMPAT_COMMANDS, capturing_invocation
 
 from .commands_helpers import CIB, Shell
 
@@ -349,7 +349,7 @@ OWN_MANNERS = (
 )  # options as crmsh and Corosync have them
 
 
-@pytest.mark.parametrize("name", sorted(name for name in COMMANDS if name not in OWN_MANNERS))
+@pytest.mark.parametrize("name", sorted(name for name in COMPAT_COMMANDS if name not in OWN_MANNERS))
 def test_every_command_has_help_and_version(shell: Shell, name: str) -> None:
     assert "Usage:" in shell.ok(name, "--help")
     assert shell.ok(name, "--help-all").startswith("Usage:")

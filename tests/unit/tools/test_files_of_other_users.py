@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from quorate.analysis.drill.trial import ProbingClient
-from quorate.host.update.packages import TaskFailed, UpdatePrograms, detect_package_manager
+from quorate.host.update.packages import TaskFailed, UpdateProgramRunner, detect_package_manager
 from quorate.tools.commands import agent_actions
 from quorate.tools.failure import CommandFailed
-from quorate.tools.invocation import write_private
+from quorate.tools.invocation import write_private_file
 from quorate.tools.shell.agents import AgentRegistry
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
@@ -30,8 +30,8 @@ def script(tmp_path: Path) -> Path:
 
 @pytest.mark.parametrize("before", [(), ("/bin/sh",), ("timeout", "5")])
 def test_an_update_does_not_run_the_script_of_a_user(script: Path, tmp_path: Path, before: tuple[str, ...]) -> None:
-    programs, words = UpdatePrograms(tmp_path / "log", 60), (*before, str(script))
-    for step in (detect_package_manager(programs, words).survey, lambda: programs.run(words)):
+    programs, words = UpdateProgramRunner(tmp_path / "log", 60), (*before, str(script))
+    for step in (detect_package_manager(programs, words).list_updates, lambda: programs.run(words)):
         with pytest.raises(TaskFailed, match=f"belongs to the user {USER}"):
             step()
     assert not (tmp_path / "ran").exists()
@@ -47,7 +47,7 @@ def test_an_interpreter_that_env_finds_is_examined(
     program.write_text("#!/usr/bin/env script\n")
     program.chmod(0o755)
     with pytest.raises(TaskFailed, match=f"belongs to the user {USER}"):
-        UpdatePrograms(tmp_path / "log", 60).run((str(program),))
+        UpdateProgramRunner(tmp_path / "log", 60).run((str(program),))
 
 
 def test_a_drill_does_not_measure_with_the_script_of_a_user(script: Path, tmp_path: Path) -> None:
@@ -62,11 +62,11 @@ def test_a_link_of_a_user_leads_only_to_that_users_files(tmp_path: Path, target:
     (tmp_path / "link").symlink_to(tmp_path / target)
     os.lchown(tmp_path / "link", USER, USER)
     with pytest.raises(PermissionError, match="link of another user"):
-        write_private(str(tmp_path / name), "after")
+        write_private_file(str(tmp_path / name), "after")
     assert [path.read_text() for path in (tmp_path / "system").iterdir()] == ["before"]
     for path in ("system", "system/file"):
         os.chown(tmp_path / path, USER, USER)
-    write_private(str(tmp_path / name), "after")
+    write_private_file(str(tmp_path / name), "after")
     assert (tmp_path / name).read_text() == "after"
 
 
@@ -75,7 +75,7 @@ def test_links_of_root_and_of_the_kernel_are_followed(tmp_path: Path) -> None:
     (tmp_path / "link").symlink_to(f"/dev/fd/{writer}")
     with open(reader, "rb") as pipe:
         with open(writer, "wb"):
-            write_private(str(tmp_path / "link"), "text")
+            write_private_file(str(tmp_path / "link"), "text")
         assert pipe.read() == b"text"
 
 

@@ -9,9 +9,9 @@ import pytest
 from quorate.host.log import Log
 from quorate.model import entries
 from quorate.model.settings import Settings, effect
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import in_words
-from quorate.tools.apply.settings import next_settings
+from quorate.tools.apply.settings import settings_to_propose
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import reader
 from quorate.tools.history.incidents import entries as incident_entries
@@ -69,7 +69,7 @@ def test_an_incident_masks_a_command_that_an_earlier_release_recorded() -> None:
     change = entries.Change(
         request="r", origin="n1", client="crm", user="root", kind="patch", xml=b"<a/>", command=command.format("tiger")
     )
-    assert [fact.why for fact in incident_entries._change_facts(1, change, {})] == [command.format("******")]
+    assert [fact.reason_text for fact in incident_entries._change_facts(1, change, {})] == [command.format("******")]
 
 
 def test_an_incident_masks_the_url_in_an_attribute() -> None:
@@ -104,15 +104,16 @@ def settings_with(url: str) -> Settings:
 
 
 def test_the_masked_url_of_an_arbiter_keeps_its_secret_or_is_refused() -> None:
-    present = Agreed.from_settings(settings_with("https://anna:tiger@example.org"))
-    assert next_settings(present, settings_with("https://anna:******@example.org"), ()) is None
+    present = AgreedSettings.from_settings(settings_with("https://anna:tiger@example.org"))
+    assert settings_to_propose(present, settings_with("https://anna:******@example.org"), ()) is None
     with pytest.raises(CommandFailed, match="give the whole URL"):
-        next_settings(present, settings_with("https://anna:******@example.net"), ())
+        settings_to_propose(present, settings_with("https://anna:******@example.net"), ())
 
 
 def test_the_plan_of_an_arbiter_has_no_password() -> None:
     before, after = (
-        Agreed.from_settings(settings_with(f"https://anna:tiger@{host}")) for host in ("example.org", "example.net")
+        AgreedSettings.from_settings(settings_with(f"https://anna:tiger@{host}"))
+        for host in ("example.org", "example.net")
     )
     plan = " ".join(map(in_words, effect._describe_arbiters(before, after)))
     assert "https://anna:******@example.net" in plan and "tiger" not in plan

@@ -40,7 +40,7 @@ def test_crm_attribute_sets_what_is_no_value_and_says_what_counts(path: Path, na
 
 def test_crm_attribute_takes_any_case(path: Path) -> None:
     assert attribute(path, "no-quorum-policy", "Freeze") == (0, "")
-    assert options_at(Cib.parse(path.read_bytes()), 0).policy == "freeze"
+    assert options_at(Cib.parse(path.read_bytes()), 0).effective_no_quorum_policy == "freeze"
 
 
 def test_names_without_a_reader_are_set_with_a_warning(path: Path) -> None:

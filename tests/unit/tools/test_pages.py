@@ -10,7 +10,7 @@ import pytest
 
 from quorate.cli import man_pages
 from quorate.cli.main import SUBCOMMANDS
-from quorate.tools.invocation import COMMANDS
+from quorate.tools.invocation import COMPAT_COMMANDS
 from quorate.tools.shell import levels
 from tests import REPO_ROOT
 
@@ -19,7 +19,7 @@ FILES = man_pages.generate_files()
 
 
 def test_every_command_has_a_page_and_completions() -> None:
-    for name in (*COMMANDS, "quorate"):
+    for name in (*COMPAT_COMMANDS, "quorate"):
         for path in (
             f"man/man8/{name}.8",
             f"bash-completion/completions/{name}",
@@ -27,7 +27,7 @@ def test_every_command_has_a_page_and_completions() -> None:
             f"fish/vendor_completions.d/{name}.fish",
         ):
             assert path in FILES
-    assert len(FILES) == 4 * (len(COMMANDS) + 1)
+    assert len(FILES) == 4 * (len(COMPAT_COMMANDS) + 1)
 
 
 def test_what_is_installed_is_what_the_tables_make() -> None:
@@ -39,7 +39,7 @@ def test_what_is_installed_is_what_the_tables_make() -> None:
 
 
 def test_every_option_of_a_table_is_in_all_of_them() -> None:
-    for page in man_pages.pages():
+    for page in man_pages.all_command_docs():
         assert page.options, page.name
         for option in page.options:
             spelled = [f"--{name}" if len(name) > 1 else f"-{name}" for name in option.names[:2] if name[0].isalnum()]

@@ -13,27 +13,30 @@ from quorate.tools import peer_requests
 from quorate.tools.failure import CommandFailed, Exit
 
 SECRET = Secret(resource="tokens", parameter="t", value="x", changed_at=1)
-WORK = courier.KeepSecrets(secrets=(SECRET,))
+WORK = courier.StoreSecretsRequest(secrets=(SECRET,))
 KEPT = NodeAnswer(data=b"")
 
 
 @pytest.fixture(autouse=True)
 def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(peer_requests, "_PAUSE_SECONDS", 0.0)
+    monkeypatch.setattr(peer_requests, "_RETRY_PAUSE_SECONDS", 0.0)
 
 
 def test_a_node_whose_answer_was_lost_is_asked_again_for_the_same() -> None:
     """It has kept the secret, and went away before it could say so."""
     asked = []
 
-    def ask(_: object, work: courier.Work, nodes: tuple[str, ...] | None) -> PeerAnswers:
+    def ask(_: object, work: courier.PeerTask, nodes: tuple[str, ...] | None) -> PeerAnswers:
         asked.append((work, nodes))
         return PeerAnswers(
-            answers={"n1": KEPT, "n2": refusal_answer(courier.WENT_AWAY)} if nodes is None else {"n2": KEPT}
+            answers={"n1": KEPT, "n2": refusal_answer(courier.NODE_LEFT_PROBLEM)} if nodes is None else {"n2": KEPT}
         )
 
     assert peer_requests.ask_until_answered({}, WORK, None, ask).answers == {"n1": KEPT, "n2": KEPT}
-    assert asked == [(courier.KeepSecrets(secrets=(SECRET,)), None), (courier.KeepSecrets(secrets=(SECRET,)), ("n2",))]
+    assert asked == [
+        (courier.StoreSecretsRequest(secrets=(SECRET,)), None),
+        (courier.StoreSecretsRequest(secrets=(SECRET,)), ("n2",)),
+    ]
 
 
 def test_the_answer_of_this_node_can_be_lost_too() -> None:
@@ -50,7 +53,9 @@ def test_the_answer_of_this_node_can_be_lost_too() -> None:
     assert peer_requests.ask_until_answered({}, WORK, None, ask).answers == {"n1": KEPT}
 
 
-@pytest.mark.parametrize("reason", [refusal_answer(courier.NOT_UP), NodeAnswer(problem="the disk is full")])
+@pytest.mark.parametrize(
+    "reason", [refusal_answer(courier.NODE_OFFLINE_PROBLEM), NodeAnswer(problem="the disk is full")]
+)
 def test_what_will_not_change_is_told_at_once(reason: NodeAnswer) -> None:
     asked = []
 

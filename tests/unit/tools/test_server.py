@@ -17,8 +17,8 @@ import pytest
 from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
 from quorate.tools import server as module
-from quorate.tools.invocation import COMMANDS, Invocation
-from quorate.tools.server import CallerDisconnected, ClientCall, Server, parse_call
+from quorate.tools.invocation import COMPAT_COMMANDS, Invocation
+from quorate.tools.server import CallerDisconnected, ClientCall, ToolServer, parse_call
 from quorate.tools.workers import WorkerPool
 from tests import REPO_ROOT
 from tests.waiting import PATIENCE_SECONDS
@@ -53,8 +53,8 @@ def echo(call: Invocation) -> int:
 
 
 @pytest.fixture
-def server(tmp_path: Path) -> Iterator[Server]:
-    instance = Server(str(tmp_path), echo, lambda call: "--local" in call.args, is_allowed=lambda uid: True)
+def server(tmp_path: Path) -> Iterator[ToolServer]:
+    instance = ToolServer(str(tmp_path), echo, lambda call: "--local" in call.args, is_allowed=lambda uid: True)
     instance.listen()
     thread = threading.Thread(target=instance.serve, daemon=True)
     thread.start()
@@ -63,7 +63,9 @@ def server(tmp_path: Path) -> Iterator[Server]:
     thread.join(PATIENCE_SECONDS)
 
 
-def run(server: Server, *args: str, stdin: bytes = b"", name: str = "crm_node") -> subprocess.CompletedProcess[bytes]:
+def run(
+    server: ToolServer, *args: str, stdin: bytes = b"", name: str = "crm_node"
+) -> subprocess.CompletedProcess[bytes]:
     link = Path(server.directory) / name
     if not link.exists():
         link.symlink_to(CLIENT)
@@ -80,14 +82,14 @@ def run(server: Server, *args: str, stdin: bytes = b"", name: str = "crm_node") 
     )
 
 
-def test_arguments_directory_output_and_code_pass_through(server: Server) -> None:
+def test_arguments_directory_output_and_code_pass_through(server: ToolServer) -> None:
     result = run(server, "-n", "a b", "ü")
     assert result.stdout.decode() == "crm_node -n a b ü\n"
     assert result.stderr.decode().strip() == os.path.realpath(server.directory)
     assert result.returncode == 7
 
 
-def test_both_clients_tell_the_same(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_both_clients_tell_the_same(server: ToolServer, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, value in {
         "OCF_RESKEY_x": "a=b\nc",
         "LC_ALL": "no_SUCH.locale",
@@ -109,7 +111,7 @@ def test_both_clients_tell_the_same(server: Server, monkeypatch: pytest.MonkeyPa
     "line", ['run_dir = "{}"', "run_dir='{}'  # here", "\ufeffrun_dir = '{}'\r", 'run_dirs = "/x"\n run_dir="{}"']
 )
 def test_the_configuration_says_where_the_server_is(
-    server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, line: str
+    server: ToolServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, line: str
 ) -> None:
     file = tmp_path / "quorate.toml"
     file.write_text(f"# a comment\n{line.format(server.directory)}\nnode = 'a'\n", newline="")
@@ -123,7 +125,7 @@ def test_the_configuration_says_where_the_server_is(
     )
 
 
-def run_line(server: Server, line: str, **more: str) -> subprocess.CompletedProcess[bytes]:
+def run_line(server: ToolServer, line: str, **more: str) -> subprocess.CompletedProcess[bytes]:
     """`$0` in this line of shell is the client."""
     link = Path(server.directory) / "crm_node"
     link.symlink_to(CLIENT)
@@ -148,18 +150,18 @@ def run_line(server: Server, line: str, **more: str) -> subprocess.CompletedProc
     ("closed", "output"),
     [("<&-", b"crm_node -p\n"), (">&-", b""), ("2>&-", b"crm_node -p\n"), ("<&- >&-", b""), ("<&- >&- 2>&-", b"")],
 )
-def test_a_closed_stream_is_an_empty_one(server: Server, closed: str, output: bytes) -> None:
+def test_a_closed_stream_is_an_empty_one(server: ToolServer, closed: str, output: bytes) -> None:
     """Else the connection to the server takes its number."""
     result = run_line(server, f'"$0" -p {closed}')
     assert (result.returncode, result.stdout) == (7, output)
 
 
-def test_a_full_disk_is_told(server: Server) -> None:
+def test_a_full_disk_is_told(server: ToolServer) -> None:
     result = run_line(server, '"$0" -n >/dev/full')
     assert (result.returncode, result.stderr) == (102, b"crm_node: cannot write the output: No space left on device\n")
 
 
-def test_input_that_cannot_be_read_to_its_end_is_not_used(server: Server) -> None:
+def test_input_that_cannot_be_read_to_its_end_is_not_used(server: ToolServer) -> None:
     link = Path(server.directory) / "crm_node"
     link.symlink_to(CLIENT)
     reader, writer = os.pipe()
@@ -179,7 +181,7 @@ def test_input_that_cannot_be_read_to_its_end_is_not_used(server: Server) -> Non
     assert result.stderr.endswith(b"crm_node: cannot read standard input: Resource temporarily unavailable\n")
 
 
-def test_who_ignores_ctrl_c_is_not_ended_by_it(server: Server) -> None:
+def test_who_ignores_ctrl_c_is_not_ended_by_it(server: ToolServer) -> None:
     """As the jobs that a script starts with `&`."""
     link = Path(server.directory) / "crm_node"
     link.symlink_to(CLIENT)
@@ -197,7 +199,7 @@ def test_who_ignores_ctrl_c_is_not_ended_by_it(server: Server) -> None:
 
 
 @pytest.mark.parametrize("is_served", [True, False])
-def test_the_directory_of_the_caller_may_be_gone(server: Server, is_served: bool) -> None:
+def test_the_directory_of_the_caller_may_be_gone(server: ToolServer, is_served: bool) -> None:
     line = 'mkdir gone; cd gone; rmdir ../gone; exec "$0" -n'
     if is_served:
         assert run_line(server, line).returncode == 7
@@ -207,7 +209,7 @@ def test_the_directory_of_the_caller_may_be_gone(server: Server, is_served: bool
 
 
 def test_after_an_upgrade_callers_run_the_new_version(
-    server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    server: ToolServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """What the server would import for a command is of another version than what it has."""
     python = tmp_path / "python"
@@ -217,14 +219,14 @@ def test_after_an_upgrade_callers_run_the_new_version(
     file = tmp_path / "server.py"
     file.touch()
     monkeypatch.setattr(module, "_FINGERPRINT_FILE", str(file))
-    monkeypatch.setattr(module, "_LOADED_VERSION", module.installed_version())
+    monkeypatch.setattr(module, "_LOADED_CODE_FINGERPRINT", module.installed_code_fingerprint())
     assert run(server, "-n").stdout == b"crm_node -n\n"
     (tmp_path / "new").touch()
     (tmp_path / "new").rename(file)
     assert run(server, "-n").stdout == b"new version: -EPm quorate.tools.pacemaker_commands crm_node -n\n"
 
 
-def test_standard_input_is_fetched_when_wanted(server: Server) -> None:
+def test_standard_input_is_fetched_when_wanted(server: ToolServer) -> None:
     result = run(server, "-p", stdin=b"<xml/>" * 50_000)
     assert result.stdout == b"crm_node -p\n" + b"<xml/>" * 50_000
 
@@ -238,7 +240,7 @@ def test_who_has_called_before_the_server_ends_gets_an_answer(tmp_path: Path) ->
         assert goes_on.wait(PATIENCE_SECONDS)
         return echo(call)
 
-    instance = Server(str(tmp_path), slow, lambda call: False, is_allowed=lambda uid: True)
+    instance = ToolServer(str(tmp_path), slow, lambda call: False, is_allowed=lambda uid: True)
     instance.listen()
     serving = threading.Thread(target=instance.serve, daemon=True)
     serving.start()
@@ -255,11 +257,11 @@ def test_who_has_called_before_the_server_ends_gets_an_answer(tmp_path: Path) ->
     assert (answers[0].returncode, answers[0].stdout) == (7, b"crm_node -l\n")
 
 
-def test_long_output_arrives_whole(server: Server) -> None:
+def test_long_output_arrives_whole(server: ToolServer) -> None:
     assert len(run(server, "--big").stdout.splitlines()) == 20_001
 
 
-def test_calls_do_not_mix(server: Server) -> None:
+def test_calls_do_not_mix(server: ToolServer) -> None:
     results: dict[int, bytes] = {}
 
     def one(number: int) -> None:
@@ -274,7 +276,7 @@ def test_calls_do_not_mix(server: Server) -> None:
     assert results == {n: f"crm_node {n}\n".encode() for n in range(8)}
 
 
-def test_garbage_ends_the_connection_and_nothing_else(server: Server) -> None:
+def test_garbage_ends_the_connection_and_nothing_else(server: ToolServer) -> None:
     with socket.socket(socket.AF_UNIX) as attacker:
         attacker.connect(server.path)
         attacker.sendall(b"C\xff\xff\xff\xff")
@@ -315,7 +317,7 @@ def test_without_a_server_the_whole_program_runs(tmp_path: Path) -> None:
 
 
 def test_only_trusted_users_are_served(tmp_path: Path) -> None:
-    instance = Server(str(tmp_path), echo, lambda call: False, is_allowed=lambda uid: False)
+    instance = ToolServer(str(tmp_path), echo, lambda call: False, is_allowed=lambda uid: False)
     instance.listen()
     threading.Thread(target=instance.serve, daemon=True).start()
     with socket.socket(socket.AF_UNIX) as client:
@@ -328,7 +330,7 @@ def test_only_trusted_users_are_served(tmp_path: Path) -> None:
 
 def test_every_command_has_its_link() -> None:
     links = {entry.name for entry in CLIENT.parent.iterdir() if entry.is_symlink() and entry.resolve() == CLIENT}
-    assert links == set(COMMANDS)
+    assert links == set(COMPAT_COMMANDS)
 
 
 @pytest.mark.parametrize(
@@ -354,7 +356,9 @@ def test_what_owns_the_screen_runs_at_the_caller(name: str, args: list[str], loc
 
 def test_the_real_commands_through_the_server(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)):
-        instance = Server(str(tmp_path), pacemaker_commands.execute, lambda call: False, is_allowed=lambda uid: True)
+        instance = ToolServer(
+            str(tmp_path), pacemaker_commands.execute, lambda call: False, is_allowed=lambda uid: True
+        )
         instance.listen()
         threading.Thread(target=instance.serve, daemon=True).start()
         assert run(instance, "-n").stdout == b"node1\n"
@@ -386,7 +390,9 @@ def test_the_real_commands_through_the_server(tmp_path: Path) -> None:
 
 def test_words_that_are_not_utf_8(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)) as manager:
-        instance = Server(str(tmp_path), pacemaker_commands.execute, lambda call: False, is_allowed=lambda uid: True)
+        instance = ToolServer(
+            str(tmp_path), pacemaker_commands.execute, lambda call: False, is_allowed=lambda uid: True
+        )
         instance.listen()
         threading.Thread(target=instance.serve, daemon=True).start()
         name = os.fsdecode(b"a b\xff.xml")
@@ -401,7 +407,7 @@ def test_words_that_are_not_utf_8(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="being somebody else needs root")
-def test_who_is_not_served_cannot_take_the_places_of_those_who_are(server: Server) -> None:
+def test_who_is_not_served_cannot_take_the_places_of_those_who_are(server: ToolServer) -> None:
     """Each connection holds one of CALLS_MAX places until it has said what it wants: agents would wait behind strangers."""
     for each in (Path(server.directory), *Path(server.directory).parents):
         if not each.stat().st_mode & 0o001:
@@ -418,7 +424,7 @@ def test_who_is_not_served_cannot_take_the_places_of_those_who_are(server: Serve
 
 
 @pytest.fixture
-def server_with_aside(tmp_path: Path) -> Iterator[Server]:
+def server_with_aside(tmp_path: Path) -> Iterator[ToolServer]:
     def run_call(call: Invocation) -> int:
         call.print(str(os.getpid()))
         if "--endless" in call.args:
@@ -427,7 +433,7 @@ def server_with_aside(tmp_path: Path) -> Iterator[Server]:
                 signal.pause()
         return 3
 
-    instance = Server(
+    instance = ToolServer(
         str(tmp_path),
         run_call,
         lambda call: False,
@@ -443,14 +449,14 @@ def server_with_aside(tmp_path: Path) -> Iterator[Server]:
     thread.join(PATIENCE_SECONDS)
 
 
-def test_long_calls_have_processes_of_their_own(server_with_aside: Server) -> None:
+def test_long_calls_have_processes_of_their_own(server_with_aside: ToolServer) -> None:
     short, first, second = (run(server_with_aside, *words) for words in ((), ("--long",), ("--long",)))
     assert int(short.stdout) == os.getpid()
     assert len({short.stdout, first.stdout, second.stdout}) == 3
     assert (first.returncode, second.returncode) == (3, 3)
 
 
-def test_a_long_call_ends_with_its_caller(server_with_aside: Server) -> None:
+def test_a_long_call_ends_with_its_caller(server_with_aside: ToolServer) -> None:
     directory = Path(server_with_aside.directory)
     os.mkfifo(directory / "endless")
     run(server_with_aside)  # makes the link
@@ -468,7 +474,7 @@ def test_a_long_call_ends_with_its_caller(server_with_aside: Server) -> None:
     os.close(watch)
 
 
-def test_too_long_a_line_for_a_process_of_its_own_is_run_by_the_caller(server_with_aside: Server) -> None:
+def test_too_long_a_line_for_a_process_of_its_own_is_run_by_the_caller(server_with_aside: ToolServer) -> None:
     result = run(server_with_aside, "--long", "x" * 70_000)
     assert result.returncode != 3
     assert b"crm_node" in result.stderr

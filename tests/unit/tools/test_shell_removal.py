@@ -70,7 +70,7 @@ def test_a_refusal_is_told_in_the_shells_words(manager: FakeManager, typed: list
 
 def test_one_that_only_the_configuration_knows_is_forgotten(manager: FakeManager, typed: list[list[str]]) -> None:
     assert crm(manager, "cluster remove old")[0] == 0
-    assert [each.node for each in manager.asked if isinstance(each, protocol.NodeRemove)] == ["old"]
+    assert [each.node for each in manager.asked if isinstance(each, protocol.NodeRemovalRequest)] == ["old"]
     assert typed == []
 
 

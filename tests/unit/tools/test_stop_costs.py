@@ -29,18 +29,20 @@ class Manager(FakeManager):
 
     def _answer(self, request: protocol.Request) -> protocol.Answer:
         answer = super()._answer(request)
-        if isinstance(request, protocol.Shutdown):
+        if isinstance(request, protocol.ShutdownRequest):
             self.gone = {*getattr(self, "gone", ()), request.node}
         elif isinstance(answer, protocol.StatusReply) and getattr(self, "gone", None):
             nodes = tuple(msgspec.structs.replace(node, in_view=node.name not in self.gone) for node in answer.nodes)
             answer, self.gone = msgspec.structs.replace(answer, nodes=nodes), set()
         if isinstance(answer, protocol.StatusReply):
             expected = answer.expected_votes + len(self.arbiters)
-            answer = msgspec.structs.replace(answer, arbiters=self.arbiters, expected_votes=expected, won=self.won)
+            answer = msgspec.structs.replace(
+                answer, arbiters=self.arbiters, expected_votes=expected, leader_keys_by_node=self.won
+            )
         return answer
 
     def stopped(self) -> list[str | None]:
-        return [each.node for each in self.asked if isinstance(each, protocol.Shutdown)]
+        return [each.node for each in self.asked if isinstance(each, protocol.ShutdownRequest)]
 
 
 @pytest.fixture
@@ -108,7 +110,7 @@ def test_quorate_stop_says_it_too(manager: Manager, capsys: pytest.CaptureFixtur
 def test_a_primary_by_the_store_is_a_cost_and_a_claim_is_none(
     manager: Manager, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    manager.won = (("node1", WonKeysReport(claims=1)), ("node2", WonKeysReport(keys=1)))
+    manager.won = (("node1", WonKeysReport(claims=1)), ("node2", WonKeysReport(won_keys=1)))
     assert stop.callback is not None
     assert stop.callback(config=None, node="node2", timeout_s=9, force=False) == 107
     assert "patronictl switchover" in capsys.readouterr().err
@@ -122,7 +124,7 @@ def test_an_arbiter_is_asked_before_a_node_goes_where_quorum_rests_on_it(
     manager: Manager, tmp_path: Path, capsys: pytest.CaptureFixture[str], answers: bool
 ) -> None:
     """Two nodes and a lock service: one that answers, or one whose token has gone."""
-    manager.arbiters = (protocol.ArbiterState(name="office", kind="lock", granted=False, last="free"),)
+    manager.arbiters = (protocol.ArbiterState(name="office", kind="lock", granted=False, last_verdict="free"),)
     token = tmp_path / "token"
     token.write_text("secret\n" if answers else "")
     token.chmod(0o600)

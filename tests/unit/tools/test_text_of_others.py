@@ -23,7 +23,7 @@ from quorate.model.words.reports import format_report
 from quorate.tools import pacemaker_commands
 from quorate.tools.history import text as history_text
 from quorate.tools.history.reader import HistoryEntry
-from quorate.tools.invocation import Terminal, capturing_invocation
+from quorate.tools.invocation import TerminalSink, capturing_invocation
 from tests.unit.tools.monitor.monitor_helpers import history, lrm, state, two_nodes
 
 from .fake_manager import FakeManager
@@ -107,7 +107,7 @@ def shown(file: Path, command: str, *, at_a_terminal: bool = False) -> tuple[str
     name, *args = shlex.split(command.format(file=file))
     call, out, err = capturing_invocation(name, *args, environ={"CIB_file": str(file), "USER": "root"})
     if at_a_terminal:
-        call.out_is_tty, call.out = True, Terminal(out)
+        call.out_is_tty, call.out = True, TerminalSink(out)
     pacemaker_commands.execute(call)
     return out.getvalue(), err.getvalue()
 

@@ -12,7 +12,7 @@ import pytest
 
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import Invocation, capturing_invocation
-from quorate.tools.server import Server
+from quorate.tools.server import ToolServer
 from quorate.tools.workers import WorkerPool
 from tests import REPO_ROOT
 
@@ -87,7 +87,7 @@ def test_the_tool_server_shows_times_in_the_callers_zone(tmp_path: Path) -> None
         call.print(time.strftime("%z"))
         return 0
 
-    server = Server(str(tmp_path), show, lambda call: False, is_allowed=lambda uid: True)
+    server = ToolServer(str(tmp_path), show, lambda call: False, is_allowed=lambda uid: True)
     server.use_pool(WorkerPool.start(server.run_call_in_worker))
     server.listen()
     thread = threading.Thread(target=server.serve, daemon=True)

@@ -107,7 +107,7 @@ def test_inputs_of_the_scheduler_are_private(tmp_path: Path) -> None:
     try:
         inputs = worker.InputArchive(tmp_path)
         inputs.save(b"<cib/>")
-        inputs.wait()
+        inputs.wait_until_written()
     finally:
         os.umask(former)
     assert modes(tmp_path)["pe-input-0.bz2"] == 0o640
@@ -163,14 +163,14 @@ def test_who_may_write_what_names_roots_commands(tmp_path: Path) -> None:
         (0o646, "is world-writable"),
     ):
         path.chmod(mode)
-        assert in_words(check.other_writers(path)) == said
+        assert in_words(check.describe_other_writers(path)) == said
     tmp_path.chmod(0o777)
-    assert in_words(check.other_writers(tmp_path)) == "is world-writable"
+    assert in_words(check.describe_other_writers(tmp_path)) == "is world-writable"
     tmp_path.chmod(0o1777)
-    assert check.other_writers(tmp_path) == check.other_writers(tmp_path / "none") == ""
+    assert check.describe_other_writers(tmp_path) == check.describe_other_writers(tmp_path / "none") == ""
     if os.geteuid() == 0:
         os.chown(path, 0, 4321)
         path.chmod(0o664)
-        assert in_words(check.other_writers(path)) == "is writable by the group 4321"
+        assert in_words(check.describe_other_writers(path)) == "is writable by the group 4321"
         os.chown(path, 4321, 0)
-        assert in_words(check.other_writers(path)) == "belongs to 4321"
+        assert in_words(check.describe_other_writers(path)) == "belongs to 4321"

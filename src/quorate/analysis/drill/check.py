@@ -13,13 +13,13 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from quorate.core.readiness import find_problems, follow_up_questions
+from quorate.core.readiness import find_problems, follow_up_requests
 from quorate.model.cib import Cib
 from quorate.model.messages.peer_requests import PIECE_BYTES
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.readiness import CouldStart, Readiness, decode_readiness
 from quorate.model.sentences import Sentence
-from quorate.model.state.drills import DrillRecord, ReadinessProblem, ServiceCheck
+from quorate.model.state.drills import DrillRecord, ReadinessProblem, ServiceReadinessCheck
 from quorate.model.words import in_words
 from quorate.tools import drills
 from quorate.tools.peer_requests import ask_peers
@@ -29,14 +29,14 @@ from .services import DrilledService, find_services
 INSPECT_TIMEOUT_S = 300.0
 FOLLOW_UP_TIMEOUT_S = 60.0
 STORED_PROBLEMS_MAX = 50  # problems that are stored per service
-ON_OTHER_NODE = "drill.on-other-node"  # the message code for something that is on another node's disk
+ON_OTHER_NODE_CODE = "drill.on-other-node"  # the message code for something that is on another node's disk
 
 
 def _now() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
+class ReadinessCheckResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a readiness check."""
 
     services: tuple[DrilledService, ...]
@@ -51,20 +51,22 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
 
     def problems_of(self, service: DrilledService, node: str | None = None) -> tuple[ReadinessProblem, ...]:
         """Return the problems that affect a service, optionally only on one node."""
-        primitive_ids = {*service.parts}
+        primitive_ids = {*service.primitive_ids}
         return tuple(
-            lack for lack in self.problems if primitive_ids & {*lack.services} and (node is None or lack.node == node)
+            problem
+            for problem in self.problems
+            if primitive_ids & {*problem.services} and (node is None or problem.node == node)
         )
 
 
 def check_readiness(
     environ: Mapping[str, str], status: StatusReply, cib: Cib, service_names: tuple[str, ...] = ()
-) -> CheckResult:
+) -> ReadinessCheckResult:
     """Ask the nodes whether they could start the services. Raises CommandFailed."""
     started_at, now = _now(), int(time.time())
     services = find_services(cib, now, service_names)
     # the nodes whose cluster daemon (`manager`) runs and has the cluster's replicated state (`synced`)
-    online_nodes = [node for node in status.nodes if node.manager and node.synced]
+    online_nodes = [node for node in status.nodes if node.has_manager and node.synced]
     unchecked = [
         f"{node.name}: its release is too old to answer; upgrade it"
         for node in online_nodes
@@ -72,42 +74,45 @@ def check_readiness(
     ]
     unchecked += [f"{node.name}: it is not in the cluster" for node in status.nodes if node not in online_nodes]
     nodes = tuple(node.name for node in online_nodes if node.supports_drills)
-    parts = tuple(dict.fromkeys(part for service in services for part in service.parts))
+    primitive_ids = tuple(dict.fromkeys(primitive_id for service in services for primitive_id in service.primitive_ids))
     salt = os.urandom(32)  # random; the nodes use it for the digests in their replies
     answers = (
         _ask_nodes(
-            environ, {node: CouldStart(services=parts, salt=salt) for node in nodes}, INSPECT_TIMEOUT_S, unchecked
+            environ,
+            {node: CouldStart(services=primitive_ids, salt=salt) for node in nodes},
+            INSPECT_TIMEOUT_S,
+            unchecked,
         )
-        if parts
+        if primitive_ids
         else {}
     )
-    answers = {node: _without_banned(answer, services) for node, answer in answers.items()}
+    answers = {node: _without_banned_services(answer, services) for node, answer in answers.items()}
     # Some nodes found things that others did not mention. Ask those other nodes about them.
     follow_ups = {
-        node: CouldStart(services=(), salt=salt, also=paths) for node, paths in follow_up_questions(answers).items()
+        node: CouldStart(services=(), salt=salt, also=paths) for node, paths in follow_up_requests(answers).items()
     }
-    details = _ask_nodes(environ, follow_ups, FOLLOW_UP_TIMEOUT_S, unchecked)
+    follow_up_answers = _ask_nodes(environ, follow_ups, FOLLOW_UP_TIMEOUT_S, unchecked)
     notes: list[str] = []
     for node, answer in answers.items():
         for message in dict.fromkeys(
             message for report in answer.services.values() for message in report.not_inspected
         ):
             names = ", ".join(name for name, report in answer.services.items() if message in report.not_inspected)
-            is_elsewhere = isinstance(message, Sentence) and message.code == ON_OTHER_NODE
+            is_elsewhere = isinstance(message, Sentence) and message.code == ON_OTHER_NODE_CODE
             (notes if is_elsewhere else unchecked).append(f"{node}, {names}: {in_words(message)}")
-    return CheckResult(
+    return ReadinessCheckResult(
         services=services,
         nodes=tuple(answers),
-        problems=find_problems(answers, details, now),
+        problems=find_problems(answers, follow_up_answers, now),
         unchecked=tuple(unchecked),
         at=now,
         took_s=_now() - started_at,
-        ports=tuple(dict.fromkeys(_ports(answers))),
+        ports=tuple(dict.fromkeys(_listening_ports(answers))),
         notes=tuple(notes),
     )
 
 
-def _ports(answers: Mapping[str, Readiness]) -> Iterator[int]:
+def _listening_ports(answers: Mapping[str, Readiness]) -> Iterator[int]:
     """Yield the TCP ports on which the active services listen, except those on loopback addresses."""
     for answer in answers.values():
         for report in answer.services.values():
@@ -118,11 +123,16 @@ def _ports(answers: Mapping[str, Readiness]) -> Iterator[int]:
                     yield int(port.rpartition(" ")[2])
 
 
-def _without_banned(answer: Readiness, services: tuple[DrilledService, ...]) -> Readiness:
+def _without_banned_services(answer: Readiness, services: tuple[DrilledService, ...]) -> Readiness:
     """Return a node's reply without the services that may not run on that node."""
-    allowed_parts = {part for service in services if answer.node in service.nodes for part in service.parts}
+    allowed_primitive_ids = {
+        primitive_id
+        for service in services
+        if answer.node in service.allowed_nodes
+        for primitive_id in service.primitive_ids
+    }
     return msgspec.structs.replace(
-        answer, services={name: report for name, report in answer.services.items() if name in allowed_parts}
+        answer, services={name: report for name, report in answer.services.items() if name in allowed_primitive_ids}
     )
 
 
@@ -135,7 +145,7 @@ def _ask_nodes(
     replies: dict[str, Readiness] = {}
     groups: list[tuple[CouldStart, list[str]]] = []
     for node, request in requests.items():
-        group_nodes = next((names for other, names in groups if other == request), None)
+        group_nodes = next((names for group_request, names in groups if group_request == request), None)
         if group_nodes is None:
             groups.append((request, [node]))
         else:
@@ -153,31 +163,31 @@ def _ask_nodes(
     return replies
 
 
-def store_result(environ: Mapping[str, str], result: CheckResult) -> tuple[str, ...]:
+def store_result(environ: Mapping[str, str], result: ReadinessCheckResult) -> tuple[str, ...]:
     """Store the result of a check on all nodes, for `quorate doctor`. Return the nodes that could not store it."""
     checks = tuple(
-        ServiceCheck(
-            service=part,
-            at=result.at,
+        ServiceReadinessCheck(
+            service=primitive_id,
+            checked_at=result.at,
             nodes=result.nodes,
             problems=tuple(
-                msgspec.structs.replace(lack, services=(part,))
-                for lack in result.problems
-                if part in lack.services and lack.severity == "error"
+                msgspec.structs.replace(problem, services=(primitive_id,))
+                for problem in result.problems
+                if primitive_id in problem.services and problem.severity == "error"
             )[:STORED_PROBLEMS_MAX],
         )
         for service in result.services
-        for part in service.parts
+        for primitive_id in service.primitive_ids
     )
     failed_nodes: dict[str, None] = {}
     for batch in split_checks(checks):
-        failed_nodes |= dict.fromkeys(drills.broadcast_update(environ, DrillRecord(checks=batch), result.nodes))
+        failed_nodes |= dict.fromkeys(drills.broadcast_drill_update(environ, DrillRecord(checks=batch), result.nodes))
     return tuple(failed_nodes)
 
 
-def split_checks(checks: tuple[ServiceCheck, ...]) -> Iterator[tuple[ServiceCheck, ...]]:
+def split_checks(checks: tuple[ServiceReadinessCheck, ...]) -> Iterator[tuple[ServiceReadinessCheck, ...]]:
     """Split the checks into batches that each fit into one group message."""
-    batch: list[ServiceCheck] = []
+    batch: list[ServiceReadinessCheck] = []
     size = 0
     for check in checks:
         check_size = len(msgspec.msgpack.encode(check))

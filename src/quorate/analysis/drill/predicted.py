@@ -10,29 +10,29 @@ from collections.abc import Callable
 
 from lxml import etree
 
-from quorate.analysis.proof.cases import Case
-from quorate.analysis.proof.inputs import Inputs
+from quorate.analysis.proof.cases import FaultCase
+from quorate.analysis.proof.inputs import ProofInputs
 from quorate.analysis.proof.proof import form_cluster
-from quorate.analysis.proof.proved_cluster import ProvedCluster
+from quorate.analysis.proof.proved_cluster import SimulatedUserCluster
 from quorate.analysis.proof.runs import simulate_case
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 
 from .services import DrilledService
-from .trial import DOWN
+from .trial import OUTAGE_STAYS_DOWN
 
 SEEDS = (1,)  # a requested move or power cut has no races, so one seed is enough
 
 
-def predicted_ms(
-    inputs: Inputs,
+def predicted_outage_ms(
+    inputs: ProofInputs,
     service: DrilledService,
-    start_scenario: Callable[[ProvedCluster], None],
+    start_scenario: Callable[[SimulatedUserCluster], None],
     affected_nodes: tuple[str, ...] = (),
 ) -> int:
     """Return the longest outage of any of the service's primitives.
 
-    Return -1 if the scenario cannot be simulated, or `DOWN` if a primitive stays down.
+    Return -1 if the scenario cannot be simulated, or `OUTAGE_STAYS_DOWN` if a primitive stays down.
     """
     outages_ms = []
     for seed in SEEDS:
@@ -41,7 +41,7 @@ def predicted_ms(
             return -1
         run = simulate_case(
             cluster,
-            Case(
+            FaultCase(
                 description=say("proving.nothing-fails"),
                 kind="planned",
                 inject=start_scenario,
@@ -51,35 +51,39 @@ def predicted_ms(
         )
         if run.problem:
             return -1
-        if set(run.down) & set(service.parts):
-            return DOWN
-        outages_ms.append(max((run.outage_ms.get(part, 0) for part in service.parts), default=0))
+        if set(run.down_services) & set(service.primitive_ids):
+            return OUTAGE_STAYS_DOWN
+        outages_ms.append(
+            max((run.outage_ms.get(primitive_id, 0) for primitive_id in service.primitive_ids), default=0)
+        )
     return max(outages_ms)
 
 
-def move_step(service: DrilledService, home: str, target: str) -> Callable[[ProvedCluster], None]:
+def move_step(service: DrilledService, home: str, target: str) -> Callable[[SimulatedUserCluster], None]:
     """Return the simulator step that moves a service: a client on `home` adds a location constraint for `target`."""
     constraint = etree.Element("rsc_location", id="drill", rsc=service.id, node=target, score="INFINITY")
     if service.is_promotable:
         constraint.set("role", "Promoted")
 
-    def request_move(cluster: ProvedCluster) -> None:
-        cluster.watch.begin()
-        serial, request = cluster.new_request("drill")
+    def request_move(cluster: SimulatedUserCluster) -> None:
+        cluster.outage_tracker.start_measuring()
+        serial, request_id = cluster.new_request("drill")
         data = etree.tostring(constraint)
         cluster.ask(
-            home, protocol.CibChange(serial=serial, request=request, kind="create", section="constraints", xml=data)
+            home, protocol.CibChange(serial=serial, request=request_id, kind="create", section="constraints", xml=data)
         )
 
     return request_move
 
 
-def power_cut_step(home: str, requester: str) -> Callable[[ProvedCluster], None]:
+def power_cut_step(home: str, requester: str) -> Callable[[SimulatedUserCluster], None]:
     """Return the simulator step in which `requester` has the fence device cut the power of `home`."""
 
-    def request_fencing(cluster: ProvedCluster) -> None:
-        cluster.watch.begin()
-        serial, request = cluster.new_request("drill")
-        cluster.ask(requester, protocol.FenceAsked(serial=serial, request=request, target=home, action="reboot"))
+    def request_fencing(cluster: SimulatedUserCluster) -> None:
+        cluster.outage_tracker.start_measuring()
+        serial, request_id = cluster.new_request("drill")
+        cluster.ask(
+            requester, protocol.FenceNodeRequest(serial=serial, request=request_id, target=home, action="reboot")
+        )
 
     return request_fencing

@@ -16,7 +16,7 @@ from quorate.model.state.drills import Drill, DrillStep
 from quorate.model.words import in_words
 from quorate.tools.history.text import format_time
 
-from .check import CheckResult
+from .check import ReadinessCheckResult
 
 EXIT_READY, EXIT_WARNING, EXIT_NOT_READY, EXIT_UNCHECKED = (
     0,
@@ -27,8 +27,8 @@ EXIT_READY, EXIT_WARNING, EXIT_NOT_READY, EXIT_UNCHECKED = (
 SEVERITY_LABELS = {"error": "CANNOT START", "warning": "MAY FAIL"}
 
 
-def exit_code(result: CheckResult) -> int:
-    severities = {lack.severity for lack in result.problems}
+def exit_code(result: ReadinessCheckResult) -> int:
+    severities = {problem.severity for problem in result.problems}
     return (
         EXIT_NOT_READY
         if "error" in severities
@@ -40,30 +40,30 @@ def exit_code(result: CheckResult) -> int:
     )
 
 
-def format_check(result: CheckResult) -> Iterator[str]:
-    for node in dict.fromkeys(lack.node for lack in result.problems):
+def format_check(result: ReadinessCheckResult) -> Iterator[str]:
+    for node in dict.fromkeys(problem.node for problem in result.problems):
         for severity, label in SEVERITY_LABELS.items():
-            for lack in result.problems:
-                if (lack.node, lack.severity) == (node, severity):
-                    yield f"{label:<13} {' '.join(lack.services)} on {node}: {in_words(lack.said)}"
+            for problem in result.problems:
+                if (problem.node, problem.severity) == (node, severity):
+                    yield f"{label:<13} {' '.join(problem.services)} on {node}: {in_words(problem.said)}"
     for item in result.unchecked:
         yield f"{'NOT CHECKED':<13} {item}"
     yield from (f"{'NOTE':<13} {note}" for note in result.notes)
     yield format_summary(result)
 
 
-def format_summary(result: CheckResult) -> str:
+def format_summary(result: ReadinessCheckResult) -> str:
     """Return the one-line conclusion of a readiness check."""
     names = [service.id for service in result.services]
     plural = "s" if len(names) != 1 else ""
     if not names:
         return "There is no service to check"
-    failing_nodes = sorted({lack.node for lack in result.problems if lack.severity == "error"})
+    failing_nodes = sorted({problem.node for problem in result.problems if problem.severity == "error"})
     if failing_nodes:
         failing_services = [
             service.id
             for service in result.services
-            if any(lack.severity == "error" for lack in result.problems_of(service))
+            if any(problem.severity == "error" for problem in result.problems_of(service))
         ]
         return f"NOT READY: {' and '.join(failing_nodes)} could not start {', '.join(failing_services)}. Nothing was started or stopped"
     if len(result.nodes) < 2:
@@ -74,7 +74,7 @@ def format_summary(result: CheckResult) -> str:
     return f"READY: nothing was found that would keep {node_names} from starting {len(names)} service{plural} ({result.took_s:.0f} s)"
 
 
-def format_json(result: CheckResult) -> str:
+def format_json(result: ReadinessCheckResult) -> str:
     return json.dumps(
         {
             "exit_code": exit_code(result),
@@ -83,13 +83,13 @@ def format_json(result: CheckResult) -> str:
             "services": [service.id for service in result.services],
             "lacks": [
                 {
-                    "node": lack.node,
-                    "services": lack.services,
-                    "severity": lack.severity,
-                    "code": lack.said.code,
-                    "text": in_words(lack.said),
+                    "node": problem.node,
+                    "services": problem.services,
+                    "severity": problem.severity,
+                    "code": problem.said.code,
+                    "text": in_words(problem.said),
                 }
-                for lack in result.problems
+                for problem in result.problems
             ],
             "not_checked": result.unchecked,
             "notes": result.notes,
@@ -123,29 +123,29 @@ def format_row(step: DrillStep) -> tuple[str, ...]:
     )
 
 
-def report_fields(drill: Drill, cluster: str, result: CheckResult) -> Iterator[tuple[str, str]]:
+def report_fields(drill: Drill, cluster: str, result: ReadinessCheckResult) -> Iterator[tuple[str, str]]:
     """Yield the label and value of each field at the top of the report."""
     yield "Cluster", cluster
     yield "Service", drill.service
     yield "Begun", format_time(drill.at)
     yield "By", drill.user
-    yield "Kind", "the fence device cut the power of the active node" if drill.is_hard else "planned move"
-    yield "Configuration", f"version {drill.version}"
+    yield "Kind", "the fence device cut the power of the active node" if drill.cuts_power else "planned move"
+    yield "Configuration", f"version {drill.cib_version}"
     yield "Result", "the service was taken over and went back" if drill.is_done else drill.outcome
-    yield "Client", drill.client or "no client could ask the service, so no outage was measured"
+    yield "Client", drill.probe_target or "no client could ask the service, so no outage was measured"
     yield "Check before", format_summary(result)
 
 
-def format_deviations(drill: Drill, result: CheckResult) -> Iterator[str]:
+def format_deviations(drill: Drill, result: ReadinessCheckResult) -> Iterator[str]:
     """Yield a line for each result that was not as expected."""
     for step in drill.steps:
         if step.predicted_ms >= 0 and step.measured_ms > 2 * max(step.predicted_ms, 500):
             yield f"The {format_row(step)[0]} took {format_seconds(step.measured_ms)}; {format_seconds(step.predicted_ms)} was predicted"
-    for lack in result.problems:
-        yield f"{lack.node}: {in_words(lack.said)}"
+    for problem in result.problems:
+        yield f"{problem.node}: {in_words(problem.said)}"
 
 
-def format_text_report(drill: Drill, cluster: str, result: CheckResult) -> str:
+def format_text_report(drill: Drill, cluster: str, result: ReadinessCheckResult) -> str:
     table: Sequence[tuple[str, ...]] = (_COLUMN_TITLES, *map(format_row, drill.steps))
     widths = [max(len(line[column]) for line in table) for column in range(len(_COLUMN_TITLES))]
     lines = [
@@ -163,7 +163,7 @@ def format_text_report(drill: Drill, cluster: str, result: CheckResult) -> str:
     return "\n".join(lines) + "\n"
 
 
-def format_html_report(drill: Drill, cluster: str, result: CheckResult) -> str:
+def format_html_report(drill: Drill, cluster: str, result: ReadinessCheckResult) -> str:
     def format_cells(tag: str, values: Sequence[str]) -> str:
         return "<tr>" + "".join(f"<{tag}>{html.escape(value)}</{tag}>" for value in values) + "</tr>"
 

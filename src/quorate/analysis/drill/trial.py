@@ -55,13 +55,13 @@ class ProbingClient:
         self._addresses = [] if program else list(addresses)
         self._targets: list[tuple[str, int]] = []
         self._ports = ports
-        self._needs_port = True  # if False, a refused connection counts as an answer
+        self._requires_open_port = True  # if False, a refused connection counts as an answer
         self._lock = threading.Lock()
         self._stop_event = threading.Event()
         self._answered_at = 0.0  # when the last answer arrived
-        self._is_served = False
+        self._last_probe_succeeded = False
         self._probe_started_at: float | None = None  # when the probe in flight started
-        self._usual_seconds = 0.0
+        self._usual_probe_seconds = 0.0
         self._longest_outage_s = 0.0
         self._thread = threading.Thread(target=self._probe_loop, daemon=True, name="client")
 
@@ -70,7 +70,7 @@ class ProbingClient:
         """Return a description of what is probed."""
         if self._program:
             return shlex.join(self._program)
-        return " ".join(f"{address}:{port}" if self._needs_port else address for address, port in self._targets)
+        return " ".join(f"{address}:{port}" if self._requires_open_port else address for address, port in self._targets)
 
     def start(self) -> bool:
         """Start probing. Return False if there is nothing to probe, or if the service does not answer even now."""
@@ -78,13 +78,13 @@ class ProbingClient:
             (address, port) for address in self._addresses for port in self._ports if self._can_connect(address, port)
         ]
         if not self._targets:
-            self._needs_port = False
+            self._requires_open_port = False
             self._targets = [(address, _CLOSED_PORT) for address in self._addresses]
         started_at = _now()
         if not (self._program or self._targets) or not self._probe():
             return False
-        self._answered_at, self._is_served = _now(), True
-        self._usual_seconds = self._answered_at - started_at
+        self._answered_at, self._last_probe_succeeded = _now(), True
+        self._usual_probe_seconds = self._answered_at - started_at
         self._thread.start()
         return True
 
@@ -99,14 +99,14 @@ class ProbingClient:
             longest_s = max(self._longest_outage_s, self._outage_seconds(_now()))
         return 0 if longest_s <= 2 * PROBE_INTERVAL_SECONDS else int(longest_s * 1000)
 
-    def is_served(self, since: float = 0.0) -> bool:
+    def is_service_answering(self, since: float = 0.0) -> bool:
         """Return whether the service answers. Answers that arrived before `since` do not count."""
         with self._lock:
             is_late = (
                 self._probe_started_at is not None
-                and _now() - self._probe_started_at > self._usual_seconds + CONNECT_TIMEOUT_SECONDS
+                and _now() - self._probe_started_at > self._usual_probe_seconds + CONNECT_TIMEOUT_SECONDS
             )
-            return self._is_served and self._answered_at >= since and not is_late
+            return self._last_probe_succeeded and self._answered_at >= since and not is_late
 
     def close(self) -> None:
         self._stop_event.set()
@@ -117,18 +117,18 @@ class ProbingClient:
         while not self._stop_event.wait(PROBE_INTERVAL_SECONDS):
             with self._lock:
                 self._probe_started_at = _now()
-            is_served = self._probe()
+            succeeded = self._probe()
             with self._lock:
                 now = _now()
-                if is_served:
+                if succeeded:
                     self._longest_outage_s = max(self._longest_outage_s, self._outage_seconds(now))
                     self._answered_at = now
-                self._is_served, self._probe_started_at = is_served, None
+                self._last_probe_succeeded, self._probe_started_at = succeeded, None
 
     def _outage_seconds(self, now: float) -> float:
         """Return the seconds since the last answer, minus the normal duration of a probe."""
         probe_started_at = now if self._probe_started_at is None else self._probe_started_at
-        return max(probe_started_at - self._answered_at, now - self._answered_at - self._usual_seconds)
+        return max(probe_started_at - self._answered_at, now - self._answered_at - self._usual_probe_seconds)
 
     def _probe(self) -> bool:
         if self._program:
@@ -153,7 +153,7 @@ class ProbingClient:
             with socket.create_connection((address, port), timeout=CONNECT_TIMEOUT_SECONDS):
                 return True
         except ConnectionRefusedError:
-            return not self._needs_port
+            return not self._requires_open_port
         except OSError:
             return False
 
@@ -163,10 +163,10 @@ SETTLE_SECONDS = 2.0  # how long to wait, once the client gets answers, before m
 UNRESPONSIVE_MAX_SECONDS = 30.0  # how long the service may run without answering the client
 HOME_PREFERENCE_SECONDS = 86_400  # how long the service prefers its home afterwards, because a machine may boot late
 STOPPED_BY_USER = "stopped by hand"
-DOWN = -2  # the predicted outage of a service that stays down
+OUTAGE_STAYS_DOWN = -2  # the predicted outage of a service that stays down
 
 
-class StoppedError(Exception):
+class DrillStoppedError(Exception):
     """The drill was stopped by the user or by the time limit. `args` holds the reason."""
 
 
@@ -177,12 +177,12 @@ class DrillPlan(msgspec.Struct, frozen=True, kw_only=True):
     home: str
     target: str
     is_hard: bool  # cut the power of `home` instead of moving the service
-    limit_s: int  # after this time, the service returns home automatically
+    time_limit_s: int  # after this time, the service returns home automatically
     failover_ms: int = -1  # the predicted outage of the failover; -1: unknown
     failback_ms: int = -1  # the predicted outage of the return; -1: unknown
 
 
-class Trial:
+class DrillRunner:
     """Runs one drill: moves a service to another node and back. `report` is called with a line for the user at each
     step.
     """
@@ -246,7 +246,7 @@ class Trial:
                 steps.append(step)
         except KeyboardInterrupt:
             return STOPPED_BY_USER
-        except (StoppedError, CommandFailed) as error:
+        except (DrillStoppedError, CommandFailed) as error:
             return str(error)
         return "done"
 
@@ -256,7 +256,9 @@ class Trial:
         if self._marker_attribute:
             self._backend.set_attribute(self._marker_attribute, plan.service.id, node=plan.home)
         try:
-            self._backend.change("create", section="constraints", xml=self._constraint(plan.target, now + plan.limit_s))
+            self._backend.change(
+                "create", section="constraints", xml=self._constraint(plan.target, now + plan.time_limit_s)
+            )
         except CommandFailed:
             self._remove_marker()
             raise
@@ -280,23 +282,23 @@ class Trial:
             plan.home,
             target,
             return_at=return_at,
-            end=return_at + HOME_PREFERENCE_SECONDS,
+            end_at=return_at + HOME_PREFERENCE_SECONDS,
             promoted=plan.service.is_promotable,
             marker_attribute=self._marker_attribute,
         )
 
     def _fail_over(self) -> DrillStep:
         plan, started_at = self._plan, _now()
-        before = self._backend.cib()
+        earlier_cib = self._backend.cib()
         if plan.is_hard:
             self._report(f"The fence device cuts the power of {plan.home}")
-            fencing.fence(self._backend, plan.home, "reboot", timeout_ms=plan.limit_s * 1000)
+            fencing.fence_node(self._backend, plan.home, "reboot", timeout_ms=plan.time_limit_s * 1000)
         else:
             self._report(f"{plan.service.id} moves from {plan.home} to {plan.target}")
         node = self._wait_for_node(
             lambda node: node is not None and node != plan.home,
             f"no other node has taken over {plan.service.id}",
-            before,
+            earlier_cib,
         )
         self._failover_node = node
         return self._measure_step("take-over", plan.home, node, plan.failover_ms, started_at)
@@ -306,7 +308,7 @@ class Trial:
         does not answer.
         """
         if self._client is not None:
-            if not self._client.is_served():
+            if not self._client.is_service_answering():
                 return f"{self._plan.service.id} runs on {self._failover_node}, and a client gets no answer there"
             time.sleep(SETTLE_SECONDS)
             self._client.reset_longest_outage()
@@ -332,7 +334,10 @@ class Trial:
         took_ms = int((_now() - started_at) * 1000)
         if self._client is not None:
             arrived_at = _now()  # a probe may still be in flight; its answer ends the outage
-            while not self._client.is_served(since=arrived_at) and _now() < arrived_at + UNRESPONSIVE_MAX_SECONDS:
+            while (
+                not self._client.is_service_answering(since=arrived_at)
+                and _now() < arrived_at + UNRESPONSIVE_MAX_SECONDS
+            ):
                 time.sleep(POLL_SECONDS / 5)
         measured_ms = self._client.longest_outage_ms() if self._client is not None else -1
         return DrillStep(
@@ -349,33 +354,33 @@ class Trial:
         return current_node(cib, int(time.time()), self._plan.service)
 
     def _wait_for_node(
-        self, is_expected: Callable[[str | None], bool], timeout_message: str, before: Cib | None = None
+        self, is_expected: Callable[[str | None], bool], timeout_message: str, earlier_cib: Cib | None = None
     ) -> str:
         """Wait until the service runs on a node that satisfies `is_expected`, and return that node.
 
-        Raises `StoppedError` after the time limit, or if the service is home again without having run anywhere else
+        Raises `DrillStoppedError` after the time limit, or if the service is home again without having run anywhere else
         since `earlier_cib`.
         """
         plan = self._plan
-        deadline, has_left = _now() + plan.limit_s, False
+        deadline, has_left = _now() + plan.time_limit_s, False
         while True:
             cib = self._backend.cib()
             node = current_node(cib, int(time.time()), plan.service)
             if node is not None and is_expected(node):
                 return node
             if (
-                before is not None
+                earlier_cib is not None
                 and node == plan.home
-                and (intermediate := intermediate_node(before, cib, plan.service, plan.home))
+                and (intermediate := intermediate_node(earlier_cib, cib, plan.service, plan.home))
             ):
                 return intermediate
             if has_left and node == plan.home:
-                raise StoppedError(
+                raise DrillStoppedError(
                     f"{timeout_message}, and the cluster has started it again on {node}; `quorate explain --incident` says why"
                 )
             has_left = has_left or node is None
             if _now() > deadline:
-                raise StoppedError(f"{timeout_message} within {plan.limit_s} s")
+                raise DrillStoppedError(f"{timeout_message} within {plan.time_limit_s} s")
             time.sleep(POLL_SECONDS)
 
 

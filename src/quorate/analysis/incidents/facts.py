@@ -23,9 +23,9 @@ from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.recording import moments
 from quorate.core.recording.reading import CheckpointError
-from quorate.core.recording.restoring import restore
-from quorate.core.replication.outbox import Envelopes
-from quorate.core.replication.refuted import RAN_ON, stops_node_immediately
+from quorate.core.recording.restoring import restore_manager
+from quorate.core.replication.outbox import MessageCodec
+from quorate.core.replication.refuted import STILL_RUNNING_REASON, stops_node_immediately
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import apply_stored_change
 from quorate.core.scheduler import unpack
@@ -39,7 +39,7 @@ from quorate.model.state import link_faults
 from quorate.tools.history.incidents.entries import STATE_CHANGING_OPERATIONS as STATE_CHANGING_OPERATIONS
 from quorate.tools.history.incidents.entries import Fact as Fact
 from quorate.tools.history.incidents.entries import FactKind as FactKind
-from quorate.tools.history.incidents.entries import facts_of, primitive_name, summarize_configuration
+from quorate.tools.history.incidents.entries import facts_of_entry, primitive_name, summarize_configuration
 
 STATE_BYTES_MAX = 64 * 1024 * 1024  # a recording may come from an untrusted source
 LINK_FAILURE_WINDOW_NS = 5 * SECOND  # a link failure at most this long before a node is lost gives the time of the loss
@@ -61,7 +61,7 @@ class FactReader:
         self._local_node = ""
         self._last_event_at = 0
         self._cib: Cib | None = None
-        self._envelopes = Envelopes()  # unpacks the log entries from the messages that the engine delivers
+        self._envelopes = MessageCodec()  # unpacks the log entries from the messages that the engine delivers
         self._mtu_history = MtuHistory()
         # (node, boot id) that a device has confirmed as fenced -> the id of the fencing
         self._confirmed_fencings: dict[tuple[str, str], str] = {}
@@ -73,40 +73,42 @@ class FactReader:
         """Return the facts of all segments, corrected in hindsight.
 
         If a fence device confirmed a fencing although the node kept running, the fact of that fencing gets the reason
-        `RAN_ON`.
+        `STILL_RUNNING_REASON`.
         """
         facts = [fact for segment in segments for fact in self.read_segment(segment)]
         return [
-            replace(fact, why=RAN_ON) if fact.kind is FactKind.FENCED and fact.key in self._refuted_fencings else fact
+            replace(fact, reason_text=STILL_RUNNING_REASON)
+            if fact.kind is FactKind.FENCED and fact.key in self._refuted_fencings
+            else fact
             for fact in facts
         ]
 
     def read_segment(self, segment: RecordingSegment) -> Iterator[Fact]:
-        self._local_node = segment.opening.node
+        self._local_node = segment.header.node
         try:
-            manager = restore(segment.opening.checkpoint)
+            manager = restore_manager(segment.header.checkpoint)
         # the checkpoint is from another release; the node names are then learned from the nodes' `Hello` messages
         except CheckpointError:
             manager = None
         if manager is not None:
-            yield from self._on_checkpoint(manager, segment.opening.wall_ns)
-        for at, moment in timed_events(segment):
-            if moment.kind in (moments.kind_of(ev.FromEngine), moments.kind_of(ev.Started)):
+            yield from self._on_checkpoint(manager, segment.header.wall_ns)
+        for at, recorded_input in timed_events(segment):
+            if recorded_input.kind in (moments.recorded_kind(ev.FromEngine), moments.recorded_kind(ev.ManagerStarted)):
                 try:
-                    event = moments.event_of(moment)
-                except moments.MomentError:
+                    event = moments.unpack_event(recorded_input)
+                except moments.RecordedEventError:
                     return
                 if isinstance(event, ev.FromEngine):
                     yield from self._on_engine_event(at, event.event)
-                elif isinstance(event, ev.Started):
+                elif isinstance(event, ev.ManagerStarted):
                     yield from self._on_manager_started(at, event.boot_id)
             # A wall-clock event only gives the time of the event after it, which may be the manager's start after a
             # boot. So it does not count as the last event before that boot.
-            if moment.kind != moments.kind_of(ev.WallClock):
+            if recorded_input.kind != moments.recorded_kind(ev.WallClock):
                 self._last_event_at = at
 
     def _on_checkpoint(self, manager: Manager, at: int) -> Iterator[Fact]:
-        self._node_names |= {number: name for name, number, _ in manager.configuration.nodes}
+        self._node_names |= {node_id: name for name, node_id, _ in manager.configuration.nodes}
         self._token_ns = manager.configuration.token_ms * MILLISECOND
         view = manager.situation.view
         self._members = view.members if view is not None else self._members
@@ -119,11 +121,11 @@ class FactReader:
     def _configuration_fact(self, cib: Cib, at: int, *, with_placements: bool) -> Fact:
         configuration = summarize_configuration(unpack(cib.root, at // SECOND), with_placements=with_placements)
         if self._cib is None and configuration.placements is not None:
-            self.starts_healthy = self.starts_healthy and configuration.wanted <= {
+            self.starts_healthy = self.starts_healthy and configuration.enabled_primitives <= {
                 primitive_name(placement.resource) for placement in configuration.placements
             }
         self._cib = cib
-        return Fact(at=at, kind=FactKind.CONFIGURED, configured=configuration)
+        return Fact(at=at, kind=FactKind.CONFIGURATION, configuration=configuration)
 
     def _on_manager_started(self, at: int, boot_id: str) -> Iterator[Fact]:
         """Handle a start of this node's manager. After a reboot, nothing is known about what happened in between."""
@@ -132,13 +134,13 @@ class FactReader:
             self._cib = None
             self._members = ()
             if self._local_node not in self._nodes_shutting_down:
-                others = ", ".join(name for name in sorted(self._node_names.values()) if name != self._local_node)
+                other_nodes = ", ".join(name for name in sorted(self._node_names.values()) if name != self._local_node)
                 yield Fact(
                     at=at,
-                    kind=FactKind.UNRECORDED,
+                    kind=FactKind.RECORDING_GAP,
                     node=self._local_node,
                     duration_ns=at - self._last_event_at,
-                    by=others,
+                    actor=other_nodes,
                     last_healthy_at=self._last_event_at,
                 )
         self._nodes_shutting_down.discard(self._local_node)
@@ -150,18 +152,18 @@ class FactReader:
     def _on_engine_event(self, at: int, event: group.EngineEvent) -> Iterator[Fact]:
         match event:
             case group.LinkChanged(up=False):
-                self._link_failures[event.peer] = at, event.cause in group.ENGINE_EXIT_CAUSES
+                self._link_failures[event.peer] = at, event.cause in group.PEER_ENGINE_EXIT_CAUSES
                 yield Fact(
                     at=at,
                     kind=FactKind.LINK_SILENT,
                     node=self._node_name(event.peer),
-                    why=f"{event.link}: {event.cause}",
+                    reason_text=f"{event.link}: {event.cause}",
                 )
             case group.Diagnosis() if event.peer is not None:
                 self._mtu_history.on_diagnosis(at, event, self._node_name(event.peer))
             case group.ViewChanged():
                 yield from self._on_view_changed(at, event.view)
-            case group.Delivered():
+            case group.MessageDelivered():
                 message = self._envelopes.receive(event, event.view).message
                 if message is not None:
                     yield from self._on_message(at, message)
@@ -181,11 +183,11 @@ class FactReader:
                 path_faults = self._mtu_history.on_node_lost(at, name, self._local_node)
                 yield Fact(
                     at=at,
-                    kind=FactKind.LOST,
+                    kind=FactKind.NODE_LOST,
                     node=name,
                     last_healthy_at=last_healthy_at,
                     is_alive=is_alive,
-                    why=path_faults,
+                    reason_text=path_faults,
                 )
         for node_id in view.members:
             if self._members and node_id not in self._members:
@@ -214,7 +216,7 @@ class FactReader:
                     self._confirmed_fencings[message.target, message.boot_id] = message.id
             if isinstance(message, entries.Change) and not message.is_of_status:
                 yield from self._on_change(at, message)
-            yield from facts_of(at, message, {str(number): name for number, name in self._node_names.items()})
+            yield from facts_of_entry(at, message, {str(node_id): name for node_id, name in self._node_names.items()})
 
     def _on_hello(self, at: int, message: entries.Hello) -> Iterator[Fact]:
         """Handle the message with which a node's manager introduces itself.
@@ -225,15 +227,15 @@ class FactReader:
         self._node_names[message.node_id] = message.node
         previous_boot = self._boot_ids.get(message.node)
         self._boot_ids[message.node] = message.boot_id
-        if (fencing := self._confirmed_fencings.pop((message.node, message.boot_id), None)) is not None:
-            self._refuted_fencings.add(fencing)
+        if (fencing_id := self._confirmed_fencings.pop((message.node, message.boot_id), None)) is not None:
+            self._refuted_fencings.add(fencing_id)
         if self._rejoined_at.pop(message.node, None) is not None:
             lost_at = self._lost_at.pop(message.node, 0)
             yield Fact(
                 at=at,
-                kind=FactKind.REJOINED,
+                kind=FactKind.NODE_REJOINED,
                 node=message.node,
-                is_booted=previous_boot not in (None, message.boot_id),
+                has_rebooted=previous_boot not in (None, message.boot_id),
                 last_healthy_at=lost_at,
             )
 

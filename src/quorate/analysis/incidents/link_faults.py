@@ -24,12 +24,12 @@ class MtuHistory:
         self._diagnosed_faults: dict[tuple[str, str, str], tuple[int, KnownLinkFault]] = {}  # by code, link and peer
 
     def on_attribute(self, node: str, value: str | None) -> None:
-        self._published_faults[node] = link_faults.decode(value)
+        self._published_faults[node] = link_faults.decode_faults(value)
 
     def on_diagnosis(self, at: int, diagnosis: group.Diagnosis, peer: str) -> None:
         link = diagnosis.link or ""
         # a measured MTU limit on the path, or large heartbeats that do not arrive
-        if diagnosis.code in (link_faults.SMALL_MTU, link_faults.LARGE_LOST):
+        if diagnosis.code in (link_faults.SMALL_MTU, link_faults.LARGE_PACKETS_LOST):
             self._diagnosed_faults[diagnosis.code, link, peer] = (
                 at,
                 link_faults.fault_from_diagnosis(diagnosis.code, link, peer, diagnosis.fields),

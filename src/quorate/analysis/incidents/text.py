@@ -19,8 +19,8 @@ from itertools import takewhile
 from msgspec.structs import replace
 
 from quorate.analysis.replay.terminal import format_date_time, format_time_of_day
-from quorate.core.fencing.watchdog_fencing import WATCHDOG
-from quorate.core.replication.refuted import RAN_ON
+from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
+from quorate.core.replication.refuted import STILL_RUNNING_REASON
 from quorate.model.entries import ServiceEvent
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.tools.history.incidents.availability import Interruption
@@ -56,29 +56,31 @@ def format_incident(incident: Incident, recording_node: str) -> Iterator[str]:
     yield f"Incident of {format_date_time(started_at)}, {_format_state(incident)}, as {recording_node} has recorded it"
     yield ""
     timeline = incident.timeline
-    if started_at < timeline[0].at and incident.cause is IncidentCause.NODE:
+    if started_at < timeline[0].at and incident.cause is IncidentCause.NODE_LOST:
         yield _format_line(started_at, started_at, f"{incident.cause_fact.node} was heard for the last time")
     fence_targets: set[str] = set()  # nodes that are to be fenced; used only for membership tests
-    previous_step = ""
+    previous_step_text = ""
     for fact, count in _without_repeats(timeline):
-        if fact.kind is FactKind.FENCING:
+        if fact.kind is FactKind.FENCING_REQUESTED:
             fence_targets.add(fact.node)
-        step = _format_step(
+        step_text = _format_step(
             _without_unused_delay(fact, incident),
             is_fence_target=fact.node in fence_targets,
             is_cause=fact is incident.cause_fact,
         )
-        step += "" if fact.node in fence_targets else _format_pending_actions(fact, timeline)
-        if step and step != previous_step:  # one command may change several things
-            yield _format_line(fact.at, started_at, f"{step} ({count} times until now)" if count else step)
+        step_text += "" if fact.node in fence_targets else _format_pending_actions(fact, timeline)
+        if step_text and step_text != previous_step_text:  # one command may change several things
+            yield _format_line(fact.at, started_at, f"{step_text} ({count} times until now)" if count else step_text)
             yield from (f"{'':27}output: {line}" for line in _agent_output(fact))
-            previous_step = step
+            previous_step_text = step_text
     if incident.interruptions:
         yield ""
         yield "Unavailable: " + "; ".join(_format_outages(incident.interruptions))
-        reported = {(primitive_name(fact.resource), fact.at) for fact in timeline if fact.kind is FactKind.REPORTED}
+        reported_events = {
+            (primitive_name(fact.resource), fact.at) for fact in timeline if fact.kind is FactKind.SERVICE_EVENT
+        }
         starts_at_event = [
-            (outage.resource, outage.since) in reported
+            (outage.resource, outage.since) in reported_events
             for outage in incident.interruptions
             if _has_uncertain_start(outage)
         ]
@@ -98,13 +100,13 @@ def _format_seconds(ns: int) -> str:
     return f"{ns / SECOND:.1f} s"
 
 
-def _format_subject(names: Sequence[str]) -> str:
+def _format_names_with_verb(names: Sequence[str]) -> str:
     """Return the names followed by "is" or "are"."""
     return f"{', '.join(names)} {'is' if len(names) == 1 else 'are'}"
 
 
 def _format_state(incident: Incident) -> str:
-    if incident.cause is IncidentCause.UNRECORDED:
+    if incident.cause is IncidentCause.RECORDING_GAP:
         return f"while {incident.cause_fact.node} was off"
     if incident.ended_at is not None:
         return f"over after {_format_seconds(incident.ended_at - incident.started_at)}"
@@ -117,9 +119,9 @@ def _ongoing_reasons(incident: Incident) -> Iterator[str]:
     open_outages = incident.open_interruptions
     if open_outages:
         names = list(dict.fromkeys(_service_label(outage) for outage in open_outages))
-        yield f"{_format_subject(names)} down since {format_time_of_day(min(outage.noticed for outage in open_outages))}"
+        yield f"{_format_names_with_verb(names)} down since {format_time_of_day(min(outage.noticed for outage in open_outages))}"
     if incident.unfenced_nodes:
-        yield f"{_format_subject(incident.unfenced_nodes)} lost and not fenced"
+        yield f"{_format_names_with_verb(incident.unfenced_nodes)} lost and not fenced"
     if incident.has_work_in_flight and not open_outages:
         yield "the cluster is still running actions"
     if not (open_outages or incident.unfenced_nodes or incident.has_work_in_flight):
@@ -148,15 +150,23 @@ def _without_unused_delay(fact: Fact, incident: Incident) -> Fact:
 
     In that case the delay did not hold anything up, so the timeline should not mention it.
     """
-    if fact.kind is not FactKind.FENCING:
+    if fact.kind is not FactKind.FENCING_REQUESTED:
         return fact
-    fenced_times = (other.at for other in incident.facts if other.kind is FactKind.FENCED and other.node == fact.node)
-    return replace(fact, delay=0) if any(fact.at <= at < fact.at + fact.delay for at in fenced_times) else fact
+    fenced_times = (
+        other_fact.at
+        for other_fact in incident.facts
+        if other_fact.kind is FactKind.FENCED and other_fact.node == fact.node
+    )
+    return (
+        replace(fact, fencing_delay_ns=0)
+        if any(fact.at <= at < fact.at + fact.fencing_delay_ns for at in fenced_times)
+        else fact
+    )
 
 
 def _attempt_key(fact: Fact) -> tuple[FactKind, str, str, str]:
     """Return the key under which facts count as repeats of the same attempt."""
-    return fact.kind, fact.node, fact.resource, fact.operation or fact.why
+    return fact.kind, fact.node, fact.resource, fact.operation or fact.reason_text
 
 
 def _format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
@@ -166,65 +176,65 @@ def _format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
     """
     match fact.kind:
         case FactKind.LINK_SILENT:
-            return "" if is_fence_target else f"{fact.node} is not heard on {fact.why}"
-        case FactKind.LOST if fact.is_alive:
+            return "" if is_fence_target else f"{fact.node} is not heard on {fact.reason_text}"
+        case FactKind.NODE_LOST if fact.is_alive:
             return f"quorate has exited on {fact.node}, but the machine is still running"
-        case FactKind.LOST:
+        case FactKind.NODE_LOST:
             return (
                 f"{fact.node} is silent"
                 if is_fence_target
-                else f"{fact.node} IS LOST" + (f". {fact.why}" if fact.why else "")
+                else f"{fact.node} IS LOST" + (f". {fact.reason_text}" if fact.reason_text else "")
             )
-        case FactKind.REJOINED:
-            return f"{fact.node} is a member again" + (", after a boot" if fact.is_booted else "")
-        case FactKind.FAILED:
-            return f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {_format_seconds(fact.duration_ns)}: {fact.why}"
-        case FactKind.REPORTED if fact.event is not None:
+        case FactKind.NODE_REJOINED:
+            return f"{fact.node} is a member again" + (", after a boot" if fact.has_rebooted else "")
+        case FactKind.ACTION_FAILED:
+            return f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {_format_seconds(fact.duration_ns)}: {fact.reason_text}"
+        case FactKind.SERVICE_EVENT if fact.event is not None:
             return _format_event(fact, fact.event) + (
                 "" if fact.event.is_confirmed else "; no monitor ran at once to confirm a failure"
             )
-        case FactKind.DONE:
+        case FactKind.ACTION_COMPLETED:
             return (
                 ""
                 if fact.is_device
                 else f"{fact.resource} {_PAST_TENSE[fact.operation]} on {fact.node} (it took {_format_seconds(fact.duration_ns)})"
             )
         case FactKind.MULTIPLE_ACTIVE:
-            return f"{fact.resource} WAS FOUND RUNNING on {fact.why} at once"
-        case FactKind.FENCING:
+            return f"{fact.resource} WAS FOUND RUNNING on {fact.reason_text} at once"
+        case FactKind.FENCING_REQUESTED:
             delay_text = (
-                f". {fact.by} waits up to {_format_seconds(fact.delay)} first, unless it finds {fact.node} off: "
+                f". {fact.actor} waits up to {_format_seconds(fact.fencing_delay_ns)} first, unless it finds {fact.node} off: "
                 "they must not fence each other"
             )
-            delay_suffix = delay_text if fact.delay > 0 else ""
-            return f"{fact.node} is to be fenced ({fact.operation}) by {fact.by}, because {fact.why}{delay_suffix}"
+            delay_suffix = delay_text if fact.fencing_delay_ns > 0 else ""
+            return f"{fact.node} is to be fenced ({fact.operation}) by {fact.actor}, because {fact.reason_text}{delay_suffix}"
         # the device confirmed the fencing, but the node kept running
-        case FactKind.FENCED if fact.why == RAN_ON:
-            return f"the device {fact.by} REPORTED THAT {fact.node} IS OFF, BUT {fact.node} KEPT RUNNING"
-        case FactKind.FENCED if fact.by == WATCHDOG:
+        case FactKind.FENCED if fact.reason_text == STILL_RUNNING_REASON:
+            return f"the device {fact.actor} REPORTED THAT {fact.node} IS OFF, BUT {fact.node} KEPT RUNNING"
+        case FactKind.FENCED if fact.actor == WATCHDOG_DEVICE:
             return f"{fact.node} HAS SELF-FENCED: the time in which its watchdog resets it is over"
-        case FactKind.FENCED | FactKind.WAIT_EXPIRED if fact.is_promise_expired:
+        case FactKind.FENCED | FactKind.WAIT_EXPIRED if fact.is_self_fencing_wait_over:
             return f"THE PROMISE OF {fact.node} HAS EXPIRED: it has stopped its services or self-fenced"
         case FactKind.FENCED:
-            return f"{fact.node} IS FENCED ({fact.operation}{f', by the device {fact.by}' if fact.by else ''})"
-        case FactKind.NOT_FENCED:
-            return f"fencing of {fact.node}{f' with {fact.by}' if fact.by else ''} FAILED: {fact.why or 'no reason was given'}"
-        case FactKind.CONFIRMED:
+            return f"{fact.node} IS FENCED ({fact.operation}{f', by the device {fact.actor}' if fact.actor else ''})"
+        case FactKind.FENCING_FAILED:
+            return f"fencing of {fact.node}{f' with {fact.actor}' if fact.actor else ''} FAILED: {fact.reason_text or 'no reason was given'}"
+        case FactKind.CONFIRMED_OFF:
             return f"a person has confirmed that {fact.node} is off"
         case FactKind.FAILOVER_DECISION:
             return _format_operator_decision(fact)
-        case FactKind.WAIT_EXPIRED if fact.why == "stonith-disabled":
+        case FactKind.WAIT_EXPIRED if fact.reason_text == "stonith-disabled":
             return f"{fact.node} is assumed to be off without proof, because fencing is disabled"
         case FactKind.WAIT_EXPIRED:
-            return f"{fact.node} counts as lost: {fact.why}"
+            return f"{fact.node} counts as lost: {fact.reason_text}"
         case FactKind.SHUTDOWN_REQUESTED:
             return f"{fact.node} is to be stopped{_format_stop_cause(fact)}"
         case FactKind.COMMAND:
-            return f"{fact.by} typed: {_shorten(fact.why)}"
+            return f"{fact.actor} typed: {_shorten(fact.reason_text)}"
         case FactKind.ATTRIBUTE if is_cause or is_operator_request(fact):
-            return _format_attribute(fact) + (f", by {fact.by}" if fact.by else "")
-        case FactKind.UNRECORDED:
-            hint = f". To see what happened, run this command on {fact.by}" if fact.by else ""
+            return _format_attribute(fact) + (f", by {fact.actor}" if fact.actor else "")
+        case FactKind.RECORDING_GAP:
+            hint = f". To see what happened, run this command on {fact.actor}" if fact.actor else ""
             return f"{fact.node} has booted. It has no record of the last {_format_seconds(fact.duration_ns)}{hint}"
         case _:
             return ""
@@ -239,24 +249,24 @@ def _format_stop_cause(fact: Fact) -> str:
     """Describe what made a node leave. Log entries from earlier releases do not record it."""
     if fact.signal is not None:
         return f" by a signal, {fact.signal.format()}"
-    return f" by a person ({fact.by})" if fact.by else ""
+    return f" by a person ({fact.actor})" if fact.actor else ""
 
 
 def _format_pending_actions(fact: Fact, timeline: Sequence[Fact]) -> str:
     """Name the actions that were in flight on a node when it got a signal or was lost. One of those actions may be the
     cause.
     """
-    if fact.signal is None and fact.kind is not FactKind.LOST:
+    if fact.signal is None and fact.kind is not FactKind.NODE_LOST:
         return ""
     pending_actions: dict[tuple[str, str], None] = {}
     for earlier_fact in takewhile(lambda other: other is not fact, timeline):
         if earlier_fact.node != fact.node or earlier_fact.is_device:
             continue
-        if earlier_fact.kind is FactKind.BEGUN:
+        if earlier_fact.kind is FactKind.ACTION_STARTED:
             pending_actions[earlier_fact.operation, earlier_fact.resource] = None
-        elif earlier_fact.kind in (FactKind.DONE, FactKind.FAILED):
+        elif earlier_fact.kind in (FactKind.ACTION_COMPLETED, FactKind.ACTION_FAILED):
             pending_actions.pop((earlier_fact.operation, earlier_fact.resource), None)
-        elif earlier_fact.kind in (FactKind.FENCED, FactKind.REJOINED):
+        elif earlier_fact.kind in (FactKind.FENCED, FactKind.NODE_REJOINED):
             pending_actions.clear()
     actions = [f"the {operation} of {resource}" for operation, resource in pending_actions]
     if len(actions) > REPEATS_MAX + 1:
@@ -265,12 +275,12 @@ def _format_pending_actions(fact: Fact, timeline: Sequence[Fact]) -> str:
 
 
 def _format_operator_decision(fact: Fact) -> str:
-    decision = "allowed the failover from" if fact.why == "now" else "refused the failover from"
-    return f"{fact.by or 'a person'} {decision} {fact.node}"
+    decision = "allowed the failover from" if fact.reason_text == "now" else "refused the failover from"
+    return f"{fact.actor or 'a person'} {decision} {fact.node}"
 
 
 def _format_attribute(fact: Fact) -> str:
-    return f"attribute {fact.why}" + (f" on {fact.node}" if fact.node else "")
+    return f"attribute {fact.reason_text}" + (f" on {fact.node}" if fact.node else "")
 
 
 def _shorten(command: str) -> str:
@@ -281,7 +291,7 @@ def _agent_output(fact: Fact) -> list[str]:
     """Return the last lines of a failed action's output, which are the most informative."""
     return (
         [line.strip() for line in fact.agent_output.splitlines() if line.strip()][-AGENT_OUTPUT_LINES_MAX:]
-        if fact.kind is FactKind.FAILED
+        if fact.kind is FactKind.ACTION_FAILED
         else []
     )
 
@@ -325,7 +335,7 @@ def _summary_clauses(incident: Incident) -> Iterator[str]:
     fence_targets: set[str] = set()  # the loss of these nodes is a result of their fencing
     timeline = incident.timeline
     for fact in timeline:
-        if fact.kind is FactKind.FENCING:
+        if fact.kind is FactKind.FENCING_REQUESTED:
             fence_targets.add(fact.node)
         if clause := _summary_clause(
             fact, is_fence_target=fact.node in fence_targets, is_cause=fact is incident.cause_fact
@@ -339,42 +349,42 @@ def _summary_clauses(incident: Incident) -> Iterator[str]:
         if node:
             yield f"{', '.join(resources)} {'runs' if len(resources) == 1 else 'run'} on {node}"
         else:
-            yield f"{_format_subject(resources)} down"
+            yield f"{_format_names_with_verb(resources)} down"
 
 
 def _summary_clause(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
     match fact.kind:
         case FactKind.COMMAND:
-            return f"{fact.by} typed `{_shorten(fact.why)}`"
+            return f"{fact.actor} typed `{_shorten(fact.reason_text)}`"
         case FactKind.SHUTDOWN_REQUESTED:
             return f"{fact.node} was stopped{_format_stop_cause(fact) if fact.signal else ''}"
         case FactKind.ATTRIBUTE if is_cause or is_operator_request(fact):
             return _format_attribute(fact)
-        case FactKind.REJOINED if not is_fence_target:
+        case FactKind.NODE_REJOINED if not is_fence_target:
             return f"{fact.node} came back"
-        case FactKind.REPORTED if fact.event is not None and fact.event.is_confirmed:
+        case FactKind.SERVICE_EVENT if fact.event is not None and fact.event.is_confirmed:
             return _format_event(fact, fact.event)
-        case FactKind.FAILED:
+        case FactKind.ACTION_FAILED:
             return f"{fact.operation} of {fact.resource} failed on {fact.node}"
         case FactKind.MULTIPLE_ACTIVE:
-            return f"{fact.resource} was found running on {fact.why} at once"
-        case FactKind.LOST if not is_fence_target:
+            return f"{fact.resource} was found running on {fact.reason_text} at once"
+        case FactKind.NODE_LOST if not is_fence_target:
             return f"{fact.node} was lost"
-        case FactKind.FENCED if fact.why == RAN_ON:
-            return f"the device {fact.by} reported that {fact.node} was off, but it kept running"
-        case FactKind.FENCED if fact.by == WATCHDOG:
+        case FactKind.FENCED if fact.reason_text == STILL_RUNNING_REASON:
+            return f"the device {fact.actor} reported that {fact.node} was off, but it kept running"
+        case FactKind.FENCED if fact.actor == WATCHDOG_DEVICE:
             return f"{fact.node} self-fenced"
-        case FactKind.FENCED | FactKind.WAIT_EXPIRED if fact.is_promise_expired:
+        case FactKind.FENCED | FactKind.WAIT_EXPIRED if fact.is_self_fencing_wait_over:
             return f"the promise of {fact.node} to self-fence expired"
         case FactKind.FENCED:
             return f"{fact.node} was fenced"
-        case FactKind.NOT_FENCED:
+        case FactKind.FENCING_FAILED:
             return f"{fact.node} could not be fenced"
-        case FactKind.CONFIRMED:
+        case FactKind.CONFIRMED_OFF:
             return f"a person confirmed that {fact.node} is off"
         case FactKind.FAILOVER_DECISION:
             return _format_operator_decision(fact)
-        case FactKind.UNRECORDED:
+        case FactKind.RECORDING_GAP:
             return f"{fact.node} had booted"
         case _:
             return ""
@@ -395,6 +405,6 @@ def _final_locations(incident: Incident) -> dict[str, str]:
     start_facts = (
         fact
         for fact in incident.facts
-        if fact.kind is FactKind.DONE and fact.operation in _ACTIVATING_OPERATIONS and not fact.is_device
+        if fact.kind is FactKind.ACTION_COMPLETED and fact.operation in _ACTIVATING_OPERATIONS and not fact.is_device
     )
     return {primitive_name(fact.resource): fact.node for fact in start_facts}

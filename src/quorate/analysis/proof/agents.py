@@ -14,7 +14,7 @@ from quorate.core.doctor.fencing import SINGLE_HOST_BMC_AGENTS
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.services import (
-    METADATA_FENCE,
+    FENCE_AGENT_METADATA,
     OCF_ERROR,
     OCF_NOT_RUNNING,
     OCF_OK,
@@ -25,10 +25,10 @@ from quorate.simulation.services import (
     primitive_id,
 )
 
-from .configured import ProvedService, ServingMode
+from .configured import ConfiguredService, ServingMode
 from .times import ActionDurations
 
-FAILS, HANGS = "fails", "times out"
+ACTION_FAILS, ACTION_HANGS = "fails", "times out"
 NO_OP_NS = 20 * MILLISECOND  # the duration of an action that has nothing to do
 # Agents whose demote succeeds even if the database has died. The demote of mysql and redis fails in that case.
 AGENTS_THAT_DEMOTE_WHEN_DEAD = (
@@ -36,9 +36,9 @@ AGENTS_THAT_DEMOTE_WHEN_DEAD = (
     "pgsqlms",
     "galera",
 )
-CLEANUP_NS = SECOND  # the longest stop of a service that has already died; it has nothing to wait for
+DEAD_SERVICE_STOP_NS = SECOND  # the longest stop of a service that has already died; it has nothing to wait for
 _PLAIN_KIND, _PROMOTABLE_KIND = AgentKind(), AgentKind(is_promotable=True)
-_FULL_METADATA = AgentKind(is_promotable=True, migrates=True).metadata("agent")
+_FULL_METADATA = AgentKind(is_promotable=True, can_migrate=True).metadata("agent")
 _BMC_METADATA = b"""<resource-agent name="controller"><parameters><parameter name="ip"><content type="string"/></parameter></parameters>
 <actions><action name="on" automatic="0"/><action name="off"/><action name="reboot"/><action name="status"/><action name="monitor"/>
 <action name="metadata"/></actions></resource-agent>"""
@@ -48,14 +48,17 @@ class ConfiguredAgents(SimulatedAgents):
     """Simulated agents for the services of a user's configuration."""
 
     def __init__(
-        self, between: Callable[[int, int], int], services: Mapping[str, ProvedService], times: ActionDurations
+        self,
+        random_between: Callable[[int, int], int],
+        services: Mapping[str, ConfiguredService],
+        durations: ActionDurations,
     ) -> None:
         """Create the agents. The first argument returns a random integer between two bounds."""
-        super().__init__(between)
+        super().__init__(random_between)
         self._services = services
-        self._times = times
+        self._durations = durations
         # Returns whether a host that the service needs is unreachable from the node.
-        self.is_dependency_down: Callable[[str, ProvedService], bool] = lambda node, service: False
+        self.is_dependency_down: Callable[[str, ConfiguredService], bool] = lambda node, service: False
         self.injected_faults: dict[tuple[str, str, str], str] = {}  # (node, primitive, operation) -> FAILS or HANGS
         # The (node, primitive) of each service that died and still needs a stop to clean up. Used only for membership
         # tests.
@@ -66,20 +69,20 @@ class ConfiguredAgents(SimulatedAgents):
         return _PROMOTABLE_KIND if service is not None and service.serving_mode is ServingMode.PROMOTED else _PLAIN_KIND
 
     def metadata(self, agent: str) -> bytes:
-        agent_class, _, rest = agent.partition(":")
+        agent_class, _, provider_and_type = agent.partition(":")
         if agent_class != "stonith":
             return _FULL_METADATA
-        return _BMC_METADATA if rest.rpartition(":")[2] in SINGLE_HOST_BMC_AGENTS else METADATA_FENCE
+        return _BMC_METADATA if provider_and_type.rpartition(":")[2] in SINGLE_HOST_BMC_AGENTS else FENCE_AGENT_METADATA
 
     def outcome(self, node: str, effect: fx.RunAgent, service: RunningService | None) -> SimulatedResult:
         resource, operation = primitive_id(effect.resource), effect.operation
         fault = self.injected_faults.get((node, resource, operation)) or self._dependency_fault(
             node, resource, operation, service
         )
-        if fault == HANGS:
+        if fault == ACTION_HANGS:
             return SimulatedResult(OCF_ERROR, effect.timeout_ms * MILLISECOND + SECOND)
-        duration_ns = self._times.duration_ns(resource, operation, effect.agent)
-        if fault == FAILS:
+        duration_ns = self._durations.duration_ns(resource, operation, effect.agent)
+        if fault == ACTION_FAILS:
             return SimulatedResult(OCF_ERROR, duration_ns)
         match operation:
             case "monitor":
@@ -92,7 +95,7 @@ class ConfiguredAgents(SimulatedAgents):
                     return SimulatedResult(OCF_OK, duration_ns)
                 needs_cleanup = (node, resource) in self.dead_services
                 self.dead_services.discard((node, resource))
-                return SimulatedResult(OCF_OK, min(duration_ns, CLEANUP_NS) if needs_cleanup else NO_OP_NS)
+                return SimulatedResult(OCF_OK, min(duration_ns, DEAD_SERVICE_STOP_NS) if needs_cleanup else NO_OP_NS)
             case "notify":
                 return SimulatedResult(OCF_OK, duration_ns)
         succeeds = service is not None or (
@@ -105,11 +108,11 @@ class ConfiguredAgents(SimulatedAgents):
         return service.agent if service is not None else ""
 
     def _dependency_fault(self, node: str, resource: str, operation: str, instance: RunningService | None) -> str:
-        """Return `HANGS` if the action hangs because an external host does not answer, or else "".
+        """Return `ACTION_HANGS` if the action hangs because an external host does not answer, or else "".
 
         For example, a network file system can be neither monitored nor unmounted without its server.
         """
         service = self._services.get(resource)
         if service is None or not service.required_hosts or not self.is_dependency_down(node, service):
             return ""
-        return HANGS if operation == "start" or instance is not None else ""
+        return ACTION_HANGS if operation == "start" or instance is not None else ""

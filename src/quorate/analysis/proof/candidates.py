@@ -1,7 +1,7 @@
 """Proposes candidate remedies for a fault that ends badly in `quorate prove`, which simulates faults on a cluster's own
 configuration.
 
-A `Verdict` is the outcome of one simulated fault, and a `Proof` holds the verdicts of all faults. A candidate is only a
+A `FaultVerdict` is the outcome of one simulated fault, and a `Proof` holds the verdicts of all faults. A candidate is only a
 guess, written as lines that an administrator would type. The module `remedies` simulates it to find out whether it
 helps.
 
@@ -19,14 +19,14 @@ from collections.abc import Iterator
 import msgspec
 
 from quorate.core.doctor.dependencies import device_dependencies
-from quorate.core.doctor.fencing import device_commands, is_single_target
-from quorate.core.doctor.primitives import top_of
+from quorate.core.doctor.fencing import example_device_commands, is_single_target
+from quorate.core.doctor.primitives import top_level_id_of
 from quorate.model.arbiters import Arbiter
-from quorate.model.cib import Cib, option_name, options_at
+from quorate.model.cib import Cib, effective_option_name, options_at
 from quorate.model.cib.document import Element
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.fencing.agents import agent_limitation
-from quorate.model.fencing.devices import DELAY_OPTIONS, Device, fencing_levels, read_devices
+from quorate.model.fencing.devices import DELAY_OPTIONS, FenceDevice, fencing_levels, read_devices
 from quorate.model.patterns import lazy_pattern
 from quorate.model.settings import SerialLink, Settings, UdpLink
 from quorate.model.time import parse_interval_ms
@@ -35,18 +35,18 @@ from quorate.tools.explain.causes import ExplainedCause
 from quorate.tools.explain.trials import DRBD_FENCING_PREFIXES, is_shell_safe
 
 from .configured import machine_of, machines_by_device, meta_attribute
-from .inputs import Inputs
+from .inputs import ProofInputs
 from .networks import hosts_of, network_of
 from .proof import Proof
 from .shifted_status import fail_counts
-from .verdicts import FaultOutcome, Verdict
+from .verdicts import FaultOutcome, FaultVerdict
 
-FENCING_MS = 30_000  # a generous estimate of how long a fence device may need
+FENCING_DURATION_MAX_MS = 30_000  # a generous estimate of how long a fence device may need
 LONG_MONITOR_MS = 60_000  # a monitor interval of this length or more is worth shortening
 _FENCE_TIMEOUT_OPTIONS = ("pcmk_reboot_timeout", "pcmk_off_timeout")
 _SHORTAGE_PATTERN = lazy_pattern(r"(?<![^:, ])([^:, ]++): (\d+) needed, (-?\d+) left")
 _MANUAL_MOVE_PREFIXES = ("cli-prefer-", "cli-ban-")
-SHELL, QUORATE = "crm", "quorate"
+CRM_PROGRAM, QUORATE_PROGRAM = "crm", "quorate"
 # Fence agents whose poison pills need the sbd daemon, which does not run alongside quorate.
 SBD_AGENTS = ("external/sbd", "fence_sbd")
 DISK_BY_ID_PREFIX, WATCHDOG_DEVICE = "/dev/disk/by-id/", "/dev/watchdog"
@@ -54,7 +54,7 @@ WATCHDOG_LINE = f'in quorate.toml of each node: [watchdog] device = "{WATCHDOG_D
 UNUSED_NETWORK_PREFIX = "203.0.113"  # reserved for documentation, so no cluster uses it
 
 
-class Candidate(msgspec.Struct, frozen=True, kw_only=True):
+class RemedyCandidate(msgspec.Struct, frozen=True, kw_only=True):
     """A change that may help against a fault."""
 
     # shown to the user; the `crm` commands among them are executed in the simulation
@@ -65,23 +65,25 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
     repaired_devices: tuple[str, ...] = ()  # fence devices that work afterwards
 
 
-def is_safe_to_type(candidate: Candidate) -> bool:
+def is_safe_to_type(candidate: RemedyCandidate) -> bool:
     """Return whether all of the candidate's commands can safely be typed as they are."""
-    return is_shell_safe(*(line for line in candidate.lines if line.partition(" ")[0] in (SHELL, QUORATE)))
+    return is_shell_safe(
+        *(line for line in candidate.lines if line.partition(" ")[0] in (CRM_PROGRAM, QUORATE_PROGRAM))
+    )
 
 
-def command_of(line: str) -> str:
+def crm_arguments(line: str) -> str:
     """Return the arguments of a `crm` command line, or "" for any other line."""
     program, _, command = line.partition(" ")
-    return command if program == SHELL else ""
+    return command if program == CRM_PROGRAM else ""
 
 
-def crm_candidate(*commands: str) -> Candidate:
+def crm_candidate(*commands: str) -> RemedyCandidate:
     """Return a candidate that consists of the given `crm` commands."""
-    return Candidate(lines=tuple(f"{SHELL} {command}" for command in commands))
+    return RemedyCandidate(lines=tuple(f"{CRM_PROGRAM} {command}" for command in commands))
 
 
-def candidates_for(verdict: Verdict, inputs: Inputs, proof: Proof) -> Iterator[Candidate]:
+def candidates_for(verdict: FaultVerdict, inputs: ProofInputs, proof: Proof) -> Iterator[RemedyCandidate]:
     """Yield the candidates that may help against a verdict, the most likely first."""
     cib, settings = inputs.cib, inputs.settings
     if verdict.outcome is FaultOutcome.ALL_DOWN and len(settings.nodes) > 2:
@@ -93,11 +95,12 @@ def candidates_for(verdict: Verdict, inputs: Inputs, proof: Proof) -> Iterator[C
     if verdict.service in proof.demote_on_fail and verdict.outcome is FaultOutcome.STAYS_DOWN:
         yield from _on_fail_candidates(cib, verdict.service)
     needs_fencing = (
-        verdict.worst_run.pending_fence_targets or verdict.worst_run.unfenced or verdict.worst_run.wrongly_fenced
+        verdict.worst_run.pending_fence_targets or verdict.worst_run.unfenced_nodes or verdict.worst_run.wrongly_fenced
     )
     if needs_fencing:
         yield from (
-            Candidate(lines=(broken.remedy,), repaired_devices=broken.devices) for broken in inputs.broken_devices
+            RemedyCandidate(lines=(broken_group.remedy,), repaired_devices=broken_group.devices)
+            for broken_group in inputs.broken_devices
         )
     if (
         verdict.outcome is FaultOutcome.UNSAFE
@@ -124,18 +127,20 @@ def candidates_for(verdict: Verdict, inputs: Inputs, proof: Proof) -> Iterator[C
     if verdict.outcome is FaultOutcome.ALL_DOWN:
         yield from _quorum_candidates(settings)
         yield from _link_candidates(settings)
-    if verdict.worst_run.fenced or verdict.worst_run.down_causes:
+    if verdict.worst_run.fenced_by or verdict.worst_run.down_causes:
         yield from _timeout_candidates(inputs, proof)
-    if verdict.worst_run.fenced and verdict.service:
+    if verdict.worst_run.fenced_by and verdict.service:
         yield from _on_fail_candidates(cib, verdict.service)
     yield from _interleave_candidates(cib)
     if max(verdict.worst_run.outage_counts.values(), default=0) > 1:
         yield crm_candidate("configure rsc_defaults resource-stickiness=1000")
-        top_ids = dict.fromkeys(top_of(cib, name) for name in verdict.services)
-        yield crm_candidate(*(f"resource meta {top} set resource-stickiness 1000" for top in top_ids))
+        top_level_ids = dict.fromkeys(top_level_id_of(cib, name) for name in verdict.affected_services)
+        yield crm_candidate(
+            *(f"resource meta {top_level_id} set resource-stickiness 1000" for top_level_id in top_level_ids)
+        )
 
 
-def _fence_race_candidates(cib: Cib) -> Iterator[Candidate]:
+def _fence_race_candidates(cib: Cib) -> Iterator[RemedyCandidate]:
     """Yield fencing delays for two nodes that fence each other.
 
     One node must wait longer than a fence device needs to act. A device's own delay would override the cluster's, so
@@ -151,17 +156,17 @@ def _fence_race_candidates(cib: Cib) -> Iterator[Candidate]:
         yield crm_candidate(*delay_removals, f"configure property priority-fencing-delay={seconds}s")
 
 
-def _fencing_candidates(verdict: Verdict, cib: Cib, settings: Settings) -> Iterator[Candidate]:
-    devices, names = read_devices(cib), tuple(node.name for node in settings.nodes)
+def _fencing_candidates(verdict: FaultVerdict, cib: Cib, settings: Settings) -> Iterator[RemedyCandidate]:
+    devices, node_names = read_devices(cib), tuple(node.name for node in settings.nodes)
     options = options_at(cib, 0)
     enable_commands = (
-        () if options.stonith_enabled else (f"configure property {option_name(cib, 'stonith-enabled')}=true",)
+        () if options.stonith_enabled else (f"configure property {effective_option_name(cib, 'stonith-enabled')}=true",)
     )
     are_devices_unusable = all(agent_limitation(device.agent) is not None for device in devices)
     if enable_commands and not are_devices_unusable:
         yield crm_candidate(*enable_commands)
-    if options.stonith_timeout_ms < FENCING_MS:
-        yield crm_candidate(f"configure property {option_name(cib, 'stonith-timeout')}=60s")
+    if options.stonith_timeout_ms < FENCING_DURATION_MAX_MS:
+        yield crm_candidate(f"configure property {effective_option_name(cib, 'stonith-timeout')}=60s")
     device_timeouts = [
         (device.id, name) for device in devices for name in _FENCE_TIMEOUT_OPTIONS if name in device.options
     ]
@@ -170,14 +175,15 @@ def _fencing_candidates(verdict: Verdict, cib: Cib, settings: Settings) -> Itera
     yield from _quorum_disk_candidates(devices, settings, enable_commands)
     if are_devices_unusable and (enable_commands or not devices):
         yield crm_candidate(
-            *(command for line in device_commands(settings) if (command := command_of(line))), *enable_commands
+            *(command for line in example_device_commands(settings) if (command := crm_arguments(line))),
+            *enable_commands,
         )
-    yield from _host_list_candidates(devices, names)
-    for lost_node in verdict.worst_run.pending_fence_targets or tuple(verdict.worst_run.unfenced) or names:
+    yield from _host_list_candidates(devices, node_names)
+    for lost_node in verdict.worst_run.pending_fence_targets or tuple(verdict.worst_run.unfenced_nodes) or node_names:
         yield from _fence_device_candidates(lost_node, cib, devices, settings)
 
 
-def watchdog_candidate(inputs: Inputs) -> Candidate | None:
+def watchdog_candidate(inputs: ProofInputs) -> RemedyCandidate | None:
     """Return the candidate that gives the nodes watchdogs.
 
     Return None if the nodes already have watchdogs, or if even with one no node would guarantee to self-fence within a
@@ -190,17 +196,17 @@ def watchdog_candidate(inputs: Inputs) -> Candidate | None:
     promises = msgspec.structs.replace(inputs, settings=new_settings).promises
     if settings.watchdog.device or not any(entry.promise.off_ms for entry in promises):
         return None
-    return Candidate(lines=(WATCHDOG_LINE,), settings=new_settings)
+    return RemedyCandidate(lines=(WATCHDOG_LINE,), settings=new_settings)
 
 
-def _host_list_candidates(devices: tuple[Device, ...], names: tuple[str, ...]) -> Iterator[Candidate]:
+def _host_list_candidates(devices: tuple[FenceDevice, ...], node_names: tuple[str, ...]) -> Iterator[RemedyCandidate]:
     """Restrict each fence device that controls a single machine to that machine."""
-    machine_by_device = machines_by_device(devices, names)
+    machine_by_device = machines_by_device(devices, node_names)
     misconfigured_devices = [
         device
         for device in devices
         if device.id in machine_by_device
-        and [name for name in names if name in device.hosts or not device.hosts] != [machine_by_device[device.id]]
+        and [name for name in node_names if name in device.hosts or not device.hosts] != [machine_by_device[device.id]]
     ]
     if not misconfigured_devices:
         return
@@ -209,17 +215,20 @@ def _host_list_candidates(devices: tuple[Device, ...], names: tuple[str, ...]) -
         if "pcmk_host_map" in device.options:
             lines.append(f"resource param {device.id} delete pcmk_host_map")
         lines.append(f"resource param {device.id} set pcmk_host_list {machine_by_device[device.id]}")
-    if all(machine_of(device, names) for device in misconfigured_devices):
+    if all(machine_of(device, node_names) for device in misconfigured_devices):
         yield crm_candidate(*lines)
     else:
         shown_lines = tuple(f"resource param {device.id} set pcmk_host_list NODE" for device in misconfigured_devices)
-        shown_lines = (*(f"{SHELL} {line}" for line in shown_lines), "# NODE: the node whose power the device controls")
-        yield Candidate(lines=shown_lines, simulated_commands=tuple(lines))
+        shown_lines = (
+            *(f"{CRM_PROGRAM} {line}" for line in shown_lines),
+            "# NODE: the node whose power the device controls",
+        )
+        yield RemedyCandidate(lines=shown_lines, simulated_commands=tuple(lines))
 
 
 def _quorum_disk_candidates(
-    devices: tuple[Device, ...], settings: Settings, enable_commands: tuple[str, ...]
-) -> Iterator[Candidate]:
+    devices: tuple[FenceDevice, ...], settings: Settings, enable_commands: tuple[str, ...]
+) -> Iterator[RemedyCandidate]:
     """If the cluster has an SBD disk, propose a quorum disk for the same purpose.
 
     quorate reads the poison pills on a quorum disk, but not those of SBD.
@@ -243,12 +252,12 @@ def _quorum_disk_candidates(
     new_settings = msgspec.structs.replace(
         settings, arbiters=(*settings.arbiters, disk), watchdog=watchdog, quorum=quorum
     )
-    yield Candidate(lines=(*lines, *(f"{SHELL} {command}" for command in commands)), settings=new_settings)
+    yield RemedyCandidate(lines=(*lines, *(f"{CRM_PROGRAM} {command}" for command in commands)), settings=new_settings)
 
 
 def _fence_device_candidates(
-    lost_node: str, cib: Cib, devices: tuple[Device, ...], settings: Settings
-) -> Iterator[Candidate]:
+    lost_node: str, cib: Cib, devices: tuple[FenceDevice, ...], settings: Settings
+) -> Iterator[RemedyCandidate]:
     """Yield ways to fence a node that no device can fence yet."""
     for device in devices:
         if lost_node in device.hosts or not device.hosts:
@@ -268,11 +277,11 @@ def _fence_device_candidates(
             )
         if host_list := device.options.get("pcmk_host_list"):
             yield crm_candidate(f"resource param {device.id} set pcmk_host_list '{host_list} {lost_node}'")
-    commands = [line for line in device_commands(settings) if f"pcmk_host_list={lost_node} " in line]
+    commands = [line for line in example_device_commands(settings) if f"pcmk_host_list={lost_node} " in line]
     is_name_taken = any(device.id == f"fence-{lost_node}" for device in devices)
     if commands:
         name = f"fence-{lost_node}-2" if is_name_taken else f"fence-{lost_node}"
-        yield crm_candidate(*(command_of(line).replace(f"fence-{lost_node}", name, 1) for line in commands))
+        yield crm_candidate(*(crm_arguments(line).replace(f"fence-{lost_node}", name, 1) for line in commands))
 
 
 def _has_multi_device_level(cib: Cib) -> bool:
@@ -289,9 +298,9 @@ def _bans(cib: Cib, resource: str) -> list[Element]:
     ]
 
 
-def _requirement_candidates(verdict: Verdict, cib: Cib) -> Iterator[Candidate]:
+def _requirement_candidates(verdict: FaultVerdict, cib: Cib) -> Iterator[RemedyCandidate]:
     """Yield changes that restore the default `requires` and `no-quorum-policy`."""
-    for name in verdict.services:
+    for name in verdict.affected_services:
         element = cib.find_id(name)
         while element is not None and element.tag in ("primitive", "group", "clone", "master"):
             if meta_attribute(cib, element, "requires") not in (None, "fencing", "unfencing"):
@@ -302,11 +311,13 @@ def _requirement_candidates(verdict: Verdict, cib: Cib) -> Iterator[Candidate]:
         if pair.get("name") == "requires" and pair.get("value") not in ("fencing", "unfencing"):
             yield crm_candidate("configure rsc_defaults requires=fencing")
     options = options_at(cib, 0)
-    if options.policy != "stop":
+    if options.effective_no_quorum_policy != "stop":
         yield crm_candidate("configure property no-quorum-policy=stop")
 
 
-def _candidates_for_cause(cause: ExplainedCause, verdict: Verdict, cib: Cib, settings: Settings) -> Iterator[Candidate]:
+def _candidates_for_cause(
+    cause: ExplainedCause, verdict: FaultVerdict, cib: Cib, settings: Settings
+) -> Iterator[RemedyCandidate]:
     """Yield the candidates for one of the scheduler's reasons why a service does not run."""
     subject, resource_id = cause.subject or "", cause.resource or ""
     match cause.kind:
@@ -323,22 +334,30 @@ def _candidates_for_cause(cause: ExplainedCause, verdict: Verdict, cib: Cib, set
         case "fail-count" | "failure":
             name = resource_id.partition(":")[0]
             if fail_counts(cib, name):
-                yield Candidate(
-                    lines=(f"{SHELL} resource cleanup {name}  # first find out why it failed",), cleaned_resource=name
+                yield RemedyCandidate(
+                    lines=(f"{CRM_PROGRAM} resource cleanup {name}  # first find out why it failed",),
+                    cleaned_resource=name,
                 )
-            for top in dict.fromkeys((name, verdict.services[0] if verdict.services else name)):
-                yield crm_candidate(f"resource meta {top} set failure-timeout 60s")
+            for target_id in dict.fromkeys((name, verdict.affected_services[0] if verdict.affected_services else name)):
+                yield crm_candidate(f"resource meta {target_id} set failure-timeout 60s")
                 yield crm_candidate(
-                    f"resource meta {top} set migration-threshold 3", f"resource meta {top} set failure-timeout 60s"
+                    f"resource meta {target_id} set migration-threshold 3",
+                    f"resource meta {target_id} set failure-timeout 60s",
                 )
             yield crm_candidate("configure property start-failure-is-fatal=false")
         case "asymmetric":
-            top_ids = dict.fromkeys(top_of(cib, name) for name in verdict.services)
+            top_ids = dict.fromkeys(top_level_id_of(cib, name) for name in verdict.affected_services)
             missing_locations = [
-                (top, node.name) for top in top_ids for node in settings.nodes if not _has_location(cib, top, node.name)
+                (target_id, node.name)
+                for target_id in top_ids
+                for node in settings.nodes
+                if not _has_location(cib, target_id, node.name)
             ]
             yield crm_candidate(
-                *(f"configure location {top}-on-{node} {top} 0: {node}" for top, node in missing_locations)
+                *(
+                    f"configure location {target_id}-on-{node} {target_id} 0: {node}"
+                    for target_id, node in missing_locations
+                )
             )
         case "standby":
             yield crm_candidate(f"node online {cause.node}")
@@ -351,7 +370,7 @@ def _candidates_for_cause(cause: ExplainedCause, verdict: Verdict, cib: Cib, set
         case "utilization" if cause.node and cause.detail:
             yield crm_candidate(*_capacity_commands(cause, cib))
         case "unmanaged":
-            yield crm_candidate(f"resource manage {resource_id or verdict.services[0]}")
+            yield crm_candidate(f"resource manage {resource_id or verdict.affected_services[0]}")
         case "clone-limit" if subject == "clone-max":
             yield crm_candidate(f"resource meta {resource_id} set clone-max {len(settings.nodes)}")
         case "blocked":
@@ -360,7 +379,7 @@ def _candidates_for_cause(cause: ExplainedCause, verdict: Verdict, cib: Cib, set
             yield from _quorum_candidates(settings)
 
 
-def _colocation_candidates(element: Element) -> Iterator[Candidate]:
+def _colocation_candidates(element: Element) -> Iterator[RemedyCandidate]:
     """Make a mandatory anti-colocation optional. Positive colocations are kept, because one resource may need the
     other.
     """
@@ -390,12 +409,12 @@ def _capacity_commands(cause: ExplainedCause, cib: Cib) -> Iterator[str]:
         for pair in node.iterfind("utilization/nvpair")
         if node.get("uname") == cause.node
     }
-    for name, needed, left in _SHORTAGE_PATTERN.findall(cause.detail or ""):
+    for name, needed_amount, remaining_amount in _SHORTAGE_PATTERN.findall(cause.detail or ""):
         if capacities.get(name, "").isdecimal():
-            yield f"node utilization {cause.node} set {name} {parse_digits(capacities[name]) + int(needed) - int(left)}"
+            yield f"node utilization {cause.node} set {name} {parse_digits(capacities[name]) + int(needed_amount) - int(remaining_amount)}"
 
 
-def _on_fail_candidates(cib: Cib, name: str) -> Iterator[Candidate]:
+def _on_fail_candidates(cib: Cib, name: str) -> Iterator[RemedyCandidate]:
     primitive = cib.find_id(name)
     for operation in primitive.iter("op") if primitive is not None else ():
         policy = "fence" if operation.get("name") == "stop" else "restart"
@@ -405,12 +424,14 @@ def _on_fail_candidates(cib: Cib, name: str) -> Iterator[Candidate]:
             )
 
 
-def _quorum_candidates(settings: Settings) -> Iterator[Candidate]:
+def _quorum_candidates(settings: Settings) -> Iterator[RemedyCandidate]:
     """Yield changes to the quorum settings and to the network location of arbiters."""
-    votes = sum(arbiter.weight for arbiter in settings.arbiters)
+    votes = sum(arbiter.quorum_votes for arbiter in settings.arbiters)
     if len(settings.nodes) == 2 and not votes and not settings.quorum.two_node:
         quorum = msgspec.structs.replace(settings.quorum, two_node=True, wait_for_all=True)
-        yield Candidate(lines=("quorate set two_node=true",), settings=msgspec.structs.replace(settings, quorum=quorum))
+        yield RemedyCandidate(
+            lines=("quorate set two_node=true",), settings=msgspec.structs.replace(settings, quorum=quorum)
+        )
     network_arbiters = [arbiter for arbiter in settings.arbiters if hosts_of(arbiter)]
     for moved_arbiters in [
         *([arbiter] for arbiter in network_arbiters),
@@ -421,10 +442,10 @@ def _quorum_candidates(settings: Settings) -> Iterator[Candidate]:
         )
         names = " and ".join(f"{arbiter.name} ({' '.join(hosts_of(arbiter))})" for arbiter in moved_arbiters)
         line = f"put {names} behind another switch, in a network without heartbeats"
-        yield Candidate(lines=(line,), settings=msgspec.structs.replace(settings, arbiters=arbiters))
+        yield RemedyCandidate(lines=(line,), settings=msgspec.structs.replace(settings, arbiters=arbiters))
 
 
-def _link_candidates(settings: Settings) -> Iterator[Candidate]:
+def _link_candidates(settings: Settings) -> Iterator[RemedyCandidate]:
     """Propose a second heartbeat link through another switch."""
     links = [link for link in settings.links if not isinstance(link, SerialLink)]
     if not links:
@@ -435,7 +456,7 @@ def _link_candidates(settings: Settings) -> Iterator[Candidate]:
         moved_link = UdpLink(name=links[-1].name, port=5405, addresses=addresses, number=links[-1].number)
         updated_links = tuple(moved_link if link.name == moved_link.name else link for link in settings.links)
         line = f"put the link {moved_link.name} on another switch, in a network of its own"
-        yield Candidate(lines=(line,), settings=msgspec.structs.replace(settings, links=updated_links))
+        yield RemedyCandidate(lines=(line,), settings=msgspec.structs.replace(settings, links=updated_links))
     elif len(settings.links) == 1:
         name = "net1" if links[0].name != "net1" else "net2"
         new_links = (
@@ -443,7 +464,7 @@ def _link_candidates(settings: Settings) -> Iterator[Candidate]:
             UdpLink(name=name, port=5405, addresses=addresses, number=max(link.number for link in links) + 1),
         )
         placeholders = " ".join(f"{node.name}=ADDRESS" for node in settings.nodes)
-        yield Candidate(
+        yield RemedyCandidate(
             lines=(f"quorate link add {name} {placeholders}",),
             settings=msgspec.structs.replace(settings, links=new_links),
         )
@@ -458,7 +479,7 @@ def _in_another_network(arbiter: Arbiter) -> Arbiter:
     return msgspec.structs.replace(arbiter, options={**arbiter.options, name: text})
 
 
-def _timeout_candidates(inputs: Inputs, proof: Proof) -> Iterator[Candidate]:
+def _timeout_candidates(inputs: ProofInputs, proof: Proof) -> Iterator[RemedyCandidate]:
     """Yield longer timeouts for operations that take longer than their timeout."""
     for slow_action in proof.slow_actions:
         timeout = f"{-(-slow_action.duration_ms * 3 // 2000)}s"
@@ -470,9 +491,9 @@ def _timeout_candidates(inputs: Inputs, proof: Proof) -> Iterator[Candidate]:
         yield crm_candidate(command if is_configured else f"configure op_defaults timeout={timeout}")
 
 
-def _monitor_candidates(name: str, cib: Cib, proof: Proof) -> Iterator[Candidate]:
+def _monitor_candidates(service_id: str, cib: Cib, proof: Proof) -> Iterator[RemedyCandidate]:
     """Add a monitor to each service that has none, or shorten a long monitor interval."""
-    if not proof.monitor_intervals_ms.get(name):
+    if not proof.monitor_intervals_ms.get(service_id):
         yield crm_candidate(
             *(
                 _format_monitor_command(service, cib, proof)
@@ -480,12 +501,12 @@ def _monitor_candidates(name: str, cib: Cib, proof: Proof) -> Iterator[Candidate
                 if not proof.monitor_intervals_ms.get(service)
             )
         )
-    elif proof.monitor_intervals_ms[name] >= LONG_MONITOR_MS and len(_monitors(cib, name)) == 1:
-        yield crm_candidate(f"configure set {name}.monitor.interval 20s")
+    elif proof.monitor_intervals_ms[service_id] >= LONG_MONITOR_MS and len(_monitors(cib, service_id)) == 1:
+        yield crm_candidate(f"configure set {service_id}.monitor.interval 20s")
 
 
-def _monitors(cib: Cib, name: str) -> list[Element]:
-    primitive = cib.find_id(name)
+def _monitors(cib: Cib, primitive_id: str) -> list[Element]:
+    primitive = cib.find_id(primitive_id)
     return [
         operation
         for operation in (primitive.iter("op") if primitive is not None else ())
@@ -493,13 +514,15 @@ def _monitors(cib: Cib, name: str) -> list[Element]:
     ]
 
 
-def _format_monitor_command(name: str, cib: Cib, proof: Proof) -> str:
-    used_intervals = {parse_interval_ms(operation.get("interval"), 0) for operation in _monitors(cib, name)}
+def _format_monitor_command(service_id: str, cib: Cib, proof: Proof) -> str:
+    used_intervals = {parse_interval_ms(operation.get("interval"), 0) for operation in _monitors(cib, service_id)}
     seconds = next(number for number in range(10, 100) if number * 1000 not in used_intervals)
-    return f"configure monitor {name}{':Promoted' if name in proof.promoted else ''} {seconds}s:30s"
+    return (
+        f"configure monitor {service_id}{':Promoted' if service_id in proof.promotable_services else ''} {seconds}s:30s"
+    )
 
 
-def _interleave_candidates(cib: Cib) -> Iterator[Candidate]:
+def _interleave_candidates(cib: Cib) -> Iterator[RemedyCandidate]:
     """Enable `interleave`, without which a clone waits for another clone's instances on all nodes."""
     resources = cib.section("resources")
     for clone in resources.iter("clone", "master") if resources is not None else ():

@@ -20,7 +20,7 @@ from lxml import etree
 from quorate.core import effects as fx
 from quorate.core.doctor.fencing import SINGLE_HOST_BMC_AGENTS
 from quorate.model.arbiters import Nature
-from quorate.model.fencing.devices import Device
+from quorate.model.fencing.devices import FenceDevice
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
@@ -35,15 +35,15 @@ from quorate.simulation.faults.nodes import (
     PowerCut,
     SlowDisk,
 )
-from quorate.simulation.faults.surroundings import CutLink, OneWayCut, RemoteCut
+from quorate.simulation.faults.surroundings import CutLink, OneWayCut, RemoteNodeCut
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import primitive_id
 
-from .agents import FAILS, HANGS
+from .agents import ACTION_FAILS, ACTION_HANGS
 from .networks import UNKNOWN_NETWORK, NetworkSegment
-from .proved_cluster import ProvedCluster
+from .proved_cluster import SimulatedUserCluster
 
-Injector = Callable[[ProvedCluster], None]  # injects a fault into the cluster
+FaultInjector = Callable[[SimulatedUserCluster], None]  # injects a fault into the cluster
 # the number of runs, each with its own seed, for a fencing race and for a one-way cut
 RACE_SEEDS, ONE_WAY_SEEDS = 8, 4
 MANY_SERVICES = 15  # with more services than this, the death of each is simulated only once
@@ -53,11 +53,11 @@ PAUSE_NS = 30 * SECOND  # the longest pause between the two faults of a pair
 PAIRWISE_NODES_MAX = 5  # with more nodes than this, one-way and pairwise cuts show nothing new
 
 
-class Case(msgspec.Struct, frozen=True, kw_only=True):
+class FaultCase(msgspec.Struct, frozen=True, kw_only=True):
     """One fault to simulate, which becomes one row of the result."""
 
     description: Sentence  # the localized description
-    inject: Injector  # injects the fault, at once or soon after (`ServiceWatch.fault_started_at`)
+    inject: FaultInjector  # injects the fault, at once or soon after (`OutageTracker.fault_started_at`)
     id: str = ""  # "c1", "c2", ..., or "c1-c2" for a pair of faults; `quorate prove --show` takes it
     # A key that identifies the same case under another configuration. `all_cases` replaces "" with the text of the
     # description.
@@ -68,16 +68,16 @@ class Case(msgspec.Struct, frozen=True, kw_only=True):
     isolated_node: str = ""  # a node that becomes unreachable
     service: str = ""  # the service that fails
     fault_count: int = 1
-    seeds: int = 2  # the number of runs; higher if two partitions race
+    seed_count: int = 2  # the number of runs; higher if two partitions race
 
     @property
     def text(self) -> str:
         return in_words(self.description)
 
 
-def all_cases(cluster: ProvedCluster) -> tuple[Case, ...]:
+def all_cases(cluster: SimulatedUserCluster) -> tuple[FaultCase, ...]:
     """Return all cases for the cluster in its current state. What can fail depends on where the services run."""
-    generated = [
+    cases = [
         *_node_cases(cluster),
         *_remote_cases(cluster),
         *_network_cases(cluster),
@@ -87,11 +87,11 @@ def all_cases(cluster: ProvedCluster) -> tuple[Case, ...]:
     ]
     return tuple(
         msgspec.structs.replace(case, id=f"c{number}", key=case.key or case.text)
-        for number, case in enumerate(generated, start=1)
+        for number, case in enumerate(cases, start=1)
     )
 
 
-def pair_cases(cases: Iterable[Case], nodes: Collection[str]) -> tuple[Case, ...]:
+def pair_cases(cases: Iterable[FaultCase], nodes: Collection[str]) -> tuple[FaultCase, ...]:
     """Return a case for each ordered pair of single faults after which at least one node is left.
 
     Service faults and planned standby are not paired. The second fault occurs while the cluster may still be handling
@@ -101,7 +101,7 @@ def pair_cases(cases: Iterable[Case], nodes: Collection[str]) -> tuple[Case, ...
         fault for fault in cases if fault.fault_count == 1 and not fault.service and fault.kind != "planned"
     ]
     return tuple(
-        Case(
+        FaultCase(
             id=f"{first.id}-{second.id}",
             description=say("proving.then", first=first.description, second=second.description),
             key=f"{first.key}, then {second.key}",
@@ -109,144 +109,164 @@ def pair_cases(cases: Iterable[Case], nodes: Collection[str]) -> tuple[Case, ...
             inject=_in_sequence(first, second),
             downed_nodes=tuple(dict.fromkeys((*first.downed_nodes, *second.downed_nodes))),
             fault_count=2,
-            seeds=1,
+            seed_count=1,
         )
         for first, second in itertools.permutations(single_faults, 2)
         if set(nodes) - {*first.downed_nodes, *second.downed_nodes, first.isolated_node, second.isolated_node}
     )
 
 
-def _in_sequence(first: Case, second: Case) -> Injector:
-    def inject(cluster: ProvedCluster) -> None:
+def _in_sequence(first: FaultCase, second: FaultCase) -> FaultInjector:
+    def inject(cluster: SimulatedUserCluster) -> None:
         first.inject(cluster)
-        cluster.world.run_until(cluster.world.now + cluster.between(SECOND, PAUSE_NS))
+        cluster.world.run_until(cluster.world.now + cluster.random_between(SECOND, PAUSE_NS))
         second.inject(cluster)
 
     return inject
 
 
-def _injector_for(fault: Fault) -> Injector:
+def _injector_for(fault: Fault) -> FaultInjector:
     return _immediate_injector(fault.inject)
 
 
-def _immediate_injector(action: Injector) -> Injector:
+def _immediate_injector(action: FaultInjector) -> FaultInjector:
     """Return an injector that starts the measurement of outages and runs `action` at once."""
 
-    def inject(cluster: ProvedCluster) -> None:
-        cluster.watch.begin()
+    def inject(cluster: SimulatedUserCluster) -> None:
+        cluster.outage_tracker.start_measuring()
         action(cluster)
 
     return inject
 
 
-def _node_cases(cluster: ProvedCluster) -> Iterator[Case]:
-    for name in cluster.nodes:
-        yield Case(
+def _node_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
+    for node_name in cluster.nodes:
+        yield FaultCase(
             kind="node",
-            description=say("proving.loses-power", node=name),
-            downed_nodes=(name,),
-            inject=_injector_for(_power_cut(name)),
+            description=say("proving.loses-power", node=node_name),
+            downed_nodes=(node_name,),
+            inject=_injector_for(_power_cut(node_name)),
         )
-    for name in cluster.nodes:
-        yield Case(kind="node", description=say("proving.hangs", node=name), downed_nodes=(name,), inject=_freeze(name))
-    for name in cluster.nodes:
-        yield Case(
+    for node_name in cluster.nodes:
+        yield FaultCase(
+            kind="node",
+            description=say("proving.hangs", node=node_name),
+            downed_nodes=(node_name,),
+            inject=_freeze_injector(node_name),
+        )
+    for node_name in cluster.nodes:
+        yield FaultCase(
             kind="process",
-            description=say("proving.manager-killed", node=name),
-            inject=_injector_for(KillManager(node=name)),
+            description=say("proving.manager-killed", node=node_name),
+            inject=_injector_for(KillManager(node=node_name)),
         )
-    for name in cluster.nodes:
-        yield Case(
+    for node_name in cluster.nodes:
+        yield FaultCase(
             kind="process",
-            description=say("proving.engine-killed", node=name),
-            inject=_injector_for(KillEngine(node=name)),
+            description=say("proving.engine-killed", node=node_name),
+            inject=_injector_for(KillEngine(node=node_name)),
         )
-    for name in cluster.nodes:
-        yield Case(
+    for node_name in cluster.nodes:
+        yield FaultCase(
             kind="disk",
-            description=say("proving.disk-full", node=name),
-            inject=_injector_for(DiskFull(node=name)),
-            seeds=1,
+            description=say("proving.disk-full", node=node_name),
+            inject=_injector_for(DiskFull(node=node_name)),
+            seed_count=1,
         )
-        slow_disk = SlowDisk(nodes=(name,), write_ns=SLOW_WRITE_NS)
-        yield Case(
-            kind="disk", description=say("proving.disk-slow", node=name), inject=_injector_for(slow_disk), seeds=1
+        slow_disk = SlowDisk(nodes=(node_name,), write_time_range_ns=SLOW_WRITE_NS)
+        yield FaultCase(
+            kind="disk",
+            description=say("proving.disk-slow", node=node_name),
+            inject=_injector_for(slow_disk),
+            seed_count=1,
         )
-        yield Case(
+        yield FaultCase(
             kind="clock",
-            description=say("proving.clock", node=name),
-            inject=_injector_for(ClockAhead(node=name, ahead_s=HOUR_S)),
-            seeds=1,
+            description=say("proving.clock", node=node_name),
+            inject=_injector_for(ClockAhead(node=node_name, ahead_s=HOUR_S)),
+            seed_count=1,
         )
-    for name in cluster.nodes if len(cluster.nodes) > 1 else ():
-        yield Case(
-            kind="planned", description=say("proving.standby", node=name), inject=_immediate_injector(_standby(name))
+    for node_name in cluster.nodes if len(cluster.nodes) > 1 else ():
+        yield FaultCase(
+            kind="planned",
+            description=say("proving.standby", node=node_name),
+            inject=_immediate_injector(_standby_injector(node_name)),
         )
 
 
-def _power_cut(name: str) -> PowerCut:
+def _power_cut(node_name: str) -> PowerCut:
     """Return a power loss after which the machine is not switched on again."""
-    return PowerCut(node=name, is_cord_out=True)
+    return PowerCut(node=node_name, is_unplugged=True)
 
 
-def _freeze(name: str) -> Injector:
-    return _immediate_injector(lambda cluster: cluster.freeze(name))
+def _freeze_injector(node_name: str) -> FaultInjector:
+    return _immediate_injector(lambda cluster: cluster.freeze(node_name))
 
 
-def _standby(name: str) -> Injector:
-    def inject(cluster: ProvedCluster) -> None:
+def _standby_injector(node_name: str) -> FaultInjector:
+    def inject(cluster: SimulatedUserCluster) -> None:
         nodes = etree.Element("nodes")
-        node = etree.SubElement(nodes, "node", id=str(cluster.nodes[name].id), uname=name)
-        pairs = etree.SubElement(node, "instance_attributes", id=f"proof-{name}")
-        etree.SubElement(pairs, "nvpair", id=f"proof-{name}-standby", name="standby", value="on")
-        serial, request = cluster.new_request("standby")
+        node = etree.SubElement(nodes, "node", id=str(cluster.nodes[node_name].id), uname=node_name)
+        pairs = etree.SubElement(node, "instance_attributes", id=f"proof-{node_name}")
+        etree.SubElement(pairs, "nvpair", id=f"proof-{node_name}-standby", name="standby", value="on")
+        serial, request_id = cluster.new_request("standby")
         change = protocol.CibChange(
-            serial=serial, request=request, kind="modify", section="nodes", xml=etree.tostring(nodes), allow_create=True
+            serial=serial,
+            request=request_id,
+            kind="modify",
+            section="nodes",
+            xml=etree.tostring(nodes),
+            allow_create=True,
         )
-        cluster.ask(name, change)
+        cluster.ask(node_name, change)
 
     return inject
 
 
-def _remote_cases(cluster: ProvedCluster) -> Iterator[Case]:
+def _remote_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
     """Yield the cases of remote and guest nodes.
 
     A guest node loses power when the resource that provides it dies. The service cases cover that, so guests get no
     power-loss case here.
     """
-    for name in cluster.remotes:
-        if name not in cluster.guest_names:
-            yield Case(
+    for node_name in cluster.remotes:
+        if node_name not in cluster.guest_names:
+            yield FaultCase(
                 kind="node",
-                description=say("proving.loses-power", node=name),
-                downed_nodes=(name,),
-                inject=_injector_for(_power_cut(name)),
+                description=say("proving.loses-power", node=node_name),
+                downed_nodes=(node_name,),
+                inject=_injector_for(_power_cut(node_name)),
             )
-        yield Case(kind="node", description=say("proving.hangs", node=name), downed_nodes=(name,), inject=_freeze(name))
-        yield Case(
-            kind="process",
-            description=say("proving.remote-killed", node=name),
-            inject=_injector_for(KillRemoteDaemon(node=name)),
-            seeds=1,
+        yield FaultCase(
+            kind="node",
+            description=say("proving.hangs", node=node_name),
+            downed_nodes=(node_name,),
+            inject=_freeze_injector(node_name),
         )
-        if name not in cluster.guest_names:
-            yield Case(
+        yield FaultCase(
+            kind="process",
+            description=say("proving.remote-killed", node=node_name),
+            inject=_injector_for(KillRemoteDaemon(node=node_name)),
+            seed_count=1,
+        )
+        if node_name not in cluster.guest_names:
+            yield FaultCase(
                 kind="network",
-                description=say("proving.cut", node=name),
-                isolated_node=name,
-                inject=_immediate_injector(_unplug(name)),
+                description=say("proving.cut", node=node_name),
+                isolated_node=node_name,
+                inject=_immediate_injector(_unplug_injector(node_name)),
             )
 
 
-def _unplug(name: str) -> Injector:
-    def inject(cluster: ProvedCluster) -> None:
-        RemoteCut(node=name).inject(cluster)
-        cluster.watch.mark_unreachable(name)
+def _unplug_injector(node_name: str) -> FaultInjector:
+    def inject(cluster: SimulatedUserCluster) -> None:
+        RemoteNodeCut(node=node_name).inject(cluster)
+        cluster.outage_tracker.mark_unreachable(node_name)
 
     return inject
 
 
-def _network_cases(cluster: ProvedCluster) -> Iterator[Case]:
+def _network_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
     if len(cluster.nodes) < 2:
         return
     heartbeat_networks = [network for network in cluster.network_segments if network.links]
@@ -260,78 +280,97 @@ def _network_cases(cluster: ProvedCluster) -> Iterator[Case]:
         description = say(
             "proving.place-fail" if len(network.links) > 1 else "proving.place-fails", place=_describe_network(network)
         )
-        yield Case(kind="network", description=description, key=key, inject=_fail_networks([network]), seeds=seeds)
+        yield FaultCase(
+            kind="network",
+            description=description,
+            key=key,
+            inject=_network_failure_injector([network]),
+            seed_count=seeds,
+        )
     for host in dict.fromkeys(host for network in cluster.network_segments for host in network.hosts):
-        yield Case(kind="outside", description=say("proving.silent", host=host), inject=_silence_host(host))
+        yield FaultCase(
+            kind="outside", description=say("proving.silent", host=host), inject=_silent_host_injector(host)
+        )
     for pair in itertools.combinations(heartbeat_networks, 2) if len(heartbeat_networks) > 2 else ():
         description = say("proving.both-fail", one=_describe_network(pair[0]), other=_describe_network(pair[1]))
-        yield Case(kind="network", description=description, inject=_fail_networks(pair), fault_count=2)
+        yield FaultCase(kind="network", description=description, inject=_network_failure_injector(pair), fault_count=2)
     if len(heartbeat_networks) > 1:
-        yield Case(
+        yield FaultCase(
             kind="network",
             description=say("proving.links-fail"),
-            inject=_fail_networks(heartbeat_networks),
-            seeds=RACE_SEEDS,
+            inject=_network_failure_injector(heartbeat_networks),
+            seed_count=RACE_SEEDS,
             fault_count=len(heartbeat_networks),
         )
     if len(heartbeat_networks) < len(cluster.network_segments):
-        yield Case(
+        yield FaultCase(
             kind="network",
             description=say("proving.networks-fail"),
-            inject=_fail_networks(cluster.network_segments),
+            inject=_network_failure_injector(cluster.network_segments),
             fault_count=len(cluster.network_segments),
         )
     names = list(cluster.nodes)
     for name in names:
-        yield Case(kind="network", description=say("proving.cut", node=name), isolated_node=name, inject=_isolate(name))
+        yield FaultCase(
+            kind="network",
+            description=say("proving.cut", node=name),
+            isolated_node=name,
+            inject=_isolation_injector(name),
+        )
     if len(names) > 3:
         half = len(names) // 2
         partitions = names[:half], names[half:]
         description = say(
             "proving.halves", first=names[0], second=partitions[0][-1], third=partitions[1][0], last=names[-1]
         )
-        pairs = [pair for node, other in itertools.product(*partitions) for pair in ((node, other), (other, node))]
-        yield Case(kind="network", description=description, inject=_cut_paths(pairs), seeds=ONE_WAY_SEEDS)
+        pairs = [pair for node, peer in itertools.product(*partitions) for pair in ((node, peer), (peer, node))]
+        yield FaultCase(
+            kind="network", description=description, inject=_one_way_cut_injector(pairs), seed_count=ONE_WAY_SEEDS
+        )
     if len(names) > PAIRWISE_NODES_MAX:
         return
-    for node, other in itertools.permutations(names, 2):
-        yield Case(
+    for node, peer in itertools.permutations(names, 2):
+        yield FaultCase(
             kind="network",
-            description=say("proving.deaf", node=node, other=other),
-            inject=_cut_paths([(node, other)]),
-            seeds=ONE_WAY_SEEDS,
+            description=say("proving.deaf", node=node, other=peer),
+            inject=_one_way_cut_injector([(node, peer)]),
+            seed_count=ONE_WAY_SEEDS,
         )
-    for node, other in itertools.combinations(names, 2) if len(names) > 2 else ():
-        description = say("proving.deaf-both", node=node, other=other)
-        yield Case(
+    for node, peer in itertools.combinations(names, 2) if len(names) > 2 else ():
+        description = say("proving.deaf-both", node=node, other=peer)
+        yield FaultCase(
             kind="network",
             description=description,
-            inject=_cut_paths([(node, other), (other, node)]),
-            seeds=ONE_WAY_SEEDS,
+            inject=_one_way_cut_injector([(node, peer), (peer, node)]),
+            seed_count=ONE_WAY_SEEDS,
         )
 
 
-def _silence_host(host: str) -> Injector:
+def _silent_host_injector(host: str) -> FaultInjector:
     return _immediate_injector(lambda cluster: cluster.silence_host(host))
 
 
 def _describe_network(network: NetworkSegment) -> Sentence:
     """Return a description of a network for the user, including what else is lost with it."""
-    others = tuple(_attached_names(network))
+    attached_names = tuple(_attached_names(network))
     if not network.links:
-        return say("proving.network-of", names=others)
+        return say("proving.network-of", names=attached_names)
     links = tuple(network.links)
-    return say("proving.links-with", links=links, others=others) if others else say("proving.links", links=links)
+    return (
+        say("proving.links-with", links=links, others=attached_names)
+        if attached_names
+        else say("proving.links", links=links)
+    )
 
 
 def _attached_names(network: NetworkSegment) -> list[str]:
     return [*network.arbiters, *network.devices, *network.hosts]
 
 
-def _fail_networks(networks: Iterable[NetworkSegment]) -> Injector:
+def _network_failure_injector(networks: Iterable[NetworkSegment]) -> FaultInjector:
     failing_networks = list(networks)
 
-    def inject(cluster: ProvedCluster) -> None:
+    def inject(cluster: SimulatedUserCluster) -> None:
         links = [link for network in failing_networks for link in network.links]
         CutLink.between_all_nodes(cluster, links).inject(cluster)
         cluster.cut_networks([network.name for network in failing_networks])
@@ -339,32 +378,34 @@ def _fail_networks(networks: Iterable[NetworkSegment]) -> Injector:
     return _immediate_injector(inject)
 
 
-def _isolate(name: str) -> Injector:
-    def inject(cluster: ProvedCluster) -> None:
-        others = [other for other in cluster.nodes if other != name]
-        OneWayCut(ways=tuple(direction for other in others for direction in ((name, other), (other, name)))).inject(
-            cluster
-        )
-        cluster.cut_networks([network.name for network in cluster.network_segments], [name])
-        for hidden_node in (name, *cluster.guests.hosted_on(name)):
-            cluster.watch.mark_unreachable(hidden_node)
+def _isolation_injector(node_name: str) -> FaultInjector:
+    def inject(cluster: SimulatedUserCluster) -> None:
+        peers = [peer for peer in cluster.nodes if peer != node_name]
+        OneWayCut(
+            directions=tuple(direction for peer in peers for direction in ((node_name, peer), (peer, node_name)))
+        ).inject(cluster)
+        cluster.cut_networks([network.name for network in cluster.network_segments], [node_name])
+        for hidden_node in (node_name, *cluster.guests.hosted_on(node_name)):
+            cluster.outage_tracker.mark_unreachable(hidden_node)
 
     return _immediate_injector(inject)
 
 
-def _cut_paths(pairs: list[tuple[str, str]]) -> Injector:
+def _one_way_cut_injector(pairs: list[tuple[str, str]]) -> FaultInjector:
     """Return an injector that cuts the traffic in one direction for each pair of nodes."""
-    return _injector_for(OneWayCut(ways=tuple(pairs)))
+    return _injector_for(OneWayCut(directions=tuple(pairs)))
 
 
-def _device_cases(cluster: ProvedCluster) -> Iterator[Case]:
+def _device_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
     for device in cluster.fence_devices:
-        yield Case(kind="device", description=say("proving.fails", device=device), inject=_break_device(device))
+        yield FaultCase(
+            kind="device", description=say("proving.fails", device=device), inject=_broken_device_injector(device)
+        )
     for name in [node_name for node_name in cluster.all_nodes if node_name not in cluster.guest_names]:
         for device in [candidate.id for candidate in cluster.fence_devices.values() if _can_fence(candidate, name)]:
             has_own_power = cluster.fence_devices[device].agent not in SINGLE_HOST_BMC_AGENTS
             description = say("proving.power-and" if has_own_power else "proving.lose-power", node=name, device=device)
-            yield Case(
+            yield FaultCase(
                 kind="device",
                 description=description,
                 downed_nodes=(name,),
@@ -373,35 +414,39 @@ def _device_cases(cluster: ProvedCluster) -> Iterator[Case]:
             )
 
 
-def _break_device(device: str) -> Injector:
+def _broken_device_injector(device: str) -> FaultInjector:
     return _immediate_injector(lambda cluster: cluster.broken_devices.add(device))
 
 
-def _break_arbiter(name: str) -> Injector:
-    return _immediate_injector(lambda cluster: cluster.break_arbiter(name))
+def _broken_arbiter_injector(arbiter_name: str) -> FaultInjector:
+    return _immediate_injector(lambda cluster: cluster.break_arbiter(arbiter_name))
 
 
-def _can_fence(device: Device, name: str) -> bool:
-    return not device.hosts or name in device.hosts
+def _can_fence(device: FenceDevice, node_name: str) -> bool:
+    return not device.hosts or node_name in device.hosts
 
 
-def _power_cut_with_device(device: str, name: str) -> Injector:
-    def inject(cluster: ProvedCluster) -> None:
+def _power_cut_with_device(device: str, node_name: str) -> FaultInjector:
+    def inject(cluster: SimulatedUserCluster) -> None:
         cluster.broken_devices.add(device)
-        _power_cut(name).inject(cluster)
+        _power_cut(node_name).inject(cluster)
 
     return _immediate_injector(inject)
 
 
-def _arbiter_cases(cluster: ProvedCluster) -> Iterator[Case]:
+def _arbiter_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
     # an arbiter that only delays failover is left out
-    names = [name for name, model in cluster.arbiters.models.items() if model.arbiter.nature is not Nature.POSTPONE]
-    for arbiter in names:
-        yield Case(kind="arbiter", description=say("proving.fails", device=arbiter), inject=_break_arbiter(arbiter))
+    arbiter_names = [
+        name for name, model in cluster.arbiters.models.items() if model.arbiter.nature is not Nature.POSTPONE
+    ]
+    for arbiter in arbiter_names:
+        yield FaultCase(
+            kind="arbiter", description=say("proving.fails", device=arbiter), inject=_broken_arbiter_injector(arbiter)
+        )
     for name in cluster.nodes:
-        for arbiter in names:
+        for arbiter in arbiter_names:
             description = say("proving.power-and", node=name, device=arbiter)
-            yield Case(
+            yield FaultCase(
                 kind="arbiter",
                 description=description,
                 downed_nodes=(name,),
@@ -412,7 +457,7 @@ def _arbiter_cases(cluster: ProvedCluster) -> Iterator[Case]:
     shared_networks = [network for network in cluster.network_segments if len(network.arbiters) > 1]
     for name, network in itertools.product(cluster.nodes, shared_networks):
         description = say("proving.power-and", node=name, device=_describe_network(network))
-        yield Case(
+        yield FaultCase(
             kind="arbiter",
             description=description,
             downed_nodes=(name,),
@@ -421,67 +466,69 @@ def _arbiter_cases(cluster: ProvedCluster) -> Iterator[Case]:
         )
 
 
-def _power_cut_with_network(network: NetworkSegment, name: str) -> Injector:
-    def inject(cluster: ProvedCluster) -> None:
-        _fail_networks([network])(cluster)
-        _power_cut(name).inject(cluster)
+def _power_cut_with_network(network: NetworkSegment, node_name: str) -> FaultInjector:
+    def inject(cluster: SimulatedUserCluster) -> None:
+        _network_failure_injector([network])(cluster)
+        _power_cut(node_name).inject(cluster)
 
     return inject
 
 
-def _power_cut_with_arbiter(arbiter: str, name: str) -> Injector:
-    def inject(cluster: ProvedCluster) -> None:
+def _power_cut_with_arbiter(arbiter: str, node_name: str) -> FaultInjector:
+    def inject(cluster: SimulatedUserCluster) -> None:
         cluster.break_arbiter(arbiter)
-        _power_cut(name).inject(cluster)
+        _power_cut(node_name).inject(cluster)
 
     return _immediate_injector(inject)
 
 
 _ACTION_FAULTS = (  # Actions that go wrong after a service dies: (message code, operation, fault).
-    ("proving.dies-fails", "start", FAILS),
-    ("proving.dies-late", "start", HANGS),
-    ("proving.dies-fails", "stop", FAILS),
-    ("proving.dies-late", "stop", HANGS),
+    ("proving.dies-fails", "start", ACTION_FAILS),
+    ("proving.dies-late", "start", ACTION_HANGS),
+    ("proving.dies-fails", "stop", ACTION_FAILS),
+    ("proving.dies-late", "stop", ACTION_HANGS),
 )
 
 
-def _service_cases(cluster: ProvedCluster) -> Iterator[Case]:
+def _service_cases(cluster: SimulatedUserCluster) -> Iterator[FaultCase]:
     """Yield the cases of each service, on the node where it runs. A service that does not run cannot fail."""
-    for name, service in cluster.services.items():
-        active_nodes = cluster.watch.serving_nodes(name)
+    for service_id, service in cluster.services.items():
+        active_nodes = cluster.outage_tracker.serving_nodes(service_id)
         if not active_nodes:
             continue
         seeds = 2 if len(cluster.services) <= MANY_SERVICES else 1
-        yield Case(
+        yield FaultCase(
             kind="service",
-            description=say("proving.dies", service=name),
-            service=name,
-            inject=_kill_service(active_nodes[0], name),
-            seeds=seeds,
+            description=say("proving.dies", service=service_id),
+            service=service_id,
+            inject=_service_death_injector(active_nodes[0], service_id),
+            seed_count=seeds,
         )
         for code, operation, fault in _ACTION_FAULTS:
-            description = say(code, service=name, operation=operation)
-            yield Case(
+            description = say(code, service=service_id, operation=operation)
+            yield FaultCase(
                 kind="service",
                 description=description,
-                service=name,
-                inject=_kill_service(active_nodes[0], name, operation, fault),
-                seeds=1,
+                service=service_id,
+                inject=_service_death_injector(active_nodes[0], service_id, operation, fault),
+                seed_count=1,
             )
-        others = [other for other in cluster.nodes if other != active_nodes[0]]
-        if len(others) == 1 and service.top == name:
-            description = say("proving.power-then", node=others[0], service=name)
-            yield Case(
+        other_nodes = [node_name for node_name in cluster.nodes if node_name != active_nodes[0]]
+        if len(other_nodes) == 1 and service.top_level_id == service_id:
+            description = say("proving.power-then", node=other_nodes[0], service=service_id)
+            yield FaultCase(
                 kind="service",
                 description=description,
-                service=name,
-                downed_nodes=(others[0],),
-                inject=_kill_service(active_nodes[0], name, lost_node=others[0]),
+                service=service_id,
+                downed_nodes=(other_nodes[0],),
+                inject=_service_death_injector(active_nodes[0], service_id, lost_node=other_nodes[0]),
                 fault_count=2,
             )
 
 
-def _kill_service(node: str, service: str, operation: str = "", fault: str = "", lost_node: str = "") -> Injector:
+def _service_death_injector(
+    node: str, service: str, operation: str = "", fault: str = "", lost_node: str = ""
+) -> FaultInjector:
     """Return an injector that kills a service right after a successful monitor, so that it goes unnoticed for as long
     as possible.
 
@@ -489,16 +536,16 @@ def _kill_service(node: str, service: str, operation: str = "", fault: str = "",
     power first.
     """
 
-    def inject(cluster: ProvedCluster) -> None:
+    def inject(cluster: SimulatedUserCluster) -> None:
         if lost_node:
             _power_cut(lost_node).inject(cluster)
             cluster.run_until_idle(60 * SECOND)
         if operation:
             cluster.configured_agents.injected_faults[node, service, operation] = fault
-        if cluster.services[service].monitor_ms:
+        if cluster.services[service].monitor_interval_ms:
             cluster.observers.append(_KillAfterMonitor(cluster, node, service))
         else:
-            cluster.watch.begin()
+            cluster.outage_tracker.start_measuring()
             cluster.kill_service(node, service)
 
     return inject
@@ -507,11 +554,11 @@ def _kill_service(node: str, service: str, operation: str = "", fault: str = "",
 class _KillAfterMonitor(Observer):
     """Kills a service right after its next successful recurring monitor."""
 
-    def __init__(self, cluster: ProvedCluster, node: str, service: str) -> None:
+    def __init__(self, cluster: SimulatedUserCluster, node: str, service: str) -> None:
         self._cluster, self._node, self._service = cluster, node, service
         self._has_killed = False
-        longest_ns = 2 * cluster.services[service].monitor_ms * MILLISECOND + 60 * SECOND
-        cluster.world.after(longest_ns, self._kill)  # in case the monitor never runs
+        timeout_ns = 2 * cluster.services[service].monitor_interval_ms * MILLISECOND + 60 * SECOND
+        cluster.world.after(timeout_ns, self._kill)  # in case the monitor never runs
 
     def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         is_monitor = (
@@ -525,5 +572,5 @@ class _KillAfterMonitor(Observer):
             return
         self._has_killed = True
         self._cluster.observers.remove(self)
-        self._cluster.watch.begin()
+        self._cluster.outage_tracker.start_measuring()
         self._cluster.kill_service(self._node, self._service)

@@ -15,11 +15,11 @@ from collections.abc import Callable, Iterable, Iterator
 
 import msgspec
 
-Work = Callable[[], bytes]
+WorkItem = Callable[[], bytes]
 _READ_BYTES = 1 << 16
 
 
-class WorkFailed(Exception):
+class ChildProcessFailed(Exception):
     """A child process exited without a result."""
 
 
@@ -29,10 +29,10 @@ class _Child(msgspec.Struct):
     chunks: list[bytes]
 
 
-def run_forked(work_items: Iterable[Work], jobs: int) -> Iterator[tuple[int, bytes]]:
+def run_forked(work_items: Iterable[WorkItem], jobs: int) -> Iterator[tuple[int, bytes]]:
     """Run each work item in a child process, `jobs` at a time. Yield (index in `work_items`, result) as each finishes.
 
-    Raises `WorkFailed`.
+    Raises `ChildProcessFailed`.
     """
     pending_items = enumerate(work_items)
     gc.collect()
@@ -54,7 +54,7 @@ def run_forked(work_items: Iterable[Work], jobs: int) -> Iterator[tuple[int, byt
             gc.unfreeze()
 
 
-def _fork(index: int, work: Work, selector: selectors.BaseSelector, children: dict[int, _Child]) -> None:
+def _fork(index: int, work: WorkItem, selector: selectors.BaseSelector, children: dict[int, _Child]) -> None:
     read_fd, write_fd = os.pipe()
     pid = os.fork()
     if pid == 0:
@@ -64,19 +64,19 @@ def _fork(index: int, work: Work, selector: selectors.BaseSelector, children: di
     selector.register(read_fd, selectors.EVENT_READ)
 
 
-def _run_child(work: Work, write_fd: int) -> None:
+def _run_child(work: WorkItem, write_fd: int) -> None:
     """Do the work in the child process and write the result. This never returns to the parent's code."""
-    code = 1
+    exit_code = 1
     try:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
         data = work()
         while data:
             data = data[os.write(write_fd, data) :]
-        code = 0
+        exit_code = 0
     except BaseException:
         traceback.print_exc()
     finally:
-        os._exit(code)
+        os._exit(exit_code)
 
 
 def _collect_finished(selector: selectors.BaseSelector, children: dict[int, _Child]) -> Iterator[tuple[int, bytes]]:
@@ -92,5 +92,5 @@ def _collect_finished(selector: selectors.BaseSelector, children: dict[int, _Chi
         del children[descriptor]
         _, status = os.waitpid(child.pid, 0)
         if status:
-            raise WorkFailed(f"a child process exited with status {os.waitstatus_to_exitcode(status)}")
+            raise ChildProcessFailed(f"a child process exited with status {os.waitstatus_to_exitcode(status)}")
         yield child.index, b"".join(child.chunks)

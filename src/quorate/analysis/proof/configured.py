@@ -19,7 +19,7 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.cib.recovery import is_monitored_on_event
 from quorate.model.cib.remotes import CONNECTION_AGENT, GUEST
-from quorate.model.fencing.devices import Device
+from quorate.model.fencing.devices import FenceDevice
 from quorate.model.patterns import lazy_pattern
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true, parse_digits
@@ -39,12 +39,12 @@ _SERVER_PATTERN = lazy_pattern(r"//([^/]+)/|([^/:]+):/")  # //server/share, serv
 class ServingMode(enum.Enum):
     """The condition under which a service counts as serving."""
 
-    ONE = "one"  # one instance in the cluster
+    SINGLE_INSTANCE = "one"  # one instance in the cluster
     PROMOTED = "promoted"  # one of the instances is promoted
-    MANY = "many"  # any of the instances
+    ANY_INSTANCE = "many"  # any of the instances
 
 
-class Ping(msgspec.Struct, frozen=True, kw_only=True):
+class PingResource(msgspec.Struct, frozen=True, kw_only=True):
     """A ping resource. It sets `attribute` of its node to `weight` times the number of `hosts` that answer."""
 
     hosts: tuple[str, ...]
@@ -52,17 +52,17 @@ class Ping(msgspec.Struct, frozen=True, kw_only=True):
     weight: int
 
 
-class ProvedService(msgspec.Struct, frozen=True, kw_only=True):
+class ConfiguredService(msgspec.Struct, frozen=True, kw_only=True):
     """A primitive that is not a fence device."""
 
     id: str
-    top: str  # the id of its top-level resource, which may be itself
+    top_level_id: str  # the id of its top-level resource, which may be itself
     agent: str
     serving_mode: ServingMode
-    monitor_ms: int  # the monitor interval of a serving instance; 0: it has no monitor
+    monitor_interval_ms: int  # the monitor interval of a serving instance; 0: it has no monitor
     promoted_max: int = 1
     required_hosts: tuple[str, ...] = ()  # external hosts without which it cannot work
-    ping: Ping | None = None
+    ping: PingResource | None = None
     monitors_on_event: bool = True  # its monitor runs at once on an event (`monitor-on-event`)
 
     @property
@@ -71,46 +71,46 @@ class ProvedService(msgspec.Struct, frozen=True, kw_only=True):
         return self.monitors_on_event and self.agent not in AGENTS_WITHOUT_EVENTS
 
 
-def services(cib: Cib) -> tuple[ProvedService, ...]:
+def read_services(cib: Cib) -> tuple[ConfiguredService, ...]:
     """Return all services, in configuration order."""
     resources = cib.section("resources")
-    return tuple(_services(cib, resources)) if resources is not None else ()
+    return tuple(_iter_services(cib, resources)) if resources is not None else ()
 
 
-def _services(cib: Cib, resources: Element) -> Iterator[ProvedService]:
+def _iter_services(cib: Cib, resources: Element) -> Iterator[ConfiguredService]:
     for primitive in resources.iter("primitive"):
-        source = template_of(cib, primitive)
-        if (primitive.get("class") or source.get("class")) == "stonith":
+        agent_definition = template_of(cib, primitive)
+        if (primitive.get("class") or agent_definition.get("class")) == "stonith":
             continue
         # The connection to a remote node is not a service.
         if (primitive.get("provider"), primitive.get("type")) == CONNECTION_AGENT[1:]:
             continue
         ancestry = [primitive, *(ancestor for ancestor in primitive.iterancestors("group", "bundle", *_CLONE_TAGS))]
         clone = next((element for element in ancestry if element.tag in _CLONE_TAGS), None)
-        mode = ServingMode.ONE
+        mode = ServingMode.SINGLE_INSTANCE
         if clone is not None:
             is_promotable = clone.tag == "master" or is_true(meta_attribute(cib, clone, "promotable"), False)
-            mode = ServingMode.PROMOTED if is_promotable else ServingMode.MANY
+            mode = ServingMode.PROMOTED if is_promotable else ServingMode.ANY_INSTANCE
         promoted_max = _promoted_max(cib, clone)
         if ancestry[-1].tag == "bundle":
             promoted_max = bundles.promoted_max(ancestry[-1])
             mode = (
                 ServingMode.PROMOTED
                 if promoted_max
-                else ServingMode.MANY
+                else ServingMode.ANY_INSTANCE
                 if len(bundles.nodes_of(ancestry[-1])) > 1
-                else ServingMode.ONE
+                else ServingMode.SINGLE_INSTANCE
             )
-        agent = primitive.get("type") or source.get("type") or ""
-        yield ProvedService(
+        agent = primitive.get("type") or agent_definition.get("type") or ""
+        yield ConfiguredService(
             id=primitive.get("id", ""),
-            top=ancestry[-1].get("id", ""),
+            top_level_id=ancestry[-1].get("id", ""),
             agent=agent,
             serving_mode=mode,
-            monitor_ms=monitor_ms(cib, primitive, is_promoted=mode is ServingMode.PROMOTED),
+            monitor_interval_ms=shortest_monitor_interval_ms(cib, primitive, is_promoted=mode is ServingMode.PROMOTED),
             required_hosts=_required_hosts(cib, primitive, agent),
             promoted_max=promoted_max,
-            ping=_ping(cib, primitive, agent),
+            ping=_ping_resource(cib, primitive, agent),
             monitors_on_event=is_monitored_on_event(cib, primitive.get("id", "")),
         )
 
@@ -130,19 +130,19 @@ def template_of(cib: Cib, primitive: Element) -> Element:
 
 def meta_attribute(cib: Cib, element: Element, name: str) -> str | None:
     """Return a meta attribute of a resource or of its template."""
-    return _value(cib, element, "meta_attributes", name)
+    return _nvpair_value(cib, element, "meta_attributes", name)
 
 
 def parameter(cib: Cib, element: Element, name: str) -> str | None:
-    return _value(cib, element, "instance_attributes", name)
+    return _nvpair_value(cib, element, "instance_attributes", name)
 
 
-def _value(cib: Cib, element: Element, set_tag: str, name: str) -> str | None:
+def _nvpair_value(cib: Cib, element: Element, set_tag: str, name: str) -> str | None:
     value = pair_value(ordered_sets(element, set_tag), name)
     return value if value is not None else pair_value(ordered_sets(template_of(cib, element), set_tag), name)
 
 
-def monitor_ms(cib: Cib, primitive: Element, *, is_promoted: bool = False) -> int:
+def shortest_monitor_interval_ms(cib: Cib, primitive: Element, *, is_promoted: bool = False) -> int:
     """Return the shortest monitor interval of an instance, or 0 if it has no monitor. A promoted instance has its own
     monitors.
     """
@@ -167,21 +167,21 @@ def _required_hosts(cib: Cib, primitive: Element, agent: str) -> tuple[str, ...]
     return (portal.partition(":")[0],) if portal else ()
 
 
-def timeout_ms(cib: Cib, resource: str, operation: str) -> int:
+def operation_timeout_ms(cib: Cib, resource: str, operation: str) -> int:
     """Return the timeout of an action: its own, or else the default."""
     primitive = cib.find_id(resource)
     operations = operations_of(cib, primitive) if primitive is not None else ()
     return timeout_of(next((op for op in operations if op.get("name") == operation), None), default_timeout_ms(cib))
 
 
-def on_fail(cib: Cib, resource: str, operation: str) -> str:
+def on_fail_policy(cib: Cib, resource: str, operation: str) -> str:
     """Return the `on-fail` of an operation, or "" if it is not set."""
     primitive = cib.find_id(resource)
     operations = operations_of(cib, primitive) if primitive is not None else ()
     return next((op.get("on-fail", "") for op in operations if op.get("name") == operation), "")
 
 
-def failure_timeout_ms(cib: Cib) -> int:
+def longest_failure_timeout_ms(cib: Cib) -> int:
     """Return the longest `failure-timeout` of all resources."""
     pairs = cib.configuration.iter("nvpair")
     return max(
@@ -190,47 +190,47 @@ def failure_timeout_ms(cib: Cib) -> int:
     )
 
 
-def _ping(cib: Cib, primitive: Element, agent: str) -> Ping | None:
+def _ping_resource(cib: Cib, primitive: Element, agent: str) -> PingResource | None:
     if agent not in ("ping", "pingd"):
         return None
     weight = parameter(cib, primitive, "multiplier") or "1"
-    return Ping(
+    return PingResource(
         hosts=tuple((parameter(cib, primitive, "host_list") or "").split()),
         attribute=parameter(cib, primitive, "name") or "pingd",
         weight=parse_digits(weight) if weight.isdecimal() else 1,
     )
 
 
-def machines_by_device(devices: Iterable[Device], names: Sequence[str]) -> dict[str, str]:
+def machines_by_device(devices: Iterable[FenceDevice], node_names: Sequence[str]) -> dict[str, str]:
     """Map each fence device that controls a single machine, such as a BMC, to that machine.
 
     Such a device cuts that machine's power whatever the target is, and whatever its host list says. If the
     configuration does not reveal a device's machine, the device is assigned to a machine that no other device controls.
     """
     single_target_devices = [device for device in devices if is_single_target(device)]
-    known_machines = {device.id: name for device in single_target_devices if (name := machine_of(device, names))}
-    unassigned_nodes = [name for name in names if name not in known_machines.values()]
+    known_machines = {device.id: name for device in single_target_devices if (name := machine_of(device, node_names))}
+    unassigned_nodes = [name for name in node_names if name not in known_machines.values()]
     unidentified_devices = [device.id for device in single_target_devices if device.id not in known_machines]
     return known_machines | {
-        device: unassigned_nodes[number % len(unassigned_nodes)] if unassigned_nodes else names[0]
+        device: unassigned_nodes[number % len(unassigned_nodes)] if unassigned_nodes else node_names[0]
         for number, device in enumerate(unidentified_devices)
     }
 
 
-def machine_of(device: Device, names: Sequence[str]) -> str:
+def machine_of(device: FenceDevice, node_names: Sequence[str]) -> str:
     """Return the machine that a fence device controls, or "".
 
     It is inferred from the host list, from a ban that keeps the device off that node, or from the device's name.
     """
-    listed_nodes = [name for name in names if name in device.hosts]
-    banned_nodes = [name for name in names if name in device.banned_nodes]
+    listed_nodes = [name for name in node_names if name in device.hosts]
+    banned_nodes = [name for name in node_names if name in device.banned_nodes]
     if len(listed_nodes) == 1 or len(banned_nodes) == 1:
         return listed_nodes[0] if len(listed_nodes) == 1 else banned_nodes[0]
-    nodes_in_device_id = [name for name in sorted(names, key=len, reverse=True) if name in device.id]
+    nodes_in_device_id = [name for name in sorted(node_names, key=len, reverse=True) if name in device.id]
     return next(iter(nodes_in_device_id or listed_nodes), "")
 
 
-def containers(cib: Cib) -> dict[str, str]:
+def services_by_container(cib: Cib) -> dict[str, str]:
     """Map each container of a bundle to the service inside it."""
     bundled_primitives = (
         (bundle, primitive)
@@ -244,7 +244,7 @@ def containers(cib: Cib) -> dict[str, str]:
     }
 
 
-def guests(cib: Cib) -> dict[str, str]:
+def guest_names_by_service(cib: Cib) -> dict[str, str]:
     """Map each service that provides a guest node to the guest's name."""
     resources = cib.section("resources")
     guest_names = {

@@ -19,21 +19,21 @@ from quorate.core.doctor.next_loss import MemoryShortage, memory_shortages
 from quorate.model.cib import Cib, CibError, options_at, status, validate
 from quorate.model.cib.document import Element
 from quorate.model.fencing.agents import agent_limitation, suggest_agent
-from quorate.model.fencing.devices import Device, is_starting, nodes_running_device, read_devices
+from quorate.model.fencing.devices import FenceDevice, is_device_starting, nodes_running_device, read_devices
 from quorate.model.messages import protocol
 from quorate.model.reports import Severity
 from quorate.model.settings import Settings
-from quorate.model.settings.agreed import AgreedError, agreed_settings
+from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings
 from quorate.tools.client import Connection
-from quorate.tools.commands.agents import path_of
-from quorate.tools.doctor.stored import read_configuration
+from quorate.tools.commands.agents import find_agent_path
+from quorate.tools.doctor.stored import read_stored_cib
 from quorate.tools.failure import CommandFailed
-from quorate.tools.invocation import from_process
-from quorate.tools.node_files import is_running, read_settings
+from quorate.tools.invocation import invocation_from_process
+from quorate.tools.node_files import is_manager_running, read_settings
 
 from . import shifted_status
-from .configured import services, template_of
-from .times import MeasuredDurations, recorded_times
+from .configured import read_services, template_of
+from .times import MeasuredDurations, read_recorded_durations
 
 # A fence device is *broken* if its configuration looks fine, but its agent does not exist or the device has failed to
 # start on every node. To keep the simulated cluster from relying on such a device, its agent is renamed to one that
@@ -47,7 +47,7 @@ class BrokenDevices(msgspec.Struct, frozen=True, kw_only=True):
     """Fence devices that cannot fence, all for the same reason."""
 
     devices: tuple[str, ...]
-    text: str
+    reason: str = msgspec.field(name="text")
     remedy: str
 
 
@@ -70,16 +70,16 @@ def mark_broken_devices(
             failed_devices.append(device.id)
     broken_groups = [_describe_missing_agent(agent, devices) for agent, devices in devices_by_missing_agent.items()]
     if failed_devices:
-        name = " ".join(failed_devices)
-        text = f"{name} {_format_cannot_fence(failed_devices)}: the start has failed on every node"
+        device_names = " ".join(failed_devices)
+        text = f"{device_names} {_format_cannot_fence(failed_devices)}: the start has failed on every node"
         remedy = f"find out why it has failed (quorate explain {failed_devices[0]}), and fix it: crm resource cleanup {failed_devices[0]}"
-        broken_groups.append(BrokenDevices(devices=tuple(failed_devices), text=text, remedy=remedy))
+        broken_groups.append(BrokenDevices(devices=tuple(failed_devices), reason=text, remedy=remedy))
     if not broken_groups:
         return cib, ()
     copy = cib.copy()
     for group in broken_groups:
-        for name in group.devices:
-            definition = _agent_definition(copy, name)
+        for device_names in group.devices:
+            definition = _agent_definition(copy, device_names)
             if not (definition.get("type") or "").startswith(BROKEN_AGENT_PREFIX):
                 definition.set("type", f"{BROKEN_AGENT_PREFIX}{definition.get('type')}")
     copy.invalidate_caches()
@@ -98,12 +98,12 @@ def repair_devices(cib: Cib, devices: Collection[str]) -> Cib:
 
 
 def _describe_missing_agent(agent: str, devices: list[str]) -> BrokenDevices:
-    name, suggestion = " ".join(devices), suggest_agent(agent)
-    text = f"{name} {_format_cannot_fence(devices)}: there is no agent {agent} here"
+    device_names, suggestion = " ".join(devices), suggest_agent(agent)
+    text = f"{device_names} {_format_cannot_fence(devices)}: there is no agent {agent} here"
     if suggestion:
-        remedy = f"write {suggestion} in place of {agent} (crm configure edit {name})"
-        return BrokenDevices(devices=tuple(devices), text=f"{text}; did you mean {suggestion}?", remedy=remedy)
-    return BrokenDevices(devices=tuple(devices), text=text, remedy=f"install the package with {agent} on all nodes")
+        remedy = f"write {suggestion} in place of {agent} (crm configure edit {device_names})"
+        return BrokenDevices(devices=tuple(devices), reason=f"{text}; did you mean {suggestion}?", remedy=remedy)
+    return BrokenDevices(devices=tuple(devices), reason=text, remedy=f"install the package with {agent} on all nodes")
 
 
 def _agent_definition(cib: Cib, device: str) -> Element:
@@ -113,9 +113,9 @@ def _agent_definition(cib: Cib, device: str) -> Element:
     return primitive if primitive.get("type") else template_of(cib, primitive)
 
 
-def _has_failed(cib: Cib, device: Device) -> bool:
+def _has_failed(cib: Cib, device: FenceDevice) -> bool:
     """Return whether a device has failed to start wherever it was tried, and no node is left to try."""
-    if is_starting(cib, device.id):
+    if is_device_starting(cib, device.id):
         return False
     members = [state for state in cib.status.iterchildren("node_state") if state.get("crmd") == "online"]
     histories = [
@@ -141,14 +141,14 @@ def _format_cannot_fence(devices: list[str]) -> str:
     return "fences nobody" if len(devices) == 1 else "fence nobody"
 
 
-ERRORS_MAX = 5
+SHOWN_ERRORS_MAX = 5
 
 
 class NothingToProve(Exception):
     """Raised if `quorate prove` cannot run. Each of its `args` is a message that says what to do."""
 
 
-class Inputs(msgspec.Struct, frozen=True, kw_only=True):
+class ProofInputs(msgspec.Struct, frozen=True, kw_only=True):
     """The settings and the CIB to simulate."""
 
     settings: Settings
@@ -175,17 +175,17 @@ class Inputs(msgspec.Struct, frozen=True, kw_only=True):
         return planned_promises(self.settings, self.cib, options_at(self.cib, 0))
 
 
-def read_inputs(config: str | None, file: str | None) -> Inputs:
+def read_inputs(config: str | None, file: str | None) -> ProofInputs:
     """Read the inputs of a proof. Raises SettingsError or NothingToProve."""
     settings = read_settings(config_path(config))
-    cib = _local_cib(settings) if file is None else read_file(file)
+    cib = _local_cib(settings) if file is None else read_cib_file(file)
     source = file or "the configuration"
     if config is not None:
         return _build_inputs(settings, cib, source, is_local_cluster=False)
     inputs = inputs_for_node(settings, cib, source, is_local_cluster=True)
     return msgspec.structs.replace(
         inputs,
-        recorded_durations=recorded_times(settings.state_dir, settings.node),
+        recorded_durations=read_recorded_durations(settings.state_dir, settings.node),
         memory_shortages=_overcommitted_nodes(settings, cib),
     )
 
@@ -194,7 +194,7 @@ def _overcommitted_nodes(settings: Settings, cib: Cib) -> tuple[MemoryShortage, 
     """Return the nodes that would run out of memory. There are no measurements, and so no result, unless the cluster
     runs here.
     """
-    if not is_running(settings):
+    if not is_manager_running(settings):
         return ()
     try:
         with Connection(settings.run_dir, client="quorate prove") as connection:
@@ -203,10 +203,10 @@ def _overcommitted_nodes(settings: Settings, cib: Cib) -> tuple[MemoryShortage, 
             )
     except CommandFailed:
         return ()
-    return tuple(memory_shortages(cib, from_process("quorate", []).now(), reply.usage))
+    return tuple(memory_shortages(cib, invocation_from_process("quorate", []).now(), reply.usage))
 
 
-def inputs_for_node(settings: Settings, cib: Cib, source: str, *, is_local_cluster: bool = False) -> Inputs:
+def inputs_for_node(settings: Settings, cib: Cib, source: str, *, is_local_cluster: bool = False) -> ProofInputs:
     """Return the inputs for a node's own quorate.toml, with the cluster-wide settings from the CIB applied.
 
     `is_local_cluster` means that this machine is such a node. Raises NothingToProve.
@@ -214,11 +214,11 @@ def inputs_for_node(settings: Settings, cib: Cib, source: str, *, is_local_clust
     try:
         # the part of quorate.toml that all nodes share, as the CIB stores it
         cluster_settings = agreed_settings(cib)
-    except AgreedError:
+    except AgreedSettingsError:
         cluster_settings = None  # a newer release has stored them; quorate.toml has the same settings
     return _build_inputs(
         cluster_settings.apply_to(settings)
-        if cluster_settings is not None and settings.node in cluster_settings.names
+        if cluster_settings is not None and settings.node in cluster_settings.node_names
         else settings,
         cib,
         source,
@@ -226,21 +226,21 @@ def inputs_for_node(settings: Settings, cib: Cib, source: str, *, is_local_clust
     )
 
 
-def _build_inputs(settings: Settings, cib: Cib, source: str, *, is_local_cluster: bool) -> Inputs:
-    simulated_cib, left_out = _prepare_cib(settings, cib, source)
+def _build_inputs(settings: Settings, cib: Cib, source: str, *, is_local_cluster: bool) -> ProofInputs:
+    simulated_cib, not_simulated = _prepare_cib(settings, cib, source)
     simulated_cib, broken_devices = mark_broken_devices(simulated_cib, _is_installed, is_local_cluster=is_local_cluster)
     is_in_maintenance = options_at(simulated_cib, 0).maintenance_mode
     if is_in_maintenance:
-        simulated_cib = after_maintenance(simulated_cib)
+        simulated_cib = without_maintenance_mode(simulated_cib)
     # The built-in key-value store can elect a primary that is not a cluster resource.
-    if not services(simulated_cib) and not settings.store.nodes:
+    if not read_services(simulated_cib) and not settings.store.nodes:
         raise NothingToProve(
             f"{source} has no services that can be simulated, so there is nothing to prove; add them with `crm configure`"
         )
-    return Inputs(
+    return ProofInputs(
         settings=settings,
         cib=simulated_cib,
-        not_simulated=left_out,
+        not_simulated=not_simulated,
         broken_devices=broken_devices,
         is_in_maintenance=is_in_maintenance,
         is_local_cluster=is_local_cluster,
@@ -248,30 +248,30 @@ def _build_inputs(settings: Settings, cib: Cib, source: str, *, is_local_cluster
 
 
 def _is_installed(agent: str) -> bool:
-    return path_of(from_process("quorate", []).environ, "stonith", None, agent) is not None
+    return find_agent_path(invocation_from_process("quorate", []).environ, "stonith", None, agent) is not None
 
 
-def with_cib_from_file(inputs: Inputs, file: str) -> Inputs:
+def with_cib_from_file(inputs: ProofInputs, file: str) -> ProofInputs:
     """Return the inputs for the same cluster with the configuration in this file. Raises NothingToProve."""
-    cib, left_out = _prepare_cib(inputs.settings, read_file(file), file)
+    cib, not_simulated = _prepare_cib(inputs.settings, read_cib_file(file), file)
     cib, broken_devices = mark_broken_devices(cib, _is_installed, is_local_cluster=inputs.is_local_cluster)
     is_in_maintenance = options_at(cib, 0).maintenance_mode
-    cib = after_maintenance(cib) if is_in_maintenance else cib
+    cib = without_maintenance_mode(cib) if is_in_maintenance else cib
     return msgspec.structs.replace(
-        inputs, cib=cib, not_simulated=left_out, broken_devices=broken_devices, is_in_maintenance=is_in_maintenance
+        inputs, cib=cib, not_simulated=not_simulated, broken_devices=broken_devices, is_in_maintenance=is_in_maintenance
     )
 
 
 def _prepare_cib(settings: Settings, cib: Cib, source: str) -> tuple[Cib, tuple[str, ...]]:
     """Return the CIB prepared for simulation at the current time, and what was left out of it. Raises NothingToProve."""
     _validate_inputs(settings, cib, source)
-    return without_unsupported(shifted_status.freeze_at(cib, from_process("quorate", []).now()))
+    return without_unsupported_bundles(shifted_status.freeze_at(cib, invocation_from_process("quorate", []).now()))
 
 
-def read_file(file: str) -> Cib:
+def read_cib_file(file: str) -> Cib:
     """Read a CIB from a file. Raises NothingToProve."""
     try:
-        return Cib.parse(from_process("quorate", []).read_file(file))
+        return Cib.parse(invocation_from_process("quorate", []).read_file(file))
     except OSError as error:
         raise NothingToProve(f"{file}: {error.strerror or error}") from None
     except CibError as error:
@@ -281,11 +281,11 @@ def read_file(file: str) -> Cib:
 def _local_cib(settings: Settings) -> Cib:
     """Return the CIB of the running cluster, or else the one that is stored on this node."""
     try:
-        if is_running(settings):
+        if is_manager_running(settings):
             with Connection(settings.run_dir, client="quorate prove") as connection:
                 query = protocol.StatusQuery(serial=connection.next_serial())
                 return Cib.parse(connection.ask(query, protocol.StatusReply).cib or b"")
-        stored_cib = read_configuration(Path(settings.state_dir) / "cib")
+        stored_cib = read_stored_cib(Path(settings.state_dir) / "cib")
     except CommandFailed as failure:
         raise NothingToProve(f"the running cluster: {failure.message}") from None
     except CibError as error:
@@ -302,8 +302,8 @@ def _validate_inputs(settings: Settings, cib: Cib, source: str) -> None:
     """Check that the CIB is valid and belongs to the cluster of `settings`. Raises NothingToProve."""
     errors = [str(report) for report in validate(cib) if report.severity is Severity.ERROR]
     if errors:
-        more = [f"... and {len(errors) - ERRORS_MAX} more"] if len(errors) > ERRORS_MAX else []
-        raise NothingToProve(*(f"{source}: {error}" for error in errors[:ERRORS_MAX]), *more)
+        overflow_lines = [f"... and {len(errors) - SHOWN_ERRORS_MAX} more"] if len(errors) > SHOWN_ERRORS_MAX else []
+        raise NothingToProve(*(f"{source}: {error}" for error in errors[:SHOWN_ERRORS_MAX]), *overflow_lines)
     nodes = cib.section("nodes")
     cib_nodes = [
         node.get("uname")
@@ -321,34 +321,34 @@ def _validate_inputs(settings: Settings, cib: Cib, source: str) -> None:
 _REFERENCE_ATTRIBUTES = ("rsc", "with-rsc", "first", "then", "node")
 
 
-def without_unsupported(cib: Cib) -> tuple[Cib, tuple[str, ...]]:
+def without_unsupported_bundles(cib: Cib) -> tuple[Cib, tuple[str, ...]]:
     """Return the configuration without the bundles that cannot be simulated, and a short description of each one that
     was removed.
     """
     copy = cib.copy()
-    removed: dict[str, str] = {}  # by the id of the removed resource
+    removed_descriptions: dict[str, str] = {}  # by the id of the removed resource
     for element in [
         bundle
         for bundle in copy.configuration.iter("bundle")
         if bundle.find("primitive") is None or bundle.find("rkt") is not None
     ]:
         name = element.get("id") or ""
-        removed |= {name: f"bundle {name}"} | {
+        removed_descriptions |= {name: f"bundle {name}"} | {
             primitive.get("id") or "": f"bundle {name}" for primitive in element.iter("primitive")
         }
         _remove_element(element)
     constraints = copy.section("constraints")
-    for element in list(constraints.iter()) if constraints is not None and removed else ():
+    for element in list(constraints.iter()) if constraints is not None and removed_descriptions else ():
         names = {element.get(name) for name in _REFERENCE_ATTRIBUTES} | (
             {element.get("id")} if element.tag == "resource_ref" else set()
         )
-        if names & set(removed):
+        if names & set(removed_descriptions):
             _remove_element(element)
     copy.invalidate_caches()
-    return copy, tuple(dict.fromkeys(removed.values()))
+    return copy, tuple(dict.fromkeys(removed_descriptions.values()))
 
 
-def after_maintenance(cib: Cib) -> Cib:
+def without_maintenance_mode(cib: Cib) -> Cib:
     """Return the configuration with maintenance mode switched off.
 
     A real cluster keeps its services running in maintenance mode. The simulated one starts empty, so it would start

@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from quorate.model.arbiters import Arbiter, Nature
-from quorate.model.fencing.devices import Device
+from quorate.model.fencing.devices import FenceDevice
 from quorate.model.settings import SerialLink, Settings
 
 _PREFIX_LENGTHS = {4: 24, 6: 64}
@@ -33,7 +33,7 @@ class NetworkSegment(msgspec.Struct, kw_only=True):
 
 
 def network_segments(
-    settings: Settings, devices: Sequence[Device], hosts: Iterable[str] = ()
+    settings: Settings, devices: Sequence[FenceDevice], hosts: Iterable[str] = ()
 ) -> tuple[NetworkSegment, ...]:
     """Return the networks. Those with heartbeat links come first, in the order of quorate.toml."""
     segments: dict[str, NetworkSegment] = {}

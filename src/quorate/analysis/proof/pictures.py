@@ -1,6 +1,6 @@
 """Draws the results of `quorate prove` as SVG: a table of faults by services, and the timeline of one fault.
 
-A `Proof` has one `Verdict` (outcome) for each simulated fault. Whatever a colour shows is also given in a label.
+A `Proof` has one `FaultVerdict` (outcome) for each simulated fault. Whatever a colour shows is also given in a label.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from lxml import etree
 from .proof import Proof
 from .runs import CaseRun
 from .text import format_outcome
-from .verdicts import FaultOutcome, Verdict
+from .verdicts import FaultOutcome, FaultVerdict
 
 _SVG_NAMESPACE = "http://www.w3.org/2000/svg"
 _STYLE = "svg{font:13px system-ui,sans-serif;background:#fff}text{fill:#222}.soft{fill:#667}"
@@ -51,14 +51,14 @@ def draw_table(proof: Proof) -> bytes:
     return _serialize(picture)
 
 
-def _cell(verdict: Verdict, name: str) -> tuple[FaultOutcome, str]:
+def _cell(verdict: FaultVerdict, name: str) -> tuple[FaultOutcome, str]:
     """Return the outcome and the label of one service's cell in the row of a verdict."""
     run = verdict.worst_run
     if not verdict.is_simulated:
         return FaultOutcome.AT_RISK, "not simulated"
     if name in run.duplicate_owners:
         return FaultOutcome.UNSAFE, "runs twice"
-    if name in run.down:
+    if name in run.down_services:
         return FaultOutcome.STAYS_DOWN, "stays down"
     if name in run.outage_ms:
         return FaultOutcome.OUTAGE, f"{run.outage_ms[name] / 1000:.0f} s" if run.outage_ms[
@@ -69,7 +69,9 @@ def _cell(verdict: Verdict, name: str) -> tuple[FaultOutcome, str]:
 
 def draw_timeline(proof: Proof, run: CaseRun) -> bytes:
     """Return an SVG timeline with a lane for each node and service. A node's lanes are red while it has no power."""
-    ends = [end for span in run.spans for end in (span.since, span.until or 0)] + [line.ms for line in run.timeline]
+    ends = [end for span in run.spans for end in (span.start_ms, span.end_ms or 0)] + [
+        line.elapsed_ms for line in run.timeline
+    ]
     total_ms = max(ends, default=0) + 5_000
     lanes = [(node, name) for node in sorted({span.node for span in run.spans}) for name in proof.services]
     left, plot_width = 24 + _CHAR_WIDTH * max((len(f"{node} {name}") for node, name in lanes), default=0), 760
@@ -77,7 +79,8 @@ def draw_timeline(proof: Proof, run: CaseRun) -> bytes:
     lane_tops: Mapping[tuple[str, str], int] = {lane: 8 + number * _ROW_HEIGHT for number, lane in enumerate(lanes)}
     for span in run.spans:
         start, end = (
-            left + plot_width * at / total_ms for at in (span.since, total_ms if span.until is None else span.until)
+            left + plot_width * at / total_ms
+            for at in (span.start_ms, total_ms if span.end_ms is None else span.end_ms)
         )
         rows = [lane_tops[lane] for lane in lanes if lane[0] == span.node and span.service in ("", lane[1])]
         colour = _BAR_COLOURS[proof.services.index(span.service) % len(_BAR_COLOURS)] if span.service else "#f8c9c4"

@@ -29,14 +29,14 @@ from quorate.core.quorum.stop_timeouts import longest_stop_ms
 from quorate.model.arbiters import Nature, Verdict
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.remotes import remote_nodes
-from quorate.model.fencing.devices import Device, read_devices
+from quorate.model.fencing.devices import FenceDevice, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import SerialLink, Settings
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.containers import add_containers
 from quorate.simulation.faults.nodes import ServiceDies, StopProcess
-from quorate.simulation.faults.surroundings import RemoteCut
+from quorate.simulation.faults.surroundings import RemoteNodeCut
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.observers import Observer
 from quorate.simulation.remotes import SimulatedRemote
@@ -45,28 +45,28 @@ from quorate.simulation.world import World
 
 from .agents import ConfiguredAgents
 from .configured import (
-    ProvedService,
-    containers,
-    failure_timeout_ms,
-    guests,
+    ConfiguredService,
+    guest_names_by_service,
+    longest_failure_timeout_ms,
     machines_by_device,
-    monitor_ms,
-    services,
+    read_services,
+    services_by_container,
+    shortest_monitor_interval_ms,
 )
 from .networks import hosts_of, network_of, network_segments
 from .shifted_status import FAIL_COUNT_PREFIX
 from .times import ActionDurations, MeasuredDurations
-from .watch import Guests, ServiceWatch
+from .watch import GuestMachines, OutageTracker
 
-TIMED_OUT = 124  # the simulator's exit code for a fence agent that timed out
-AGENT_CONNECTION = 2  # the id of the connection over which agents talk to their manager
+TIMED_OUT_EXIT_CODE = 124  # the simulator's exit code for a fence agent that timed out
+AGENT_CONNECTION_ID = 2  # the id of the connection over which agents talk to their manager
 FORM_TIMEOUT_NS = 180 * SECOND
 STEP_NS = 250 * MILLISECOND  # how far virtual time advances between two checks of the cluster
 EVENT_DELAY_NS = 20 * MILLISECOND  # until a node learns that a service has died
 BOOT_NS = 60 * SECOND  # from power-on until the cluster software runs again
-FENCE_NS = (4 * SECOND, 5 * SECOND)  # the assumed duration of a fencing, if none has been measured
+DEFAULT_FENCING_RANGE_NS = (4 * SECOND, 5 * SECOND)  # the assumed duration of a fencing, if none has been measured
 # the range of the duration of a fence agent action that does not switch power
-QUERY_NS = (50 * MILLISECOND, 300 * MILLISECOND)
+FENCE_QUERY_RANGE_NS = (50 * MILLISECOND, 300 * MILLISECOND)
 DEVICE_TIMEOUT_NS = 10 * SECOND  # after this time, an agent gives up on a device that does not answer
 FOREVER_NS = 10**6 * SECOND
 FAILURE_EXPIRY_NS_MAX = 900 * SECOND  # the longest time that a run waits for a `failure-timeout` to expire
@@ -76,7 +76,7 @@ _SKIPPED_ATTRIBUTES = ("master-", "last-failure-", "#", "shutdown", "terminate",
 _HEALTH_PREFIX = "#health"
 
 
-class ProvedCluster(SimulatedCluster):
+class SimulatedUserCluster(SimulatedCluster):
     """A simulated cluster with a user's configuration. Call `form` to start it, and then inject faults with methods
     such as `freeze`.
     """
@@ -84,7 +84,7 @@ class ProvedCluster(SimulatedCluster):
     @classmethod
     def create(
         cls, world: World, settings: Settings, cib: Cib, recorded_durations: MeasuredDurations | None = None
-    ) -> ProvedCluster:
+    ) -> SimulatedUserCluster:
         """Create the cluster from the settings and a CIB with its status. Neither is modified."""
         cluster = cls.from_settings(world, settings, initial_cib(cib, settings))
         cluster.prepare(settings, cib, recorded_durations)
@@ -93,10 +93,12 @@ class ProvedCluster(SimulatedCluster):
     def prepare(self, settings: Settings, cib: Cib, recorded_durations: MeasuredDurations | None) -> None:
         """Set up the services, devices, networks and observers of a newly created cluster."""
         self.settings = settings
-        self.services: dict[str, ProvedService] = {service.id: service for service in services(cib)}
-        self.fence_devices: dict[str, Device] = {device.id: device for device in read_devices(cib)}
-        self.times = ActionDurations(cib, recorded_durations)
-        self.agents = self.configured_agents = ConfiguredAgents(self.between, self.services, self.times)
+        self.services: dict[str, ConfiguredService] = {service.id: service for service in read_services(cib)}
+        self.fence_devices: dict[str, FenceDevice] = {device.id: device for device in read_devices(cib)}
+        self.action_durations = ActionDurations(cib, recorded_durations)
+        self.agents = self.configured_agents = ConfiguredAgents(
+            self.random_between, self.services, self.action_durations
+        )
         self.configured_agents.is_dependency_down = lambda node, service: (
             not all(self.can_reach(node, host) for host in service.required_hosts)
         )
@@ -117,34 +119,34 @@ class ProvedCluster(SimulatedCluster):
         # the longest time from the loss of a node until its services may start elsewhere without a fence device
         self.failover_ms = max((entry.failover_ms for entry in promises), default=0)
         start_durations_ns = [
-            self.times.duration_ns(service.id, operation, service.agent)
+            self.action_durations.duration_ns(service.id, operation, service.agent)
             for service in self.services.values()
             for operation in ("start", "promote")
         ]
         self.total_start_ns = sum(start_durations_ns)  # the time to start all services in sequence
-        ping_intervals = (service.monitor_ms for service in self.services.values() if service.ping is not None)
+        ping_intervals = (service.monitor_interval_ms for service in self.services.values() if service.ping is not None)
         # The longest time until a monitor notices an external failure.
-        self.detection_ns = max((*ping_intervals, _device_monitor_ms(cib)), default=0) * MILLISECOND
+        self.failure_detection_ns = max((*ping_intervals, _device_monitor_ms(cib)), default=0) * MILLISECOND
         self.failure_expiry_ns = min(
-            FAILURE_EXPIRY_NS_MAX, failure_timeout_ms(cib) * MILLISECOND
+            FAILURE_EXPIRY_NS_MAX, longest_failure_timeout_ms(cib) * MILLISECOND
         )  # until failures expire
-        self.watch = ServiceWatch(self, self.services)  # measures the outages of the services
-        guests_by_service = guests(cib)
+        self.outage_tracker = OutageTracker(self, self.services)  # measures the outages of the services
+        guests_by_service = guest_names_by_service(cib)
         for name in (*remote_nodes(cib), *guests_by_service.values()):
             self.add_remote(name)
         guests_by_service |= {
             container.container: container.name for container in add_containers(self, cib.configuration)
         }
-        self.guests = Guests(self, self.watch, guests_by_service, containers(cib))
+        self.guests = GuestMachines(self, self.outage_tracker, guests_by_service, services_by_container(cib))
         self.guest_names = frozenset(guests_by_service.values())
         self.machines_by_device = machines_by_device(self.fence_devices.values(), tuple(self.all_nodes))
         self.observers += [
-            self.watch,
+            self.outage_tracker,
             _PingObserver(self),
             _SelfFenceObserver(self),
             *([self.guests] if guests_by_service else []),
         ]
-        self._attributes = _attributes_to_restore(cib, tuple(self.all_nodes))
+        self._initial_attributes = _attributes_to_restore(cib, tuple(self.all_nodes))
         self._tickets = cib.status.find("tickets")
         for link in settings.links:
             if isinstance(link, SerialLink):
@@ -155,10 +157,10 @@ class ProvedCluster(SimulatedCluster):
 
     def _limit_to_endpoints(self, link: SerialLink) -> None:
         """Cut a serial link between all nodes except the two that it connects."""
-        for a in self.nodes.values():
-            for b in self.nodes.values():
-                if a is not b and not {a.name, b.name} <= set(link.devices):
-                    self.network.cut(a.id, b.id, link.name)
+        for node in self.nodes.values():
+            for peer in self.nodes.values():
+                if node is not peer and not {node.name, peer.name} <= set(link.devices):
+                    self.network.cut(node.id, peer.id, link.name)
 
     def form(self) -> bool:
         """Boot all nodes, and return whether the cluster has become idle.
@@ -179,23 +181,25 @@ class ProvedCluster(SimulatedCluster):
         """Restore tickets, failures and node attributes from the original status section. Simulated agents set their
         own attributes.
         """
-        name = next(iter(self.nodes))
+        node_name = next(iter(self.nodes))
         if self._tickets is not None and len(self._tickets):
             status = etree.Element("status")
             status.append(etree.fromstring(etree.tostring(self._tickets)))
-            serial, request = self.new_request("tickets")
+            serial, request_id = self.new_request("tickets")
             xml = etree.tostring(status)
             self.ask(
-                name,
+                node_name,
                 protocol.CibChange(
-                    serial=serial, request=request, kind="modify", section="status", xml=xml, allow_create=True
+                    serial=serial, request=request_id, kind="modify", section="status", xml=xml, allow_create=True
                 ),
             )
-        for node, attribute, value in self._attributes:
+        for node, attribute, value in self._initial_attributes:
             self.set_attribute(node, attribute, value)
             if attribute.startswith(FAIL_COUNT_PREFIX):
                 self.set_attribute(
-                    node, f"last-failure-{attribute.removeprefix(FAIL_COUNT_PREFIX)}", str(self.all_nodes[node].wall)
+                    node,
+                    f"last-failure-{attribute.removeprefix(FAIL_COUNT_PREFIX)}",
+                    str(self.all_nodes[node].wall_time),
                 )
         self.world.run_until(self.world.now + 2 * SECOND)
 
@@ -203,21 +207,21 @@ class ProvedCluster(SimulatedCluster):
         # a remote node sends its request through a member
         member = self.nodes.get(node) or next(iter(self.active_nodes()), None)
         if member is not None and member.manager is not None:
-            serial, request = self.new_request("attribute")
+            serial, request_id = self.new_request("attribute")
             member.ask(
-                AGENT_CONNECTION,
-                protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=node),
+                AGENT_CONNECTION_ID,
+                protocol.AttributeSet(serial=serial, request=request_id, name=name, value=value, node=node),
             )
 
-    def list_output(self, device: str) -> str:
+    def fence_list_output(self, device: str) -> str:
         """Return what a fence agent prints for its action `list`: the nodes that it can fence."""
         return "\n".join(name for name in self.all_nodes if name not in self.guest_names)
 
     def run_until_idle(self, timeout_ns: int) -> bool:
         """Advance time until the cluster is idle, or for at most `timeout_ns`. Return whether it is idle."""
-        end = self.world.now + timeout_ns
+        deadline = self.world.now + timeout_ns
         idle_since = None
-        while self.world.now < end:
+        while self.world.now < deadline:
             self.world.run_until(self.world.now + STEP_NS)
             idle_since = None if self.busy_reason() else idle_since or self.world.now
             if idle_since is not None and self.world.now - idle_since >= 2 * SECOND:
@@ -233,7 +237,7 @@ class ProvedCluster(SimulatedCluster):
             if node.machine.is_on
             and node.manager is not None
             and node.manager_process.stopped_until <= now  # the process is not frozen
-            and not node.departed  # its cluster software has not left the cluster and exited
+            and not node.has_departed  # its cluster software has not left the cluster and exited
         ]
 
     def busy_reason(self) -> str:
@@ -241,8 +245,8 @@ class ProvedCluster(SimulatedCluster):
         count.
         """
         for node in self.nodes.values():
-            # `gave_up`: the node no longer restarts a manager that keeps failing
-            if node.machine.is_on and node.manager is None and not node.departed and not node.gave_up:
+            # `has_given_up`: the node no longer restarts a manager that keeps failing
+            if node.machine.is_on and node.manager is None and not node.has_departed and not node.has_given_up:
                 return f"{node.name} starts"
         for node in self.active_nodes():
             manager = node.manager
@@ -253,11 +257,11 @@ class ProvedCluster(SimulatedCluster):
                 return f"the log of {node.name} is not stable"
             if manager.situation.dc == node.name and not manager.controller.is_idle:
                 return f"the DC {node.name} works"
-            for action in node.machine.agents.values():
+            for action in node.machine.running_actions.values():
                 if action.operation != "monitor":
                     return f"{action.resource} {action.operation} on {node.name}"
         for remote in self.remotes.values():
-            for action in remote.machine.agents.values() if remote.is_plugged else ():
+            for action in remote.machine.running_actions.values() if remote.is_network_connected else ():
                 if action.operation != "monitor":
                     return f"{action.resource} {action.operation} on {remote.name}"
         return ""
@@ -278,22 +282,24 @@ class ProvedCluster(SimulatedCluster):
         Reachable nodes are excluded, because an isolated node may report all the others as unfenced.
         """
         reachable_nodes = {node.name for node in self.active_nodes()} | {
-            name for name, remote in self.remotes.items() if remote.machine.is_on and remote.is_plugged
+            name for name, remote in self.remotes.items() if remote.machine.is_on and remote.is_network_connected
         }
-        reachable_nodes -= self.watch.unreachable
-        return {name: reason for name, reason in self.watch.unfenced.items() if name not in reachable_nodes}
+        reachable_nodes -= self.outage_tracker.unreachable_nodes
+        return {
+            name: reason for name, reason in self.outage_tracker.unfenced_nodes.items() if name not in reachable_nodes
+        }
 
     def freeze(self, name: str) -> None:
         """Freeze a whole machine and its guests for the rest of the run."""
         for guest in list(self.guests.hosted_on(name)):
             self.freeze(guest)
         if name in self.remotes:
-            RemoteCut(node=name).inject(self)
-            self.watch.freeze(name)
+            RemoteNodeCut(node=name).inject(self)
+            self.outage_tracker.freeze(name)
         elif self.nodes[name].machine.is_on:
-            StopProcess(node=name, ns=FOREVER_NS, is_killable=False).inject(self)
+            StopProcess(node=name, duration_ns=FOREVER_NS, is_killable=False).inject(self)
             self.nodes[name].feeder.freeze(FOREVER_NS, with_watchdog=False)
-            self.watch.freeze(name)
+            self.outage_tracker.freeze(name)
 
     def cut_networks(self, networks: Collection[str], nodes: Iterable[str] | None = None) -> None:
         """Make the arbiters, devices and hosts in these networks unreachable from `nodes` (None: all nodes)."""
@@ -317,9 +323,9 @@ class ProvedCluster(SimulatedCluster):
     def _apply_reachability(self) -> None:
         """Update the services and arbiters to match which external hosts each node can reach."""
         for name, service in self.services.items():
-            for node in self.watch.serving_nodes(name):
+            for node in self.outage_tracker.serving_nodes(name):
                 if not all(self.can_reach(node, host) for host in service.required_hosts):
-                    self.watch.on_service_failed(name, node)
+                    self.outage_tracker.on_service_failed(name, node)
         for name, model in self.arbiters.models.items():
             arbiter, hosts = model.arbiter, hosts_of(model.arbiter)
             # a "reference" arbiter is a list of addresses, of which `need` must answer
@@ -340,56 +346,59 @@ class ProvedCluster(SimulatedCluster):
             self.configured_agents.dead_services.add((node, service))
             ServiceDies(node=node, resource=resource).inject(self)
             if self.services[service].is_failure_notified and node in self.nodes:
-                event = ev.ServiceStopHint(about="service", name=resource, has_crashed=True)
+                event = ev.ServiceStopHint(subject_kind="service", name=resource, has_crashed=True)
                 self.world.after(EVENT_DELAY_NS, partial(self.nodes[node].deliver, event))
 
-    def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
-        """Simulate a call of a fence agent on the node `by`. `done` is called with the agent's exit code."""
+    def fence(self, requester: str, effect: fx.RunFenceAgent, on_exit: Callable[[int], None]) -> None:
+        """Simulate a call of a fence agent on the node `requester`. `on_exit` is called with the agent's exit code."""
         device, target = self.fence_devices.get(effect.device), effect.parameters.get("nodename", "")
         action = effect.action
-        if device is None or not self._can_reach_device(by, device):
-            self.world.after(min(DEVICE_TIMEOUT_NS, effect.timeout_ms * MILLISECOND), lambda: done(1))
+        if device is None or not self._can_reach_device(requester, device):
+            self.world.after(min(DEVICE_TIMEOUT_NS, effect.timeout_ms * MILLISECOND), lambda: on_exit(1))
             return
         if action not in ("off", "reboot", "on"):
             is_off = action == "status" and target in self.all_nodes and not self.all_nodes[target].machine.is_on
-            self.world.after(self.between(*QUERY_NS), lambda: done(2 if is_off else 0))
+            self.world.after(self.random_between(*FENCE_QUERY_RANGE_NS), lambda: on_exit(2 if is_off else 0))
             return
-        self.notify(lambda observer: observer.on_fence_requested(by, effect, target))
+        self.notify(lambda observer: observer.on_fence_requested(requester, effect, target))
         machine = self.all_nodes.get(self.machines_by_device.get(device.id, target))
 
         def switch_power() -> None:
             if machine is None or not self._can_fence(device, machine):
-                done(1)
+                on_exit(1)
                 return
             wrong_target_note = "" if machine.name == target else f", and {target} was meant"
             if wrong_target_note and action != "on":
-                self.watch.wrongly_fenced.setdefault(machine.name, device.id)
-            self.world.note(device.id, f"{action} {machine.name} for {by}{wrong_target_note}")
+                self.outage_tracker.wrongly_fenced.setdefault(machine.name, device.id)
+            self.world.note(device.id, f"{action} {machine.name} for {requester}{wrong_target_note}")
             if action != "on":
-                if isinstance(machine, SimulatedRemote) and machine.name in self.watch.frozen:
-                    machine.is_plugged = True  # it was unreachable only because it was frozen
+                if isinstance(machine, SimulatedRemote) and machine.name in self.outage_tracker.frozen_nodes:
+                    machine.is_network_connected = True  # it was unreachable only because it was frozen
                 machine.power_off()
             if action != "off":
                 self.world.after(BOOT_NS, lambda: self._boot_node(machine))
-            done(0)
+            on_exit(0)
 
-        measured_ms = self.times.fencing_ms(device.id)
+        measured_ms = self.action_durations.fencing_ms(device.id)
         duration_range_ns = (
-            FENCE_NS if measured_ms is None else (measured_ms * MILLISECOND * 4 // 5, measured_ms * MILLISECOND)
+            DEFAULT_FENCING_RANGE_NS
+            if measured_ms is None
+            else (measured_ms * MILLISECOND * 4 // 5, measured_ms * MILLISECOND)
         )
-        duration_ns, timeout_ns = self.between(*duration_range_ns), effect.timeout_ms * MILLISECOND
+        duration_ns, timeout_ns = self.random_between(*duration_range_ns), effect.timeout_ms * MILLISECOND
         if device.agent == DISK_AGENT and machine is not None:
             duration_ns = self._poison_pill_ns(machine)
         self.world.after(
-            min(duration_ns, timeout_ns), switch_power if duration_ns <= timeout_ns else lambda: done(TIMED_OUT)
+            min(duration_ns, timeout_ns),
+            switch_power if duration_ns <= timeout_ns else lambda: on_exit(TIMED_OUT_EXIT_CODE),
         )
 
     def _boot_node(self, node: SimulatedNode) -> None:
         node.boot()
         if node.machine.is_on:
-            self.watch.on_boot(node.name)
+            self.outage_tracker.on_boot(node.name)
 
-    def _can_reach_device(self, node: str, device: Device) -> bool:
+    def _can_reach_device(self, node: str, device: FenceDevice) -> bool:
         if device.id in self.broken_devices:
             return False
         kind = {DISK_AGENT: "disk", WITNESS_AGENT: "witness"}.get(device.agent)
@@ -403,7 +412,7 @@ class ProvedCluster(SimulatedCluster):
             for segment in self.network_segments
         )
 
-    def _can_fence(self, device: Device, machine: SimulatedNode) -> bool:
+    def _can_fence(self, device: FenceDevice, machine: SimulatedNode) -> bool:
         """Return whether the device can fence the machine.
 
         Any device can, except the quorum disk. That works only if the node is alive and reads its poison pill, or if
@@ -411,8 +420,8 @@ class ProvedCluster(SimulatedCluster):
         """
         if device.agent != DISK_AGENT:
             return True
-        is_reader = machine in self.active_nodes() and self._can_reach_device(machine.name, device)
-        return is_reader or (bool(self.settings.watchdog.device) and not isinstance(machine, SimulatedRemote))
+        can_read_pill = machine in self.active_nodes() and self._can_reach_device(machine.name, device)
+        return can_read_pill or (bool(self.settings.watchdog.device) and not isinstance(machine, SimulatedRemote))
 
     def _poison_pill_ns(self, machine: SimulatedNode) -> int:
         """Return the time until a node that was sent a poison pill counts as off.
@@ -423,7 +432,7 @@ class ProvedCluster(SimulatedCluster):
         disk = next(model.arbiter for model in self.arbiters.models.values() if model.arbiter.kind == "disk")
         times = disk_timing.times_of(self.settings, disk)
         if machine in self.active_nodes() and machine.name not in self.arbiters.models[disk.name].cut_off_nodes:
-            return (disk_timing.quiet_ms(times.interval_ms) + 2 * times.interval_ms) * MILLISECOND
+            return (disk_timing.silence_threshold_ms(times.interval_ms) + 2 * times.interval_ms) * MILLISECOND
         return disk_timing.pill_wait_ms(disk_timing.death_ms(times), times.drift_ppm) * MILLISECOND
 
     def _is_disk_healthy(self, node: SimulatedNode) -> bool:
@@ -436,26 +445,26 @@ class ProvedCluster(SimulatedCluster):
         ):
             return True
         view = node.manager.situation.view if node.manager is not None else None
-        votes = {configured.id: configured.votes for configured in self.settings.nodes}
+        votes = {node_settings.id: node_settings.votes for node_settings in self.settings.nodes}
         return view is not None and 2 * sum(votes.get(member, 0) for member in view.members) > sum(votes.values())
 
 
 class _SelfFenceObserver(Observer):
     """Records the nodes that self-fence, and schedules their next boot."""
 
-    def __init__(self, cluster: ProvedCluster) -> None:
+    def __init__(self, cluster: SimulatedUserCluster) -> None:
         self._cluster = cluster
 
     def on_self_fenced(self, node: str, cause: str) -> None:
         cluster = self._cluster
-        cluster.watch.self_fenced_nodes.add(node)
+        cluster.outage_tracker.self_fenced_nodes.add(node)
         cluster.world.after(BOOT_NS, lambda: cluster._boot_node(cluster.nodes[node]))
 
 
 class _PingObserver(Observer):
     """Simulates ping agents, which report in a node attribute how many external hosts answer."""
 
-    def __init__(self, cluster: ProvedCluster) -> None:
+    def __init__(self, cluster: SimulatedUserCluster) -> None:
         self._cluster = cluster
         self._reported_values: dict[tuple[str, str], str] = {}
 
@@ -474,7 +483,7 @@ class _PingObserver(Observer):
 def _device_monitor_ms(cib: Cib) -> int:
     """Return the longest monitor interval of the fence devices on which services depend."""
     devices = (cib.find_id(dependency.device) for dependency in device_dependencies(cib))
-    return max((monitor_ms(cib, device) for device in devices if device is not None), default=0)
+    return max((shortest_monitor_interval_ms(cib, device) for device in devices if device is not None), default=0)
 
 
 def initial_cib(cib: Cib, settings: Settings) -> bytes:
@@ -499,7 +508,7 @@ def initial_cib(cib: Cib, settings: Settings) -> bytes:
     return etree.tostring(root)
 
 
-def _attributes_to_restore(cib: Cib, names: Collection[str]) -> list[tuple[str, str, str]]:
+def _attributes_to_restore(cib: Cib, node_names: Collection[str]) -> list[tuple[str, str, str]]:
     """Return (node, name, value) of the transient attributes to restore: failures, and those set by the administrator
     or by unknown agents.
     """
@@ -507,6 +516,6 @@ def _attributes_to_restore(cib: Cib, names: Collection[str]) -> list[tuple[str, 
         (state.get("uname") or "", pair.get("name") or "", pair.get("value") or "")
         for state in cib.status.iterchildren("node_state")
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
-        if state.get("uname") in names
+        if state.get("uname") in node_names
         and (not (name := pair.get("name") or "").startswith(_SKIPPED_ATTRIBUTES) or name.startswith(_HEALTH_PREFIX))
     ]

@@ -1,7 +1,7 @@
 """Finds remedies for the faults that end badly in `quorate prove`, and verifies each in the simulated cluster before it
 is shown.
 
-A `Verdict` is the outcome of one simulated fault. A `Candidate` is a few lines that an administrator would type. The
+A `FaultVerdict` is the outcome of one simulated fault. A `RemedyCandidate` is a few lines that an administrator would type. The
 real `crm` shell executes its commands on a copy of the configuration. Then the fault is simulated again, together with
 similar ones. A candidate is reported only if it helps and makes nothing worse.
 """
@@ -25,16 +25,23 @@ from quorate.simulation.node import WALL_EPOCH
 from quorate.tools.invocation import Invocation
 from quorate.tools.pacemaker_commands import crm
 
-from .candidates import LONG_MONITOR_MS, Candidate, candidates_for, command_of, is_safe_to_type, watchdog_candidate
+from .candidates import (
+    LONG_MONITOR_MS,
+    RemedyCandidate,
+    candidates_for,
+    crm_arguments,
+    is_safe_to_type,
+    watchdog_candidate,
+)
 from .cases import MANY_SERVICES
 from .children import run_forked
-from .inputs import Inputs, repair_devices
-from .proof import NO_FAULT, Proof, prove
+from .inputs import ProofInputs, repair_devices
+from .proof import NO_FAULT_KEY, Proof, prove
 from .proved_cluster import initial_cib
 from .shifted_status import fail_counts, remove_element
-from .verdicts import FaultOutcome, Verdict
+from .verdicts import FaultOutcome, FaultVerdict
 
-TRIALS_MAX = 24  # in total, over all faults
+SIMULATED_CANDIDATES_MAX = 24  # in total, over all faults
 SIMILAR_FAULTS_MAX = 32  # the number of similar faults against which a candidate is tested
 
 
@@ -44,7 +51,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     lines: tuple[str, ...]
 
 
-class Cost(msgspec.Struct, frozen=True, order=True):
+class FaultCost(msgspec.Struct, frozen=True, order=True):
     """The severity of a fault's outcome. Costs are compared field by field, and a higher cost is worse."""
 
     outcome: FaultOutcome = msgspec.field(name="word")
@@ -59,23 +66,25 @@ class Cost(msgspec.Struct, frozen=True, order=True):
 
 
 _encoder = msgspec.msgpack.Encoder()
-_decoder = msgspec.msgpack.Decoder(dict[str, Cost])
+_decoder = msgspec.msgpack.Decoder(dict[str, FaultCost])
 
 
-def find_remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
+def find_remedies(inputs: ProofInputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
     """Return a remedy for each bad verdict that has one, by the verdict's id.
 
     Faults with the same symptoms are grouped. Each candidate is tried on one of them, and a candidate that helps is
     then tried on all.
     """
     remedies = _watchdog_remedies(inputs, proof, jobs)
-    helpful_candidates: dict[tuple[str, ...], Candidate] = {}
-    trials_left = TRIALS_MAX if len(proof.services) <= MANY_SERVICES else TRIALS_MAX // 2
-    by_symptoms: dict[object, list[Verdict]] = {}
+    helpful_candidates: dict[tuple[str, ...], RemedyCandidate] = {}
+    simulations_left = (
+        SIMULATED_CANDIDATES_MAX if len(proof.services) <= MANY_SERVICES else SIMULATED_CANDIDATES_MAX // 2
+    )
+    verdicts_by_symptoms: dict[object, list[FaultVerdict]] = {}
     for verdict in proof.verdicts:
         if is_avoidable(verdict, proof):
-            by_symptoms.setdefault(_symptoms(verdict, proof), []).append(verdict)
-    for group in sorted(by_symptoms.values(), key=lambda group: (group[0].fault_count, -group[0].outcome)):
+            verdicts_by_symptoms.setdefault(_symptom_key(verdict, proof), []).append(verdict)
+    for group in sorted(verdicts_by_symptoms.values(), key=lambda group: (group[0].fault_count, -group[0].outcome)):
         tried_lines: set[tuple[str, ...]] = set()
         reusable_lines = dict.fromkeys(
             remedy.lines for remedy in remedies.values() if remedy.lines in helpful_candidates
@@ -85,13 +94,13 @@ def find_remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Reme
         ):
             if candidate.lines in tried_lines or not is_safe_to_type(candidate):
                 continue
-            if not trials_left:
+            if not simulations_left:
                 return remedies
-            trials_left -= 1
+            simulations_left -= 1
             tried_lines.add(candidate.lines)
-            costs = _simulate(inputs, candidate, {group[0].key}, jobs)
-            if not _helps(group[0], costs, proof):
-                if group[0].text != NO_FAULT or not costs or costs[NO_FAULT] >= cost_of(group[0]):
+            costs = _costs_with_candidate(inputs, candidate, {group[0].key}, jobs)
+            if not _is_cured(group[0], costs, proof):
+                if group[0].text != NO_FAULT_KEY or not costs or costs[NO_FAULT_KEY] >= cost_of(group[0]):
                     continue
                 # some services still do not run without a fault, but the candidate is an improvement
                 remedies[group[0].id] = Remedy(lines=candidate.lines)
@@ -99,8 +108,8 @@ def find_remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Reme
             keys = {verdict.key for verdict in group[:SIMILAR_FAULTS_MAX]} | {
                 verdict.key for verdict in proof.verdicts if verdict.kind == "node"
             }
-            costs = _simulate(inputs, candidate, keys, jobs)
-            cured_verdicts = [verdict for verdict in group if _helps(verdict, costs, proof)]
+            costs = _costs_with_candidate(inputs, candidate, keys, jobs)
+            cured_verdicts = [verdict for verdict in group if _is_cured(verdict, costs, proof)]
             remedies |= {verdict.id: Remedy(lines=candidate.lines) for verdict in cured_verdicts}
             helpful_candidates[candidate.lines] = candidate
             if group[0] in cured_verdicts:
@@ -108,7 +117,7 @@ def find_remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Reme
     return remedies
 
 
-def _watchdog_remedies(inputs: Inputs, proof: Proof, jobs: int) -> dict[str, Remedy]:
+def _watchdog_remedies(inputs: ProofInputs, proof: Proof, jobs: int) -> dict[str, Remedy]:
     """Return remedies for the faults in which a node is lost together with its fence device.
 
     The only candidate is to give the nodes watchdogs. It is returned for the faults in which it lets the services fail
@@ -124,11 +133,13 @@ def _watchdog_remedies(inputs: Inputs, proof: Proof, jobs: int) -> dict[str, Rem
     candidate = watchdog_candidate(inputs)
     if not stuck_verdicts or candidate is None:
         return {}
-    costs = _simulate(inputs, candidate, {verdict.key for verdict in stuck_verdicts[:SIMILAR_FAULTS_MAX]}, jobs)
-    return {verdict.id: Remedy(lines=candidate.lines) for verdict in stuck_verdicts if _helps(verdict, costs, proof)}
+    costs = _costs_with_candidate(
+        inputs, candidate, {verdict.key for verdict in stuck_verdicts[:SIMILAR_FAULTS_MAX]}, jobs
+    )
+    return {verdict.id: Remedy(lines=candidate.lines) for verdict in stuck_verdicts if _is_cured(verdict, costs, proof)}
 
 
-def _symptoms(verdict: Verdict, proof: Proof) -> object:
+def _symptom_key(verdict: FaultVerdict, proof: Proof) -> object:
     """Return a key that is equal for verdicts that the same remedy is likely to cure."""
     run = verdict.worst_run
     if is_unmonitored(verdict, proof):
@@ -146,7 +157,7 @@ def _symptoms(verdict: Verdict, proof: Proof) -> object:
     )
 
 
-def is_unmonitored(verdict: Verdict, proof: Proof) -> bool:
+def is_unmonitored(verdict: FaultVerdict, proof: Proof) -> bool:
     """Return whether a service stays down because it has no monitor."""
     return (
         bool(verdict.service)
@@ -156,7 +167,7 @@ def is_unmonitored(verdict: Verdict, proof: Proof) -> bool:
     )
 
 
-def is_avoidable(verdict: Verdict, proof: Proof) -> bool:
+def is_avoidable(verdict: FaultVerdict, proof: Proof) -> bool:
     """Return whether another configuration could avoid the bad outcome of a verdict.
 
     A fault always causes some outage, so an outage counts as avoidable only if the configuration makes it worse. The
@@ -172,14 +183,14 @@ def is_avoidable(verdict: Verdict, proof: Proof) -> bool:
         )
     if verdict.outcome is not FaultOutcome.OUTAGE or verdict.kind == "device" or _is_inherent_failure(verdict.said):
         return False
-    affects_clone = any(name in proof.clones for name in verdict.services)
+    affects_clone = any(name in proof.clone_services for name in verdict.affected_services)
     has_slow_monitor = proof.monitor_intervals_ms.get(verdict.service, 0) >= LONG_MONITOR_MS
     fails_back = verdict.kind == "node" and max(verdict.worst_run.outage_counts.values(), default=0) > 1
     # a node was fenced merely because a service died
-    is_fenced_for_service = bool(verdict.worst_run.fenced) and verdict.kind == "service"
+    is_fenced_for_service = bool(verdict.worst_run.fenced_by) and verdict.kind == "service"
     return (
         is_fenced_for_service
-        or bool(verdict.worst_run.fenced and proof.slow_actions)
+        or bool(verdict.worst_run.fenced_by and proof.slow_actions)
         or (affects_clone and verdict.kind != "network")
         or has_slow_monitor
         or fails_back
@@ -200,47 +211,55 @@ _INHERENT_FAILURE_CODES = frozenset(
 )
 
 
-def _is_inherent_failure(fault: Sentence) -> bool:
+def _is_inherent_failure(description: Sentence) -> bool:
     """Return whether the described fault is the failure of an action, or of something that the cluster needs.
 
     No configuration shortens the resulting outage. For a pair of faults, the second one decides.
     """
-    second = fault.fields.get("second")
-    return _is_inherent_failure(second) if isinstance(second, Sentence) else fault.code in _INHERENT_FAILURE_CODES
+    second_fault = description.fields.get("second")
+    return (
+        _is_inherent_failure(second_fault)
+        if isinstance(second_fault, Sentence)
+        else description.code in _INHERENT_FAILURE_CODES
+    )
 
 
-def cost_of(verdict: Verdict) -> Cost:
+def cost_of(verdict: FaultVerdict) -> FaultCost:
     outage_count = max(verdict.worst_run.outage_counts.values(), default=0)
-    cause_count = len({(cause.kind, cause.subject) for cause in verdict.down_causes}) if verdict.text == NO_FAULT else 0
-    return Cost(
+    cause_count = (
+        len({(cause.kind, cause.subject) for cause in verdict.down_causes}) if verdict.text == NO_FAULT_KEY else 0
+    )
+    return FaultCost(
         verdict.outcome,
-        len(verdict.worst_run.fenced),
-        len(verdict.services),
+        len(verdict.worst_run.fenced_by),
+        len(verdict.affected_services),
         outage_count,
         int(verdict.outage_seconds) // 60,
         cause_count,
     )
 
 
-def _helps(verdict: Verdict, costs: dict[str, Cost], proof: Proof) -> bool:
+def _is_cured(verdict: FaultVerdict, costs: dict[str, FaultCost], proof: Proof) -> bool:
     """Return whether the fault is cured, and no other simulated fault has become worse."""
     new_cost = costs.get(verdict.key)
     if new_cost is None or new_cost >= cost_of(verdict) or new_cost.outcome >= FaultOutcome.AT_RISK:
         return False
-    old_outcomes = {other.key: other.outcome for other in proof.verdicts}
+    old_outcomes = {old_verdict.key: old_verdict.outcome for old_verdict in proof.verdicts}
     return all(
         cost.outcome <= old_outcomes.get(key, FaultOutcome.SURVIVES) or cost.outcome < FaultOutcome.STAYS_DOWN
         for key, cost in costs.items()
     )
 
 
-def _simulate(inputs: Inputs, candidate: Candidate, keys: Collection[str], jobs: int) -> dict[str, Cost]:
+def _costs_with_candidate(
+    inputs: ProofInputs, candidate: RemedyCandidate, fault_keys: Collection[str], jobs: int
+) -> dict[str, FaultCost]:
     """Return the costs of the faults with a candidate applied, by their keys.
 
     The result is empty if the candidate's commands fail, or if some of the faults cannot be simulated.
     """
 
-    def work() -> bytes:
+    def simulate_in_child() -> bytes:
         new_inputs = apply_candidate(inputs, candidate)
         if new_inputs is None:
             return _encoder.encode({})
@@ -249,21 +268,21 @@ def _simulate(inputs: Inputs, candidate: Candidate, keys: Collection[str], jobs:
             new_inputs.settings,
             new_inputs.cib,
             jobs=jobs,
-            select=lambda fault: fault.key in keys,
+            is_selected=lambda fault: fault.key in fault_keys,
             recorded_durations=inputs.recorded_durations,
         )
         if not all(verdict.is_simulated for verdict in proof.verdicts):
             return _encoder.encode({})
         costs = {verdict.key: cost_of(verdict) for verdict in proof.verdicts}
-        return _encoder.encode({NO_FAULT: Cost(FaultOutcome.SURVIVES, 0, 0, 0, 0)} | costs)
+        return _encoder.encode({NO_FAULT_KEY: FaultCost(FaultOutcome.SURVIVES, 0, 0, 0, 0)} | costs)
 
-    return next(decoded(_decoder, data) for _, data in run_forked([work], 1))
+    return next(decoded(_decoder, data) for _, data in run_forked([simulate_in_child], 1))
 
 
-def apply_candidate(inputs: Inputs, candidate: Candidate) -> Inputs | None:
+def apply_candidate(inputs: ProofInputs, candidate: RemedyCandidate) -> ProofInputs | None:
     """Return the inputs with the candidate applied, or None if the shell rejects one of its commands."""
     command_lines = candidate.simulated_commands or tuple(
-        command for line in candidate.lines if (command := command_of(line))
+        command for line in candidate.lines if (command := crm_arguments(line))
     )
     commands = [shlex.split(command, comments=True) for command in command_lines]
     settings = candidate.settings or inputs.settings
@@ -297,7 +316,7 @@ def apply_candidate(inputs: Inputs, candidate: Candidate) -> Inputs | None:
     return msgspec.structs.replace(inputs, settings=settings, cib=cib)
 
 
-def _cib_with_nodes(inputs: Inputs) -> bytes:
+def _cib_with_nodes(inputs: ProofInputs) -> bytes:
     """Return the CIB with all nodes and with its status, which has the durations of agent actions."""
     cib = Cib.parse(initial_cib(inputs.cib, inputs.settings))
     nodes = cib.section("nodes")

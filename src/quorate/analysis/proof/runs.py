@@ -28,15 +28,15 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.world import format_violation
 from quorate.tools.explain import causes
 
-from .cases import Case
+from .cases import FaultCase
 from .configured import ServingMode
-from .proved_cluster import STEP_NS, ProvedCluster
-from .watch import Span
+from .proved_cluster import STEP_NS, SimulatedUserCluster
+from .watch import TimelineSpan
 
 # The timeline of a run, for the user: what the nodes reported, what the agents did, and which nodes lost power.
 
 
-LINES_MAX = 200
+TIMELINE_ENTRIES_MAX = 200
 _IGNORED_SEVERITIES = ("debug", "info")
 _COMPLETION_TEXTS = {"start": "runs", "stop": "is stopped", "promote": "is promoted", "demote": "is demoted"}
 
@@ -44,7 +44,7 @@ _COMPLETION_TEXTS = {"start": "runs", "stop": "is stopped", "promote": "is promo
 class TimelineEntry(msgspec.Struct, frozen=True, kw_only=True):
     """One line of a timeline."""
 
-    ms: int  # since the fault began
+    elapsed_ms: int = msgspec.field(name="ms")  # since the fault began
     source: str = msgspec.field(name="who")  # a node or a fence device
     text: str
 
@@ -52,22 +52,24 @@ class TimelineEntry(msgspec.Struct, frozen=True, kw_only=True):
 class TimelineRecorder(Observer):
     """Collects the timeline of a run, from the start of the fault. A node's repeated reports are recorded only once."""
 
-    def __init__(self, cluster: ProvedCluster) -> None:
+    def __init__(self, cluster: SimulatedUserCluster) -> None:
         self._cluster = cluster
-        self.lines: list[TimelineEntry] = []
-        self._recorded: set[tuple[str, str]] = set()
+        self.entries: list[TimelineEntry] = []
+        self._recorded_entries: set[tuple[str, str]] = set()
 
     def _record(self, source: str, text: str, *, allow_repeat: bool = True) -> None:
-        fault_started_at = self._cluster.watch.fault_started_at
+        fault_started_at = self._cluster.outage_tracker.fault_started_at
         if (
             fault_started_at is None
-            or len(self.lines) >= LINES_MAX
-            or (not allow_repeat and (source, text) in self._recorded)
+            or len(self.entries) >= TIMELINE_ENTRIES_MAX
+            or (not allow_repeat and (source, text) in self._recorded_entries)
         ):
             return
-        self._recorded.add((source, text))
-        self.lines.append(
-            TimelineEntry(ms=(self._cluster.world.now - fault_started_at) // MILLISECOND, source=source, text=text)
+        self._recorded_entries.add((source, text))
+        self.entries.append(
+            TimelineEntry(
+                elapsed_ms=(self._cluster.world.now - fault_started_at) // MILLISECOND, source=source, text=text
+            )
         )
 
     def on_report(self, node: str, report: fx.Report) -> None:
@@ -109,37 +111,39 @@ class CaseRun(msgspec.Struct, kw_only=True):
     placement: dict[str, tuple[str, ...]] = msgspec.field(
         default={}, name="where"
     )  # the nodes on which each service serves at the end
-    down: tuple[str, ...] = ()  # services that do not serve at the end
-    disabled: tuple[str, ...] = msgspec.field(default=(), name="off")  # services that are stopped on purpose
+    down_services: tuple[str, ...] = msgspec.field(default=(), name="down")  # services that do not serve at the end
+    disabled_services: tuple[str, ...] = msgspec.field(default=(), name="off")  # services that are stopped on purpose
     # service -> the nodes that ran it at the same time, although only one may
     duplicate_owners: dict[str, tuple[str, ...]] = msgspec.field(default={}, name="owners")
     # node -> the node that fenced it; without the nodes that the fault itself took down
-    fenced: dict[str, str] = {}
-    self_fenced: tuple[str, ...] = msgspec.field(default=(), name="struck")
+    fenced_by: dict[str, str] = msgspec.field(default={}, name="fenced")
+    self_fenced_nodes: tuple[str, ...] = msgspec.field(default=(), name="struck")
     # node -> the fence device that cut its power although another node was the target
     wrongly_fenced: dict[str, str] = msgspec.field(default={}, name="astray")
     # service -> the node that refused to start it, because a lost node might still be running it
     refused_starts: dict[str, str] = msgspec.field(default={}, name="refused")
-    unfenced: dict[str, str] = {}  # lost nodes that could not be fenced, and why
+    unfenced_nodes: dict[str, str] = msgspec.field(
+        default={}, name="unfenced"
+    )  # lost nodes that could not be fenced, and why
     # lost node -> the time from the fault until the other nodes knew that it was off
-    off_ms: dict[str, int] = {}
+    known_off_after_ms: dict[str, int] = msgspec.field(default={}, name="off_ms")
     were_all_nodes_off: bool = msgspec.field(default=False, name="was_dark")  # at some moment, no node had power
     is_quorate: bool = True  # some node has quorum at the end
     pending_fence_targets: tuple[str, ...] = msgspec.field(
         default=(), name="awaited"
-    )  # lost nodes that must be fenced before the services in `down` can start
+    )  # lost nodes that must be fenced before the services in `down_services` can start
     down_causes: dict[str, tuple[causes.ExplainedCause, ...]] = msgspec.field(
         default={}, name="because"
-    )  # why the services in `down` do not serve
+    )  # why the services in `down_services` do not serve
     problem: str = ""  # why the case could not be simulated
-    idle_state_name: str = msgspec.field(
+    idle_state_hash: str = msgspec.field(
         default="", name="rest"
     )  # the `IdleState` from which fenced nodes came back without causing an outage
     digest: int = 0  # a hash of the simulator's run, which is equal for identical runs
     # empty unless it was asked for
     timeline: tuple[TimelineEntry, ...] = msgspec.field(default=(), name="story")
     # the periods in which services served and nodes were off; recorded together with the timeline
-    spans: tuple[Span, ...] = ()
+    spans: tuple[TimelineSpan, ...] = ()
 
 
 encode_run = msgspec.msgpack.Encoder().encode
@@ -150,46 +154,50 @@ def decode_run(data: bytes) -> CaseRun:
 
 
 def simulate_case(
-    cluster: ProvedCluster, fault: Case, seed: int, traced: bool = False, known_states: KnownIdleStates | None = None
+    cluster: SimulatedUserCluster,
+    fault: FaultCase,
+    seed: int,
+    record_timeline: bool = False,
+    known_idle_states: KnownIdleStates | None = None,
 ) -> CaseRun:
     """Simulate one case with one seed. The cluster cannot be reused afterwards.
 
     The run is cut short if it reaches one of the known idle states, because the rest has been simulated before.
     """
     run, recorder, idle_state = CaseRun(seed=seed), TimelineRecorder(cluster), None
-    if traced:
+    if record_timeline:
         cluster.observers.append(recorder)
-    serving_before = [name for name in cluster.services if cluster.watch.serves(name)]
+    serving_before = [name for name in cluster.services if cluster.outage_tracker.is_serving(name)]
     try:
         cluster.world.reseed(f"proof/{seed}")
-        cluster.world.run_until(cluster.world.now + cluster.between(0, SECOND))
+        cluster.world.run_until(cluster.world.now + cluster.random_between(0, SECOND))
         fault.inject(cluster)
-        idle_state = _run_to_end(cluster, fault, serving_before, known_states or {})
+        idle_state = _run_to_end(cluster, fault, serving_before, known_idle_states or {})
         _record_outcome(cluster, fault, serving_before, run)
     except Exception as error:  # a bug in quorate, reported with its location
         run.problem = format_violation(error)
     run.digest = cluster.world.digest
     # Make the result the same whether or not the nodes' return was simulated.
-    if idle_state is not None and not traced:
-        run.idle_state_name, run.digest = idle_state.name, idle_state.digest
-        run.placement = (known_states or {}).get(idle_state.name, run.placement)
-    if traced:
-        run.timeline, run.spans = tuple(recorder.lines), cluster.watch.spans()
+    if idle_state is not None and not record_timeline:
+        run.idle_state_hash, run.digest = idle_state.state_hash, idle_state.run_digest
+        run.placement = (known_idle_states or {}).get(idle_state.state_hash, run.placement)
+    if record_timeline:
+        run.timeline, run.spans = tuple(recorder.entries), cluster.outage_tracker.spans()
     return run
 
 
-def baseline_result(cluster: ProvedCluster) -> CaseRun:
+def baseline_result(cluster: SimulatedUserCluster) -> CaseRun:
     """Return a result that lists the services that do not run although nothing has failed, and are not stopped on
     purpose.
     """
-    down_services = tuple(name for name in cluster.services if not cluster.watch.serves(name))
-    down_causes = explain_down(cluster, down_services) if down_services else {}
+    down_services = tuple(name for name in cluster.services if not cluster.outage_tracker.is_serving(name))
+    down_causes = explain_down_services(cluster, down_services) if down_services else {}
     disabled_top_ids = {
-        cluster.services[name].top
+        cluster.services[name].top_level_id
         for name, causes in down_causes.items()
         if any(cause.kind in INTENTIONAL_CAUSES for cause in causes)
     }
-    disabled_services = tuple(name for name in down_services if cluster.services[name].top in disabled_top_ids)
+    disabled_services = tuple(name for name in down_services if cluster.services[name].top_level_id in disabled_top_ids)
     down_services = tuple(name for name in down_services if name not in disabled_services)
     down_causes = {name: causes for name, causes in down_causes.items() if name in down_services}
     is_quorate = bool(cluster.quorate_nodes)
@@ -197,8 +205,8 @@ def baseline_result(cluster: ProvedCluster) -> CaseRun:
     return CaseRun(
         seed=0,
         outage_ms=outages,
-        down=down_services,
-        disabled=disabled_services,
+        down_services=down_services,
+        disabled_services=disabled_services,
         down_causes=down_causes,
         is_quorate=is_quorate,
         digest=cluster.world.digest,
@@ -206,22 +214,22 @@ def baseline_result(cluster: ProvedCluster) -> CaseRun:
 
 
 def _run_to_end(
-    cluster: ProvedCluster, fault: Case, serving_before: list[str], known_states: KnownIdleStates
+    cluster: SimulatedUserCluster, fault: FaultCase, serving_before: list[str], known_idle_states: KnownIdleStates
 ) -> IdleState | None:
     """Advance time until the cluster has recovered or nothing more will change.
 
     Return the idle state before the fenced nodes came back, if their return caused no outage.
     """
-    world, watch = cluster.world, cluster.watch
+    world, watch = cluster.world, cluster.outage_tracker
     idle_state = None
-    interval_ns = cluster.services[fault.service].monitor_ms * MILLISECOND if fault.service else 0
+    monitor_interval_ns = cluster.services[fault.service].monitor_interval_ms * MILLISECOND if fault.service else 0
     while watch.fault_started_at is None:
         world.run_until(world.now + STEP_NS)
     fault_started_at = watch.fault_started_at
     quiet_timeout_ns = (
         QUIET_NS
-        + interval_ns
-        + _postponed_ns(cluster)
+        + monitor_interval_ns
+        + _failover_delay_ns(cluster)
         + cluster.longest_stop_ms * MILLISECOND
         + cluster.failure_expiry_ns
     )
@@ -229,27 +237,27 @@ def _run_to_end(
     deadline = fault_started_at + OBSERVATION_NS + quiet_timeout_ns
     while world.now < min(deadline, watch.changed_at + quiet_timeout_ns):
         world.run_until(world.now + STEP_NS)
-        if world.now < watch.changed_at + SETTLE_MIN_NS + cluster.detection_ns:
+        if world.now < watch.changed_at + SETTLE_MIN_NS + cluster.failure_detection_ns:
             continue
         if _has_recovered(cluster, serving_before) and not cluster.busy_reason():
             return (
                 idle_state
-                if idle_state is not None and idle_state.name and idle_state.has_no_new_outage(cluster)
+                if idle_state is not None and idle_state.state_hash and idle_state.has_no_new_outage(cluster)
                 else None
             )
         if (
             idle_state is None
             and is_waiting_for_boot(cluster)
-            and _all_serve(cluster, serving_before)
+            and _are_all_serving(cluster, serving_before)
             and not cluster.busy_reason()
         ):
-            idle_state = IdleState.of(cluster)
-            if idle_state.name in known_states:
+            idle_state = IdleState.from_cluster(cluster)
+            if idle_state.state_hash in known_idle_states:
                 return idle_state
     return None
 
 
-def _postponed_ns(cluster: ProvedCluster) -> int:
+def _failover_delay_ns(cluster: SimulatedUserCluster) -> int:
     """Return the longest time by which a `delay` arbiter postpones failover.
 
     An arbiter is a third party that helps to decide which partition continues. This kind only makes the cluster wait.
@@ -262,35 +270,35 @@ def _postponed_ns(cluster: ProvedCluster) -> int:
     return max(delays_ms, default=0) * MILLISECOND
 
 
-def _has_recovered(cluster: ProvedCluster, serving_before: list[str]) -> bool:
+def _has_recovered(cluster: SimulatedUserCluster, serving_before: list[str]) -> bool:
     """Return whether all services serve, and no node is still to come back or to be fenced."""
     are_nodes_back = (
         all(node.machine.is_on or node.is_unplugged for node in cluster.all_nodes.values())
         and not cluster.unfenced_nodes
     )
-    return are_nodes_back and _all_serve(cluster, serving_before)
+    return are_nodes_back and _are_all_serving(cluster, serving_before)
 
 
-def _all_serve(cluster: ProvedCluster, serving_before: list[str]) -> bool:
-    return all(cluster.watch.serves(name) for name in serving_before)
+def _are_all_serving(cluster: SimulatedUserCluster, serving_before: list[str]) -> bool:
+    return all(cluster.outage_tracker.is_serving(name) for name in serving_before)
 
 
-def _record_outcome(cluster: ProvedCluster, fault: Case, serving_before: list[str], run: CaseRun) -> None:
-    watch = cluster.watch
+def _record_outcome(cluster: SimulatedUserCluster, fault: FaultCase, serving_before: list[str], run: CaseRun) -> None:
+    watch = cluster.outage_tracker
     run.outage_ms = {name: watch.outage_ns(name) // MILLISECOND for name in serving_before if watch.outage_ns(name)}
     run.placement = {name: tuple(watch.serving_nodes(name)) for name in cluster.services}
     run.outage_counts = {name: watch.outage_counts.get(name, 1) for name in run.outage_ms}
-    run.down = tuple(name for name in serving_before if not watch.serves(name))
+    run.down_services = tuple(name for name in serving_before if not watch.is_serving(name))
     run.duplicate_owners = dict(watch.duplicate_owners)
-    run.fenced = {name: by for name, by in watch.fenced.items() if name not in fault.downed_nodes}
-    run.self_fenced = tuple(sorted(watch.self_fenced_nodes))
+    run.fenced_by = {name: fencer for name, fencer in watch.fenced_by.items() if name not in fault.downed_nodes}
+    run.self_fenced_nodes = tuple(sorted(watch.self_fenced_nodes))
     run.wrongly_fenced, run.refused_starts = dict(watch.wrongly_fenced), dict(watch.refused_starts)
-    run.unfenced = cluster.unfenced_nodes
-    run.off_ms = {name: ns // MILLISECOND for name, ns in watch.off_ns.items()}
+    run.unfenced_nodes = cluster.unfenced_nodes
+    run.known_off_after_ms = {name: ns // MILLISECOND for name, ns in watch.known_off_after_ns.items()}
     run.were_all_nodes_off = watch.were_all_nodes_off
     run.is_quorate = bool(cluster.quorate_nodes)
-    if run.down:
-        run.down_causes = explain_down(cluster, run.down)
+    if run.down_services:
+        run.down_causes = explain_down_services(cluster, run.down_services)
         causes = [
             cause
             for service_causes in run.down_causes.values()
@@ -300,25 +308,31 @@ def _record_outcome(cluster: ProvedCluster, fault: Case, serving_before: list[st
         run.pending_fence_targets = tuple(sorted({cause.node for cause in causes if cause.node}))
 
 
-def explain_down(cluster: ProvedCluster, names: tuple[str, ...]) -> dict[str, tuple[causes.ExplainedCause, ...]]:
+def explain_down_services(
+    cluster: SimulatedUserCluster, service_ids: tuple[str, ...]
+) -> dict[str, tuple[causes.ExplainedCause, ...]]:
     """Return the scheduler's reasons why services do not run, for one service of each group or clone."""
     members = [node for node in cluster.active_nodes() if node.manager is not None and node.manager.situation.synced]
     members.sort(
-        key=lambda node: (node.name in cluster.watch.unreachable, node.name not in cluster.quorate_nodes, node.name)
+        key=lambda node: (
+            node.name in cluster.outage_tracker.unreachable_nodes,
+            node.name not in cluster.quorate_nodes,
+            node.name,
+        )
     )
     if not members or members[0].manager is None:
         return {}
-    schedule_result = schedule(members[0].manager.state.cib.root, members[0].wall, record_causes=True)
+    schedule_result = schedule(members[0].manager.state.cib.root, members[0].wall_time, record_causes=True)
     assert schedule_result.working_set is not None
     reasons: dict[str, tuple[causes.ExplainedCause, ...]] = {}
     explained_top_ids: set[str] = set()
-    for name in names:
-        top = cluster.services[name].top
-        rsc = causes.find(schedule_result.working_set, name)
-        if top in explained_top_ids or rsc is None or len(reasons) >= EXPLAINED_SERVICES_MAX:
+    for name in service_ids:
+        top_level_id = cluster.services[name].top_level_id
+        rsc = causes.find_resource_or_clone(schedule_result.working_set, name)
+        if top_level_id in explained_top_ids or rsc is None or len(reasons) >= EXPLAINED_SERVICES_MAX:
             continue
-        explained_top_ids.add(top)
-        explanations = [causes.explain(schedule_result, part) for part in primitives(rsc)]
+        explained_top_ids.add(top_level_id)
+        explanations = [causes.explain_placement(schedule_result, primitive) for primitive in primitives(rsc)]
         service_causes = [
             cause
             for explanation in explanations
@@ -343,18 +357,23 @@ def explain_down(cluster: ProvedCluster, names: tuple[str, ...]) -> dict[str, tu
     return reasons
 
 
-def _anti_colocations(cluster: ProvedCluster, cib: Cib, name: str) -> Iterator[causes.ExplainedCause]:
+def _anti_colocations(cluster: SimulatedUserCluster, cib: Cib, service_id: str) -> Iterator[causes.ExplainedCause]:
     """Yield the constraints that forbid this promoted instance on the same node as another service that is serving now."""
-    top = cluster.services[name].top
-    constraints = cib.section("constraints") if cluster.services[name].serving_mode is ServingMode.PROMOTED else None
+    top_level_id = cluster.services[service_id].top_level_id
+    constraints = (
+        cib.section("constraints") if cluster.services[service_id].serving_mode is ServingMode.PROMOTED else None
+    )
     for colocation in constraints.iterchildren("rsc_colocation") if constraints is not None else ():
         resources = {colocation.get("rsc"), colocation.get("with-rsc")}
-        if top not in resources or (colocation.get("score") or "").upper() != "-INFINITY":
+        if top_level_id not in resources or (colocation.get("score") or "").upper() != "-INFINITY":
             continue
-        other = next(iter(resources - {top}), None)
-        if any(service.top == other and cluster.watch.serves(service.id) for service in cluster.services.values()):
+        other_resource = next(iter(resources - {top_level_id}), None)
+        if any(
+            service.top_level_id == other_resource and cluster.outage_tracker.is_serving(service.id)
+            for service in cluster.services.values()
+        ):
             yield causes.ExplainedCause(
-                kind="colocation", subject=colocation.get("id"), resource=other, score=-INFINITY
+                kind="colocation", subject=colocation.get("id"), resource=other_resource, score=-INFINITY
             )
 
 
@@ -376,30 +395,30 @@ _FAILURE_TIME_PREFIX = "last-failure-"
 class IdleState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of an idle cluster that is waiting for fenced nodes to come back."""
 
-    name: str  # "" if the result must not be reused
-    digest: int  # the digest of the run so far
+    state_hash: str  # "" if the result must not be reused
+    run_digest: int  # the digest of the run so far
     outage_counts: dict[str, int]  # the number of outages of each service
     outage_ns: dict[str, int]  # the total outage of each service, in nanoseconds
 
     @classmethod
-    def of(cls, cluster: ProvedCluster) -> IdleState:
-        watch = cluster.watch
+    def from_cluster(cls, cluster: SimulatedUserCluster) -> IdleState:
+        watch = cluster.outage_tracker
         return cls(
-            name=_state_name(cluster),
-            digest=cluster.world.digest,
+            state_hash=_state_hash(cluster),
+            run_digest=cluster.world.digest,
             outage_counts=dict(watch.outage_counts),
             outage_ns={name: watch.outage_ns(name) for name in cluster.services},
         )
 
-    def has_no_new_outage(self, cluster: ProvedCluster) -> bool:
+    def has_no_new_outage(self, cluster: SimulatedUserCluster) -> bool:
         """Return whether no service has had an outage since this state."""
-        watch = cluster.watch
+        watch = cluster.outage_tracker
         return self.outage_counts == watch.outage_counts and all(
             watch.outage_ns(name) == ns for name, ns in self.outage_ns.items()
         )
 
 
-def is_waiting_for_boot(cluster: ProvedCluster) -> bool:
+def is_waiting_for_boot(cluster: SimulatedUserCluster) -> bool:
     """Return whether some nodes are off and will boot, and all others can act."""
     off_nodes = [node for node in cluster.all_nodes.values() if not node.machine.is_on]
     return (
@@ -409,7 +428,7 @@ def is_waiting_for_boot(cluster: ProvedCluster) -> bool:
     )
 
 
-def _state_name(cluster: ProvedCluster) -> str:
+def _state_hash(cluster: SimulatedUserCluster) -> str:
     """Return a hash of the cluster's state, or "" if something else has failed or may still fail."""
     has_other_faults = (
         cluster.remotes
@@ -425,7 +444,7 @@ def _state_name(cluster: ProvedCluster) -> str:
         None,
     )
     # `ahead_s`: the node's clock is ahead of the others
-    if has_other_faults or manager is None or any(node.ahead_s or node.machine.disk.is_full for node in nodes):
+    if has_other_faults or manager is None or any(node.clock_ahead_s or node.machine.disk.is_full for node in nodes):
         return ""
     cib = manager.state.cib
     instances = [
@@ -433,11 +452,11 @@ def _state_name(cluster: ProvedCluster) -> str:
         for node in nodes
     ]
     cloned_services = {
-        name for name, service in cluster.services.items() if service.serving_mode is not ServingMode.ONE
+        name for name, service in cluster.services.items() if service.serving_mode is not ServingMode.SINGLE_INSTANCE
     }
     # Only faults of cloned services matter, because those services start again on a node that comes back.
     agent_faults = sorted(key for key in cluster.configured_agents.injected_faults if key[1] in cloned_services)
-    disk_delays_ns = [node.machine.disk.delay_ns for node in nodes]
+    disk_delays_ns = [node.machine.disk.delay_range_ns for node in nodes]
     description = repr(
         (
             cib.config_digest(),

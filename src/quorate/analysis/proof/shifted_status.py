@@ -7,7 +7,7 @@ evaluated here, and expired failures are removed.
 from __future__ import annotations
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.facts.failcounts import Count, fail_count, fail_name
+from quorate.core.scheduler.facts.failcounts import FailCountFlags, fail_count, fail_count_name
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
@@ -16,7 +16,7 @@ from quorate.simulation.services import primitive_id
 
 FAIL_COUNT_PREFIX = "fail-count-"
 # end dates that make a condition always true or always false in the simulation
-_ALWAYS, _NEVER = "2999-01-01", "1970-01-02"
+_FAR_FUTURE_DATE, _FAR_PAST_DATE = "2999-01-01", "1970-01-02"
 
 
 def freeze_at(cib: Cib, now: int) -> Cib:
@@ -33,7 +33,7 @@ def freeze_at(cib: Cib, now: int) -> Cib:
             condition.remove(child)
         for name in ("start", "end"):
             condition.attrib.pop(name, "")
-        condition.attrib.update({"operation": "lt", "end": _ALWAYS if is_satisfied else _NEVER})
+        condition.attrib.update({"operation": "lt", "end": _FAR_FUTURE_DATE if is_satisfied else _FAR_PAST_DATE})
     copy.invalidate_caches()
     return copy
 
@@ -51,24 +51,30 @@ def fail_counts(cib: Cib, resource: str = "", node: str = "") -> list[Element]:
         for state in cib.status.iterchildren("node_state")
         if node in ("", state.get("uname"))
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
-        if (name := pair.get("name") or "").startswith(FAIL_COUNT_PREFIX) and resource in ("", resource_of(name))
+        if (name := pair.get("name") or "").startswith(FAIL_COUNT_PREFIX)
+        and resource in ("", resource_of_fail_count(name))
     ]
 
 
-def resource_of(name: str) -> str:
+def resource_of_fail_count(attribute_name: str) -> str:
     """Return the primitive that a fail count attribute refers to, without its instance number."""
-    return primitive_id(name.removeprefix(FAIL_COUNT_PREFIX).partition("#")[0])
+    return primitive_id(attribute_name.removeprefix(FAIL_COUNT_PREFIX).partition("#")[0])
 
 
 def _expired_failures(cib: Cib, now: int) -> list[Element]:
     if not fail_counts(cib):
         return []
     ws = unpack(cib.root, now)
-    by_name = {primitive_id(fail_name(primitive)): primitive for top in ws.resources for primitive in primitives(top)}
+    primitives_by_name = {
+        primitive_id(fail_count_name(primitive)): primitive
+        for resource in ws.resources
+        for primitive in primitives(resource)
+    }
     return [
         pair
         for node in ws.nodes
-        for name, rsc in by_name.items()
-        if (pairs := fail_counts(cib, name, node.name)) and not fail_count(ws, node, rsc, Count.EFFECTIVE).count
+        for name, rsc in primitives_by_name.items()
+        if (pairs := fail_counts(cib, name, node.name))
+        and not fail_count(ws, node, rsc, FailCountFlags.EFFECTIVE).count
         for pair in pairs
     ]

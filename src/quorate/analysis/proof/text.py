@@ -1,11 +1,11 @@
 """Formats the result of `quorate prove` as text.
 
-A `Proof` has one `Verdict` (outcome) for each simulated fault. A verdict is *grave* if services do not recover by
+A `Proof` has one `FaultVerdict` (outcome) for each simulated fault. A verdict is *grave* if services do not recover by
 themselves, or run twice. Grave verdicts come first, with one line per cause, and with the remedy if one was found. The
 longest outage of each kind of fault follows.
 
 `say` builds a localized message from its code, and `in_words` formats it. The texts of "proving.*" are in
-`model/words/english/proving`. `Said` is such a message or a plain string.
+`model/words/english/proving`. `LocalizedText` is such a message or a plain string.
 """
 
 from __future__ import annotations
@@ -15,19 +15,19 @@ from collections.abc import Iterator, Sequence
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.fencing.devices import read_devices
 from quorate.model.promise_summary import summarize_promises
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
 from quorate.tools.explain.causes import ExplainedCause
 from quorate.tools.explain.text import cause_message
 
-from .configured import guests
-from .inputs import Inputs
-from .proof import NO_FAULT, Proof
+from .configured import guest_names_by_service
+from .inputs import ProofInputs
+from .proof import NO_FAULT_KEY, Proof
 from .remedies import Remedy, is_unmonitored
 from .times import ActionDurations
-from .verdicts import FaultOutcome, Verdict, worst_store_effects
+from .verdicts import FaultOutcome, FaultVerdict, worst_store_effects
 
-LABEL_WIDTH, WIDTH_MIN, WIDTH_MAX = (
+LABEL_WIDTH, FAULT_WIDTH_MIN, FAULT_WIDTH_MAX = (
     12,
     40,
     72,
@@ -35,9 +35,9 @@ LABEL_WIDTH, WIDTH_MIN, WIDTH_MAX = (
 ROWS_MAX = 10  # for each grave outcome
 NAMES_MAX = 8
 REASONS_MAX = 3
-NOTHING_SIMULATED = "no fault was simulated, because no service runs: fix that first, then prove again"
-AS_ABOVE = "the same as above"
-ALWAYS_LEFT_OUT = "what agents do inside"  # always listed under "Not simulated"
+NOTHING_SIMULATED_TEXT = "no fault was simulated, because no service runs: fix that first, then prove again"
+SAME_REMEDY_TEXT = "the same as above"
+NEVER_SIMULATED_TEXT = "what agents do inside"  # always listed under "Not simulated"
 # The scheduler's reasons (*causes*) why a service does not run, by kind. These are shown before others. "undefended"
 # means that the service could run on two nodes at once, because there is neither fencing nor an arbiter (a third party
 # that decides between partitions).
@@ -61,11 +61,11 @@ _DERIVED_CAUSES = frozenset(
 )
 
 
-def format_proof(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, verbose: bool = False) -> list[str]:
-    faults = [verdict for verdict in proof.verdicts if verdict.text != NO_FAULT]
+def format_proof(inputs: ProofInputs, proof: Proof, remedies: dict[str, Remedy], *, verbose: bool = False) -> list[str]:
+    faults = [verdict for verdict in proof.verdicts if verdict.text != NO_FAULT_KEY]
     output = [
         _format_header(inputs, proof, len(faults)),
-        *(f"{'FENCING':<{LABEL_WIDTH}}{broken.text}" for broken in inputs.broken_devices),
+        *(f"{'FENCING':<{LABEL_WIDTH}}{broken_group.reason}" for broken_group in inputs.broken_devices),
     ]
     output += [f"{'MEMORY':<{LABEL_WIDTH}}{in_words(shortage.message)}" for shortage in inputs.memory_shortages]
     # a promise is a node's guarantee to self-fence within a known time after it loses contact
@@ -78,9 +78,9 @@ def format_proof(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, v
         output.append(f"{FaultOutcome.UNSAFE.text:<{LABEL_WIDTH}}none: no service ever had two owners")
     hidden_count, shown_remedies = 0, set[tuple[str, ...]]()
     width = max(
-        WIDTH_MIN,
+        FAULT_WIDTH_MIN,
         min(
-            WIDTH_MAX,
+            FAULT_WIDTH_MAX,
             2
             + max(
                 (len(verdict.text) for verdict in proof.verdicts if verdict.outcome > FaultOutcome.OUTAGE), default=0
@@ -88,7 +88,7 @@ def format_proof(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, v
         ),
     )
     for outcome in (FaultOutcome.UNSAFE, FaultOutcome.ALL_DOWN, FaultOutcome.STAYS_DOWN, FaultOutcome.AT_RISK):
-        verdicts_by_cause: dict[object, list[Verdict]] = {}  # grouped by cause, and by whether there is a remedy
+        verdicts_by_cause: dict[object, list[FaultVerdict]] = {}  # grouped by cause, and by whether there is a remedy
         for verdict in sorted(
             (verdict for verdict in proof.verdicts if verdict.outcome is outcome),
             key=lambda verdict: (verdict.fault_count, verdict.id not in remedies),
@@ -98,20 +98,26 @@ def format_proof(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, v
             verdicts_by_cause.setdefault((verdict.fault_count > 1, has_remedy, cause_key(verdict, proof)), []).append(
                 verdict
             )
-        for number, rows in enumerate(verdicts_by_cause.values()):
+        for number, similar_verdicts in enumerate(verdicts_by_cause.values()):
             if number >= ROWS_MAX and not verbose:
-                hidden_count += len(rows)
+                hidden_count += len(similar_verdicts)
                 continue
             output += (
-                [format_row(verdict, proof, width) for verdict in rows]
+                [format_row(verdict, proof, width) for verdict in similar_verdicts]
                 if verbose
-                else [format_row(rows[0], proof, width, rows)]
+                else [format_row(similar_verdicts[0], proof, width, similar_verdicts)]
             )
             remedy_lines = tuple(
-                dict.fromkeys(line for verdict in rows if verdict.id in remedies for line in remedies[verdict.id].lines)
+                dict.fromkeys(
+                    line
+                    for verdict in similar_verdicts
+                    if verdict.id in remedies
+                    for line in remedies[verdict.id].lines
+                )
             )
             output += _format_remedy(
-                (AS_ABOVE,) if remedy_lines and remedy_lines in shown_remedies else remedy_lines, rows[0]
+                (SAME_REMEDY_TEXT,) if remedy_lines and remedy_lines in shown_remedies else remedy_lines,
+                similar_verdicts[0],
             )
             shown_remedies.add(remedy_lines)
     outages = sorted(
@@ -126,7 +132,8 @@ def format_proof(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, v
     # the store is the built-in two-node key-value store
     store_effects = worst_store_effects(inputs.settings.store.nodes, proof.verdicts)
     output += [
-        f"{'STORE':<{LABEL_WIDTH}}{effect.fault.text:<{width - 1}} {in_words(effect.said)}" for effect in store_effects
+        f"{'STORE':<{LABEL_WIDTH}}{effect.verdict.text:<{width - 1}} {in_words(effect.said)}"
+        for effect in store_effects
     ]
     survived_faults = [
         verdict for verdict in faults if verdict.outcome is FaultOutcome.SURVIVES and verdict.is_simulated
@@ -155,30 +162,30 @@ def format_proof(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], *, v
     return output
 
 
-def _format_header(inputs: Inputs, proof: Proof, count: int) -> str:
+def _format_header(inputs: ProofInputs, proof: Proof, fault_count: int) -> str:
     nodes = " ".join(node.name for node in inputs.settings.nodes)
-    if remotes := [*remote_nodes(inputs.cib), *guests(inputs.cib).values()]:
+    if remotes := [*remote_nodes(inputs.cib), *guest_names_by_service(inputs.cib).values()]:
         nodes += f" (remote: {' '.join(remotes)})"
-    times = ActionDurations(inputs.cib, inputs.recorded_durations)
-    measured_services = [name for name in proof.services if times.is_measured(name)]
-    assumed_services = [name for name in proof.services if not times.is_measured(name)]
+    durations = ActionDurations(inputs.cib, inputs.recorded_durations)
+    measured_services = [name for name in proof.services if durations.is_measured(name)]
+    assumed_services = [name for name in proof.services if not durations.is_measured(name)]
     parts = [f"from history: {format_names(measured_services)}"] if measured_services else []
     parts += [f"assumed: {format_names(assumed_services)}"] if assumed_services else []
-    fencing_ms = [ms for device in read_devices(inputs.cib) if (ms := times.fencing_ms(device.id)) is not None]
+    fencing_ms = [ms for device in read_devices(inputs.cib) if (ms := durations.fencing_ms(device.id)) is not None]
     parts.append(
         f"fence devices up to {_format_seconds(max(fencing_ms) / 1000)} s"
         if fencing_ms
         else "fence devices 5 s (assumed)"
     )
-    return f"{nodes}, {count} fault{'' if count == 1 else 's'}. Times {'; '.join(parts)}"
+    return f"{nodes}, {fault_count} fault{'' if fault_count == 1 else 's'}. Times {'; '.join(parts)}"
 
 
-def format_names(items: Sequence[str]) -> str:
-    more = f" and {len(items) - NAMES_MAX} more" if len(items) > NAMES_MAX else ""
-    return " ".join(items[:NAMES_MAX]) + more
+def format_names(names: Sequence[str]) -> str:
+    overflow_text = f" and {len(names) - NAMES_MAX} more" if len(names) > NAMES_MAX else ""
+    return " ".join(names[:NAMES_MAX]) + overflow_text
 
 
-def format_outcome(verdict: Verdict) -> str:
+def format_outcome(verdict: FaultVerdict) -> str:
     """Return the outcome of a fault in a word or two."""
     if not verdict.is_simulated:
         return "not played"
@@ -189,10 +196,12 @@ def format_outcome(verdict: Verdict) -> str:
     )
 
 
-def format_row(verdict: Verdict, proof: Proof, width: int = WIDTH_MIN, similar: Sequence[Verdict] = ()) -> str:
+def format_row(
+    verdict: FaultVerdict, proof: Proof, width: int = FAULT_WIDTH_MIN, similar_verdicts: Sequence[FaultVerdict] = ()
+) -> str:
     """Return the line for a verdict.
 
-    `similar` lists all verdicts with the same cause, beginning with this one. The line then stands for all of them.
+    `similar_verdicts` lists all verdicts with the same cause, beginning with this one. The line then stands for all of them.
     """
     label = (
         f"{_format_seconds(verdict.outage_seconds):>4} s"
@@ -202,11 +211,15 @@ def format_row(verdict: Verdict, proof: Proof, width: int = WIDTH_MIN, similar: 
     frequency = (
         f" ({verdict.outcome_count} of {verdict.run_count} runs)" if verdict.outcome_count < verdict.run_count else ""
     )
-    more = f" (and {len(similar) - 1} more fault{'s' if len(similar) > 2 else ''})" if len(similar) > 1 else ""
-    return f"{label:<{LABEL_WIDTH}}{verdict.text:<{width - 1}} {in_words(detail_message(verdict, proof, similar))}{more or frequency}"
+    more_faults_text = (
+        f" (and {len(similar_verdicts) - 1} more fault{'s' if len(similar_verdicts) > 2 else ''})"
+        if len(similar_verdicts) > 1
+        else ""
+    )
+    return f"{label:<{LABEL_WIDTH}}{verdict.text:<{width - 1}} {in_words(detail_message(verdict, proof, similar_verdicts))}{more_faults_text or frequency}"
 
 
-def cause_key(verdict: Verdict, proof: Proof) -> object:
+def cause_key(verdict: FaultVerdict, proof: Proof) -> object:
     """Return a key that is equal for faults that end badly for the same reason."""
     run = verdict.worst_run
     if verdict.outcome is FaultOutcome.UNSAFE:
@@ -214,19 +227,19 @@ def cause_key(verdict: Verdict, proof: Proof) -> object:
     if run.wrongly_fenced or verdict.outcome is FaultOutcome.ALL_DOWN:
         return run.were_all_nodes_off, tuple(sorted(run.wrongly_fenced.items()))
     if verdict.outcome is FaultOutcome.AT_RISK:
-        return tuple(run.refused_starts) or tuple(run.unfenced)
+        return tuple(run.refused_starts) or tuple(run.unfenced_nodes)
     if run.pending_fence_targets or is_unmonitored(verdict, proof):
         return run.pending_fence_targets
     return _stays_down_reason(verdict, proof)
 
 
-def _format_remedy(remedy_lines: Sequence[str], first_verdict: Verdict) -> list[str]:
+def _format_remedy(remedy_lines: Sequence[str], first_verdict: FaultVerdict) -> list[str]:
     """Return the lines with the remedy that helped in the simulation, and the command that replays the first of the
     faults.
     """
     replay_hint = f"again: quorate prove --show {first_verdict.id}"
     output = [f"{'':<{LABEL_WIDTH}}do: {line}" for line in remedy_lines]
-    if first_verdict.text == NO_FAULT or (not output and first_verdict.outcome < FaultOutcome.ALL_DOWN):
+    if first_verdict.text == NO_FAULT_KEY or (not output and first_verdict.outcome < FaultOutcome.ALL_DOWN):
         return output
     return [*output[:-1], f"{output[-1]}      {replay_hint}"] if output else [f"{'':<{LABEL_WIDTH}}{replay_hint}"]
 
@@ -235,52 +248,62 @@ def _format_seconds(seconds: float) -> str:
     return f"{seconds:.1f}" if seconds < 1 else f"{seconds:.0f}"
 
 
-def detail_message(verdict: Verdict, proof: Proof, similar: Sequence[Verdict] = ()) -> Said:
-    """Return a message that says which services are affected, and why. It covers all verdicts in `similar`, if that is
+def detail_message(verdict: FaultVerdict, proof: Proof, similar_verdicts: Sequence[FaultVerdict] = ()) -> LocalizedText:
+    """Return a message that says which services are affected, and why. It covers all verdicts in `similar_verdicts`, if that is
     given.
     """
     run = verdict.worst_run
     affected_names = _names_message(
-        [name for name in proof.services if any(name in other.services for other in similar or (verdict,))]
+        [
+            name
+            for name in proof.services
+            if any(name in similar_verdict.affected_services for similar_verdict in similar_verdicts or (verdict,))
+        ]
     )
-    other_fenced_nodes = tuple(name for name in run.fenced if name not in run.pending_fence_targets)
-    fenced_message: Said = say("proving.fenced", nodes=other_fenced_nodes) if other_fenced_nodes else ""
-    self_fenced_message: Said = say("proving.self-fenced", nodes=run.self_fenced) if run.self_fenced else ""
+    other_fenced_nodes = tuple(name for name in run.fenced_by if name not in run.pending_fence_targets)
+    fenced_message: LocalizedText = say("proving.fenced", nodes=other_fenced_nodes) if other_fenced_nodes else ""
+    self_fenced_message: LocalizedText = (
+        say("proving.self-fenced", nodes=run.self_fenced_nodes) if run.self_fenced_nodes else ""
+    )
     match verdict.outcome:
         case FaultOutcome.UNSAFE:
-            return _join(
+            return _join_messages(
                 *(
                     say("proving.twice", name=name, nodes=tuple(nodes))
                     for name, nodes in list(run.duplicate_owners.items())[:2]
                 )
             )
         case FaultOutcome.ALL_DOWN if run.were_all_nodes_off:
-            mutual_fencers = tuple(sorted(name for name, by in run.fenced.items() if run.fenced.get(by) == name))
+            mutual_fencers = tuple(
+                sorted(name for name, fencer in run.fenced_by.items() if run.fenced_by.get(fencer) == name)
+            )
             if run.wrongly_fenced:
                 return _wrong_node_message(verdict)
             return (
                 say("proving.shooters", nodes=mutual_fencers)  # "... fence each other"
                 if mutual_fencers
-                else _join(fenced_message, say("proving.nobody-left"))
+                else _join_messages(fenced_message, say("proving.nobody-left"))
             )
         case FaultOutcome.ALL_DOWN:
-            return _join(say("proving.because", whom=affected_names, why=say("proving.no-quorum")), self_fenced_message)
+            return _join_messages(
+                say("proving.because", whom=affected_names, why=say("proving.no-quorum")), self_fenced_message
+            )
         case FaultOutcome.STAYS_DOWN if run.pending_fence_targets:
             # the services wait until these nodes are fenced
             return say("proving.awaited", whom=affected_names, nodes=tuple(run.pending_fence_targets))
         case FaultOutcome.STAYS_DOWN:
-            reason = _stays_down_reason(verdict, proof, similar)
+            reason = _stays_down_reason(verdict, proof, similar_verdicts)
             return say("proving.because", whom=affected_names, why=reason) if reason else affected_names
         case FaultOutcome.AT_RISK if run.wrongly_fenced:
             return _wrong_node_message(verdict)
-        case FaultOutcome.AT_RISK if run.unfenced and not run.refused_starts:
-            return say("proving.unfenced", nodes=tuple(run.unfenced))
+        case FaultOutcome.AT_RISK if run.unfenced_nodes and not run.refused_starts:
+            return say("proving.unfenced", nodes=tuple(run.unfenced_nodes))
         case FaultOutcome.AT_RISK:
             # the start was refused, because a lost node might still be running the services
             return say("proving.refused", whom=affected_names)
         case FaultOutcome.OUTAGE:
-            return _join(
-                _names_message(verdict.services),
+            return _join_messages(
+                _names_message(verdict.affected_services),
                 fenced_message,
                 self_fenced_message,
                 _timeout_message(verdict, proof) if fenced_message else "",
@@ -290,20 +313,24 @@ def detail_message(verdict: Verdict, proof: Proof, similar: Sequence[Verdict] = 
     return ""
 
 
-def _names_message(items: Sequence[str]) -> Said:
-    more = len(items) - NAMES_MAX
-    return say("proving.names-more", names=tuple(items[:NAMES_MAX]), count=more) if more > 0 else " ".join(items)
+def _names_message(names: Sequence[str]) -> LocalizedText:
+    hidden_count = len(names) - NAMES_MAX
+    return (
+        say("proving.names-more", names=tuple(names[:NAMES_MAX]), count=hidden_count)
+        if hidden_count > 0
+        else " ".join(names)
+    )
 
 
-def _wrong_node_message(verdict: Verdict) -> Sentence:
+def _wrong_node_message(verdict: FaultVerdict) -> Sentence:
     name, device = next(iter(verdict.worst_run.wrongly_fenced.items()))
     # "DEVICE powers off NODE when another node is the target"
     return say("proving.astray", device=device, node=name)
 
 
-def _timeout_message(verdict: Verdict, proof: Proof) -> Said:
+def _timeout_message(verdict: FaultVerdict, proof: Proof) -> LocalizedText:
     """Return a message if an action of one of the services takes longer than its timeout, or else ""."""
-    slow_action = next((action for action in proof.slow_actions if action.resource in verdict.services), None)
+    slow_action = next((action for action in proof.slow_actions if action.resource in verdict.affected_services), None)
     if slow_action is None:
         return ""
     duration, timeout = f"{slow_action.duration_ms / 1000:.0f}", f"{slow_action.timeout_ms / 1000:.0f}"
@@ -312,57 +339,66 @@ def _timeout_message(verdict: Verdict, proof: Proof) -> Said:
     )
 
 
-def _join(*parts: Said) -> Said:
+def _join_messages(*parts: LocalizedText) -> LocalizedText:
     messages = tuple(part for part in parts if part)
     return messages[0] if len(messages) == 1 else say("proving.several", parts=messages) if messages else ""
 
 
-def _failback_message(verdict: Verdict) -> Said:
+def _failback_message(verdict: FaultVerdict) -> LocalizedText:
     """Return a message if services have another outage because they move back when their node returns."""
     outage_count = max(verdict.worst_run.outage_counts.values(), default=0)
     return say("proving.again", times=outage_count) if outage_count > 1 and verdict.kind == "node" else ""
 
 
-def _slow_monitor_message(verdict: Verdict, proof: Proof) -> Said:
+def _slow_monitor_message(verdict: FaultVerdict, proof: Proof) -> LocalizedText:
     """Return a message if most of the outage was spent waiting for the next monitor."""
-    if verdict.service in proof.event_monitored:
+    if verdict.service in proof.event_monitored_services:
         return ""
     interval = proof.monitor_intervals_ms.get(verdict.service, 0) / 1000
     # the monitor runs only this often
     return say("proving.looks-seldom", seconds=f"{interval:.0f}") if interval > verdict.outage_seconds / 2 else ""
 
 
-def _stays_down_reason(verdict: Verdict, proof: Proof, similar: Sequence[Verdict] = ()) -> Said:
+def _stays_down_reason(
+    verdict: FaultVerdict, proof: Proof, similar_verdicts: Sequence[FaultVerdict] = ()
+) -> LocalizedText:
     """Return why services stay down although no node is waiting to be fenced."""
     if is_unmonitored(verdict, proof):
-        unmonitored_services = {other.service for other in similar or (verdict,)}
-        role: Said = say("proving.for-promoted") if unmonitored_services <= {*proof.promoted} else ""
-        if unmonitored_services == {name for other in similar or (verdict,) for name in other.services}:
+        unmonitored_services = {similar_verdict.service for similar_verdict in similar_verdicts or (verdict,)}
+        role: LocalizedText = (
+            say("proving.for-promoted") if unmonitored_services <= {*proof.promotable_services} else ""
+        )
+        if unmonitored_services == {
+            name for similar_verdict in similar_verdicts or (verdict,) for name in similar_verdict.affected_services
+        }:
             return say("proving.no-monitor", role=role)
         return say("proving.no-monitor-of", names=_names_message(sorted(unmonitored_services)), role=role)
     if timeout_message := _timeout_message(verdict, proof):
         return timeout_message
     if (
-        verdict.service in proof.promoted
+        verdict.service in proof.promotable_services
         and proof.demote_on_fail.get(verdict.service, "restart") not in _RECOVERING_POLICIES
     ):
         # `wish` is the on-fail value
         return say("proving.demote-fails", wish=proof.demote_on_fail[verdict.service])
-    if verdict.text == NO_FAULT:  # several things may be wrong
+    if verdict.text == NO_FAULT_KEY:  # several things may be wrong
         messages = dict.fromkeys(
-            cause_message(first[0])
+            cause_message(service_root_causes[0])
             for causes in verdict.worst_run.down_causes.values()
-            if (first := root_causes(verdict, causes, proof))
+            if (service_root_causes := root_causes(verdict, causes, proof))
         )
-        return _join(*list(messages)[:REASONS_MAX])
+        return _join_messages(*list(messages)[:REASONS_MAX])
     cause = next(iter(root_causes(verdict, verdict.down_causes, proof)), None)
     return cause_message(cause) if cause is not None else ""
 
 
-def root_causes(verdict: Verdict, causes: Sequence[ExplainedCause], proof: Proof) -> list[ExplainedCause]:
+def root_causes(verdict: FaultVerdict, causes: Sequence[ExplainedCause], proof: Proof) -> list[ExplainedCause]:
     """Return the causes that do not follow from others or from the fault itself, the most important first."""
     derived_kinds = {*_DERIVED_CAUSES, "standby"} if verdict.kind == "planned" else _DERIVED_CAUSES
-    down_resources = {*verdict.worst_run.down, *(proof.top_level_ids.get(name, "") for name in verdict.worst_run.down)}
+    down_resources = {
+        *verdict.worst_run.down_services,
+        *(proof.top_level_ids.get(name, "") for name in verdict.worst_run.down_services),
+    }
     negative_causes = [cause for cause in causes if cause.kind not in derived_kinds and (cause.score or 0) <= 0]
     direct_causes = [cause for cause in negative_causes if cause.detail != "implied"] or negative_causes
     direct_causes = [
@@ -374,20 +410,22 @@ def root_causes(verdict: Verdict, causes: Sequence[ExplainedCause], proof: Proof
 
 
 def _format_footer(
-    inputs: Inputs, hidden_count: int, outage_count: int, survived_count: int, *, verbose: bool, has_faults: bool
+    inputs: ProofInputs, hidden_count: int, outage_count: int, survived_count: int, *, verbose: bool, has_faults: bool
 ) -> str:
     parts = [f"{hidden_count} more like these"] if hidden_count else []
     parts += [f"{outage_count} more outage{'s' if outage_count > 1 else ''}"] if outage_count else []
     parts.append(
-        f"{survived_count} fault{'s' if survived_count != 1 else ''} survived" if has_faults else NOTHING_SIMULATED
+        f"{survived_count} fault{'s' if survived_count != 1 else ''} survived" if has_faults else NOTHING_SIMULATED_TEXT
     )
-    left_out = [*inputs.not_simulated, ALWAYS_LEFT_OUT]
-    return f"{', '.join(parts)}{' (-v)' if has_faults and not verbose else ''}. Not simulated: {', '.join(left_out)}"
+    not_simulated = [*inputs.not_simulated, NEVER_SIMULATED_TEXT]
+    return (
+        f"{', '.join(parts)}{' (-v)' if has_faults and not verbose else ''}. Not simulated: {', '.join(not_simulated)}"
+    )
 
 
-def _longest_per_kind(outages: Sequence[Verdict]) -> list[Verdict]:
+def _longest_per_kind(outages: Sequence[FaultVerdict]) -> list[FaultVerdict]:
     """Return the longest outage for each kind of fault. The plain death of a service counts as a kind of its own."""
-    by_kind: dict[str, Verdict] = {}
+    by_kind: dict[str, FaultVerdict] = {}
     for verdict in outages:
         by_kind.setdefault(
             f"{verdict.kind}{verdict.kind == 'service' and verdict.said.code == 'proving.dies'}", verdict
@@ -401,60 +439,64 @@ def _longest_per_kind(outages: Sequence[Verdict]) -> list[Verdict]:
 TOLERANCE_SECONDS, TOLERANCE_SHARE = 2.0, 0.2  # outages that differ by less count as equal
 
 
-def differences(old: Proof, new: Proof) -> tuple[list[Verdict], list[Verdict]]:
+def changed_verdicts(old_proof: Proof, new_proof: Proof) -> tuple[list[FaultVerdict], list[FaultVerdict]]:
     """Return the faults with a worse outcome than before, and those with a better one.
 
     A fault that exists in only one of the proofs counts if it is grave.
     """
-    old_verdicts = {verdict.key: verdict for verdict in old.verdicts}
-    worse = [verdict for verdict in new.verdicts if is_worse(verdict, old_verdicts.get(verdict.key))]
-    better = [
+    old_verdicts = {verdict.key: verdict for verdict in old_proof.verdicts}
+    worse_verdicts = [verdict for verdict in new_proof.verdicts if is_worse(verdict, old_verdicts.get(verdict.key))]
+    better_verdicts = [
         verdict
-        for verdict in new.verdicts
+        for verdict in new_proof.verdicts
         if verdict.key in old_verdicts and is_worse(old_verdicts[verdict.key], verdict)
     ]
-    removed = [
+    removed_verdicts = [
         verdict
-        for verdict in old.verdicts
-        if verdict.key not in {other.key for other in new.verdicts} and verdict.is_grave
+        for verdict in old_proof.verdicts
+        if verdict.key not in {new_verdict.key for new_verdict in new_proof.verdicts} and verdict.is_grave
     ]
-    return worse, [*better, *removed]
+    return worse_verdicts, [*better_verdicts, *removed_verdicts]
 
 
-def is_worse(verdict: Verdict, other: Verdict | None) -> bool:
-    if other is None:
+def is_worse(verdict: FaultVerdict, baseline: FaultVerdict | None) -> bool:
+    if baseline is None:
         return verdict.is_grave
-    if not (verdict.is_simulated and other.is_simulated):
+    if not (verdict.is_simulated and baseline.is_simulated):
         return False
-    if verdict.outcome is not other.outcome:
-        return verdict.outcome > other.outcome
-    extra_seconds = verdict.outage_seconds - other.outage_seconds
+    if verdict.outcome is not baseline.outcome:
+        return verdict.outcome > baseline.outcome
+    extra_seconds = verdict.outage_seconds - baseline.outage_seconds
     return verdict.outcome is FaultOutcome.OUTAGE and extra_seconds >= max(
-        TOLERANCE_SECONDS, TOLERANCE_SHARE * other.outage_seconds
+        TOLERANCE_SECONDS, TOLERANCE_SHARE * baseline.outage_seconds
     )
 
 
-def format_comparison(old: Proof, new: Proof) -> Iterator[str]:
-    old_verdicts, new_verdicts = ({verdict.key: verdict for verdict in proof.verdicts} for proof in (old, new))
-    worse, better = differences(old, new)
-    for label, verdicts in (("worse", worse), ("better", better)):
+def format_comparison(old_proof: Proof, new_proof: Proof) -> Iterator[str]:
+    old_verdicts, new_verdicts = (
+        {verdict.key: verdict for verdict in proof.verdicts} for proof in (old_proof, new_proof)
+    )
+    worse_verdicts, better_verdicts = changed_verdicts(old_proof, new_proof)
+    for label, verdicts in (("worse", worse_verdicts), ("better", better_verdicts)):
         for verdict in verdicts:
             old_outcome = format_outcome(old_verdicts[verdict.key]) if verdict.key in old_verdicts else "no such fault"
             new_outcome = format_outcome(new_verdicts[verdict.key]) if verdict.key in new_verdicts else "no such fault"
-            detail = in_words(detail_message(new_verdicts[verdict.key], new)) if verdict.key in new_verdicts else ""
+            detail = (
+                in_words(detail_message(new_verdicts[verdict.key], new_proof)) if verdict.key in new_verdicts else ""
+            )
             yield f"{label:<8}{verdict.text:<39} {old_outcome} -> {new_outcome}{f': {detail}' if detail else ''}"
-    unsimulated = [
+    unsimulated_verdicts = [
         verdict
-        for verdict in new.verdicts
+        for verdict in new_proof.verdicts
         if not (verdict.is_simulated and old_verdicts.get(verdict.key, verdict).is_simulated)
     ]
     yield from (
         f"unknown {verdict.text:<39} it cannot be simulated: {verdict.problem or old_verdicts[verdict.key].problem}"
-        for verdict in unsimulated
+        for verdict in unsimulated_verdicts
     )
     unchanged_count = (
-        len(new.verdicts)
-        - len(unsimulated)
-        - len([verdict for verdict in (*worse, *better) if verdict.key in new_verdicts])
+        len(new_proof.verdicts)
+        - len(unsimulated_verdicts)
+        - len([verdict for verdict in (*worse_verdicts, *better_verdicts) if verdict.key in new_verdicts])
     )
-    yield f"{unchanged_count} of {len(new.verdicts)} faults end as before"
+    yield f"{unchanged_count} of {len(new_proof.verdicts)} faults end as before"

@@ -1,7 +1,7 @@
 """Turns the simulated runs of one fault into a verdict for `quorate prove`.
 
-Each fault (a `Case`) is simulated several times with different random seeds, and each run gives a `CaseRun`. The
-`Verdict` is the fault's outcome for the services, and the worst run decides it.
+Each fault (a `FaultCase`) is simulated several times with different random seeds, and each run gives a `CaseRun`. The
+`FaultVerdict` is the fault's outcome for the services, and the worst run decides it.
 
 The second part of the module estimates how the faults affect programs that elect their primary through the *store*,
 quorate's two-node key-value store.
@@ -38,9 +38,9 @@ class FaultOutcome(enum.IntEnum):
         return self.name.replace("_", " ")
 
 
-class Verdict(msgspec.Struct, frozen=True, kw_only=True):
+class FaultVerdict(msgspec.Struct, frozen=True, kw_only=True):
     """The outcome of one fault over all of its runs. The fields from `id` to `service` describe the fault, and are
-    copied from its `Case`.
+    copied from its `FaultCase`.
     """
 
     id: str  # such as "c3"; `quorate prove --show` takes it
@@ -54,7 +54,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     run_count: int = msgspec.field(name="runs")  # the number of runs
     outcome_count: int = msgspec.field(name="times")  # how many of them had this outcome
     outage_seconds: float = msgspec.field(name="seconds")  # the longest outage
-    services: tuple[str, ...]
+    affected_services: tuple[str, ...] = msgspec.field(name="services")
     worst_run: CaseRun = msgspec.field(name="worst")  # the run that determines the verdict
     problem: str = ""  # why one of the runs could not be simulated
 
@@ -86,41 +86,44 @@ def outcome_of(run: CaseRun, fault_count: int = 1) -> FaultOutcome:
     """
     if run.duplicate_owners:
         return FaultOutcome.UNSAFE
-    if run.were_all_nodes_off or (run.down and not run.is_quorate):
+    if run.were_all_nodes_off or (run.down_services and not run.is_quorate):
         return FaultOutcome.ALL_DOWN
-    if run.down:
+    if run.down_services:
         return FaultOutcome.STAYS_DOWN
-    if run.refused_starts or run.wrongly_fenced or (run.unfenced and fault_count == 1):
+    if run.refused_starts or run.wrongly_fenced or (run.unfenced_nodes and fault_count == 1):
         return FaultOutcome.AT_RISK
     return FaultOutcome.OUTAGE if run.outage_ms else FaultOutcome.SURVIVES
 
 
-def build_verdict(runs: Sequence[CaseRun], order: Sequence[str], count: int, **fault: object) -> Verdict:
+def build_verdict(
+    runs: Sequence[CaseRun], service_order: Sequence[str], fault_count: int, **case_fields: object
+) -> FaultVerdict:
     """Return the verdict for the runs of one case.
 
-    `service_order` lists the services in configuration order. The keyword arguments are the fields of `Verdict` that
+    `service_order` lists the services in configuration order. The keyword arguments are the fields of `FaultVerdict` that
     describe the case: `id`, `said`, `key`, `kind` and `service`.
     """
     simulated_runs = [run for run in runs if not run.problem] or list(runs)
     worst_run = max(
-        simulated_runs, key=lambda run: (outcome_of(run, count), max(run.outage_ms.values(), default=0), -run.seed)
+        simulated_runs,
+        key=lambda run: (outcome_of(run, fault_count), max(run.outage_ms.values(), default=0), -run.seed),
     )
-    outcome = outcome_of(worst_run, count)
+    outcome = outcome_of(worst_run, fault_count)
     affected_services = {
         FaultOutcome.UNSAFE: worst_run.duplicate_owners,
-        FaultOutcome.STAYS_DOWN: worst_run.down,
+        FaultOutcome.STAYS_DOWN: worst_run.down_services,
         FaultOutcome.AT_RISK: worst_run.refused_starts,
     }.get(outcome, worst_run.outage_ms)
-    return Verdict(
-        fault_count=count,
+    return FaultVerdict(
+        fault_count=fault_count,
         outcome=outcome,
         run_count=len(runs),
-        outcome_count=sum(outcome_of(run, count) is outcome for run in simulated_runs),
+        outcome_count=sum(outcome_of(run, fault_count) is outcome for run in simulated_runs),
         outage_seconds=max(worst_run.outage_ms.values(), default=0) / 1000,
-        services=tuple(name for name in order if name in affected_services),
+        affected_services=tuple(name for name in service_order if name in affected_services),
         worst_run=worst_run,
         problem=next((run.problem for run in runs if run.problem), ""),
-        **fault,  # type: ignore[arg-type]
+        **case_fields,  # type: ignore[arg-type]
     )
 
 
@@ -138,7 +141,7 @@ ELECTION_MS = 3_000
 class StoreEffect(msgspec.Struct, frozen=True, kw_only=True):
     """The effect of a fault on a primary that holds its leader key in the store."""
 
-    fault: Verdict  # it also has the fault's id and description
+    verdict: FaultVerdict = msgspec.field(name="fault")  # it also has the fault's id and description
     lost_node: str = msgspec.field(name="lost")  # the node that the store has lost
     other_node: str = msgspec.field(name="other")  # the store's other node
     outage_ms: int | None = msgspec.field(
@@ -155,30 +158,31 @@ class StoreEffect(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-def store_effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> Iterator[StoreEffect]:
+def store_effects(nodes: Sequence[str], verdicts: Sequence[FaultVerdict]) -> Iterator[StoreEffect]:
     """Yield the effects of the single faults that cost the store one of its two nodes."""
     for verdict in verdicts:
         run = verdict.worst_run
-        lost_nodes = [name for name in nodes if name in run.off_ms or name in run.unfenced]
+        lost_nodes = [name for name in nodes if name in run.known_off_after_ms or name in run.unfenced_nodes]
         if verdict.fault_count != 1 or not verdict.is_simulated or len(lost_nodes) != 1:
             continue
-        other = next(name for name in nodes if name != lost_nodes[0])
-        off_ms = run.off_ms.get(lost_nodes[0])
+        other_node = next(name for name in nodes if name != lost_nodes[0])
+        off_ms = run.known_off_after_ms.get(lost_nodes[0])
         yield StoreEffect(
-            fault=verdict,
+            verdict=verdict,
             lost_node=lost_nodes[0],
-            other_node=other,
+            other_node=other_node,
             outage_ms=None if off_ms is None else off_ms + ELECTION_MS,
         )
 
 
-def worst_store_effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> list[StoreEffect]:
+def worst_store_effects(nodes: Sequence[str], verdicts: Sequence[FaultVerdict]) -> list[StoreEffect]:
     """Return, for each node, the fault that causes the longest outage of a primary on that node."""
     worst_by_node: dict[str, StoreEffect] = {}
     for effect in store_effects(nodes, verdicts):
-        previous = worst_by_node.get(effect.lost_node)
-        if previous is None or (
-            previous.outage_ms is not None and (effect.outage_ms is None or effect.outage_ms > previous.outage_ms)
+        worst_effect = worst_by_node.get(effect.lost_node)
+        if worst_effect is None or (
+            worst_effect.outage_ms is not None
+            and (effect.outage_ms is None or effect.outage_ms > worst_effect.outage_ms)
         ):
             worst_by_node[effect.lost_node] = effect
     return [worst_by_node[name] for name in nodes if name in worst_by_node]

@@ -18,88 +18,88 @@ from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import primitive_id
 
-from .configured import ProvedService, ServingMode
+from .configured import ConfiguredService, ServingMode
 
 # part of the reason in an `action-refused` report if a lost node might still run the service
-_NO_TAKEOVER = "no right to take over"
+_FAILOVER_REFUSED_TEXT = "no right to take over"
 
 
-class Span(msgspec.Struct, frozen=True, kw_only=True):
+class TimelineSpan(msgspec.Struct, frozen=True, kw_only=True):
     """A period in which a service serves on a node, or in which the node is off."""
 
     node: str
     service: str  # "" means that the node is off
-    since: int  # milliseconds since the fault
-    until: int | None = None  # None: still going on
+    start_ms: int = msgspec.field(name="since")  # milliseconds since the fault
+    end_ms: int | None = msgspec.field(default=None, name="until")  # None: still going on
 
 
-class ServiceWatch(Observer):
-    """An observer that measures the outages of services and detects services that run twice. Call `begin` to start
+class OutageTracker(Observer):
+    """An observer that measures the outages of services and detects services that run twice. Call `start_measuring` to start
     measuring.
     """
 
-    def __init__(self, cluster: SimulatedCluster, services: Mapping[str, ProvedService]) -> None:
+    def __init__(self, cluster: SimulatedCluster, services: Mapping[str, ConfiguredService]) -> None:
         self._cluster = cluster
         self._services = services
         # the nodes on which each service serves
-        self._serving: dict[str, set[str]] = {name: set() for name in services}
+        self._serving_nodes: dict[str, set[str]] = {name: set() for name in services}
         self._down_since: dict[str, int] = {}
         self._outage_ns: dict[str, int] = {}
         self.outage_counts: dict[str, int] = {}
-        self.frozen: set[str] = set()  # a node stays frozen until it loses power
-        self.unreachable: set[str] = set()  # nodes that no client reaches
-        self.fenced: dict[str, str] = {}  # node -> the node that first fenced it
+        self.frozen_nodes: set[str] = set()  # a node stays frozen until it loses power
+        self.unreachable_nodes: set[str] = set()  # nodes that no client reaches
+        self.fenced_by: dict[str, str] = {}  # node -> the node that first fenced it
         self.self_fenced_nodes: set[str] = set()
         self.wrongly_fenced: dict[str, str] = {}  # a node that lost power although another was the target -> the device
         # a service that was to start while a lost node might still run it -> the node that refused
         self.refused_starts: dict[str, str] = {}
-        self.unfenced: dict[str, str] = {}  # lost node that could not be fenced -> why
+        self.unfenced_nodes: dict[str, str] = {}  # lost node that could not be fenced -> why
         # lost node -> the time from the fault until the others knew that it was off
-        self.off_ns: dict[str, int] = {}
+        self.known_off_after_ns: dict[str, int] = {}
         # service -> the nodes that ran it at once, although only one may
         self.duplicate_owners: dict[str, tuple[str, ...]] = {}
         self.were_all_nodes_off = False  # at some moment, no node had power
         self.changed_at = 0  # when a service last went up or down, or a node booted or lost power
         self.fault_started_at: int | None = None
         self._open_spans: dict[tuple[str, str], int] = {}  # (node, service) -> the start of its open span
-        self._spans: list[Span] = []
+        self._spans: list[TimelineSpan] = []
 
-    def begin(self) -> None:
+    def start_measuring(self) -> None:
         """Start measuring. A service that is down now counts as down from the start. A second fault does not restart
         the measurement.
         """
         if self.fault_started_at is not None:
             return
         self.fault_started_at = self.changed_at = self._cluster.world.now
-        self._down_since = {name: self.fault_started_at for name in self._services if not self.serves(name)}
+        self._down_since = {name: self.fault_started_at for name in self._services if not self.is_serving(name)}
         self._outage_ns.clear()
         self.outage_counts.clear()
-        self.fenced.clear()
+        self.fenced_by.clear()
         self.self_fenced_nodes.clear()
         self.duplicate_owners.clear()
         self.wrongly_fenced.clear()
         self.refused_starts.clear()
-        self.unfenced.clear()
-        self.off_ns.clear()
+        self.unfenced_nodes.clear()
+        self.known_off_after_ns.clear()
         self.were_all_nodes_off = False
 
-    def serves(self, service: str) -> bool:
-        return bool(self._serving[service] - self.frozen - self.unreachable)
+    def is_serving(self, service: str) -> bool:
+        return bool(self._serving_nodes[service] - self.frozen_nodes - self.unreachable_nodes)
 
     def serving_nodes(self, service: str) -> list[str]:
-        return sorted(self._serving[service])
+        return sorted(self._serving_nodes[service])
 
     def outage_ns(self, service: str) -> int:
         """Return the total outage of a service since the start."""
         since = self._down_since.get(service)
         return self._outage_ns.get(service, 0) + (self._cluster.world.now - since if since is not None else 0)
 
-    def spans(self) -> tuple[Span, ...]:
+    def spans(self) -> tuple[TimelineSpan, ...]:
         """Return the spans of services and of nodes without power, in the order in which they ended, followed by the
         open ones.
         """
         open_spans = (
-            Span(node=node, service=service, since=self._ms_since_fault(at))
+            TimelineSpan(node=node, service=service, start_ms=self._ms_since_fault(at))
             for (node, service), at in sorted(self._open_spans.items())
         )
         return (*self._spans, *open_spans)
@@ -114,11 +114,11 @@ class ServiceWatch(Observer):
         since = self._open_spans.pop((node, service), None)
         if since is not None and self.fault_started_at is not None:
             self._spans.append(
-                Span(
+                TimelineSpan(
                     node=node,
                     service=service,
-                    since=self._ms_since_fault(since),
-                    until=self._ms_since_fault(self._cluster.world.now),
+                    start_ms=self._ms_since_fault(since),
+                    end_ms=self._ms_since_fault(self._cluster.world.now),
                 )
             )
 
@@ -129,14 +129,14 @@ class ServiceWatch(Observer):
 
     def freeze(self, node: str) -> None:
         """Record that a machine is frozen, so that its services do not answer."""
-        self.frozen.add(node)
+        self.frozen_nodes.add(node)
         for name in self._services:
             self._update_span(node, name, False)
         self._update_all_outages()
 
     def mark_unreachable(self, node: str) -> None:
         """Record that clients can no longer reach a machine."""
-        self.unreachable.add(node)
+        self.unreachable_nodes.add(node)
         self._update_all_outages()
 
     def on_service_failed(self, service: str, node: str) -> None:
@@ -175,36 +175,36 @@ class ServiceWatch(Observer):
         if self._cluster.all_nodes[node].machine.services[resource].is_fully_started:  # it arrived by live migration
             self._set_serving(name, node, True)
         mode = self._services[name].serving_mode
-        if mode is ServingMode.ONE or (mode is ServingMode.MANY and ":" in resource):
-            self.record_owners(name, self._cluster.owners(resource))
+        if mode is ServingMode.SINGLE_INSTANCE or (mode is ServingMode.ANY_INSTANCE and ":" in resource):
+            self.check_single_owner(name, self._cluster.owners(resource))
 
     def _owning_operation(self, resource: str) -> str:
         """Return the operation by which a node becomes an owner, or "" if any number of nodes may run an instance."""
         mode = self._services[primitive_id(resource)].serving_mode
         if mode is ServingMode.PROMOTED:
             return "promote"
-        return "start" if mode is ServingMode.ONE or ":" in resource else ""
+        return "start" if mode is ServingMode.SINGLE_INSTANCE or ":" in resource else ""
 
     def on_promoted(self, node: str, resource: str) -> None:
         name = primitive_id(resource)
-        instances = {other: host.machine.services for other, host in self._cluster.all_nodes.items()}
+        instances = {node_name: host.machine.services for node_name, host in self._cluster.all_nodes.items()}
         promoted_nodes = [
-            other
-            for other in instances
+            node_name
+            for node_name in instances
             if any(
                 primitive_id(instance_id) == name and instance.is_promoted
-                for instance_id, instance in instances[other].items()
+                for instance_id, instance in instances[node_name].items()
             )
         ]
         if name in self._services and len(promoted_nodes) > self._services[name].promoted_max:
-            self.record_owners(name, promoted_nodes)
+            self.check_single_owner(name, promoted_nodes)
 
-    def record_owners(self, name: str, owners: list[str]) -> None:
+    def check_single_owner(self, service_id: str, owners: list[str]) -> None:
         """Record a violation if more than one node runs a service that only one may run."""
-        if len(owners) > 1 and self.fault_started_at is not None and name not in self.duplicate_owners:
-            self.duplicate_owners[name] = tuple(owners)
+        if len(owners) > 1 and self.fault_started_at is not None and service_id not in self.duplicate_owners:
+            self.duplicate_owners[service_id] = tuple(owners)
             # "truth" labels a log line about the real state
-            self._cluster.world.note("truth", f"{name} is active on {' and '.join(owners)}")
+            self._cluster.world.note("truth", f"{service_id} is active on {' and '.join(owners)}")
 
     def on_service_stopped(self, node: str, resource: str) -> None:
         if primitive_id(resource) in self._services:
@@ -212,28 +212,28 @@ class ServiceWatch(Observer):
 
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         if effect.action != "on":
-            self.fenced.setdefault(target, requester)
+            self.fenced_by.setdefault(target, requester)
 
     def on_report(self, node: str, report: fx.Report) -> None:
         fields = report.fields
-        if report.code == "action-refused" and _NO_TAKEOVER in fields.get("why", ""):
+        if report.code == "action-refused" and _FAILOVER_REFUSED_TEXT in fields.get("why", ""):
             resource = fields.get("resource", "")
             if primitive_id(resource) in self._services and fields.get("operation") == self._owning_operation(resource):
                 self.refused_starts.setdefault(primitive_id(resource), node)
         elif report.code == "fencing-failed":
-            self.unfenced[fields["target"]] = fields.get("reason", "")
+            self.unfenced_nodes[fields["target"]] = fields.get("reason", "")
         # the cluster is waiting for a fencing; the last word of `command` is the target
         elif report.code == "waiting-for-one" and fields.get("what") == "fencing":
-            self.unfenced.setdefault(fields.get("command", "").rpartition(" ")[2], fields.get("text", ""))
+            self.unfenced_nodes.setdefault(fields.get("command", "").rpartition(" ")[2], fields.get("text", ""))
         elif report.code == "fenced":
-            self.unfenced.pop(fields["target"], None)
+            self.unfenced_nodes.pop(fields["target"], None)
             if self.fault_started_at is not None:
-                self.off_ns.setdefault(fields["target"], self._cluster.world.now - self.fault_started_at)
+                self.known_off_after_ns.setdefault(fields["target"], self._cluster.world.now - self.fault_started_at)
 
     def on_power_lost(self, node: str) -> None:
-        self.frozen.discard(node)
+        self.frozen_nodes.discard(node)
         self.changed_at = self._cluster.world.now
-        for name, nodes in self._serving.items():
+        for name, nodes in self._serving_nodes.items():
             nodes.discard(node)
             self._update_span(node, name, False)
         self._update_span(node, "", True)
@@ -242,10 +242,10 @@ class ServiceWatch(Observer):
         )
         self._update_all_outages()
 
-    def _set_serving(self, name: str, node: str, serves: bool) -> None:
-        (self._serving[name].add if serves else self._serving[name].discard)(node)
-        self._update_span(node, name, serves)
-        self._update_outage(name)
+    def _set_serving(self, service_id: str, node: str, is_serving: bool) -> None:
+        (self._serving_nodes[service_id].add if is_serving else self._serving_nodes[service_id].discard)(node)
+        self._update_span(node, service_id, is_serving)
+        self._update_outage(service_id)
 
     def _update_all_outages(self) -> None:
         for name in self._services:
@@ -253,7 +253,7 @@ class ServiceWatch(Observer):
 
     def _update_outage(self, name: str) -> None:
         now, since = self._cluster.world.now, self._down_since.get(name)
-        if self.serves(name):
+        if self.is_serving(name):
             if since is not None:
                 self.changed_at = now
                 self._outage_ns[name] = self._outage_ns.get(name, 0) + now - since
@@ -267,7 +267,7 @@ class ServiceWatch(Observer):
 # A guest's machine runs as long as the service that provides it.
 
 
-class Guests(Observer):
+class GuestMachines(Observer):
     """Switches the machines of guest nodes on and off together with the services that provide them. The machines of
     bundles switch themselves.
     """
@@ -275,7 +275,7 @@ class Guests(Observer):
     def __init__(
         self,
         cluster: SimulatedCluster,
-        watch: ServiceWatch,
+        outage_tracker: OutageTracker,
         guest_names: Mapping[str, str],
         bundled_services: Mapping[str, str],
     ) -> None:
@@ -285,13 +285,13 @@ class Guests(Observer):
         the service inside it.
         """
         self._cluster = cluster
-        self._watch = watch
+        self._outage_tracker = outage_tracker
         self._guest_names = guest_names
         self._bundled_services = bundled_services
 
     def on_service_started(self, node: str, resource: str) -> None:
         if resource in self._bundled_services:  # a replica that runs in two containers runs its service twice
-            self._watch.record_owners(self._bundled_services[resource], self._cluster.owners(resource))
+            self._outage_tracker.check_single_owner(self._bundled_services[resource], self._cluster.owners(resource))
         self._schedule_sync(resource)
 
     def on_service_stopped(self, node: str, resource: str) -> None:
@@ -311,13 +311,13 @@ class Guests(Observer):
 
     def _sync_guests(self) -> None:
         for service, name in self._guest_names.items():
-            machine = self._cluster.remotes[name]
+            guest = self._cluster.remotes[name]
             if self._cluster.owners(service):
-                machine.boot()
-            elif machine.machine.is_on or service in self._bundled_services:
-                machine.power_off()
-                machine.is_plugged = True
-                self._watch.unreachable.discard(name)  # it comes back on another node
+                guest.boot()
+            elif guest.machine.is_on or service in self._bundled_services:
+                guest.power_off()
+                guest.is_network_connected = True
+                self._outage_tracker.unreachable_nodes.discard(name)  # it comes back on another node
 
     def hosted_on(self, node: str) -> Iterator[str]:
         """Yield the guests whose machine runs on this node."""

@@ -16,7 +16,7 @@ from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.recording import moments
 from quorate.core.recording.reading import CheckpointError
-from quorate.core.recording.restoring import restore
+from quorate.core.recording.restoring import restore_manager
 from quorate.model.messages import protocol
 from quorate.model.state.recording import RecordingError, decode_recording
 
@@ -33,17 +33,17 @@ class ReplayedEvent(msgspec.Struct, frozen=True):
     effects: list[fx.Effect]
 
 
-class Player:
+class SegmentPlayer:
     """Replays a recording segment through a manager."""
 
     def __init__(self, segment: RecordingSegment) -> None:
         """Restore the manager from the file's checkpoint. Raises CheckpointError."""
         self.segment = segment
         # the manager's state is always that after the last replayed event
-        self.manager: Manager = restore(segment.opening.checkpoint)
-        self.now = segment.opening.at
+        self.manager: Manager = restore_manager(segment.header.checkpoint)
+        self.now = segment.header.boottime_ns
         # The number of replayed events, and how many of them had effects that differ from the recorded ones.
-        self.event_count = self.differing_count = 0
+        self.event_count = self.differing_event_count = 0
         self.problem = ""  # why the replay cannot continue; "" if it reached the end of the file
 
     @property
@@ -56,9 +56,9 @@ class Player:
         return self.manager.requests.queries.defers_status
 
     def _wall_ns(self, at: int) -> int:
-        return self.segment.opening.wall_ns + at - self.segment.opening.at
+        return self.segment.header.wall_ns + at - self.segment.header.boottime_ns
 
-    def steps(self, until_ns: int | None = None) -> Iterator[ReplayedEvent]:
+    def replay_events(self, until_ns: int | None = None) -> Iterator[ReplayedEvent]:
         """Replay all events up to `until_ns` by the node's clock, and yield each."""
         try:
             for recorded_event in self._recorded_events():
@@ -67,15 +67,15 @@ class Player:
                 # an earlier release recorded a kind of event that no longer exists
                 if moments.is_retired(recorded_event):
                     self.event_count += 1
-                    self.differing_count += 1
+                    self.differing_event_count += 1
                     continue
-                event = moments.event_of(recorded_event)
+                event = moments.unpack_event(recorded_event)
                 effects = self.manager.handle(event, recorded_event.at)
                 self.now = recorded_event.at
                 self.event_count += 1
-                self.differing_count += moments.digest(effects) != recorded_event.effects
+                self.differing_event_count += moments.digest_effects(effects) != recorded_event.effects_digest
                 yield ReplayedEvent(self.wall_ns, event, effects)
-        except (RecordingError, moments.MomentError) as error:
+        except (RecordingError, moments.RecordedEventError) as error:
             self.problem = f"{self.segment.name} can only be read up to here: {error}"
         except Exception as error:  # the state comes from another release or an untrusted source
             reason = f"{type(error).__name__}: {str(error)[:200]}"
@@ -84,7 +84,7 @@ class Player:
     def _recorded_events(self) -> Iterator[moments.RecordedEvent]:
         _, frames = decode_recording(self.segment.data)
         for frame in frames:
-            yield from moments.decode(frame)
+            yield from moments.decode_events(frame)
 
     def ask(self, request: protocol.Request) -> protocol.Answer | None:
         """Return the answer to a request at this moment, or None if the manager could answer only after time has
@@ -97,9 +97,9 @@ class Player:
         if isinstance(request, protocol.StatusQuery) and self.is_between_views:
             return self.manager.requests.queries.answer_status(event, request, self.now).answer
         for effect in self.manager.handle(event, self.now):
-            if isinstance(effect, fx.Answer) and effect.client == REPLAY_CLIENT:
+            if isinstance(effect, fx.AnswerClient) and effect.client == REPLAY_CLIENT:
                 return effect.answer
         return None
 
 
-__all__ = ["CheckpointError", "Player", "ReplayedEvent"]
+__all__ = ["CheckpointError", "SegmentPlayer", "ReplayedEvent"]

@@ -39,7 +39,7 @@ class RecordingSegment(msgspec.Struct, frozen=True):
 
     name: str
     data: bytes
-    opening: RecordingHeader  # the node, the start time and the manager's checkpoint
+    header: RecordingHeader  # the node, the start time and the manager's checkpoint
 
 
 class FoundRecordings(msgspec.Struct):
@@ -51,11 +51,11 @@ class FoundRecordings(msgspec.Struct):
 
     def add(self, name: str, data: bytes) -> None:
         try:
-            opening, _ = decode_recording(data)
+            header, _ = decode_recording(data)
         except RecordingError as error:
             self.problems.append(f"{name}: {error}")
             return
-        self.segments_by_node.setdefault(opening.node, []).append(RecordingSegment(name, data, opening))
+        self.segments_by_node.setdefault(header.node, []).append(RecordingSegment(name, data, header))
 
 
 def find_recordings(path: Path) -> FoundRecordings:
@@ -77,7 +77,7 @@ def find_recordings(path: Path) -> FoundRecordings:
         detail = f" that can be read: {recordings.problems[0]}" if recordings.problems else ""
         raise CommandFailed(Exit.NOINPUT, f"{path} holds no recording{detail}")
     for segments in recordings.segments_by_node.values():
-        segments.sort(key=lambda segment: (segment.opening.wall_ns, segment.name))
+        segments.sort(key=lambda segment: (segment.header.wall_ns, segment.name))
     return recordings
 
 
@@ -111,53 +111,57 @@ def _scan_archive(path: Path, recordings: FoundRecordings) -> None:
 # between their clocks. If there is no such message, the clocks are trusted.
 
 
-SEARCHED_SEGMENTS = 4  # how many of a node's segments nearest to the moment are searched
+SEARCHED_SEGMENTS_MAX = 4  # how many of a node's segments nearest to the moment are searched
 DeliveryTimes = Mapping[tuple[ViewId, int, int], int]
 """The time at which a node received each cluster message, by its own clock."""
 
 
 def segment_at(segments: Sequence[RecordingSegment], at_ns: int) -> RecordingSegment | None:
     """Return the last segment that begins at or before that moment, or None."""
-    return next((segment for segment in reversed(segments) if segment.opening.wall_ns <= at_ns), None)
+    return next((segment for segment in reversed(segments) if segment.header.wall_ns <= at_ns), None)
 
 
 def timed_events(segment: RecordingSegment) -> Iterator[tuple[int, moments.RecordedEvent]]:
     """Yield the events of a segment, each with its time by the node's clock. Stop at the first corruption."""
-    header = segment.opening
+    header = segment.header
     try:
         for frame in decode_recording(segment.data)[1]:
-            for recorded in moments.decode(frame):
-                yield header.wall_ns + recorded.at - header.at, recorded
-    except (RecordingError, moments.MomentError):
+            for recorded_event in moments.decode_events(frame):
+                yield header.wall_ns + recorded_event.at - header.boottime_ns, recorded_event
+    except (RecordingError, moments.RecordedEventError):
         return
 
 
 def end_time_ns(segment: RecordingSegment) -> int:
     """Return the time of a segment's last event, by the node's clock."""
-    return max((at for at, _ in timed_events(segment)), default=segment.opening.wall_ns)
+    return max((at for at, _ in timed_events(segment)), default=segment.header.wall_ns)
 
 
 def delivery_times(segment: RecordingSegment) -> DeliveryTimes:
     """Return when each cluster message in the segment was delivered, by (view, sender, checksum)."""
     times: dict[tuple[ViewId, int, int], int] = {}
-    for at, recorded in timed_events(segment):
+    for at, recorded_event in timed_events(segment):
         try:
-            event = moments.event_of(recorded) if recorded.kind == moments.kind_of(ev.FromEngine) else None
-        except moments.MomentError:
+            event = (
+                moments.unpack_event(recorded_event)
+                if recorded_event.kind == moments.recorded_kind(ev.FromEngine)
+                else None
+            )
+        except moments.RecordedEventError:
             return times
-        if isinstance(event, ev.FromEngine) and isinstance(event.event, group.Delivered):
+        if isinstance(event, ev.FromEngine) and isinstance(event.event, group.MessageDelivered):
             times[event.event.view, event.event.sender, zlib.crc32(event.event.payload)] = at
     return times
 
 
-def clock_offset_ns(reference: DeliveryTimes, segments: Sequence[RecordingSegment], at_ns: int) -> int:
+def clock_offset_ns(reference_times: DeliveryTimes, segments: Sequence[RecordingSegment], at_ns: int) -> int:
     """Return how far the clock of the node that recorded `segments` is ahead of the reference node's clock.
 
     The offset is taken from the message nearest to `at_ns` that both nodes have recorded.
     """
-    for segment in sorted(segments, key=lambda segment: abs(segment.opening.wall_ns - at_ns))[:SEARCHED_SEGMENTS]:
+    for segment in sorted(segments, key=lambda segment: abs(segment.header.wall_ns - at_ns))[:SEARCHED_SEGMENTS_MAX]:
         other_times = delivery_times(segment)
-        if common_keys := reference.keys() & other_times.keys():
-            nearest = min(common_keys, key=lambda key: (abs(reference[key] - at_ns), key))
-            return other_times[nearest] - reference[nearest]
+        if common_keys := reference_times.keys() & other_times.keys():
+            nearest_key = min(common_keys, key=lambda key: (abs(reference_times[key] - at_ns), key))
+            return other_times[nearest_key] - reference_times[nearest_key]
     return 0

@@ -18,15 +18,15 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.model.update import (
     CHANGE_ID_PREFIX,
     RESULT_ATTRIBUTE,
-    Options,
+    NodeUpdateTurn,
     OrderResult,
-    Turn,
+    UpdateOptions,
     Updates,
     parse_order_result,
 )
-from quorate.tools.client import Connection, request_id, run_dir
+from quorate.tools.client import Connection, new_request_id, run_dir
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.invocation import from_process
+from quorate.tools.invocation import invocation_from_process
 from quorate.tools.node_files import read_settings
 
 ATTEMPTS_MAX = 5  # attempts for a request that conflicts with a concurrent step of the run
@@ -37,7 +37,7 @@ class UpdateClient:
     """A client of the running cluster for `quorate update`. Every method raises CommandFailed."""
 
     def __init__(self) -> None:
-        self.environ = dict(from_process("quorate", sys.argv[1:]).environ)
+        self.environ = dict(invocation_from_process("quorate", sys.argv[1:]).environ)
         if self.environ.get("CIB_file") or self.environ.get("CIB_shadow"):
             raise CommandFailed(
                 Exit.UNIMPLEMENT_FEATURE, "An update needs the running cluster: unset CIB_file and CIB_shadow"
@@ -68,7 +68,7 @@ class UpdateClient:
         except CibError as error:
             raise CommandFailed(Exit.DATAERR, f"The configuration cannot be read: {error}") from None
 
-    def updates(self) -> Updates:
+    def query_updates(self) -> Updates:
         status = self.status()
         if not status.configuration_synced:
             raise CommandFailed(
@@ -82,7 +82,7 @@ class UpdateClient:
             raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, message)
         return status.updates
 
-    def order_results(self) -> dict[str, OrderResult]:
+    def query_updater_results(self) -> dict[str, OrderResult]:
         """Return the latest result that the updater of each node has reported."""
         query = protocol.AttributeQuery(serial=self._connection.next_serial(), name=RESULT_ATTRIBUTE, node="")
         results = {
@@ -95,23 +95,23 @@ class UpdateClient:
         self,
         verb: Literal["plan", "begin", "resume", "abandon"],
         run: str = "",
-        turns: tuple[Turn, ...] = (),
-        options: Options | None = None,
+        turns: tuple[NodeUpdateTurn, ...] = (),
+        options: UpdateOptions | None = None,
     ) -> None:
         """Ask the cluster to plan, begin, resume or abandon a run. Retry if the run has advanced in the meantime."""
         for attempts_left in reversed(range(ATTEMPTS_MAX)):
-            key = CHANGE_ID_PREFIX + request_id()
+            request_key = CHANGE_ID_PREFIX + new_request_id()
             change = protocol.UpdateChange(
                 serial=self._connection.next_serial(),
-                request=key,
+                request=request_key,
                 verb=verb,
-                run=run,
+                run_id=run,
                 turns=turns,
-                options=options or Options(),
+                options=options or UpdateOptions(),
                 requested_by=os.environ.get("SUDO_USER", "")[:64],
                 client="quorate update",
             )
-            reply = self._connection.change(change, key)
+            reply = self._connection.change(change, request_key)
             if reply.rc == 0:
                 return
             if reply.rc != Exit.OLD or not attempts_left:  # Exit.OLD: the run has advanced in the meantime

@@ -1,7 +1,7 @@
 """Plans a rolling update for `quorate update`: the order of the nodes, the services to try on updated nodes, the risks
 while each node is out, and the reasons not to start.
 
-A *run* is one update of all nodes, and a *turn* is one node's part of it. A `Survey` lists the packages that a node
+A *run* is one update of all nodes, and a *turn* is one node's part of it. A `PackageSurvey` lists the packages that a node
 would install. A *trial* moves a service to an updated node to show that it still works.
 """
 
@@ -21,14 +21,14 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import Settings
-from quorate.model.update import Survey, Turn, UpdateRun
+from quorate.model.update import NodeUpdateTurn, PackageSurvey, UpdateRun
 from quorate.model.words import in_words
 from quorate.tools.setup.check import faulty_arbiters
 
 CHECK_RETRIES, RETRY_SECONDS = 3, 5.0
 
 
-class Risk(msgspec.Struct, frozen=True, kw_only=True):
+class NodeAbsenceRisk(msgspec.Struct, frozen=True, kw_only=True):
     """What is at risk while a node is out of the cluster."""
 
     critical_nodes: tuple[str, ...] = ()  # nodes whose loss would then cost the quorum
@@ -39,26 +39,26 @@ class UpdatePlan(msgspec.Struct, frozen=True, kw_only=True):
     """The plan of an update."""
 
     run: UpdateRun
-    turns: tuple[Turn, ...]  # one per node, in order
-    surveys: Mapping[str, Survey]
-    risks: Mapping[str, Risk]
+    turns: tuple[NodeUpdateTurn, ...]  # one per node, in order
+    surveys: Mapping[str, PackageSurvey]
+    risks: Mapping[str, NodeAbsenceRisk]
     objections: tuple[str, ...]  # reasons not to start, each with its remedy
     guest_nodes: tuple[str, ...] = ()  # guest nodes, which are not updated
 
     @property
-    def turns_with_work(self) -> tuple[Turn, ...]:
+    def turns_with_work(self) -> tuple[NodeUpdateTurn, ...]:
         return tuple(turn for turn in self.turns if turn.has_work)
 
 
 def make_plan(
-    run: UpdateRun, surveys: Mapping[str, Survey], status: StatusReply, cib: Cib, settings: Settings, now: int
+    run: UpdateRun, surveys: Mapping[str, PackageSurvey], status: StatusReply, cib: Cib, settings: Settings, now: int
 ) -> UpdatePlan:
     all_services = find_services(cib, now)
     turns = _with_trials(_order_turns(run.turns, all_services, status.dc or ""), all_services, cib, now)
     nodes_to_update = [turn.node for turn in turns if turn.has_work]
     unavailable_arbiters = tuple(faulty_arbiters(settings)) if nodes_to_update else ()
     objections = (
-        objection_to_leaving(cib, status, settings, node, now, run.options.may_stop, unavailable_arbiters)
+        objection_to_leaving(cib, status, settings, node, now, run.options.stoppable_primitives, unavailable_arbiters)
         for node in nodes_to_update
     )
     return UpdatePlan(
@@ -66,7 +66,7 @@ def make_plan(
         turns=turns,
         surveys=surveys,
         risks={
-            node: _risk(node, all_services, status, cib, settings, now, unavailable_arbiters)
+            node: _absence_risk(node, all_services, status, cib, settings, now, unavailable_arbiters)
             for node in nodes_to_update
         },
         objections=tuple(dict.fromkeys(in_words(message) for message in objections if message)),
@@ -74,7 +74,9 @@ def make_plan(
     )
 
 
-def _order_turns(turns: tuple[Turn, ...], all_services: tuple[DrilledService, ...], dc: str) -> tuple[Turn, ...]:
+def _order_turns(
+    turns: tuple[NodeUpdateTurn, ...], all_services: tuple[DrilledService, ...], dc: str
+) -> tuple[NodeUpdateTurn, ...]:
     """Sort the nodes' turns.
 
     The nodes with the fewest services come first, so that a bad package does the least harm. Among equals, the DC comes
@@ -84,14 +86,17 @@ def _order_turns(turns: tuple[Turn, ...], all_services: tuple[DrilledService, ..
     return tuple(
         sorted(
             turns,
-            key=lambda turn: (sum(turn.node in service.active for service in single_node_services), turn.node == dc),
+            key=lambda turn: (
+                sum(turn.node in service.active_nodes for service in single_node_services),
+                turn.node == dc,
+            ),
         )
     )
 
 
 def _with_trials(
-    turns: tuple[Turn, ...], all_services: tuple[DrilledService, ...], cib: Cib, now: int
-) -> tuple[Turn, ...]:
+    turns: tuple[NodeUpdateTurn, ...], all_services: tuple[DrilledService, ...], cib: Cib, now: int
+) -> tuple[NodeUpdateTurn, ...]:
     """Assign one service of each kind as a trial to the first updated node that can run it. Two services are of the
     same kind if they use the same set of agents.
 
@@ -99,30 +104,35 @@ def _with_trials(
     trial, because their instances start on the node anyway.
     """
     agents_by_service = {
-        top.id: frozenset((part.agent_class, part.agent_provider, part.agent_type) for part in primitives(top))
-        for top in unpack(cib.root, now).resources
+        resource.id: frozenset(
+            (primitive.agent_class, primitive.agent_provider, primitive.agent_type)
+            for primitive in primitives(resource)
+        )
+        for resource in unpack(cib.root, now).resources
     }
-    untried_services = [service for service in all_services if not service.is_clone and len(service.active) == 1]
+    untried_services = [service for service in all_services if not service.is_clone and len(service.active_nodes) == 1]
     planned_turns = []
     for turn in turns:
         trials: dict[frozenset[object], str] = {}
         for service in (
-            sorted(untried_services, key=lambda candidate: turn.node not in candidate.active) if turn.has_work else ()
+            sorted(untried_services, key=lambda candidate: turn.node not in candidate.active_nodes)
+            if turn.has_work
+            else ()
         ):
             if agents_by_service[service.id] not in trials and _can_run(service, turn.node, cib, now):
                 trials[agents_by_service[service.id]] = service.id
         untried_services = [service for service in untried_services if agents_by_service[service.id] not in trials]
-        planned_turns.append(replace(turn, trials=tuple(trials.values())))
+        planned_turns.append(replace(turn, trial_services=tuple(trials.values())))
     return tuple(planned_turns)
 
 
 def _can_run(service: DrilledService, node: str, cib: Cib, now: int) -> bool:
-    return node in service.active or bool(
-        possible_targets(replace(service, nodes=(node,)), service.active[0], cib, now)
+    return node in service.active_nodes or bool(
+        possible_targets(replace(service, allowed_nodes=(node,)), service.active_nodes[0], cib, now)
     )
 
 
-def _risk(
+def _absence_risk(
     node: str,
     all_services: tuple[DrilledService, ...],
     status: StatusReply,
@@ -130,18 +140,22 @@ def _risk(
     settings: Settings,
     now: int,
     unavailable_arbiters: tuple[str, ...],
-) -> Risk:
-    others = [member.name for member in status.nodes if member.name != node]
-    is_member = len(others) < len(status.nodes)
+) -> NodeAbsenceRisk:
+    other_nodes = [member.name for member in status.nodes if member.name != node]
+    is_member = len(other_nodes) < len(status.nodes)
     critical_nodes = [
-        other
-        for other in others
-        if is_member and not quorum_without(cib, status, settings, (node, other), now, unavailable_arbiters)[0]
+        other_node
+        for other_node in other_nodes
+        if is_member and not quorum_without(cib, status, settings, (node, other_node), now, unavailable_arbiters)[0]
     ]
     services_without_standby = [
-        service.id for service in all_services if service.active and node in service.nodes and len(service.nodes) == 2
+        service.id
+        for service in all_services
+        if service.active_nodes and node in service.allowed_nodes and len(service.allowed_nodes) == 2
     ]
-    return Risk(critical_nodes=tuple(critical_nodes), services_without_standby=tuple(services_without_standby))
+    return NodeAbsenceRisk(
+        critical_nodes=tuple(critical_nodes), services_without_standby=tuple(services_without_standby)
+    )
 
 
 def readiness_problems(
@@ -161,6 +175,6 @@ def readiness_problems(
         report(f"NOT CHECKED   {reason}")
     if node is not None and result.services and node not in result.nodes:
         yield f"{node} could not be checked: {'; '.join(unchecked for unchecked in result.unchecked if unchecked.startswith(node))}"
-    for lack in result.problems:
-        if lack.severity == "error" and node in (None, lack.node):
-            yield f"{' '.join(lack.services)} would not start on {lack.node}: {in_words(lack.said)}"
+    for problem in result.problems:
+        if problem.severity == "error" and node in (None, problem.node):
+            yield f"{' '.join(problem.services)} would not start on {problem.node}: {in_words(problem.said)}"

@@ -3,7 +3,7 @@
 Terms:
 - run: one update of all nodes.
 - turn: one node's part of a run. A turn is *suspect* if the node was modified and has not passed all checks since.
-- `Survey`: the packages that a node would install. Its `manager` is the name of the package manager.
+- `PackageSurvey`: the packages that a node would install. Its `manager` is the name of the package manager.
 - trial: a service that is moved to an updated node to show that it still works.
 """
 
@@ -12,22 +12,22 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.core.update.status_text import format_status
-from quorate.model.update import Options, Survey, Turn, UpdateRun, UpdateStep, format_window
+from quorate.model.update import NodeUpdateTurn, PackageSurvey, UpdateOptions, UpdateRun, UpdateStep, format_window
 from quorate.model.words import in_words
-from quorate.model.words.english import listed, several
+from quorate.model.words.english import format_list, format_short_list
 from quorate.tools.history.text import format_time
 
-from .plan import Risk, UpdatePlan
-from .predicted import Move, Prediction
+from .plan import NodeAbsenceRisk, UpdatePlan
+from .predicted import PredictedMove, UpdatePrediction
 
 PACKAGES_SHOWN = 8
 _INDENT = "   "
 
 
-def format_plan(plan: UpdatePlan, prediction: Prediction | None, *, is_verbose: bool) -> Iterator[str]:
+def format_plan(plan: UpdatePlan, prediction: UpdatePrediction | None, *, is_verbose: bool) -> Iterator[str]:
     """Yield the lines that describe the plan. `prediction` is None if nothing was simulated."""
     options, has_prediction = plan.run.options, prediction is not None and not prediction.problem
-    prediction = prediction or Prediction()
+    prediction = prediction or UpdatePrediction()
     for number, turn in enumerate(plan.turns_with_work, 1):
         survey = plan.surveys[turn.node]
         yield f"{number}. {turn.node}"
@@ -47,22 +47,22 @@ def format_plan(plan: UpdatePlan, prediction: Prediction | None, *, is_verbose: 
             ),
         ]
         yield from (_INDENT + line for line in lines)
-        if number == options.hold_after and number < len(plan.turns_with_work):
+        if number == options.pause_after_nodes and number < len(plan.turns_with_work):
             yield "The run is held here, until `quorate update resume`"
     yield from (f"At the end {_format_move(move)}" for move in prediction.moves if not move.node)
     for turn in plan.turns:
         if not turn.has_work:
             yield f"{turn.node} has nothing to install{_format_kept_back(plan.surveys[turn.node], '; ')}"
     if plan.guest_nodes:
-        yield f"Guest nodes are left out: {several(plan.guest_nodes)}"
+        yield f"Guest nodes are left out: {format_short_list(plan.guest_nodes)}"
     if prediction.problem:
         yield f"Not all outages are known, because in the simulation {prediction.problem}"
     if options.window is not None:
         yield f"A node is begun only within {format_window(options.window)}"
-    yield from _format_remedy(plan)
+    yield from _format_redundancy_advice(plan)
 
 
-def _format_move(move: Move) -> str:
+def _format_move(move: PredictedMove) -> str:
     timeout_note = f" (its time-outs allow {move.allowed_ms / 1000:g} s)" if move.allowed_ms > move.outage_ms else ""
     name, outage = (
         move.service,
@@ -71,38 +71,38 @@ def _format_move(move: Move) -> str:
         else "without an outage",
     )
     old_nodes, new_nodes = (
-        [node for node in move.origin if node not in move.target],
-        [node for node in move.target if node not in move.origin],
+        [node for node in move.origin_nodes if node not in move.target_nodes],
+        [node for node in move.target_nodes if node not in move.origin_nodes],
     )
-    if not move.target:
+    if not move.target_nodes:
         return f"{name} stops until the node is back"
-    if not move.origin:
-        return f"{name} starts again on {listed(new_nodes)}"
+    if not move.origin_nodes:
+        return f"{name} starts again on {format_list(new_nodes)}"
     if old_nodes and new_nodes:
-        return f"{name} moves from {listed(old_nodes)} to {listed(new_nodes)}, {outage}"
+        return f"{name} moves from {format_list(old_nodes)} to {format_list(new_nodes)}, {outage}"
     return (
-        f"{name} stops on {listed(old_nodes)}, {outage}"
+        f"{name} stops on {format_list(old_nodes)}, {outage}"
         if old_nodes
-        else f"{name} starts on {listed(new_nodes)}"
+        else f"{name} starts on {format_list(new_nodes)}"
         if new_nodes
         else f"{name} restarts, {outage}"
     )
 
 
-def _format_trial(move: Move, turn: Turn) -> str:
+def _format_trial(move: PredictedMove, turn: NodeUpdateTurn) -> str:
     return (
         ", to show that it runs with the new packages"
-        if move.service in turn.trials and turn.node in move.target
+        if move.service in turn.trial_services and turn.node in move.target_nodes
         else ""
     )
 
 
-def _format_installs(survey: Survey, options: Options, is_verbose: bool) -> Iterator[str]:
-    if options.program:
-        yield f"runs {' '.join(options.program)}"
+def _format_installs(survey: PackageSurvey, options: UpdateOptions, is_verbose: bool) -> Iterator[str]:
+    if options.install_command:
+        yield f"runs {' '.join(options.install_command)}"
         return
     shown_packages = survey.packages if is_verbose else survey.packages[:PACKAGES_SHOWN]
-    yield f"installs {survey.count or 'no'} {'package' if survey.count == 1 else 'packages'} with {survey.manager}"
+    yield f"installs {survey.count or 'no'} {'package' if survey.count == 1 else 'packages'} with {survey.package_manager}"
     yield from (
         f"{_INDENT}{package.name} {f'{package.installed_version} -> ' if package.installed_version else ''}{package.version}"
         for package in shown_packages
@@ -113,29 +113,35 @@ def _format_installs(survey: Survey, options: Options, is_verbose: bool) -> Iter
         yield _format_kept_back(survey, "")
 
 
-def _format_kept_back(survey: Survey, prefix: str) -> str:
-    return f"{prefix}{survey.manager} keeps back {several(survey.kept_back)}" if survey.kept_back else ""
+def _format_kept_back(survey: PackageSurvey, prefix: str) -> str:
+    return (
+        f"{prefix}{survey.package_manager} keeps back {format_short_list(survey.kept_back)}" if survey.kept_back else ""
+    )
 
 
-def _format_reboot(survey: Survey, options: Options) -> str:
+def _format_reboot(survey: PackageSurvey, options: UpdateOptions) -> str:
     if options.reboot == "never":
-        return f"does not reboot, though it would need to: {survey.reboot}" if survey.reboot else "does not reboot"
+        return (
+            f"does not reboot, though it would need to: {survey.reboot_reason}"
+            if survey.reboot_reason
+            else "does not reboot"
+        )
     if options.reboot == "always":
         return "reboots"
-    return f"reboots: {survey.reboot}" if survey.reboot else "reboots only if a package asks for it"
+    return f"reboots: {survey.reboot_reason}" if survey.reboot_reason else "reboots only if a package asks for it"
 
 
-def _format_risk(risk: Risk) -> Iterator[str]:
+def _format_risk(risk: NodeAbsenceRisk) -> Iterator[str]:
     if risk.critical_nodes:
         yield f"meanwhile ALL services stop if {' or '.join(risk.critical_nodes)} fails"
     elif risk.services_without_standby:
         yield (
-            f"meanwhile {several(risk.services_without_standby)} "
+            f"meanwhile {format_short_list(risk.services_without_standby)} "
             f"{'has' if len(risk.services_without_standby) == 1 else 'have'} no second node"
         )
 
 
-def _format_remedy(plan: UpdatePlan) -> Iterator[str]:
+def _format_redundancy_advice(plan: UpdatePlan) -> Iterator[str]:
     """Yield a line that says what the cluster would need to tolerate a failure during the update."""
     risks = plan.risks.values()
     if any(risk.critical_nodes for risk in risks):
@@ -146,7 +152,7 @@ def _format_remedy(plan: UpdatePlan) -> Iterator[str]:
 
 def format_run(run: UpdateRun) -> Iterator[str]:
     yield in_words(format_status(run))
-    yield f"Begun {format_time(run.began_at)} by {run.requested_by}; at this step since {format_time(run.step_at)}"
+    yield f"Begun {format_time(run.began_at)} by {run.requested_by}; at this step since {format_time(run.step_began_at)}"
     yield from format_turns(run)
 
 
@@ -157,12 +163,14 @@ def format_turns(run: UpdateRun) -> Iterator[str]:
         yield from (f"  {'':<{width}}  note: {note}" for note in turn.notes)
 
 
-def _format_turn(run: UpdateRun, turn: Turn) -> str:
-    work = (
-        "its program" if run.options.program else f"{turn.packages} {'package' if turn.packages == 1 else 'packages'}"
+def _format_turn(run: UpdateRun, turn: NodeUpdateTurn) -> str:
+    work_text = (
+        "its program"
+        if run.options.install_command
+        else f"{turn.package_count} {'package' if turn.package_count == 1 else 'packages'}"
     )
     if turn.is_done and turn.ended_at:
-        return f"done in {turn.ended_at - turn.began_at} s: {work}{', rebooted' if turn.has_rebooted else ''}"
+        return f"done in {turn.ended_at - turn.began_at} s: {work_text}{', rebooted' if turn.has_rebooted else ''}"
     if turn.node == run.node and run.step not in (
         UpdateStep.STOPPED,
         UpdateStep.ABANDONED,
@@ -170,18 +178,18 @@ def _format_turn(run: UpdateRun, turn: Turn) -> str:
         UpdateStep.FETCHING,
         UpdateStep.WAITING,
     ):
-        return f"{run.step.value}: {work}"
+        return f"{run.step.value}: {work_text}"
     if turn.is_suspect:
-        return f"NOT CHECKED: {work} installed" if turn.is_installed else f"PERHAPS HALF INSTALLED: {work}"
+        return f"NOT CHECKED: {work_text} installed" if turn.is_installed else f"PERHAPS HALF INSTALLED: {work_text}"
     if run.step is UpdateStep.SURVEYING or not run.is_approved:
         return "not touched"
-    return f"not touched: {work}" if turn.has_work else "nothing to install"
+    return f"not touched: {work_text}" if turn.has_work else "nothing to install"
 
 
-def to_json_values(run: UpdateRun | None, earlier: Sequence[UpdateRun]) -> dict[str, object]:
+def to_json_values(run: UpdateRun | None, earlier_runs: Sequence[UpdateRun]) -> dict[str, object]:
     return {
         "run": None if run is None else _run_to_json_values(run),
-        "earlier": [_run_to_json_values(earlier_run) for earlier_run in earlier],
+        "earlier": [_run_to_json_values(earlier_run) for earlier_run in earlier_runs],
     }
 
 
@@ -189,7 +197,7 @@ def _run_to_json_values(run: UpdateRun) -> dict[str, object]:
     nodes = [
         {
             "node": turn.node,
-            "packages": turn.packages,
+            "packages": turn.package_count,
             "done": turn.is_done,
             "suspect": turn.is_suspect,
             "rebooted": turn.has_rebooted,
@@ -202,7 +210,7 @@ def _run_to_json_values(run: UpdateRun) -> dict[str, object]:
         "by": run.requested_by,
         "began_at": run.began_at,
         "step": run.step.value,
-        "step_at": run.step_at,
+        "step_at": run.step_began_at,
         "node": run.node,
         "emptied": run.drained_node,
         "text": in_words(format_status(run)),

@@ -1,7 +1,7 @@
 """Re-enacts a recorded incident in the simulator for `quorate what-if`, with the same nodes, services and faults, under
 the original or another configuration.
 
-The input is a `Script`, which has the incident's external events and action results. The output is a list of `Fact`s:
+The input is a `IncidentScript`, which has the incident's external events and action results. The output is a list of `Fact`s:
 events such as a lost node or a finished action, in the same form as those that are read from a real recording.
 
 Agents and fence devices take as long as they did in the incident. The real duration of an action that timed out is
@@ -33,7 +33,7 @@ from quorate.simulation.services import OCF_ERROR, OCF_OK, OCF_PROMOTED, Simulat
 from quorate.simulation.world import World
 from quorate.tools.history.incidents.entries import STATE_CHANGING_OPERATIONS, Fact, FactKind, summarize_configuration
 
-from .script import ExternalEvent, ExternalEventKind, RecordedResult, Script
+from .script import ExternalEvent, ExternalEventKind, IncidentScript, RecordedResult
 
 FORM_TIMEOUT_NS = 180 * SECOND  # how long the simulated cluster may take to form and become idle
 OVERRUN_NS = 900 * SECOND  # how long the cluster may keep working after the incident's original end
@@ -53,10 +53,12 @@ class ReenactmentError(Exception):
 class _RecordedAgents(SimulatedAgents):
     """Simulated agents that repeat the recorded results and durations."""
 
-    def __init__(self, between: Callable[[int, int], int], script: Script, assumed_ns: AssumedDurations) -> None:
-        super().__init__(between)
-        self._remaining_results = {key: list(results) for key, results in script.results.items()}
-        recorded_results = script.results.items()
+    def __init__(
+        self, random_between: Callable[[int, int], int], script: IncidentScript, assumed_ns: AssumedDurations
+    ) -> None:
+        super().__init__(random_between)
+        self._remaining_results = {key: list(results) for key, results in script.action_results.items()}
+        recorded_results = script.action_results.items()
         self._successful_results = {
             (resource, operation): results[-1]
             for (_, resource, operation), results in recorded_results
@@ -105,7 +107,7 @@ class _FactRecorder(Observer):
 
     def _add_configuration(self, *, with_placements: bool) -> None:
         configuration = summarize_configuration(unpack(self._cib.root, 0), with_placements=with_placements)
-        self.facts.append(Fact(at=self._cluster.world.now, kind=FactKind.CONFIGURED, configured=configuration))
+        self.facts.append(Fact(at=self._cluster.world.now, kind=FactKind.CONFIGURATION, configuration=configuration))
 
     def on_change(self, change: entries.Change) -> None:
         if not apply_stored_change(self._cib, change):  # it returns the error, if any
@@ -117,12 +119,12 @@ class _FactRecorder(Observer):
     def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         self._started_at[node, effect.key] = self._cluster.world.now
         if effect.operation in STATE_CHANGING_OPERATIONS:
-            self._add_action_fact(FactKind.BEGUN, node, effect)
+            self._add_action_fact(FactKind.ACTION_STARTED, node, effect)
 
     def _add_action_fact(
         self, kind: FactKind, node: str, effect: fx.RunAgent, duration_ns: int = 0, rc: int = 0
     ) -> None:
-        interval = effect.interval_ms * MILLISECOND
+        interval_ns = effect.interval_ms * MILLISECOND
         self._add_fact(
             kind,
             node,
@@ -132,8 +134,8 @@ class _FactRecorder(Observer):
             duration_ns=duration_ns,
             rc=rc,
             is_device=effect.agent_class == "stonith",
-            interval=interval,
-            last_healthy_at=self._cluster.world.now - duration_ns - interval if interval else 0,
+            interval=interval_ns,
+            last_healthy_at=self._cluster.world.now - duration_ns - interval_ns if interval_ns else 0,
         )
 
     def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
@@ -142,18 +144,20 @@ class _FactRecorder(Observer):
         if effect.operation in STATE_CHANGING_OPERATIONS or (
             effect.operation == "monitor" and effect.interval_ms and not is_success
         ):
-            self._add_action_fact(FactKind.DONE if is_success else FactKind.FAILED, node, effect, duration_ns, rc)
+            self._add_action_fact(
+                FactKind.ACTION_COMPLETED if is_success else FactKind.ACTION_FAILED, node, effect, duration_ns, rc
+            )
 
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
-        self._add_fact(FactKind.FENCING, target, by=requester, operation=effect.action, key=effect.key)
+        self._add_fact(FactKind.FENCING_REQUESTED, target, by=requester, operation=effect.action, key=effect.key)
 
     def on_power_lost(self, node: str) -> None:
-        self._add_fact(FactKind.LOST, node)
+        self._add_fact(FactKind.NODE_LOST, node)
 
     def on_report(self, node: str, report: fx.Report) -> None:
-        request = report.fields.get("request", "")
-        if report.code == "fenced" and request not in self._seen_fence_requests:
-            self._seen_fence_requests.add(request)
+        request_id = report.fields.get("request", "")
+        if report.code == "fenced" and request_id not in self._seen_fence_requests:
+            self._seen_fence_requests.add(request_id)
             self._add_fact(FactKind.FENCED, report.fields["target"])
 
 
@@ -163,7 +167,7 @@ class _RecordedCluster(SimulatedCluster):
     # by target: whether each remaining attempt works, and how long it takes
     fence_results: dict[str, list[tuple[bool, int]]]
 
-    def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
+    def fence(self, requester: str, effect: fx.RunFenceAgent, on_exit: Callable[[int], None]) -> None:
         target = effect.parameters.get("nodename") or effect.parameters.get("port") or ""
         remaining_results = self.fence_results.get(target, [])
         if effect.action in ("off", "reboot") and remaining_results:
@@ -171,23 +175,25 @@ class _RecordedCluster(SimulatedCluster):
             self.devices[effect.device] = FenceDevice(
                 fail_probability=0.0 if succeeds else 1.0, duration_range_ns=(duration_ns, duration_ns)
             )
-        super().fence(by, msgspec.structs.replace(effect, parameters={**effect.parameters, "port": target}), done)
+        super().fence(
+            requester, msgspec.structs.replace(effect, parameters={**effect.parameters, "port": target}), on_exit
+        )
 
 
-def reenact(script: Script, assumed_ns: AssumedDurations, seed: int = 1) -> tuple[Fact, ...]:
+def reenact(script: IncidentScript, assumed_ns: AssumedDurations, seed: int = 1) -> tuple[Fact, ...]:
     """Simulate the incident, and return all facts from its start. Raises ReenactmentError if the initial state cannot
     be reproduced.
     """
     world = World(seed)
     nodes = [
-        msgspec.structs.replace(script.configuration, node=name, file=None, obsolete_edit=None)
+        msgspec.structs.replace(script.configuration, node=name, file_settings=None, obsolete_edit=None)
         for name, _, _ in script.configuration.nodes
     ]
     cluster = _RecordedCluster(world, nodes, _simulated_cib(script.cib))
     cluster.fence_results = {target: list(results) for target, results in script.fence_results.items()}
-    cluster.agents = agents = _RecordedAgents(cluster.between, script, {})
+    cluster.agents = agents = _RecordedAgents(cluster.random_between, script, {})
     _form_cluster(cluster, script)
-    cluster.agents = agents = _RecordedAgents(cluster.between, script, assumed_ns)
+    cluster.agents = agents = _RecordedAgents(cluster.random_between, script, assumed_ns)
     recorder = _FactRecorder(cluster, script.cib)
     cluster.observers.append(recorder)
     started_at = world.now
@@ -248,7 +254,7 @@ def _simulated_agent(primitive: etree._Element) -> str:
     return "Guest" if is_true(meta.get("allow-migrate")) else "Service"
 
 
-def _form_cluster(cluster: SimulatedCluster, script: Script) -> None:
+def _form_cluster(cluster: SimulatedCluster, script: IncidentScript) -> None:
     """Boot the nodes with the services already running, so that the cluster finds them where they were."""
     for node in cluster.nodes.values():
         # an unplugged node has no mains power, so it does not boot
@@ -257,25 +263,28 @@ def _form_cluster(cluster: SimulatedCluster, script: Script) -> None:
         primitive.get("id"): _simulated_agent(primitive)
         for primitive in script.cib.configuration.iterfind("resources//primitive")
     }
-    for running in script.running_instances:
-        if running.node in script.online_nodes:
+    for running_instance in script.running_instances:
+        if running_instance.node in script.online_nodes:
             instance = RunningService(
-                since=0,
-                agent=agents.get(primitive_id(running.instance), ""),
+                started_at=0,
+                agent=agents.get(primitive_id(running_instance.instance_id), ""),
                 parameters={},
-                is_promoted=running.is_promoted,
+                is_promoted=running_instance.is_promoted,
             )
-            cluster.nodes[running.node].machine.services[running.instance] = instance
+            cluster.nodes[running_instance.node].machine.services[running_instance.instance_id] = instance
     for node in cluster.nodes.values():
         node.boot()
     while reason := busy_reason(cluster):
         if cluster.world.now > FORM_TIMEOUT_NS:
             raise ReenactmentError(f"the simulated cluster does not become idle before the incident begins: {reason}")
         cluster.world.run_until(cluster.world.now + STEP_NS)
-    for running in script.running_instances:
-        if running.node in script.online_nodes and running.instance not in cluster.nodes[running.node].machine.services:
+    for running_instance in script.running_instances:
+        if (
+            running_instance.node in script.online_nodes
+            and running_instance.instance_id not in cluster.nodes[running_instance.node].machine.services
+        ):
             raise ReenactmentError(
-                f"before it begins, {running.instance} does not run on {running.node} in the simulator, as it did"
+                f"before it begins, {running_instance.instance_id} does not run on {running_instance.node} in the simulator, as it did"
             )
     for node in cluster.nodes.values():
         node.is_unplugged = True  # a node that is switched off comes back only when the recording says so
@@ -284,23 +293,23 @@ def _form_cluster(cluster: SimulatedCluster, script: Script) -> None:
 def _apply_event(cluster: SimulatedCluster, agents: _RecordedAgents, event: ExternalEvent) -> None:
     node = cluster.nodes.get(event.node)
     match event.kind:
-        case ExternalEventKind.LOST if node is not None:
+        case ExternalEventKind.NODE_LOST if node is not None:
             PowerCut(node=node.name).inject(cluster)
-        case ExternalEventKind.BACK if node is not None and node.machine.is_on:
+        case ExternalEventKind.NODE_REJOINED if node is not None and node.machine.is_on:
             # the simulation has not fenced it yet, unlike the real incident; let it boot after that fencing
             node.is_unplugged = False
-        case ExternalEventKind.BACK if node is not None:
+        case ExternalEventKind.NODE_REJOINED if node is not None:
             node.is_unplugged = False
             node.boot()
             node.is_unplugged = True
-        case ExternalEventKind.STOPPED if node is not None:
+        case ExternalEventKind.NODE_STOPPED if node is not None:
             node.ask_to_stop()
-        case ExternalEventKind.DIED if node is not None:
+        case ExternalEventKind.SERVICE_DIED if node is not None:
             for instance in [name for name in node.machine.services if primitive_id(name) == event.resource]:
                 ServiceDies(node=event.node, resource=instance).inject(cluster)
         case ExternalEventKind.MONITOR_FAILS:
             agents.failing_monitors.add((event.node, event.resource))
-        case ExternalEventKind.CHANGED if event.change is not None:
+        case ExternalEventKind.CIB_CHANGED if event.change is not None:
             _repeat_change(cluster, event.change)
         case _:
             return
@@ -308,26 +317,26 @@ def _apply_event(cluster: SimulatedCluster, agents: _RecordedAgents, event: Exte
 
 def _repeat_change(cluster: SimulatedCluster, change: entries.Change | entries.AttributeUpdate) -> None:
     """Repeat a recorded change, through any node that can accept it."""
-    name = next(
+    node_name = next(
         (node.name for node in cluster.nodes.values() if node.manager is not None and node.manager.situation.synced),
         None,
     )
-    if name is None:
+    if node_name is None:
         return
-    serial, request = cluster.new_request("again")
+    serial, request_id = cluster.new_request("again")
     if isinstance(change, entries.AttributeUpdate):
         cluster.ask(
-            name,
+            node_name,
             protocol.AttributeSet(
-                serial=serial, request=request, name=change.name, value=change.value, node=change.node
+                serial=serial, request=request_id, name=change.name, value=change.value, node=change.node
             ),
         )
         return
     cluster.ask(
-        name,
+        node_name,
         protocol.CibChange(
             serial=serial,
-            request=request,
+            request=request_id,
             kind=change.kind,
             section=change.section,
             xpath=change.xpath,

@@ -27,12 +27,12 @@ OCF_NOT_RUNNING = 7
 
 
 class ExternalEventKind(enum.Enum):
-    LOST = "lost"  # a machine was lost unexpectedly
-    BACK = "back"
-    STOPPED = "stopped"  # an operator stopped the node
-    DIED = "died"
+    NODE_LOST = "lost"  # a machine was lost unexpectedly
+    NODE_REJOINED = "back"
+    NODE_STOPPED = "stopped"  # an operator stopped the node
+    SERVICE_DIED = "died"
     MONITOR_FAILS = "sick"  # a service runs, but its monitor fails
-    CHANGED = "changed"  # the configuration or a node attribute changed
+    CIB_CHANGED = "changed"  # the configuration or a node attribute changed
 
 
 class ExternalEvent(msgspec.Struct, frozen=True, kw_only=True):
@@ -57,11 +57,11 @@ class RunningInstance(msgspec.Struct, frozen=True):
     """A resource that runs on a node when the incident begins."""
 
     node: str
-    instance: str
+    instance_id: str
     is_promoted: bool
 
 
-class Script(msgspec.Struct, frozen=True, kw_only=True):
+class IncidentScript(msgspec.Struct, frozen=True, kw_only=True):
     """Everything that is needed to re-enact an incident."""
 
     configuration: ManagerConfiguration
@@ -69,7 +69,7 @@ class Script(msgspec.Struct, frozen=True, kw_only=True):
     online_nodes: tuple[str, ...]
     running_instances: tuple[RunningInstance, ...]
     external_events: tuple[ExternalEvent, ...]
-    results: dict[tuple[str, str, str], tuple[RecordedResult, ...]]  # by (node, primitive, operation), in order
+    action_results: dict[tuple[str, str, str], tuple[RecordedResult, ...]]  # by (node, primitive, operation), in order
     # by target: whether each attempt worked, and how long it took
     fence_results: dict[str, tuple[tuple[bool, int], ...]]
     duration_ns: int  # the duration of the incident, in ns
@@ -77,30 +77,32 @@ class Script(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def timed_out_actions(self) -> tuple[tuple[str, str, str], ...]:
         """Return the actions that timed out, whose real duration is unknown."""
-        return tuple(key for key, results in self.results.items() if any(result.is_timed_out for result in results))
+        return tuple(
+            key for key, results in self.action_results.items() if any(result.is_timed_out for result in results)
+        )
 
 
-def build_script(incident: Incident, initial_manager: Manager) -> Script:
+def build_script(incident: Incident, initial_manager: Manager) -> IncidentScript:
     """Return the script of an incident.
 
     `initial_manager` is the state of one member's manager (its cluster daemon) at the start of the incident.
     """
     cib = initial_manager.state.cib.copy()
-    return Script(
+    return IncidentScript(
         configuration=initial_manager.configuration,
         cib=cib,
         online_nodes=initial_manager.situation.online,
         running_instances=tuple(_running_instances(cib)),
         external_events=tuple(_external_events(incident)),
-        results=_action_results(incident),
+        action_results=_action_results(incident),
         fence_results=_fence_results(incident),
-        duration_ns=incident.last_at - incident.started_at,
+        duration_ns=incident.last_activity_at - incident.started_at,
     )
 
 
 def _running_instances(cib: Cib) -> Iterator[RunningInstance]:
-    for top in unpack(cib.root, 0).resources:
-        for primitive in primitives(top):
+    for resource in unpack(cib.root, 0).resources:
+        for primitive in primitives(resource):
             for node in primitive.running_on:
                 yield RunningInstance(node.name, primitive.history_id, primitive.role is Role.PROMOTED)
 
@@ -112,29 +114,31 @@ def _external_events(incident: Incident) -> Iterator[ExternalEvent]:
     merely restarted does not count as lost.
     """
     fence_targets: set[str] = set()
-    restarted_nodes = {fact.node for fact in incident.facts if fact.kind is FactKind.REJOINED and not fact.is_booted}
-    restarted_nodes &= {fact.node for fact in incident.facts if fact.kind is FactKind.LOST and fact.is_alive}
+    restarted_nodes = {
+        fact.node for fact in incident.facts if fact.kind is FactKind.NODE_REJOINED and not fact.has_rebooted
+    }
+    restarted_nodes &= {fact.node for fact in incident.facts if fact.kind is FactKind.NODE_LOST and fact.is_alive}
     for fact in incident.facts:
         offset_ns = fact.at - incident.started_at
         match fact.kind:
-            case FactKind.FENCING:
+            case FactKind.FENCING_REQUESTED:
                 fence_targets.add(fact.node)
-            case FactKind.LOST | FactKind.REJOINED if fact.node in restarted_nodes:
+            case FactKind.NODE_LOST | FactKind.NODE_REJOINED if fact.node in restarted_nodes:
                 continue
-            case FactKind.LOST if fact.node not in fence_targets:
+            case FactKind.NODE_LOST if fact.node not in fence_targets:
                 yield ExternalEvent(
                     offset_ns=max(0, (fact.last_healthy_at or fact.at) - incident.started_at),
-                    kind=ExternalEventKind.LOST,
+                    kind=ExternalEventKind.NODE_LOST,
                     node=fact.node,
                 )
-            case FactKind.REJOINED:
-                yield ExternalEvent(offset_ns=offset_ns, kind=ExternalEventKind.BACK, node=fact.node)
+            case FactKind.NODE_REJOINED:
+                yield ExternalEvent(offset_ns=offset_ns, kind=ExternalEventKind.NODE_REJOINED, node=fact.node)
             case FactKind.SHUTDOWN_REQUESTED:
-                yield ExternalEvent(offset_ns=offset_ns, kind=ExternalEventKind.STOPPED, node=fact.node)
+                yield ExternalEvent(offset_ns=offset_ns, kind=ExternalEventKind.NODE_STOPPED, node=fact.node)
             case FactKind.COMMAND | FactKind.ATTRIBUTE if fact.change is not None:
-                yield ExternalEvent(offset_ns=offset_ns, kind=ExternalEventKind.CHANGED, change=fact.change)
-            case FactKind.FAILED if fact.operation == "monitor":
-                kind = ExternalEventKind.DIED if fact.rc == OCF_NOT_RUNNING else ExternalEventKind.MONITOR_FAILS
+                yield ExternalEvent(offset_ns=offset_ns, kind=ExternalEventKind.CIB_CHANGED, change=fact.change)
+            case FactKind.ACTION_FAILED if fact.operation == "monitor":
+                kind = ExternalEventKind.SERVICE_DIED if fact.rc == OCF_NOT_RUNNING else ExternalEventKind.MONITOR_FAILS
                 yield ExternalEvent(
                     offset_ns=offset_ns, kind=kind, node=fact.node, resource=primitive_id(fact.resource)
                 )
@@ -145,7 +149,7 @@ def _external_events(incident: Incident) -> Iterator[ExternalEvent]:
 def _action_results(incident: Incident) -> dict[tuple[str, str, str], tuple[RecordedResult, ...]]:
     results: dict[tuple[str, str, str], tuple[RecordedResult, ...]] = {}
     for fact in incident.facts:
-        if fact.kind in (FactKind.DONE, FactKind.FAILED) and fact.operation != "monitor":
+        if fact.kind in (FactKind.ACTION_COMPLETED, FactKind.ACTION_FAILED) and fact.operation != "monitor":
             key = (fact.node, primitive_id(fact.resource), fact.operation)
             results[key] = (*results.get(key, ()), RecordedResult(fact.rc, fact.duration_ns, fact.is_timed_out))
     return results
@@ -155,9 +159,9 @@ def _fence_results(incident: Incident) -> dict[str, tuple[tuple[bool, int], ...]
     requests: dict[str, Fact] = {}
     attempts: dict[str, tuple[tuple[bool, int], ...]] = {}
     for fact in incident.facts:
-        if fact.kind is FactKind.FENCING:
+        if fact.kind is FactKind.FENCING_REQUESTED:
             requests[fact.key] = fact
-        elif fact.kind in (FactKind.FENCED, FactKind.NOT_FENCED) and fact.key in requests:
-            duration_ns = max(50 * MILLISECOND, fact.at - requests[fact.key].at - requests[fact.key].delay)
+        elif fact.kind in (FactKind.FENCED, FactKind.FENCING_FAILED) and fact.key in requests:
+            duration_ns = max(50 * MILLISECOND, fact.at - requests[fact.key].at - requests[fact.key].fencing_delay_ns)
             attempts[fact.node] = (*attempts.get(fact.node, ()), (fact.kind is FactKind.FENCED, duration_ns))
     return attempts

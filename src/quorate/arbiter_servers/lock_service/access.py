@@ -33,11 +33,11 @@ class TokenAuthenticator:
         if not (token := bearer(authorization)):
             return None
         digest = token_hash(token)
-        match = None
+        matching_client = None
         for known_digest, client in self._clients:
             if hmac.compare_digest(known_digest, digest):
-                match = client
-        return match
+                matching_client = client
+        return matching_client
 
 
 class AccessDenied(Exception):

@@ -46,7 +46,7 @@ from . import service as metrics
 from .access import AccessDenied, TokenAuthenticator, identify_plain_client
 from .config import NAME_PATTERN, ArbiterConfig, PlainConfig, TokenClient
 from .openapi import MESSAGE_BY_OUTCOME, STATUS_BY_OUTCOME, Ask, Mistaken, Told, Unserved
-from .service import LockService, Metrics, Unavailable
+from .service import LockService, LockServiceMetrics, ServiceUnavailable
 
 BODY_BYTES_MAX = 4_096
 BODY_SECONDS_MAX = 5.0
@@ -77,14 +77,16 @@ def json_response(value: object, status: int = 200, headers: dict[str, str] | No
 class JsonApi:
     """The JSON API: routing, authentication, rate limits and validation."""
 
-    def __init__(self, configuration: ArbiterConfig, service: LockService, service_metrics: metrics.Metrics) -> None:
+    def __init__(
+        self, configuration: ArbiterConfig, service: LockService, service_metrics: metrics.LockServiceMetrics
+    ) -> None:
         self._configuration = configuration
         self._service = service
         self._metrics = service_metrics
-        self._tokens = TokenAuthenticator(configuration.clients)
-        self._client_rates = RateLimiter()
-        self._invalid_token_rates = RateLimiter()
-        self._public_rates = RateLimiter()
+        self._authenticator = TokenAuthenticator(configuration.clients)
+        self._client_limiter = RateLimiter()
+        self._invalid_token_limiter = RateLimiter()
+        self._public_page_limiter = RateLimiter()
 
     def application(self) -> Starlette:
         protected_routes = [
@@ -114,7 +116,7 @@ class JsonApi:
 
         async def endpoint(request: Request) -> Response:
             address = network_of(request.client.host) if request.client else ""
-            if self._public_rates.allows(address, PUBLIC_PAGE_RATE, clock.now()):
+            if self._public_page_limiter.allows(address, PUBLIC_PAGE_RATE, clock.now()):
                 return await handler(request)
             body = Mistaken(
                 error="too-many-requests", message=f"more than {PUBLIC_PAGE_RATE:g} requests a second from one address"
@@ -132,15 +134,15 @@ class JsonApi:
             try:
                 return await handler(request, self._authenticate(request))
             except HttpRefusal as refusal:
-                self._metrics.refused.labels("json", refusal.error).inc()
+                self._metrics.refused_requests.labels("json", refusal.error).inc()
                 headers = {"Retry-After": str(refusal.retry_after)} if refusal.retry_after else {}
                 if refusal.status == 401:
                     headers["WWW-Authenticate"] = "Bearer"
                 if refusal.status in (408, 413):
                     headers["Connection"] = "close"
                 return json_response(Mistaken(error=refusal.error, message=str(refusal)), refusal.status, headers)
-            except Unavailable as error:
-                self._metrics.refused.labels("json", "unavailable").inc()
+            except ServiceUnavailable as error:
+                self._metrics.refused_requests.labels("json", "unavailable").inc()
                 return json_response(Unserved(error="unavailable", message=str(error)), 503, {"Retry-After": "1"})
             except ClientDisconnect:
                 return Response(status_code=400)
@@ -150,12 +152,12 @@ class JsonApi:
     def _authenticate(self, request: Request) -> TokenClient:
         now = clock.now()
         address = network_of(request.client.host) if request.client else ""
-        client = self._tokens.find_client(request.headers.get("authorization", ""))
+        client = self._authenticator.find_client(request.headers.get("authorization", ""))
         if client is None:
-            if not self._invalid_token_rates.allows(address, INVALID_TOKEN_RATE, now):
+            if not self._invalid_token_limiter.allows(address, INVALID_TOKEN_RATE, now):
                 raise HttpRefusal(429, "too-many-requests", "too many requests without a valid token", 1)
             raise HttpRefusal(401, "unauthorized", "send the client's token: Authorization: Bearer TOKEN")
-        if not self._client_rates.allows(client.name, client.rate_per_s, now):
+        if not self._client_limiter.allows(client.name, client.rate_per_s, now):
             raise HttpRefusal(429, "too-many-requests", f"more than {client.rate_per_s:g} requests a second", 1)
         mark_authenticated(request.scope, client.name)
         return client
@@ -195,7 +197,7 @@ class JsonApi:
         return await self._execute_request(locks.LockRequest(lock=name, operation=Operation.LOOK, owner=client.name))
 
     async def _execute_request(self, lock_request: locks.LockRequest) -> Response:
-        reply = await self._service.ask(lock_request)
+        reply = await self._service.decide_request(lock_request)
         lock, outcome = reply.lock, reply.outcome
         self._metrics.requests.labels("json", lock_request.operation.value, outcome.value).inc()
         is_held_query = lock_request.operation is Operation.LOOK and outcome is LockOutcome.HELD
@@ -218,13 +220,15 @@ class JsonApi:
 
     def _check_ttl(self, operation: Operation, ttl_ms: int) -> None:
         if operation in (Operation.ACQUIRE, Operation.RENEW):
-            low, high = self._configuration.ttl_min_ms, self._configuration.ttl_max_ms
-            if not low <= ttl_ms <= high:
-                raise HttpRefusal(400, "bad-ttl", f"ttl_ms is {ttl_ms}: from {low} to {high} is served here")
+            ttl_min_ms, ttl_max_ms = self._configuration.ttl_min_ms, self._configuration.ttl_max_ms
+            if not ttl_min_ms <= ttl_ms <= ttl_max_ms:
+                raise HttpRefusal(
+                    400, "bad-ttl", f"ttl_ms is {ttl_ms}: from {ttl_min_ms} to {ttl_max_ms} is served here"
+                )
 
-    async def _decode_body(self, request: Request, kind: type[_T]) -> _T:
+    async def _decode_body(self, request: Request, body_type: type[_T]) -> _T:
         try:
-            return decode_json(await self._read_body(request), kind)
+            return decode_json(await self._read_body(request), body_type)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             raise HttpRefusal(400, "bad-request", f"the request body is invalid: {error}") from None
 
@@ -235,8 +239,8 @@ class JsonApi:
         body = bytearray()
         try:
             async with asyncio.timeout(BODY_SECONDS_MAX):
-                async for part in request.stream():
-                    body += part
+                async for chunk in request.stream():
+                    body += chunk
                     if len(body) > BODY_BYTES_MAX:
                         raise HttpRefusal(413, "too-large", f"a body has up to {BODY_BYTES_MAX} bytes")
         except TimeoutError:
@@ -245,13 +249,13 @@ class JsonApi:
 
     async def _on_metrics(self, request: Request) -> Response:
         self._service.update_gauges()
-        return Response(self._metrics.render(), media_type=metrics.CONTENT_TYPE)
+        return Response(self._metrics.render(), media_type=metrics.METRICS_CONTENT_TYPE)
 
     async def _on_health(self, request: Request) -> Response:
-        if self._service.failed.done():
-            return json_response({"status": "failed", "message": str(self._service.failed.result())}, 503)
+        if self._service.fatal_error.done():
+            return json_response({"status": "failed", "message": str(self._service.fatal_error.result())}, 503)
         # settling_ms: how long after a start the service still refuses new leases; 0 if it grants them
-        return json_response({"status": "ok", "settling_ms": self._service.settling_ms()})
+        return json_response({"status": "ok", "settling_ms": self._service.remaining_settling_ms()})
 
     async def _on_openapi(self, request: Request) -> Response:
         return json_response(openapi.openapi_document(self._configuration))
@@ -276,11 +280,11 @@ EXCEPTION_HANDLERS = {HTTPException: _on_http_error}
 # `default`.
 
 
-LOCK_DEFAULT = "default"
+DEFAULT_LOCK_NAME = "default"
 
 
-def plain_application(plain_config: PlainConfig, service: LockService, metrics: Metrics) -> Starlette:
-    rates = RateLimiter()
+def plain_application(plain_config: PlainConfig, service: LockService, metrics: LockServiceMetrics) -> Starlette:
+    rate_limiter = RateLimiter()
 
     def make_endpoint(operation: PlainOperation) -> Callable[[Request], Awaitable[PlainTextResponse]]:
         async def on_request(request: Request) -> PlainTextResponse:
@@ -290,23 +294,23 @@ def plain_application(plain_config: PlainConfig, service: LockService, metrics: 
                 client = identify_plain_client(plain_config.clients, address, request.query_params.get("client", ""))
             except AccessDenied as denial:
                 reason = str(denial)
-            if not rates.allows(
+            if not rate_limiter.allows(
                 f"client {client.name}" if client else network_of(address), plain_config.rate_per_s, clock.now()
             ):
-                metrics.refused.labels("plain", "too-many-requests").inc()
+                metrics.refused_requests.labels("plain", "too-many-requests").inc()
                 return PlainTextResponse("too many requests", 429, {"Retry-After": "1"})
             if client is None:
-                metrics.refused.labels("plain", "forbidden").inc()
+                metrics.refused_requests.labels("plain", "forbidden").inc()
                 return PlainTextResponse(f"not allowed: {reason}", 403)
             mark_authenticated(request.scope, client.name)
-            name = request.query_params.get("lock", LOCK_DEFAULT)
+            name = request.query_params.get("lock", DEFAULT_LOCK_NAME)
             if not NAME_PATTERN.fullmatch(name):
-                metrics.refused.labels("plain", "bad-name").inc()
+                metrics.refused_requests.labels("plain", "bad-name").inc()
                 return PlainTextResponse("a lock's name has up to 64 letters, digits, and . _ -", 400)
             try:
-                reply = await service.ask_plain(name, operation, client.name)
-            except Unavailable as error:
-                metrics.refused.labels("plain", "unavailable").inc()
+                reply = await service.decide_plain_request(name, operation, client.name)
+            except ServiceUnavailable as error:
+                metrics.refused_requests.labels("plain", "unavailable").inc()
                 return PlainTextResponse(str(error), 503, {"Retry-After": "1"})
             metrics.requests.labels("plain", operation.value, "done" if reply.status == 200 else "refused").inc()
             return PlainTextResponse(reply.text, reply.status)

@@ -32,8 +32,8 @@ NAME_PATTERN = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
 SHA256_PATTERN = lazy_pattern(r"[0-9a-f]{64}")
 
 Port = Annotated[int, msgspec.Meta(ge=0, le=65535)]  # 0: any free port, for tests
-Milliseconds = Annotated[int, msgspec.Meta(ge=100, le=TTL_MS_CEILING)]
-Rate = Annotated[float, msgspec.Meta(gt=0, le=1_000_000)]
+LeaseMilliseconds = Annotated[int, msgspec.Meta(ge=100, le=TTL_MS_CEILING)]
+RequestRate = Annotated[float, msgspec.Meta(gt=0, le=1_000_000)]
 
 
 class ListenConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -53,7 +53,7 @@ class TokenClient(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     token_sha256: str  # the hash of its token in hexadecimal, as `quorate-arbiter token` prints it
     owners: tuple[str, ...] = ()  # the owners on whose behalf it may act; empty: only its own name
     locks: tuple[str, ...] = ("*",)  # patterns (`*`, `?`) of the locks that it may request
-    rate_per_s: Rate = 50.0  # requests per second, with bursts of up to ten seconds' worth
+    rate_per_s: RequestRate = 50.0  # requests per second, with bursts of up to ten seconds' worth
 
     def may_act_for(self, owner: str) -> bool:
         return owner in self.owners if self.owners else owner == self.name
@@ -82,8 +82,8 @@ class PlainConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     address: str = "0.0.0.0"
     port: Port = PLAIN_PORT_DEFAULT
     # another client may take the lock after this long without an update
-    lease_ms: Milliseconds = plain_locks.LEASE_MS_DEFAULT
-    rate_per_s: Rate = 20.0
+    lease_ms: LeaseMilliseconds = plain_locks.LEASE_MS_DEFAULT
+    rate_per_s: RequestRate = 20.0
     clients: tuple[PlainClient, ...] = ()
 
 
@@ -106,8 +106,8 @@ class ArbiterConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
 
     store: Literal["sqlite", "etcd"] = "sqlite"
     state_dir: str = STATE_DIR_DEFAULT
-    ttl_min_ms: Milliseconds = 1_000
-    ttl_max_ms: Milliseconds = 60_000
+    ttl_min_ms: LeaseMilliseconds = 1_000
+    ttl_max_ms: LeaseMilliseconds = 60_000
     locks_max: Annotated[int, msgspec.Meta(ge=1, le=100_000)] = locks.LOCKS_MAX_DEFAULT
     connections_max: Annotated[int, msgspec.Meta(ge=8, le=10_000)] = 500
     listen: ListenConfig = ListenConfig()
@@ -147,10 +147,10 @@ def _validate(configuration: ArbiterConfig) -> Iterator[toml_file.Finding]:
 def _validate_etcd(etcd: EtcdConfig) -> Iterator[toml_file.Finding]:
     if not etcd.endpoints:
         yield ("etcd", "endpoints"), "names no address", "write one as http://HOST:2379"
-    for number, endpoint in enumerate(etcd.endpoints):
+    for index, endpoint in enumerate(etcd.endpoints):
         if not re.fullmatch(r"https?://[^/\s]+", endpoint):
             yield (
-                ("etcd", "endpoints", number),
+                ("etcd", "endpoints", index),
                 f"{endpoint!r} is not an http:// or https:// address",
                 "write http://HOST:2379",
             )
@@ -179,8 +179,8 @@ def validate_listen(listen: ListenConfig) -> Iterator[toml_file.Finding]:
 def _validate_clients(clients: tuple[TokenClient, ...]) -> Iterator[toml_file.Finding]:
     seen_names: set[str] = set()
     seen_hashes: set[str] = set()
-    for number, client in enumerate(clients):
-        key_path: tuple[str | int, ...] = ("clients", number)
+    for index, client in enumerate(clients):
+        key_path: tuple[str | int, ...] = ("clients", index)
         for name in (client.name, *client.owners):
             if not NAME_PATTERN.fullmatch(name):
                 yield (*key_path, "name"), f"{name!r} is not a valid name", "use up to 64 letters, digits, and . _ -"
@@ -208,8 +208,8 @@ def _validate_plain(interface: PlainConfig) -> Iterator[toml_file.Finding]:
     if not interface.clients:
         yield ("plain",), "nobody may ask: it has no [[plain.clients]]", "add one with name and address for each client"
     seen_names: set[str] = set()
-    for number, client in enumerate(interface.clients):
-        key_path: tuple[str | int, ...] = ("plain", "clients", number)
+    for index, client in enumerate(interface.clients):
+        key_path: tuple[str | int, ...] = ("plain", "clients", index)
         if not NAME_PATTERN.fullmatch(client.name):
             yield (*key_path, "name"), f"{client.name!r} is not a valid name", "use up to 64 letters, digits, and . _ -"
         if client.name in seen_names:

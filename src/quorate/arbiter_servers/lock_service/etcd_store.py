@@ -36,7 +36,7 @@ from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.untrusted import decode_json
 
 from .config import EtcdConfig
-from .store import Batch, RunMarker, StoreContents, StoreError
+from .store import RunMarker, StoreContents, StoreError, WriteBatch
 
 # Requests to etcd 3 through its JSON gateway. The current endpoint is used until it fails, and then the next one.
 # If a user is configured, each request needs an authentication token. etcd invalidates such tokens after five idle
@@ -85,10 +85,10 @@ def _read_password(path: str) -> str:
     except (OSError, NotText) as error:
         reason = getattr(error, "strerror", None) or "is not text"
         raise StoreError(
-            f"etcd: password_file {path}: cannot be read: {reason}; correct its path or its permissions", is_final=True
+            f"etcd: password_file {path}: cannot be read: {reason}; correct its path or its permissions", is_fatal=True
         ) from None
     if not password or len(data) > PASSWORD_BYTES_MAX:
-        raise StoreError(f"etcd: password_file {path}: holds no password; write it there as one line", is_final=True)
+        raise StoreError(f"etcd: password_file {path}: holds no password; write it there as one line", is_fatal=True)
     return password
 
 
@@ -110,7 +110,7 @@ class _Gateway:
             _read_password(etcd.password_file)
         self._connection: http.client.HTTPConnection | None = None
         self._endpoint_index = 0  # selects the current endpoint
-        self._token = ""  # "" before the login
+        self._auth_token = ""  # "" before the login
 
     @property
     def endpoint(self) -> str:
@@ -128,9 +128,9 @@ class _Gateway:
                 errors.append(tls.format_connection_error(error, self.endpoint, authority="authority in [etcd]"))
             self.close()
             self._endpoint_index += 1
-        raise StoreError(f"etcd: {'; '.join(dict.fromkeys(errors))}", is_final=True)
+        raise StoreError(f"etcd: {'; '.join(dict.fromkeys(errors))}", is_fatal=True)
 
-    def call_once(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
+    def call_current_endpoint(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
         """Call etcd at the current endpoint only. Raises `_EtcdError`, and `OSError` if there is no valid response."""
         try:
             return self._call_authenticated(path, body)
@@ -146,7 +146,7 @@ class _Gateway:
     def _call_authenticated(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
         if not self._etcd.user:
             return self._post(path, body)
-        needs_login = not self._token
+        needs_login = not self._auth_token
         if needs_login:
             self._log_in()
         try:
@@ -158,13 +158,15 @@ class _Gateway:
         return self._post(path, body)
 
     def _log_in(self) -> None:
-        self._token = ""
+        self._auth_token = ""
         credentials = {"name": self._etcd.user, "password": _read_password(self._etcd.password_file)}
-        self._token = str(self._post("/v3/auth/authenticate", credentials).get("token", ""))
+        self._auth_token = str(self._post("/v3/auth/authenticate", credentials).get("token", ""))
 
     def _post(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
         self._connection = self._connection or self._connect(self.endpoint)
-        headers = {"Content-Type": "application/json"} | ({"Authorization": self._token} if self._token else {})
+        headers = {"Content-Type": "application/json"} | (
+            {"Authorization": self._auth_token} if self._auth_token else {}
+        )
         self._connection.request("POST", path, msgspec.json.encode(body), headers)
         response = self._connection.getresponse()
         data = response.read(RESPONSE_BYTES_MAX)
@@ -186,12 +188,12 @@ class _Gateway:
             self._connection = None
 
 
-OPERATIONS_MAX = 100  # etcd accepts 128 in one transaction
+TRANSACTION_OPERATIONS_MAX = 100  # etcd accepts 128 in one transaction
 QUOTA_BYTES_DEFAULT = 2 << 30  # etcd's default; before 3.6 it does not report its quota
 _QUOTA_WARNING_LEVELS = (95, 90, 80)  # percent of the quota; each level is reported once
 
 
-class _Row(msgspec.Struct, frozen=True, kw_only=True):
+class _StoredLock(msgspec.Struct, frozen=True, kw_only=True):
     """A lock as it is stored in etcd."""
 
     name: str
@@ -222,7 +224,7 @@ def _encode_lock(lock: Lock) -> bytes:
     if not lock.owner:
         return b""
     return msgspec.json.encode(
-        _Row(
+        _StoredLock(
             name=lock.name,
             owner=lock.owner,
             token=lock.token,
@@ -248,89 +250,95 @@ class EtcdStore:
 
     def load(self) -> StoreContents:
         previous_run, revision = self._read("instance").get("instance", (b"", 0))
-        unchanged_condition = {"key": self._key("instance"), "target": "MOD", "mod_revision": str(revision)}
-        claim_operation = self._put("instance", self._run_marker.run_id.encode())
+        unchanged_condition = {"key": self._encoded_key("instance"), "target": "MOD", "mod_revision": str(revision)}
+        claim_operation = self._write_operation("instance", self._run_marker.run_id.encode())
         self._call("/v3/kv/txn", {"compare": [unchanged_condition], "success": [claim_operation], "failure": []})
         entries = self._read("", range_end=self._prefix[:-1] + chr(ord("/") + 1))
         if entries.get("instance", (b"", 0))[0] != self._run_marker.run_id.encode():
-            raise StoreError(f"etcd: another service starts on {self._prefix} at this moment", is_final=True)
-        locks_by_space: dict[str, list[Lock]] = {"lock": [], "plain": []}
+            raise StoreError(f"etcd: another service starts on {self._prefix} at this moment", is_fatal=True)
+        locks_by_namespace: dict[str, list[Lock]] = {"lock": [], "plain": []}
         try:
             for key, (value, _) in entries.items():
-                space, _, name = key.partition("/")
-                if space in locks_by_space and name:
-                    locks_by_space[space].append(decode_json(value, _Row).to_lock())
+                namespace, _, name = key.partition("/")
+                if namespace in locks_by_namespace and name:
+                    locks_by_namespace[namespace].append(decode_json(value, _StoredLock).to_lock())
             token, self._revision = entries.get("token", (b"0", 0))
             last_token = max(int(token), time.time_ns() // 1_000_000)
         except (ValueError, msgspec.DecodeError) as error:
             raise StoreError(
                 f"etcd: what is under {self._prefix} is not what this service wrote ({error}); remove it or choose another prefix",
-                is_final=True,
+                is_fatal=True,
             ) from None
         is_settled = entries.get("unsettled", (b"", 0))[0] == b"0" and self._run_marker.matches(
             previous_run.decode(), self._revision
         )
-        self._write({"unsettled": b"0" if is_settled else b"1"}, last_token)
+        self._write_transaction({"unsettled": b"0" if is_settled else b"1"}, last_token)
         self._run_marker.write(self._revision)
         return StoreContents(
-            locks=tuple(locks_by_space["lock"]),
-            plain_locks=tuple(locks_by_space["plain"]),
+            locks=tuple(locks_by_namespace["lock"]),
+            plain_locks=tuple(locks_by_namespace["plain"]),
             last_token=last_token,
-            is_new=not is_settled,
+            is_unsettled=not is_settled,
         )
 
-    def write(self, batch: Batch) -> None:
+    def write(self, batch: WriteBatch) -> None:
         puts = {f"lock/{lock.name}": _encode_lock(lock) for lock in batch.locks}
         puts |= {f"plain/{lock.name}": _encode_lock(lock) for lock in batch.plain_locks}
         if batch.is_settled:
             puts["unsettled"] = b"0"
         names = list(puts)
-        for start in range(0, len(names), OPERATIONS_MAX):
-            self._write({name: puts[name] for name in names[start : start + OPERATIONS_MAX]}, batch.last_token)
+        for start in range(0, len(names), TRANSACTION_OPERATIONS_MAX):
+            self._write_transaction(
+                {name: puts[name] for name in names[start : start + TRANSACTION_OPERATIONS_MAX]}, batch.last_token
+            )
         self._run_marker.write(self._revision)
 
-    def _write(self, puts: dict[str, bytes], last_token: int) -> None:
+    def _write_transaction(self, puts: dict[str, bytes], last_token: int) -> None:
         """Write values in one transaction, unless another service has written meanwhile. Raises `StoreError`."""
-        run = self._run_marker.run_id.encode()
+        run_id = self._run_marker.run_id.encode()
         compare = [
-            {"key": self._key("instance"), "target": "VALUE", "value": _b64(run)},
-            {"key": self._key("token"), "target": "MOD", "mod_revision": str(self._revision)},
+            {"key": self._encoded_key("instance"), "target": "VALUE", "value": _b64(run_id)},
+            {"key": self._encoded_key("token"), "target": "MOD", "mod_revision": str(self._revision)},
         ]
-        success = [self._put(name, value) for name, value in {**puts, "token": str(last_token).encode()}.items()]
-        read_back = [{"request_range": {"key": self._key(name)}} for name in ("instance", "token")]
+        success = [
+            self._write_operation(name, value) for name, value in {**puts, "token": str(last_token).encode()}.items()
+        ]
+        read_back = [{"request_range": {"key": self._encoded_key(name)}} for name in ("instance", "token")]
         txn_response = self._call("/v3/kv/txn", {"compare": compare, "success": success, "failure": read_back})
         if txn_response.get("succeeded"):
             self._revision = int(txn_response["header"]["revision"])
             return
-        instance, token = (self._entries(response["response_range"]) for response in txn_response["responses"])
-        holder, taken_at = instance.get("instance", (b"", 0))
-        _, written_at = token.get("token", (b"", 0))
-        if holder == run and written_at > self._revision:
-            self._revision = written_at  # an earlier attempt of this request has succeeded
-        elif holder != run and taken_at > self._revision:
+        instance_entries, token_entries = (
+            self._entries(response["response_range"]) for response in txn_response["responses"]
+        )
+        stored_run_id, instance_revision = instance_entries.get("instance", (b"", 0))
+        _, token_revision = token_entries.get("token", (b"", 0))
+        if stored_run_id == run_id and token_revision > self._revision:
+            self._revision = token_revision  # an earlier attempt of this request has succeeded
+        elif stored_run_id != run_id and instance_revision > self._revision:
             raise StoreError(
                 f"etcd: another service has started on {self._prefix}; this one exits, and must not be started again: one service "
                 "for each prefix",
-                is_final=True,
+                is_fatal=True,
                 is_taken=True,
             )
         else:
             raise StoreError(
                 f"etcd: an old state of {self._prefix} was restored; the service exits, and reads it again when started",
-                is_final=True,
+                is_fatal=True,
             )
 
-    def _key(self, name: str) -> str:
+    def _encoded_key(self, name: str) -> str:
         return _b64(self._prefix + name)
 
-    def _put(self, name: str, value: bytes) -> dict[str, Any]:
+    def _write_operation(self, name: str, value: bytes) -> dict[str, Any]:
         if not value:
-            return {"request_delete_range": {"key": self._key(name)}}
-        return {"request_put": {"key": self._key(name), "value": _b64(value)}}
+            return {"request_delete_range": {"key": self._encoded_key(name)}}
+        return {"request_put": {"key": self._encoded_key(name), "value": _b64(value)}}
 
     def _read(self, name: str, range_end: str = "") -> dict[str, tuple[bytes, int]]:
         """Read one key, or the range from `name` up to `range_end`. Raises `StoreError`."""
-        return self._entries(self._call("/v3/kv/range", {"key": self._key(name), "range_end": _b64(range_end)}))
+        return self._entries(self._call("/v3/kv/range", {"key": self._encoded_key(name), "range_end": _b64(range_end)}))
 
     def _entries(self, response: dict[str, Any]) -> dict[str, tuple[bytes, int]]:
         """Return the values of a range response by name, each with the revision in which it was written."""
@@ -356,7 +364,7 @@ class EtcdStore:
 
     def _compact(self, revision: int) -> str:
         try:
-            self._gateway.call_once("/v3/kv/compaction", {"revision": str(revision)})
+            self._gateway.call_current_endpoint("/v3/kv/compaction", {"revision": str(revision)})
         except _EtcdError as error:
             if "has been compacted" in error.message:  # by another client, or by etcd itself
                 return ""
@@ -371,7 +379,7 @@ class EtcdStore:
     def _quota_warning(self) -> str:
         endpoint = self._gateway.endpoint
         try:
-            status = self._gateway.call_once("/v3/maintenance/status", {})
+            status = self._gateway.call_current_endpoint("/v3/maintenance/status", {})
             size, quota = int(status.get("dbSize", 0)), int(status.get("dbSizeQuota", 0)) or QUOTA_BYTES_DEFAULT
         except (_EtcdError, OSError, TypeError, ValueError) as error:
             return f"etcd: {endpoint}: does not report its size: {error}; watch it by other means"

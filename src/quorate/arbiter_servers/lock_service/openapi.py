@@ -162,7 +162,7 @@ def openapi_document(configuration: ArbiterConfig) -> dict[str, Any]:
                 "post": {
                     "summary": "Acquire, renew, release or look at a lock",
                     "requestBody": body,
-                    "responses": _responses(),
+                    "responses": _lock_responses(),
                 },
                 "get": {
                     "summary": "Look at a lock",
@@ -184,7 +184,7 @@ def openapi_document(configuration: ArbiterConfig) -> dict[str, Any]:
     }
 
 
-def _responses() -> dict[str, Any]:
+def _lock_responses() -> dict[str, Any]:
     """Return the OpenAPI responses of a lock request, by HTTP status."""
     responses: dict[str, Any] = {}
     for status in sorted(set(STATUS_BY_OUTCOME.values())):

@@ -21,15 +21,15 @@ from starlette.applications import Starlette
 from quorate.host import confinement
 from quorate.host.arbiters import tls
 from quorate.host.log import is_read_by_journal, timestamp
-from quorate.host.web.server import SHUTDOWN_SECONDS, Server, make_server
+from quorate.host.web.server import SHUTDOWN_SECONDS, WebServer, make_server
 from quorate.host.web.server import bind as bind
 from quorate.model.confinement import Need
 from quorate.model.escaping import escape_one_line
 
 from . import api
 from .config import ArbiterConfig, ListenConfig
-from .service import LockService, Metrics
-from .store import Store, StoreError, run_directory
+from .service import LockService, LockServiceMetrics
+from .store import LockStore, StoreError, run_directory
 
 # Access to these paths is tested before the process is confined (`host/confinement`).
 
@@ -51,17 +51,19 @@ def required_paths(configuration: ArbiterConfig, runtime_directory: Path | None)
 
 
 EXIT_STORE_TAKEN = 108  # Pacemaker's "already exists"; systemd does not restart the service then
-_PRIORITY = {"critical": 2, "error": 3, "warning": 4, "notice": 5, "info": 6}
+_SYSLOG_PRIORITIES = {"critical": 2, "error": 3, "warning": 4, "notice": 5, "info": 6}
 
 
 def log_line(severity: str, text: str) -> None:
     """Write one line to standard error, with a priority prefix if the systemd journal reads it."""
-    prefix = f"<{_PRIORITY[severity]}>" if is_read_by_journal() else f"{timestamp()} quorate-arbiter {severity}: "
+    prefix = (
+        f"<{_SYSLOG_PRIORITIES[severity]}>" if is_read_by_journal() else f"{timestamp()} quorate-arbiter {severity}: "
+    )
     sys.stderr.write(f"{prefix}{escape_one_line(text)}\n")
     sys.stderr.flush()
 
 
-def open_store(configuration: ArbiterConfig) -> Store:
+def open_store(configuration: ArbiterConfig) -> LockStore:
     """Open the configured store. Raises `StoreError`."""
     if configuration.store == "etcd":
         from .etcd_store import EtcdStore
@@ -72,7 +74,7 @@ def open_store(configuration: ArbiterConfig) -> Store:
     return SqliteStore(Path(configuration.state_dir), run_directory=run_directory())
 
 
-def server_context(listen: ListenConfig) -> ssl.SSLContext | None:
+def server_tls_context(listen: ListenConfig) -> ssl.SSLContext | None:
     """Return the server's TLS context, or None if there is no certificate.
 
     Raises `tls.TlsError` with one sentence that names the file and the remedy.
@@ -80,12 +82,12 @@ def server_context(listen: ListenConfig) -> ssl.SSLContext | None:
     return tls.server_context(listen.certificate, listen.key) if listen.certificate else None
 
 
-def http_server(application: Starlette, configuration: ArbiterConfig, context: ssl.SSLContext | None) -> Server:
+def http_server(application: Starlette, configuration: ArbiterConfig, context: ssl.SSLContext | None) -> WebServer:
     files = configuration.listen.certificate, configuration.listen.key
     return make_server(application, context, files, lambda text: log_line("error", text))
 
 
-def confine(role: str, configuration: ArbiterConfig) -> None:
+def enter_confinement(role: str, configuration: ArbiterConfig) -> None:
     """Enter the confinement. Call this when the sockets and the store are open, and before the first thread starts."""
     if warning := confinement.enter(role, required_paths(configuration, run_directory())):
         log_line("warning", warning)
@@ -102,16 +104,16 @@ async def serve(
     `on_started` receives the addresses by interface once the service listens. Raises `StoreError`, `OSError` and
     `tls.TlsError` if it cannot start.
     """
-    context = server_context(configuration.listen)
+    context = server_tls_context(configuration.listen)
     connections_max = configuration.connections_max
     sockets = {"json": bind(configuration.listen.address, configuration.listen.port, connections_max)}
     try:
         if configuration.plain is not None:
             sockets["plain"] = bind(configuration.plain.address, configuration.plain.port, connections_max)
-        metrics = Metrics()
+        metrics = LockServiceMetrics()
         store = open_store(configuration)
         if is_confined:
-            confine("arbiter", configuration)
+            enter_confinement("arbiter", configuration)
         try:
             service = LockService(store, configuration, metrics)
         except StoreError:
@@ -126,7 +128,7 @@ async def serve(
 async def _serve(
     configuration: ArbiterConfig,
     service: LockService,
-    metrics: Metrics,
+    metrics: LockServiceMetrics,
     sockets: Mapping[str, socket.socket],
     context: ssl.SSLContext | None,
     on_started: Callable[[dict[str, tuple[str, int]]], None] | None,
@@ -147,15 +149,17 @@ async def _serve(
     for name, (address, port) in addresses.items():
         scheme = "https" if name == "json" and context else "http"
         log_line("info", f"{name}: listening on {scheme}://{address}:{port}")
-    if service.settling_ms():
+    if service.remaining_settling_ms():
         log_line(
             "notice",
-            f"nothing new is granted for {service.settling_ms()} ms: leases from before the start may still be valid",
+            f"nothing new is granted for {service.remaining_settling_ms()} ms: leases from before the start may still be valid",
         )
     if on_started is not None:
         on_started(addresses)
     stop_task = asyncio.create_task(stop_requested.wait())
-    done, _ = await asyncio.wait([stop_task, request_task, *server_tasks], return_when=asyncio.FIRST_COMPLETED)
+    finished_tasks, _ = await asyncio.wait(
+        [stop_task, request_task, *server_tasks], return_when=asyncio.FIRST_COMPLETED
+    )
     for server in servers.values():
         server.should_exit = True
     stop_task.cancel()
@@ -167,8 +171,8 @@ async def _serve(
     for server_task in server_tasks:
         server_task.cancel()
     await service.close()
-    if service.failed.done():
-        error = service.failed.result()
+    if service.fatal_error.done():
+        error = service.fatal_error.result()
         log_line("critical", str(error))
         return EXIT_STORE_TAKEN if error.is_taken else 1
-    return 0 if stop_task in done else 1
+    return 0 if stop_task in finished_tasks else 1

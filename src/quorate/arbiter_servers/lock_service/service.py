@@ -5,7 +5,7 @@ A request that arrives while a batch is being written waits for the next batch. 
 one transaction by a separate thread, and only then answered. That includes refusals, so no answer depends on something
 that a crash could undo.
 
-A batch that cannot be written is rolled back and answered with `Unavailable`. If the contents of the disk are in doubt,
+A batch that cannot be written is rolled back and answered with `ServiceUnavailable`. If the contents of the disk are in doubt,
 the service exits. After a start on a new or restored store, the service is *settling*: it grants nothing new until all
 earlier leases must have expired.
 
@@ -28,18 +28,18 @@ from quorate.core.plain_locks import PlainAnswer, PlainOperation
 from quorate.host import clock
 
 from .config import ArbiterConfig
-from .store import Batch, Store, StoreError
+from .store import LockStore, StoreError, WriteBatch
 
 # The metrics of /metrics. No label holds a value that a client can choose.
 
 
-CONTENT_TYPE = (
+METRICS_CONTENT_TYPE = (
     # the type of `generate_latest`; the package exports a name for it only since 0.23
     "text/plain; version=0.0.4; charset=utf-8"
 )
 
 
-class Metrics:
+class LockServiceMetrics:
     """The Prometheus metrics of the lock service."""
 
     def __init__(self) -> None:
@@ -50,7 +50,7 @@ class Metrics:
             ("interface", "operation", "outcome"),
             registry=self.registry,
         )
-        self.refused = Counter(
+        self.refused_requests = Counter(
             "quorate_arbiter_refused",
             "Requests refused before they were decided, by reason.",
             ("interface", "reason"),
@@ -75,7 +75,7 @@ class Metrics:
         self.leases = Gauge(
             "quorate_arbiter_leases_out", "Leases that are out, by interface.", ("interface",), registry=self.registry
         )
-        self.settling = Gauge(
+        self.settling_seconds = Gauge(
             "quorate_arbiter_settling_seconds",
             "Time until new leases are granted after a start; 0: they are.",
             registry=self.registry,
@@ -90,18 +90,23 @@ MAINTENANCE_SECONDS = 300
 T = TypeVar("T")
 
 
-class Unavailable(Exception):
+class ServiceUnavailable(Exception):
     """A request was not decided, or its result was not written, so nothing was granted. The text is for the client."""
 
 
 class LockService:
     """Decides lock requests, and stores the results before it answers.
 
-    `failed` is completed with the error when the service must exit.
+    `fatal_error` is completed with the error when the service must exit.
     """
 
     def __init__(
-        self, store: Store, configuration: ArbiterConfig, metrics: Metrics, *, now: Callable[[], int] = clock.now
+        self,
+        store: LockStore,
+        configuration: ArbiterConfig,
+        metrics: LockServiceMetrics,
+        *,
+        now: Callable[[], int] = clock.now,
     ) -> None:
         """Load the locks from the store. Raises `StoreError`."""
         contents = store.load()
@@ -111,34 +116,34 @@ class LockService:
         self._now = now
         self._plain_lease_ms = plain_lease_ms
         self._metrics = metrics
-        lock_max = configuration.locks_max
+        locks_max = configuration.locks_max
         self.table = LockTable(
             locks=contents.locks,
             last_token=contents.last_token,
             now=started_at,
-            locks_max=lock_max,
-            settle_ms=configuration.ttl_max_ms if contents.is_new else 0,
+            locks_max=locks_max,
+            settle_ms=configuration.ttl_max_ms if contents.is_unsettled else 0,
         )
         self.plain_table = LockTable(
             locks=contents.plain_locks,
             last_token=contents.last_token,
             now=started_at,
-            locks_max=lock_max,
-            settle_ms=plain_lease_ms if contents.is_new and configuration.plain else 0,
+            locks_max=locks_max,
+            settle_ms=plain_lease_ms if contents.is_unsettled and configuration.plain else 0,
         )
-        self._is_unsettled = contents.is_new  # the store does not record yet that the settling time is over
+        self._is_unsettled = contents.is_unsettled  # the store does not record yet that the settling time is over
         # Each entry decides one request, and returns the callback that answers it after the write.
-        self._pending: list[Callable[[], Callable[[StoreError | None], None]]] = []
+        self._pending_decisions: list[Callable[[], Callable[[StoreError | None], None]]] = []
         self._has_requests = asyncio.Event()
         self._store_executor = ThreadPoolExecutor(1, "store")
-        self.failed: asyncio.Future[StoreError] = asyncio.get_running_loop().create_future()
+        self.fatal_error: asyncio.Future[StoreError] = asyncio.get_running_loop().create_future()
 
-    async def ask(self, request: LockRequest) -> LockReply:
-        """Decide a request, and return when the result is durable. Raises `Unavailable`."""
+    async def decide_request(self, request: LockRequest) -> LockReply:
+        """Decide a request, and return when the result is durable. Raises `ServiceUnavailable`."""
         return await self._enqueue(lambda: self.table.handle(request, self._now()))
 
-    async def ask_plain(self, name: str, operation: PlainOperation, client: str) -> PlainAnswer:
-        """Decide a request of the plain interface, and return when the result is durable. Raises `Unavailable`."""
+    async def decide_plain_request(self, name: str, operation: PlainOperation, client: str) -> PlainAnswer:
+        """Decide a request of the plain interface, and return when the result is durable. Raises `ServiceUnavailable`."""
         return await self._enqueue(
             lambda: core_plain_locks.handle_plain(
                 self.plain_table, name, operation, client, self._plain_lease_ms, self._now()
@@ -149,22 +154,22 @@ class LockService:
         """Return the remaining time of the reply's lease."""
         return max(0, (reply.lock.expires_at - self._now()) // NS_PER_MS) if reply.lock.lease_ms else 0
 
-    def settling_ms(self) -> int:
+    def remaining_settling_ms(self) -> int:
         """Return the time until new leases are granted. Until then, leases from before the start may still be valid."""
-        end = max(self.table.settled_at, self.plain_table.settled_at)
-        return max(0, -(-(end - self._now()) // NS_PER_MS))
+        settled_at = max(self.table.restart_wait_ends_at, self.plain_table.restart_wait_ends_at)
+        return max(0, -(-(settled_at - self._now()) // NS_PER_MS))
 
     def update_gauges(self) -> None:
         for interface, table in (("json", self.table), ("plain", self.plain_table)):
             self._metrics.locks.labels(interface).set(len(table))
             self._metrics.leases.labels(interface).set(table.count_active_leases(self._now()))
-        self._metrics.settling.set(self.settling_ms() / 1000)
+        self._metrics.settling_seconds.set(self.remaining_settling_ms() / 1000)
 
     async def _enqueue(self, make_decision: Callable[[], T]) -> T:
-        if self.failed.done():
-            raise Unavailable(str(self.failed.result()))
-        if len(self._pending) >= QUEUE_MAX:
-            raise Unavailable("too many requests are waiting for the disk")
+        if self.fatal_error.done():
+            raise ServiceUnavailable(str(self.fatal_error.result()))
+        if len(self._pending_decisions) >= QUEUE_MAX:
+            raise ServiceUnavailable("too many requests are waiting for the disk")
         waiter: asyncio.Future[T] = asyncio.get_running_loop().create_future()
 
         def decide() -> Callable[[StoreError | None], None]:
@@ -176,42 +181,44 @@ class LockService:
                 if error is None:
                     waiter.set_result(answer)
                 else:
-                    waiter.set_exception(Unavailable("the answer could not be made durable: nothing was granted"))
+                    waiter.set_exception(
+                        ServiceUnavailable("the answer could not be made durable: nothing was granted")
+                    )
 
             return finish
 
-        self._pending.append(decide)
+        self._pending_decisions.append(decide)
         self._has_requests.set()
         return await waiter
 
     async def run(self) -> None:
         """Process the requests until cancelled, or until the store has failed permanently."""
-        while not self.failed.done():
+        while not self.fatal_error.done():
             await self._has_requests.wait()
             self._has_requests.clear()
-            if self._pending:
+            if self._pending_decisions:
                 await self._process_batch()
 
     async def _process_batch(self) -> None:
-        pending, self._pending = self._pending, []
-        callbacks = [decide() for decide in pending]
-        error = await self._write()
+        decisions, self._pending_decisions = self._pending_decisions, []
+        callbacks = [decide() for decide in decisions]
+        error = await self._write_changes()
         self._metrics.batch_size.observe(len(callbacks))
         for callback in callbacks:
             callback(error)
-        if error is not None and error.is_final and not self.failed.done():
-            self.failed.set_result(error)
-            unprocessed, self._pending = self._pending, []
-            for decide in unprocessed:
+        if error is not None and error.is_fatal and not self.fatal_error.done():
+            self.fatal_error.set_result(error)
+            remaining_decisions, self._pending_decisions = self._pending_decisions, []
+            for decide in remaining_decisions:
                 decide()(error)
 
-    async def _write(self) -> StoreError | None:
+    async def _write_changes(self) -> StoreError | None:
         old_locks, old_plain_locks = self.table.take_changes(), self.plain_table.take_changes()
         if not old_locks and not old_plain_locks:
             return None
         now = self._now()
-        is_settled = self._is_unsettled and self.settling_ms() == 0
-        batch = Batch(
+        is_settled = self._is_unsettled and self.remaining_settling_ms() == 0
+        batch = WriteBatch(
             locks=[self.table.lock(lock.name) for lock in old_locks],
             plain_locks=[self.plain_table.lock(lock.name) for lock in old_plain_locks],
             last_token=max(self.table.last_token, self.plain_table.last_token),

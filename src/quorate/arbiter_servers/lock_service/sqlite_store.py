@@ -23,7 +23,7 @@ from quorate.base import atomic_file, directories
 from quorate.core.locks import Lock
 from quorate.host import clock
 
-from .store import Batch, RunMarker, StoreContents, StoreError
+from .store import RunMarker, StoreContents, StoreError, WriteBatch
 
 FILE_NAME = "locks.sqlite"
 SCHEMA_VERSION = 1
@@ -42,7 +42,7 @@ _JSON_SPACE, _PLAIN_SPACE = "locks", "plain"
 class SqliteStore:
     """The lock store in SQLite."""
 
-    def __init__(self, directory: Path, *, is_first: bool = False, run_directory: Path | None = None) -> None:
+    def __init__(self, directory: Path, *, is_first_use: bool = False, run_directory: Path | None = None) -> None:
         """Open the store's file.
 
         `is_first_use` says that the file is being created for a service that has never run. If that service starts
@@ -56,11 +56,11 @@ class SqliteStore:
             directories.make(directory, 0o750)
         except OSError as error:
             raise StoreError(
-                f"{directory}: cannot be made: {error.strerror}; choose another state_dir", is_final=True
+                f"{directory}: cannot be made: {error.strerror}; choose another state_dir", is_fatal=True
             ) from None
         if not os.access(directory, os.W_OK | os.X_OK):
-            raise StoreError(f"{directory}: cannot be written; give it to the service's user", is_final=True)
-        self._is_first = is_first
+            raise StoreError(f"{directory}: cannot be written; give it to the service's user", is_fatal=True)
+        self._is_first_use = is_first_use
         self._run_marker = RunMarker(run_directory)
         self._batch_count = 0
         try:
@@ -74,24 +74,24 @@ class SqliteStore:
         execute("PRAGMA locking_mode = EXCLUSIVE")
         if execute("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
             raise StoreError(
-                f"{self._path}: this file system cannot hold a write-ahead log; choose another state_dir", is_final=True
+                f"{self._path}: this file system cannot hold a write-ahead log; choose another state_dir", is_fatal=True
             )
         execute("PRAGMA synchronous = FULL")
         version = execute("PRAGMA user_version").fetchone()[0]
         if version > SCHEMA_VERSION:
             raise StoreError(
-                f"{self._path}: was written by a newer version ({version}); install that one", is_final=True
+                f"{self._path}: was written by a newer version ({version}); install that one", is_fatal=True
             )
         check_result = execute("PRAGMA quick_check(1)").fetchone()[0]
         if check_result != "ok":
-            raise StoreError(self._format_damage(check_result), is_final=True)
+            raise StoreError(self._format_damage(check_result), is_fatal=True)
         execute("BEGIN EXCLUSIVE")  # from here on this process owns the file
         for statement in _SCHEMA.split(";"):
             execute(statement)
         execute(f"PRAGMA user_version = {SCHEMA_VERSION}")
         stored_counters = dict(execute("SELECT name, value FROM counter").fetchall())
         self._batch_count = stored_counters.get("batches", 0)
-        is_created = self._is_first and not stored_counters
+        is_created = self._is_first_use and not stored_counters
         is_settled = (
             is_created
             or stored_counters.get("unsettled") == 0
@@ -118,10 +118,10 @@ class SqliteStore:
     def _to_store_error(self, error: sqlite3.Error) -> StoreError:
         name = getattr(error, "sqlite_errorname", "")
         if name in ("SQLITE_BUSY", "SQLITE_LOCKED"):
-            return StoreError(f"{self._path}: another process uses it; only one service may run on it", is_final=True)
+            return StoreError(f"{self._path}: another process uses it; only one service may run on it", is_fatal=True)
         if name.startswith(("SQLITE_CORRUPT", "SQLITE_NOTADB")):
-            return StoreError(self._format_damage(str(error)), is_final=True)
-        return StoreError(f"{self._path}: cannot be used: {error} ({name})", is_final=True)
+            return StoreError(self._format_damage(str(error)), is_fatal=True)
+        return StoreError(f"{self._path}: cannot be used: {error} ({name})", is_fatal=True)
 
     def load(self) -> StoreContents:
         try:
@@ -141,10 +141,10 @@ class SqliteStore:
             locks=tuple(locks_by_space[_JSON_SPACE]),
             plain_locks=tuple(locks_by_space[_PLAIN_SPACE]),
             last_token=counters["token"],
-            is_new=counters["unsettled"] != 0,
+            is_unsettled=counters["unsettled"] != 0,
         )
 
-    def write(self, batch: Batch) -> None:
+    def write(self, batch: WriteBatch) -> None:
         changed_locks = [(_JSON_SPACE, lock) for lock in batch.locks] + [
             (_PLAIN_SPACE, lock) for lock in batch.plain_locks
         ]
@@ -172,7 +172,7 @@ class SqliteStore:
             except sqlite3.Error:
                 is_full = False  # the state of the disk is unknown now
             remedy = "make room on the disk" if is_full else "check the disk; the service exits"
-            raise StoreError(f"{self._path}: cannot be written: {error}; {remedy}", is_final=not is_full) from None
+            raise StoreError(f"{self._path}: cannot be written: {error}; {remedy}", is_fatal=not is_full) from None
         self._run_marker.write(self._batch_count)
 
     def maintain(self) -> tuple[str, ...]:

@@ -22,14 +22,14 @@ from quorate.host import clock
 class StoreError(Exception):
     """A batch was not written, or may not have been. The text is one sentence.
 
-    `is_final`: the service must exit, because the state of the disk is unknown (a failed fsync) or belongs to another
+    `is_fatal`: the service must exit, because the state of the disk is unknown (a failed fsync) or belongs to another
     service.
     `is_taken`: another service has started on the same store, and continues to use it.
     """
 
-    def __init__(self, text: str, *, is_final: bool, is_taken: bool = False) -> None:
+    def __init__(self, text: str, *, is_fatal: bool, is_taken: bool = False) -> None:
         super().__init__(text)
-        self.is_final = is_final
+        self.is_fatal = is_fatal
         self.is_taken = is_taken
 
 
@@ -41,10 +41,10 @@ class StoreContents(msgspec.Struct, frozen=True, kw_only=True):
     last_token: int
     # True if the store may lack leases that are still valid. That is so if it replaces a lost store or may have been
     # restored from a backup, and no service has yet waited for the old leases to expire.
-    is_new: bool
+    is_unsettled: bool
 
 
-class Batch(msgspec.Struct, frozen=True, kw_only=True):
+class WriteBatch(msgspec.Struct, frozen=True, kw_only=True):
     """The current state of the changed locks. A lock without an owner is to be deleted."""
 
     locks: Sequence[Lock]
@@ -53,14 +53,14 @@ class Batch(msgspec.Struct, frozen=True, kw_only=True):
     is_settled: bool  # all leases from before the start have expired
 
 
-class Store(Protocol):
+class LockStore(Protocol):
     """The persistent storage of the locks. It is called from one thread at a time, and never from the event loop's
     thread.
     """
 
     def load(self) -> StoreContents: ...
 
-    def write(self, batch: Batch) -> None:
+    def write(self, batch: WriteBatch) -> None:
         """Write a batch, and return when all of it is durable. Raises `StoreError`."""
 
     def maintain(self) -> tuple[str, ...]:
@@ -87,7 +87,7 @@ class RunMarker:
         self.run_id = str(uuid.uuid4())
         self._path = directory / "store-mark" if directory else None
 
-    def matches(self, run: str, count: int) -> bool:
+    def matches(self, run_id: str, count: int) -> bool:
         """Return whether a store with this run id and this count is as the service left it.
 
         A store that was just created has had no run and has no marker. It holds the machine's boot id in place of a run
@@ -97,9 +97,9 @@ class RunMarker:
             return False
         try:
             marked_run, marked_count = self._path.read_text().split()
-            return run == marked_run and count >= int(marked_count)
+            return run_id == marked_run and count >= int(marked_count)
         except FileNotFoundError:
-            return run == clock.boot_id()
+            return run_id == clock.boot_id()
         except (OSError, ValueError):
             return False
 
@@ -115,7 +115,7 @@ class RunMarker:
             finally:
                 os.close(descriptor)
         except OSError as error:
-            raise StoreError(f"{self._path}: cannot be written: {error.strerror}", is_final=True) from None
+            raise StoreError(f"{self._path}: cannot be written: {error.strerror}", is_fatal=True) from None
 
 
 def run_directory() -> Path | None:

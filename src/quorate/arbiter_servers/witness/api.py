@@ -31,10 +31,10 @@ from quorate.arbiter_servers.lock_service import openapi
 from quorate.arbiter_servers.lock_service.api import EXCEPTION_HANDLERS, HttpRefusal, JsonApi, json_response
 from quorate.arbiter_servers.lock_service.config import TokenClient
 from quorate.arbiter_servers.lock_service.openapi import JSON_SAFE_INTEGER, STATUS_BY_OUTCOME
-from quorate.arbiter_servers.lock_service.service import LockService, Metrics
+from quorate.arbiter_servers.lock_service.service import LockService, LockServiceMetrics
 from quorate.core import locks
 from quorate.core.locks import LockOutcome
-from quorate.core.witness import NodeState, Partition, PowerOff, Witness
+from quorate.core.witness import NodeState, Partition, PowerOffOrder, Witness
 from quorate.host import clock
 from quorate.host.web.access import RateLimiter
 from quorate.host.web.listed import allowed_routes
@@ -49,12 +49,12 @@ from .config import ServedCluster, WitnessConfig, client_name
 from .record import AuditLog
 
 POLL_SECONDS = 0.02
-REFUSALS_PER_S = (
+RECORDED_REFUSALS_PER_S = (
     # The rate at which refusals are recorded per requester and target, so that a node that keeps asking cannot flood
     # the audit log.
     1 / 60
 )
-NAMES_MAX = 64
+MEMBERS_MAX = 64
 
 Name = Annotated[str, msgspec.Meta(max_length=64)]
 
@@ -63,8 +63,10 @@ class StateReport(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     """The state that a node reports about itself (`core/witness.NodeState`)."""
 
     boot_id: Name
-    members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=NAMES_MAX)]  # the nodes in its membership
-    serves: Annotated[int, JSON_SAFE_INTEGER] = 0  # the number of resources that run on it
+    members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=MEMBERS_MAX)]  # the nodes in its membership
+    resource_count: Annotated[int, JSON_SAFE_INTEGER] = msgspec.field(
+        default=0, name="serves"
+    )  # the number of resources that run on it
     # the number of its heartbeat links whose NIC has no carrier
     faulty_links: Annotated[int, JSON_SAFE_INTEGER] = 0
     leaving: bool = False  # it is shutting down cleanly, and has stopped its resources
@@ -74,7 +76,7 @@ class GrantRequest(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     """A node's request for the grant. `members` is the partition for which the node asks."""
 
     operation: Literal["acquire", "renew", "release", "look"]  # "look" only queries the grant
-    members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=NAMES_MAX)] = ()
+    members: Annotated[tuple[Name, ...], msgspec.Meta(max_length=MEMBERS_MAX)] = ()
     ttl_ms: Annotated[int, JSON_SAFE_INTEGER] = 0  # the requested duration of the lease
     token: Annotated[int, JSON_SAFE_INTEGER] = 0  # the fencing token of the lease to renew or release
     # with `lineage`, the version of the node's configuration; an older version than the recorded one is refused
@@ -108,7 +110,7 @@ class _ClusterState:
         self.witness = Witness(
             tuple(self.nodes),
             settle_ns=cluster.settle_ms * MILLISECOND,
-            silent_ns=cluster.silent_ms * MILLISECOND,
+            stale_after_ns=cluster.silent_ms * MILLISECOND,
             powers_off_losers=cluster.cut,
         )
         self.power_cuts: dict[str, asyncio.Task[power.PowerResult]] = {}  # power cuts in flight, by target
@@ -142,7 +144,7 @@ class WitnessApi(JsonApi):
         self,
         configuration: WitnessConfig,
         service: LockService,
-        metrics: Metrics,
+        metrics: LockServiceMetrics,
         audit_log: AuditLog,
         log: Callable[[str, str], None],
         agent_runner: power.AgentRunner,
@@ -150,7 +152,7 @@ class WitnessApi(JsonApi):
         super().__init__(configuration.as_lock_service(), service, metrics)
         self._audit_log = audit_log
         self._log = log
-        self._refusal_rates = RateLimiter()
+        self._refusal_limiter = RateLimiter()
         self._clusters = {cluster.name: _ClusterState(cluster, agent_runner) for cluster in configuration.clusters}
         self._node_by_client = {
             client_name(cluster.name, node.name): node.name
@@ -188,7 +190,7 @@ class WitnessApi(JsonApi):
             node=node,
             boot_id=body.boot_id,
             members=self._validate_members(cluster_state, node, body.members),
-            resource_count=body.serves,
+            resource_count=body.resource_count,
             faulty_links=body.faulty_links,
             leaving=body.leaving,
         )
@@ -217,17 +219,19 @@ class WitnessApi(JsonApi):
                     lock_request, LockOutcome.HELD, locks.Lock(name=lock_request.lock), 0, refusal
                 )
         previous_lock = self._service.table.lock(lock_request.lock)
-        reply = await self._service.ask(lock_request)
+        reply = await self._service.decide_request(lock_request)
         if reply.outcome is LockOutcome.GRANTED:
             if previous_lock.token != reply.lock.token:
                 self._try_record_event(
                     "granted", cluster_state, side=" ".join(partition.members), holder=node, token=reply.lock.token
                 )
-            for cut in cluster_state.witness.on_granted(partition, reply.lock.expires_at, clock.now()):
-                self._start_cut(
+            for power_off in cluster_state.witness.on_granted(partition, reply.lock.expires_at, clock.now()):
+                self._start_power_cut(
                     cluster_state,
-                    cut,
-                    cluster_state.nodes[cut.node].power[0].action if cluster_state.nodes[cut.node].power else "off",
+                    power_off,
+                    cluster_state.nodes[power_off.node].power[0].action
+                    if cluster_state.nodes[power_off.node].power
+                    else "off",
                 )
         elif reply.outcome is LockOutcome.RELEASED:
             cluster_state.witness.on_released(node)
@@ -244,12 +248,12 @@ class WitnessApi(JsonApi):
         stale or the witness is settling: the lock service then gives the answer.
         """
         lock = self._service.table.lock(lock_request.lock)
-        if lock.is_leased(clock.now()) or locks.is_stale(lock, lock_request) or self._service.settling_ms():
+        if lock.is_leased(clock.now()) or locks.is_stale(lock, lock_request) or self._service.remaining_settling_ms():
             return ""
         cluster_state.witness.enter_contest(partition, clock.now())
-        while (outcome := cluster_state.witness.outcome(partition.holder, clock.now())).wins is None:
+        while (outcome := cluster_state.witness.contest_result(partition.holder, clock.now())).wins is None:
             await asyncio.sleep(POLL_SECONDS)
-        return "" if outcome.wins else in_words(outcome.why)
+        return "" if outcome.wins else in_words(outcome.reason)
 
     def _lock_response(
         self, lock_request: locks.LockRequest, outcome: LockOutcome, lock: locks.Lock, wait_ms: int, message: str
@@ -280,7 +284,7 @@ class WitnessApi(JsonApi):
                 "cluster": cluster_state.cluster.name,
                 "holder": lock.owner if lock.is_leased(now) else "",
                 "side": list(partition.members) if partition is not None and lock.is_leased(now) else [],
-                "settling_ms": self._service.settling_ms(),
+                "settling_ms": self._service.remaining_settling_ms(),
                 "nodes": [
                     {
                         "node": name,
@@ -300,64 +304,81 @@ class WitnessApi(JsonApi):
         cluster_state, node = self._resolve_client(request, client)
         body = await self._decode_body(request, PowerRequest)
         if body.action in ("list", "monitor"):
-            names = tuple(name for name, entry in cluster_state.nodes.items() if entry.power)
+            fenceable_nodes = tuple(name for name, served_node in cluster_state.nodes.items() if served_node.power)
             problems = await cluster_state.device_problems()
             return json_response(
-                PowerResponse(is_done=not problems, message=problems or "the switches can be used", nodes=names)
+                PowerResponse(
+                    is_done=not problems, message=problems or "the switches can be used", nodes=fenceable_nodes
+                )
             )
         if body.target not in cluster_state.nodes:
             raise HttpRefusal(404, "no-such-node", f"there is no node {body.target!r} in {cluster_state.cluster.name}")
         if body.action == "status":
             result = await cluster_state.run_shared_action(body.target, "status")
-            return json_response(PowerResponse(is_done=result.is_done, message=result.message, state=result.state))
+            return json_response(PowerResponse(is_done=result.is_confirmed, message=result.message, state=result.state))
         permission = cluster_state.witness.power_off_permission(
-            node, body.target, clock.now(), is_settled=self._service.settling_ms() == 0
+            node, body.target, clock.now(), is_startup_wait_over=self._service.remaining_settling_ms() == 0
         )
         if not permission.is_allowed:
-            if self._refusal_rates.allows(f"{client.name} {body.target}", REFUSALS_PER_S, clock.now()):
+            if self._refusal_limiter.allows(f"{client.name} {body.target}", RECORDED_REFUSALS_PER_S, clock.now()):
                 self._try_record_event(
-                    "refused", cluster_state, node=body.target, by=node, why=in_words(permission.why)
+                    "refused", cluster_state, node=body.target, by=node, why=in_words(permission.reason)
                 )
-            raise HttpRefusal(409, "refused", in_words(permission.why))
+            raise HttpRefusal(409, "refused", in_words(permission.reason))
         if permission.is_already_off and body.action != "on":
-            return json_response(PowerResponse(is_done=True, message=in_words(permission.why)))
+            return json_response(PowerResponse(is_done=True, message=in_words(permission.reason)))
         if body.action == "on":
             result = await cluster_state.run_shared_action(body.target, "on")
-            return json_response(PowerResponse(is_done=result.is_done, message=result.message))
+            return json_response(PowerResponse(is_done=result.is_confirmed, message=result.message))
         task = cluster_state.power_cuts.get(body.target)
         if task is None:
-            cut = PowerOff(node=body.target, boot_id=cluster_state.witness.boot_of(body.target), why=permission.why)
+            power_off = PowerOffOrder(
+                node=body.target, boot_id=cluster_state.witness.boot_id_of(body.target), reason=permission.reason
+            )
             cluster_state.witness.begin_power_off(body.target)
-            task = self._start_cut(cluster_state, cut, body.action)
+            task = self._start_power_cut(cluster_state, power_off, body.action)
         result = await asyncio.shield(task)
         return json_response(
-            PowerResponse(is_done=result.is_done, message=result.message), 200 if result.is_done else 502
+            PowerResponse(is_done=result.is_confirmed, message=result.message), 200 if result.is_confirmed else 502
         )
 
-    def _start_cut(self, cluster_state: _ClusterState, cut: PowerOff, action: str) -> asyncio.Task[power.PowerResult]:
-        task = asyncio.get_running_loop().create_task(self._cut_power(cluster_state, cut, action))
-        cluster_state.power_cuts[cut.node] = task
+    def _start_power_cut(
+        self, cluster_state: _ClusterState, power_off: PowerOffOrder, action: str
+    ) -> asyncio.Task[power.PowerResult]:
+        task = asyncio.get_running_loop().create_task(self._cut_power(cluster_state, power_off, action))
+        cluster_state.power_cuts[power_off.node] = task
         return task
 
-    async def _cut_power(self, cluster_state: _ClusterState, cut: PowerOff, action: str) -> power.PowerResult:
+    async def _cut_power(
+        self, cluster_state: _ClusterState, power_off: PowerOffOrder, action: str
+    ) -> power.PowerResult:
         is_off = False
         try:
             self._record_event(
-                "cutting", cluster_state, node=cut.node, boot=cut.boot_id, action=action, why=in_words(cut.why)
+                "cutting",
+                cluster_state,
+                node=power_off.node,
+                boot=power_off.boot_id,
+                action=action,
+                why=in_words(power_off.reason),
             )
-            result = await cluster_state.run_action(cut.node, action)
-            is_off = result.is_done
+            result = await cluster_state.run_action(power_off.node, action)
+            is_off = result.is_confirmed
             self._try_record_event(
-                "cut" if is_off else "cut-failed", cluster_state, node=cut.node, action=action, result=result.message
+                "cut" if is_off else "cut-failed",
+                cluster_state,
+                node=power_off.node,
+                action=action,
+                result=result.message,
             )
             return result
         except OSError as error:
             return power.PowerResult(
-                is_done=False, message=f"the record cannot be written: {error.strerror}; nothing was cut"
+                is_confirmed=False, message=f"the record cannot be written: {error.strerror}; nothing was cut"
             )
         finally:
-            cluster_state.power_cuts.pop(cut.node, None)
-            cluster_state.witness.on_power_off_finished(cut.node, cut.boot_id, is_off, clock.now())
+            cluster_state.power_cuts.pop(power_off.node, None)
+            cluster_state.witness.on_power_off_finished(power_off.node, power_off.boot_id, is_off, clock.now())
 
     def _resolve_client(self, request: Request, client: TokenClient) -> tuple[_ClusterState, str]:
         """Return the cluster that a request names, and the client's node name. The token must belong to that cluster."""
@@ -381,7 +402,10 @@ class WitnessApi(JsonApi):
 
     def _record_event(self, event: str, cluster_state: _ClusterState, **fields: str | int) -> None:
         """Write an event to the log and the audit log. Raises OSError if it could not be recorded."""
-        self._log("notice", f"{cluster_state.cluster.name}: {event} " + " ".join(f"{k}={v}" for k, v in fields.items()))
+        self._log(
+            "notice",
+            f"{cluster_state.cluster.name}: {event} " + " ".join(f"{name}={value}" for name, value in fields.items()),
+        )
         self._audit_log.write(event, cluster_state.cluster.name, **fields)
 
     def _try_record_event(self, event: str, cluster_state: _ClusterState, **fields: str | int) -> None:

@@ -17,9 +17,9 @@ from quorate.arbiter_servers.lock_service import config as lock_config
 from quorate.arbiter_servers.lock_service.config import (
     NAME_PATTERN,
     SHA256_PATTERN,
+    LeaseMilliseconds,
     ListenConfig,
-    Milliseconds,
-    Rate,
+    RequestRate,
     TokenClient,
 )
 from quorate.model.agents.programs import is_valid_name
@@ -71,8 +71,8 @@ class WitnessConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
 
     clusters: tuple[ServedCluster, ...]
     state_dir: str = STATE_DIR_DEFAULT
-    ttl_max_ms: Milliseconds = 60_000
-    rate_per_s: Rate = 50.0
+    ttl_max_ms: LeaseMilliseconds = 60_000
+    rate_per_s: RequestRate = 50.0
     listen: ListenConfig = ListenConfig(port=PORT_DEFAULT)
 
     def as_lock_service(self) -> lock_config.ArbiterConfig:
@@ -108,8 +108,8 @@ def _validate(configuration: WitnessConfig) -> Iterator[toml_file.Finding]:
         yield ("clusters",), f"{len(configuration.clusters)} clusters", f"list 1 to {CLUSTERS_MAX} under [[clusters]]"
     seen_names: set[str] = set()
     seen_hashes: set[str] = set()
-    for number, cluster in enumerate(configuration.clusters):
-        cluster_path: problems.Path = ("clusters", number)
+    for index, cluster in enumerate(configuration.clusters):
+        cluster_path: problems.KeyPath = ("clusters", index)
         if not NAME_PATTERN.fullmatch(cluster.name):
             yield (
                 (*cluster_path, "name"),
@@ -123,13 +123,13 @@ def _validate(configuration: WitnessConfig) -> Iterator[toml_file.Finding]:
 
 
 def _validate_nodes(
-    cluster: ServedCluster, cluster_path: problems.Path, seen_hashes: set[str]
+    cluster: ServedCluster, cluster_path: problems.KeyPath, seen_hashes: set[str]
 ) -> Iterator[toml_file.Finding]:
     if not 2 <= len(cluster.nodes) <= NODES_MAX:
         yield (*cluster_path, "nodes"), f"{len(cluster.nodes)} nodes", f"list 2 to {NODES_MAX} under [[clusters.nodes]]"
     seen_names: set[str] = set()
     for number, node in enumerate(cluster.nodes):
-        node_path: problems.Path = (*cluster_path, "nodes", number)
+        node_path: problems.KeyPath = (*cluster_path, "nodes", number)
         if not NAME_PATTERN.fullmatch(node.name):
             yield (
                 (*node_path, "name"),
@@ -152,23 +152,23 @@ def _validate_nodes(
                 "make one with `quorate-witness token`",
             )
         seen_hashes.add(node.token_sha256)
-        for index, power in enumerate(node.power):
-            yield from _validate_power(power, (*node_path, "power", index))
+        for index, device in enumerate(node.power):
+            yield from _validate_fence_device(device, (*node_path, "power", index))
 
 
-def _validate_power(power: FenceDeviceConfig, key_path: problems.Path) -> Iterator[toml_file.Finding]:
-    if not is_valid_name("stonith", power.agent):
-        yield (*key_path, "agent"), f"{power.agent!r} is not a fence agent", "write its name, as fence_ipmilan"
-    if power.action not in ("off", "reboot"):
-        yield (*key_path, "action"), f"{power.action!r} does not cut the power", "use off or reboot"
-    for name, value in power.parameters.items():
+def _validate_fence_device(device: FenceDeviceConfig, key_path: problems.KeyPath) -> Iterator[toml_file.Finding]:
+    if not is_valid_name("stonith", device.agent):
+        yield (*key_path, "agent"), f"{device.agent!r} is not a fence agent", "write its name, as fence_ipmilan"
+    if device.action not in ("off", "reboot"):
+        yield (*key_path, "action"), f"{device.action!r} does not cut the power", "use off or reboot"
+    for name, value in device.parameters.items():
         if not re.fullmatch(r"[A-Za-z0-9_-]{1,64}", name) or name in ("action", "option"):
             yield (*key_path, "parameters", name), "is not a parameter that can be set here", "see the agent's own page"
         elif any(ord(character) < 32 for character in value) or len(value) > 4096:
             yield (*key_path, "parameters", name), "has a line break or is too long", "write it on one line"
 
 
-EXAMPLE = f"""\
+EXAMPLE_CONFIG = f"""\
 # The third-party witness. `quorate-witness check` explains what is wrong with this file. Mode 0600: it names power switches.
 state_dir = "{STATE_DIR_DEFAULT}"
 

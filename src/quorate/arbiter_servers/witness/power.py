@@ -30,7 +30,7 @@ from .config import FenceDeviceConfig, ServedNode, WitnessConfig
 SECRET_BYTES_MAX = 4096
 DEFAULT_AGENT_SETTINGS = AgentSettings(run_directory=Path("/run"))
 ACTIONS = ("off", "on", "reboot", "status", "monitor")
-STATUS_OFF = 2  # the exit code of `status` if the machine is off
+STATUS_OFF_EXIT_CODE = 2  # the exit code of `status` if the machine is off
 
 
 class PowerError(Exception):
@@ -40,7 +40,7 @@ class PowerError(Exception):
 class PowerResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of an action on all fence devices of a node."""
 
-    is_done: bool  # every device has confirmed
+    is_confirmed: bool = msgspec.field(name="is_done")  # every device has confirmed
     message: str = msgspec.field(name="what")
     state: str = ""  # for `status`: "on", "off" or "unknown"
 
@@ -54,59 +54,61 @@ class AgentRunner:
     async def device_problems(self, cluster: str, node: ServedNode) -> str:
         return "; ".join(find_device_problems(node).values())
 
-    async def run(self) -> str:
+    async def run_until_failure(self) -> str:
         """Wait as long as the fence devices can be used, and then return why they cannot."""
-        never: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-        return await never
+        endless_wait: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        return await endless_wait
 
 
-def resolve_parameters(power: FenceDeviceConfig) -> dict[str, str]:
+def resolve_parameters(device: FenceDeviceConfig) -> dict[str, str]:
     """Return the parameters of a fence device, with `@/path` values replaced by the file contents. Raises PowerError."""
-    return {name: _resolve_value(name, value) for name, value in power.parameters.items()}
+    return {name: _resolve_value(name, value) for name, value in device.parameters.items()}
 
 
 async def run_fence_action(node: ServedNode, action: str, settings: AgentSettings | None = None) -> PowerResult:
     """Run an action on all fence devices of a node."""
     if not node.power:
-        return PowerResult(is_done=False, message=f"no fence device is configured for {node.name}")
+        return PowerResult(is_confirmed=False, message=f"no fence device is configured for {node.name}")
     if action == "reboot" and len(node.power) > 1:
         off_result = await run_fence_action(node, "off", settings)
-        if off_result.is_done:  # powering on again is best effort
+        if off_result.is_confirmed:  # powering on again is best effort
             await run_fence_action(node, "on", settings)
         return off_result
-    codes = []
-    for power in node.power:
+    exit_codes = []
+    for device in node.power:
         try:
-            exit_status = await _run(power, action, settings or DEFAULT_AGENT_SETTINGS)
+            exit_status = await _run_fence_agent(device, action, settings or DEFAULT_AGENT_SETTINGS)
         except PowerError as error:
-            return PowerResult(is_done=False, message=str(error), state="unknown")
+            return PowerResult(is_confirmed=False, message=str(error), state="unknown")
         if exit_status.timed_out or exit_status.survives:  # `survives`: the agent could not be killed
             return PowerResult(
-                is_done=False, message=f"{power.agent} did not end within {power.timeout_ms} ms", state="unknown"
+                is_confirmed=False, message=f"{device.agent} did not end within {device.timeout_ms} ms", state="unknown"
             )
-        codes.append(exit_status.code)
-        if exit_status.code != 0 and not (action == "status" and exit_status.code == STATUS_OFF):
+        exit_codes.append(exit_status.code)
+        if exit_status.code != 0 and not (action == "status" and exit_status.code == STATUS_OFF_EXIT_CODE):
             return PowerResult(
-                is_done=False, message=f"{power.agent} {action}: exit {exit_status.code}", state="unknown"
+                is_confirmed=False, message=f"{device.agent} {action}: exit {exit_status.code}", state="unknown"
             )
-    state = "off" if set(codes) == {STATUS_OFF} else "on"
-    agents = ", ".join(power.agent for power in node.power)
-    return PowerResult(is_done=True, message=f"{agents} confirmed: {action}", state=state if action == "status" else "")
+    state = "off" if set(exit_codes) == {STATUS_OFF_EXIT_CODE} else "on"
+    agents = ", ".join(device.agent for device in node.power)
+    return PowerResult(
+        is_confirmed=True, message=f"{agents} confirmed: {action}", state=state if action == "status" else ""
+    )
 
 
-async def _run(power: FenceDeviceConfig, action: str, settings: AgentSettings) -> Exit:
+async def _run_fence_agent(device: FenceDeviceConfig, action: str, settings: AgentSettings) -> Exit:
     loop = asyncio.get_running_loop()
-    exited: asyncio.Future[Exit] = loop.create_future()
+    exit_future: asyncio.Future[Exit] = loop.create_future()
     environment = {name: os.environ[name] for name in ("PATH", "LANG") if name in os.environ}
     try:
-        plan = plans.fence_plan(settings, environment, power.agent, action, resolve_parameters(power))
+        plan = plans.fence_agent_command(settings, environment, device.agent, action, resolve_parameters(device))
         process = RunningProcess(
             loop,
             plan.argv,
             plan.environment,
             directory=Path("/"),
-            timeout_s=power.timeout_ms / 1000,
-            on_exit=lambda exit: None if exited.done() else exited.set_result(exit),
+            timeout_s=device.timeout_ms / 1000,
+            on_exit=lambda exit: None if exit_future.done() else exit_future.set_result(exit),
             stdin=plan.stdin,
         )
     except NoSuchAgent as error:
@@ -114,7 +116,7 @@ async def _run(power: FenceDeviceConfig, action: str, settings: AgentSettings) -
     except SpawnError as error:
         raise PowerError(str(error)) from None
     try:
-        return await exited
+        return await exit_future
     except asyncio.CancelledError:
         process.kill()
         raise
@@ -137,14 +139,14 @@ def _resolve_value(name: str, value: str) -> str:
 def find_device_problems(node: ServedNode, settings: AgentSettings | None = None) -> Mapping[str, str]:
     """Return the problems of a node's fence devices by agent, so that they are found before a device is needed."""
     errors = {}
-    for power in node.power:
+    for device in node.power:
         try:
-            plans.find(settings or DEFAULT_AGENT_SETTINGS, "stonith", None, power.agent)
-            resolve_parameters(power)
+            plans.find(settings or DEFAULT_AGENT_SETTINGS, "stonith", None, device.agent)
+            resolve_parameters(device)
         except NoSuchAgent as error:
-            errors[power.agent] = f"{error}; install its package (fence-agents)"
+            errors[device.agent] = f"{error}; install its package (fence-agents)"
         except PowerError as error:
-            errors[power.agent] = str(error)
+            errors[device.agent] = str(error)
     return errors
 
 
@@ -154,7 +156,7 @@ def find_device_problems(node: ServedNode, settings: AgentSettings | None = None
 
 
 _PROBLEMS_ACTION = "problems"
-_HELPER_EXITED = "the process that runs the fence agents has ended"
+_HELPER_EXITED_MESSAGE = "the process that runs the fence agents has ended"
 
 
 class _Request(msgspec.Struct, frozen=True):
@@ -179,14 +181,14 @@ class ForkedAgentRunner(AgentRunner):
         self._socket, child_socket = socket.socketpair()
         self._writer: asyncio.StreamWriter | None = None
         self._is_open = asyncio.Event()
-        self._pending: dict[int, asyncio.Future[PowerResult]] = {}
+        self._pending_results: dict[int, asyncio.Future[PowerResult]] = {}
         self._last_request_id = 0
         self.pid = os.fork()
         if self.pid == 0:
             try:
                 self._socket.close()
                 realtime.name_process("quorate-power")
-                asyncio.run(_serve(child_socket, configuration))
+                asyncio.run(_serve_agent_requests(child_socket, configuration))
             # on any error, the child must exit here and not return into the witness's code
             except BaseException:
                 traceback.print_exc()
@@ -197,34 +199,34 @@ class ForkedAgentRunner(AgentRunner):
     async def run_action(self, cluster: str, node: ServedNode, action: str) -> PowerResult:
         await self._is_open.wait()
         if self._writer is None:
-            return PowerResult(is_done=False, message=_HELPER_EXITED, state="unknown")
+            return PowerResult(is_confirmed=False, message=_HELPER_EXITED_MESSAGE, state="unknown")
         request_id = self._last_request_id = self._last_request_id + 1
-        self._pending[request_id] = asyncio.get_running_loop().create_future()
+        self._pending_results[request_id] = asyncio.get_running_loop().create_future()
         self._writer.write(msgspec.json.encode(_Request(request_id, cluster, node.name, action)) + b"\n")
         try:
-            return await self._pending[request_id]
+            return await self._pending_results[request_id]
         finally:
-            del self._pending[request_id]
+            del self._pending_results[request_id]
 
     async def device_problems(self, cluster: str, node: ServedNode) -> str:
         return (await self.run_action(cluster, node, _PROBLEMS_ACTION)).message
 
-    async def run(self) -> str:
+    async def run_until_failure(self) -> str:
         reader, writer = await asyncio.open_unix_connection(sock=self._socket)
         self._writer = writer
         self._is_open.set()
         try:
             while (line := await _read_line(reader)) is not None:
                 response = decode_json(line, _Response)
-                if (future := self._pending.get(response.request_id)) is not None and not future.done():
+                if (future := self._pending_results.get(response.request_id)) is not None and not future.done():
                     future.set_result(response.result)
         finally:
             self._writer = None
             writer.close()
-            for future in self._pending.values():
+            for future in self._pending_results.values():
                 if not future.done():
-                    future.set_result(PowerResult(is_done=False, message=_HELPER_EXITED, state="unknown"))
-        return _HELPER_EXITED
+                    future.set_result(PowerResult(is_confirmed=False, message=_HELPER_EXITED_MESSAGE, state="unknown"))
+        return _HELPER_EXITED_MESSAGE
 
 
 async def _read_line(reader: asyncio.StreamReader) -> bytes | None:
@@ -235,7 +237,7 @@ async def _read_line(reader: asyncio.StreamReader) -> bytes | None:
         return None
 
 
-async def _serve(connection: socket.socket, configuration: WitnessConfig) -> None:
+async def _serve_agent_requests(connection: socket.socket, configuration: WitnessConfig) -> None:
     """Run fence agents on request until the witness exits. Agents that are still running are killed then."""
     for signal_number in (signal.SIGTERM, signal.SIGINT):
         # these signals are meant for the witness
@@ -249,16 +251,18 @@ async def _serve(connection: socket.socket, configuration: WitnessConfig) -> Non
         try:
             if node is None or request.action not in (*ACTIONS, _PROBLEMS_ACTION):
                 result = PowerResult(
-                    is_done=False,
+                    is_confirmed=False,
                     message=f"there is no action {request.action!r} for a node {request.node!r}",
                     state="unknown",
                 )
             elif request.action == _PROBLEMS_ACTION:
-                result = PowerResult(is_done=True, message=await agent_runner.device_problems(request.cluster, node))
+                result = PowerResult(
+                    is_confirmed=True, message=await agent_runner.device_problems(request.cluster, node)
+                )
             else:
                 result = await agent_runner.run_action(request.cluster, node, request.action)
         except Exception as error:  # a bug here must not leave a fencing request without a reply
-            result = PowerResult(is_done=False, message=f"{type(error).__name__}: {error}", state="unknown")
+            result = PowerResult(is_confirmed=False, message=f"{type(error).__name__}: {error}", state="unknown")
         writer.write(msgspec.json.encode(_Response(request.request_id, result)) + b"\n")
 
     while (line := await _read_line(reader)) is not None:

@@ -13,7 +13,7 @@ from pathlib import Path
 from quorate.host import clock
 
 FILE_NAME = "witness.record"
-BYTES_MAX = 4 * 1024 * 1024
+ROTATION_BYTES = 4 * 1024 * 1024
 _LINES_SHOWN_MAX = 200
 
 
@@ -30,7 +30,7 @@ class AuditLog:
         line = json.dumps({"at": clock.wall(), "what": event, "cluster": cluster, **fields}, separators=(",", ":"))
         os.write(self._descriptor, line.encode() + b"\n")
         os.fdatasync(self._descriptor)
-        if os.fstat(self._descriptor).st_size > BYTES_MAX:
+        if os.fstat(self._descriptor).st_size > ROTATION_BYTES:
             os.replace(self._path, self._path.with_suffix(".record.old"))
             os.close(self._descriptor)
             self._descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)

@@ -12,8 +12,8 @@ import signal
 from collections.abc import Callable
 from pathlib import Path
 
-from quorate.arbiter_servers.lock_service.server import confine, http_server, log_line, server_context
-from quorate.arbiter_servers.lock_service.service import LockService, Metrics
+from quorate.arbiter_servers.lock_service.server import enter_confinement, http_server, log_line, server_tls_context
+from quorate.arbiter_servers.lock_service.service import LockService, LockServiceMetrics
 from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 from quorate.arbiter_servers.lock_service.store import StoreError, run_directory
 from quorate.host import confinement
@@ -36,14 +36,14 @@ async def serve(
     fence agents in a separate process, the witness is confined by SELinux or AppArmor. Raises `StoreError`, `OSError`
     and `tls.TlsError` if it cannot start.
     """
-    context = server_context(configuration.listen)
+    context = server_tls_context(configuration.listen)
     lock_service_config = configuration.as_lock_service()
     listener = bind(configuration.listen.address, configuration.listen.port, lock_service_config.connections_max)
-    metrics = Metrics()
+    metrics = LockServiceMetrics()
     try:
         store = SqliteStore(Path(configuration.state_dir), run_directory=run_directory())
         if forked_runner is not None or not confinement.is_wanted():
-            confine("witness", lock_service_config)
+            enter_confinement("witness", lock_service_config)
         try:
             service = LockService(store, lock_service_config, metrics)
             audit_log = AuditLog(Path(configuration.state_dir))
@@ -51,9 +51,9 @@ async def serve(
             store.close()
             raise
         agent_runner = forked_runner or AgentRunner()
-        power_task = asyncio.create_task(agent_runner.run())
-        interface = WitnessApi(configuration, service, metrics, audit_log, log_line, agent_runner)
-        server = http_server(interface.application(), lock_service_config, context)
+        agent_runner_task = asyncio.create_task(agent_runner.run_until_failure())
+        witness_api = WitnessApi(configuration, service, metrics, audit_log, log_line, agent_runner)
+        server = http_server(witness_api.application(), lock_service_config, context)
         stop_requested = asyncio.Event()
         for signal_number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(signal_number, stop_requested.set)
@@ -62,32 +62,32 @@ async def serve(
         server_task = asyncio.create_task(server.serve([listener]))
         address, port = listener.getsockname()[:2]
         log_line("info", f"listening on {'https' if context else 'http'}://{address}:{port}")
-        if service.settling_ms():
+        if service.remaining_settling_ms():
             log_line(
                 "notice",
-                f"nothing new is granted for {service.settling_ms()} ms: grants from before the start may still be valid",
+                f"nothing new is granted for {service.remaining_settling_ms()} ms: grants from before the start may still be valid",
             )
         if on_started is not None:
             on_started(address, port)
         stop_task = asyncio.create_task(stop_requested.wait())
-        done, _ = await asyncio.wait(
-            [stop_task, request_task, server_task, power_task], return_when=asyncio.FIRST_COMPLETED
+        finished_tasks, _ = await asyncio.wait(
+            [stop_task, request_task, server_task, agent_runner_task], return_when=asyncio.FIRST_COMPLETED
         )
         server.should_exit = True
         stop_task.cancel()
-        await interface.close()
+        await witness_api.close()
         await asyncio.wait([server_task], timeout=SHUTDOWN_SECONDS + 1)
-        for task in (request_task, maintenance_task, server_task, power_task):
+        for task in (request_task, maintenance_task, server_task, agent_runner_task):
             task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await task
         await service.close()
         audit_log.close()
-        if service.failed.done():
-            log_line("critical", str(service.failed.result()))
+        if service.fatal_error.done():
+            log_line("critical", str(service.fatal_error.result()))
             return 1
-        if power_task in done:
-            log_line("critical", power_task.result())
-        return 0 if stop_task in done else 1
+        if agent_runner_task in finished_tasks:
+            log_line("critical", agent_runner_task.result())
+        return 0 if stop_task in finished_tasks else 1
     finally:
         listener.close()

@@ -22,30 +22,34 @@ from quorate.host.alerts.alert_links import PATH as ANSWER_PATH
 from quorate.model.sentences import say
 from quorate.model.state.console import Duty
 
-from ..cluster import Cluster, Refused
+from ..cluster import Cluster, RequestRefused
 from ..values import Incident
 from ..web.elements import element
 from ..web.page import button, localize, page
-from .entry import SessionGate
+from .entry import SessionAuthenticator
 
 _CLOCK_SKEW_SECONDS = 300  # by another node's clock, an incident may begin this long after its alert
 
 
-def routes(gate: SessionGate, cluster: Cluster, manager_socket: Path) -> list[BaseRoute]:
+def routes(authenticator: SessionAuthenticator, cluster: Cluster, manager_socket: Path) -> list[BaseRoute]:
     """Return the routes `/duty` and `/answer`."""
 
     async def on_duty_link(request: Request) -> Response:
-        link = request.query_params.get("t", "")
-        alert = await gate.alert_subject(link)
-        incident = _incident_of(alert, await cluster.incidents())
+        link_token = request.query_params.get("t", "")
+        alert = await authenticator.alert_subject(link_token)
+        incident = _incident_for_alert(alert, await cluster.incidents())
         if incident is None:
-            raise Refused(404, "nosuch", say("entry.no-incident"), rc=105)
-        address = f"/incidents/{quote(incident.id, safe='')}"
+            raise RequestRefused(404, "nosuch", say("entry.no-incident"), rc=105)
+        incident_path = f"/incidents/{quote(incident.id, safe='')}"
         # Not an HTTP redirect: a browser that follows a link from an email would not send the new cookie with it.
-        refresh = element("meta", http_equiv="refresh", content=f"0; url={address}")
-        headers = {"Set-Cookie": await gate.start_alert_session(link, incident.id)}
+        refresh = element("meta", http_equiv="refresh", content=f"0; url={incident_path}")
+        headers = {"Set-Cookie": await authenticator.start_alert_session(link_token, incident.id)}
         return page(
-            request, incident.text.text, refresh, element("p", element("a", address, href=address)), headers=headers
+            request,
+            incident.text.text,
+            refresh,
+            element("p", element("a", incident_path, href=incident_path)),
+            headers=headers,
         )
 
     async def on_answer(request: Request) -> Response:
@@ -59,9 +63,9 @@ def routes(gate: SessionGate, cluster: Cluster, manager_socket: Path) -> list[Ba
         try:
             response = await answering.respond(manager_socket, http_request, "console")
         except answering.ManagerUnavailable as error:
-            raise Refused(error.status, "no-manager", error.said, remedy="quorate answer") from None
+            raise RequestRefused(error.status, "no-manager", error.said, remedy="quorate answer") from None
         except answering.Refused as refusal:
-            raise Refused(refusal.status, "malformed", refusal.said) from None
+            raise RequestRefused(refusal.status, "malformed", refusal.said) from None
         if http_request.wants_json:
             return JSONResponse(response.as_json(localize(request, response.said)), response.status)
         return _answer_page(request, response)
@@ -73,25 +77,25 @@ def routes(gate: SessionGate, cluster: Cluster, manager_socket: Path) -> list[Ba
     ]
 
 
-def _incident_of(duty: Duty, incidents: tuple[Incident, ...]) -> Incident | None:
+def _incident_for_alert(alert: Duty, incidents: tuple[Incident, ...]) -> Incident | None:
     """Return the incident that was in progress when the alert was sent, or None. `incidents` is sorted newest first.
 
     An alert about a node refers to the node's loss, if there was one, and not to a service that also failed there.
     """
     candidates = [
-        incident for incident in incidents if duty.node in incident.nodes and _was_in_progress(incident, duty.at)
+        incident for incident in incidents if alert.node in incident.nodes and _was_in_progress(incident, alert.at)
     ]
-    node_incidents = [incident for incident in candidates if incident.id.startswith(duty.node)]
-    if duty.resource:
+    node_incidents = [incident for incident in candidates if incident.id.startswith(alert.node)]
+    if alert.resource:
         candidates = [
-            incident for incident in candidates if duty.resource in incident.resources or incident in node_incidents
+            incident for incident in candidates if alert.resource in incident.resources or incident in node_incidents
         ]
-    return next(iter(candidates if duty.resource else node_incidents or candidates), None)
+    return next(iter(candidates if alert.resource else node_incidents or candidates), None)
 
 
-def _was_in_progress(incident: Incident, at: int) -> bool:
-    return incident.began_at <= at + _CLOCK_SKEW_SECONDS and (
-        incident.ended_at is None or incident.ended_at >= at - _CLOCK_SKEW_SECONDS
+def _was_in_progress(incident: Incident, alert_time: int) -> bool:
+    return incident.began_at <= alert_time + _CLOCK_SKEW_SECONDS and (
+        incident.ended_at is None or incident.ended_at >= alert_time - _CLOCK_SKEW_SECONDS
     )
 
 

@@ -24,12 +24,18 @@ from quorate.host.web.access import bearer
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONSOLE
 from quorate.model.messages import protocol, visits
-from quorate.model.messages.visits import SESSION, SESSION_SECONDS, TOKEN, AuthenticatedUser, NewSession
-from quorate.model.sentences import Said, say
+from quorate.model.messages.visits import (
+    SESSION_PROOF_PREFIX,
+    SESSION_SECONDS,
+    TOKEN_PROOF_PREFIX,
+    AuthenticatedUser,
+    NewSession,
+)
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.console import Duty
 from quorate.model.words import in_words
 
-from ..cluster import Principal, Refused
+from ..cluster import Principal, RequestRefused
 from ..live.connection import ManagerConnection, ManagerUnavailable
 from ..live.visible_status import manager_unavailable_error
 from ..web.elements import element
@@ -38,9 +44,9 @@ from ..web.page import button, localize, page
 
 # The paths that need no authentication.
 PUBLIC_PATHS = tuple(path.partition("{")[0] for path in CONSOLE.requests if CONSOLE.allows(Role.OTHER, path))
-PROGRAM_PATHS = ("/api/", "/metrics")  # the paths that programs request
+API_PATHS = ("/api/", "/metrics")  # the paths that programs request
 SIGN_IN_COMMAND = "quorate console open"
-ANSWER_SECONDS = 15.0
+RPC_TIMEOUT_SECONDS = 15.0
 _ALERT_COOKIE_SUFFIX = "-duty"  # the name suffix of the cookie for a session from an alert link
 # The HTTP status for each refusal code of the peer RPC service. Any other code gives 401.
 _STATUS_BY_CODE = {
@@ -59,7 +65,7 @@ _REMEDIES = {"unknown-token": "quorate token list"} | dict.fromkeys(
 T = TypeVar("T")
 
 
-class SessionGate:
+class SessionAuthenticator:
     """Identifies the user of a request, and starts and ends sessions.
 
     `ask` sends a request to the peer RPC service. `is_plain` means that the console serves plain HTTP on loopback.
@@ -75,53 +81,55 @@ class SessionGate:
         self.cookie_name = f"quorate-{node}" if is_plain else f"__Host-quorate-{node}"
         self.is_plain = is_plain
 
-    async def visit(self, request: Request) -> Authentication | None:
+    async def authenticate(self, request: Request) -> Authentication | None:
         """Return the authenticated user of this request, or None for a public path. See `web.guard.RequestAuthenticator`."""
         if request.url.path.startswith(PUBLIC_PATHS):
             return None
         authorization = request.headers.get("authorization", "")
         # other schemes, such as Basic, are meant for a proxy in front of the console
         if authorization.lower().startswith("bearer"):
-            return await self._authenticate(f"{TOKEN} {bearer(authorization)}")
-        if not (cookies := self._cookies(request)) and request.url.path.startswith(PROGRAM_PATHS):
+            return await self._authenticate_proof(f"{TOKEN_PROOF_PREFIX} {bearer(authorization)}")
+        if not (cookies := self._cookie_proofs(request)) and request.url.path.startswith(API_PATHS):
             text = "This request has no token. Send one as `Authorization: Bearer TOKEN`."
-            raise Refused(401, "not-signed-in", text, remedy="quorate token create NAME --user USER", rc=4)
+            raise RequestRefused(401, "not-signed-in", text, remedy="quorate token create NAME --user USER", rc=4)
         if not cookies:
-            raise Refused(401, "not-signed-in", say("entry.no-session"), remedy=SIGN_IN_COMMAND, rc=4)
-        return await self._authenticate(await self._first_valid(cookies))
+            raise RequestRefused(401, "not-signed-in", say("entry.no-session"), remedy=SIGN_IN_COMMAND, rc=4)
+        return await self._authenticate_proof(await self._first_valid_proof(cookies))
 
-    async def _authenticate(self, proof: str) -> Authentication:
-        # `Judge` asks to which user a proof belongs
-        identity = await self._call(visits.Judge(proof=proof), AuthenticatedUser)
+    async def _authenticate_proof(self, proof: str) -> Authentication:
+        # `AuthenticateRequest` asks to which user a proof belongs
+        identity = await self._call_rpc(visits.AuthenticateRequest(proof=proof), AuthenticatedUser)
         principal = Principal(
             user=identity.user,
             scope=identity.scope,
             incident=identity.incident,
             groups=identity.groups,
             is_restricted=identity.is_restricted,
-            proof=proof,
+            credential=proof,
         )
-        is_program = proof.startswith(TOKEN)
+        is_bearer_token = proof.startswith(TOKEN_PROOF_PREFIX)
         return Authentication(
             principal=principal,
-            client=identity.client,
-            form_token="" if is_program else form_token(proof),
+            client=identity.rate_limit_key,
+            form_token="" if is_bearer_token else form_token(proof),
             is_valid=lambda: self._is_valid(proof),
         )
 
-    async def client(self, request: Request, body: bytes) -> str:
+    async def public_client_key(self, request: Request, body: bytes) -> str:
         """Return the rate-limit key of this request, or "" if the sender is anonymous. See `web.guard.RequestAuthenticator`."""
         parameters = dict(request.query_params)
         if request.headers.get("content-type", "").startswith(FORM_TYPE):
             parameters |= parse_form(FORM_TYPE, body)
         # `code` comes from a login link; `t` and `s` are the token and the signature of an alert link
         code, link, signature = (parameters.get(name, "") for name in ("code", "t", "s"))
-        if not (proofs := tuple(self._cookies(request))) and not code and not link:
+        if not (proofs := tuple(self._cookie_proofs(request))) and not code and not link:
             return ""
         try:
-            # `Guest` asks who sent a request to a public page
-            return await self._call(visits.Guest(proofs=proofs, code=code, link=link, mark=signature), str)
-        except Refused:
+            # `RateLimitKeyRequest` asks who sent a request to a public page
+            return await self._call_rpc(
+                visits.RateLimitKeyRequest(proofs=proofs, code=code, link=link, link_signature=signature), str
+            )
+        except RequestRefused:
             return ""
 
     async def _is_valid(self, proof: str) -> bool:
@@ -131,17 +139,17 @@ class SessionGate:
         True, so that its restart signs nobody out.
         """
         try:
-            await self._call(visits.Judge(proof=proof), AuthenticatedUser)
-        except Refused as refusal:
+            await self._call_rpc(visits.AuthenticateRequest(proof=proof), AuthenticatedUser)
+        except RequestRefused as refusal:
             return refusal.status == 503
         return True
 
-    def _cookies(self, request: Request) -> list[str]:
+    def _cookie_proofs(self, request: Request) -> list[str]:
         """Return the request's cookies as proofs: the user's own session, and the session from an alert link."""
         values = (request.cookies.get(self.cookie_name + suffix, "") for suffix in ("", _ALERT_COOKIE_SUFFIX))
-        return [f"{SESSION} {value}" for value in values if value]
+        return [f"{SESSION_PROOF_PREFIX} {value}" for value in values if value]
 
-    async def _first_valid(self, proofs: list[str]) -> str:
+    async def _first_valid_proof(self, proofs: list[str]) -> str:
         """Return the first valid proof of up to two, or the first one if none is valid."""
         for proof in proofs if len(proofs) > 1 else ():
             if await self._is_valid(proof):
@@ -149,38 +157,41 @@ class SessionGate:
         return proofs[0]
 
     async def check_link(self, code: str) -> None:
-        """Check the code of a link without using it up. Raises Refused if the link is invalid."""
-        await self._call(visits.CheckLink(code=code))
+        """Check the code of a link without using it up. Raises RequestRefused if the link is invalid."""
+        await self._call_rpc(visits.CheckLoginLinkRequest(code=code))
 
     async def redeem_link(self, code: str) -> str:
-        """Redeem the code of a link, and return the Set-Cookie header for the new session. Raises Refused."""
-        return self._format_cookie(await self._call(visits.Enter(code=code), NewSession))
+        """Redeem the code of a link, and return the Set-Cookie header for the new session. Raises RequestRefused."""
+        return self._format_cookie(await self._call_rpc(visits.LogInRequest(code=code), NewSession))
 
     async def alert_subject(self, link: str) -> Duty:
-        """Return what the alert with this link was about. Raises Refused."""
-        return await self._call(visits.OnDuty(link=link), Duty)
+        """Return what the alert with this link was about. Raises RequestRefused."""
+        return await self._call_rpc(visits.AlertLinkRequest(link=link), Duty)
 
     async def start_alert_session(self, link: str, incident: str) -> str:
         """Start a session as `redeem_link` does, but limited to one incident. It coexists with any session that the
         browser already has.
         """
         return self._format_cookie(
-            await self._call(visits.OnDuty(link=link, incident=incident), NewSession), _ALERT_COOKIE_SUFFIX
+            await self._call_rpc(visits.AlertLinkRequest(link=link, incident=incident), NewSession),
+            _ALERT_COOKIE_SUFFIX,
         )
 
     async def end_session(self, request: Request) -> str:
         """End the session, including for any copy of the cookie. Return the Set-Cookie header that deletes the cookie."""
-        proof = await self._first_valid(self._cookies(request))
-        await self._call(visits.Leave(proof=proof))
-        is_main_session = proof == f"{SESSION} {request.cookies.get(self.cookie_name, '')}"
-        return self._format_cookie(NewSession(cookie="", seconds=0), "" if is_main_session else _ALERT_COOKIE_SUFFIX)
+        proof = await self._first_valid_proof(self._cookie_proofs(request))
+        await self._call_rpc(visits.LogOutRequest(proof=proof))
+        is_main_session = proof == f"{SESSION_PROOF_PREFIX} {request.cookies.get(self.cookie_name, '')}"
+        return self._format_cookie(
+            NewSession(cookie="", lifetime_seconds=0), "" if is_main_session else _ALERT_COOKIE_SUFFIX
+        )
 
     def _format_cookie(self, session: NewSession, suffix: str = "") -> str:
         secure = "" if self.is_plain else "; Secure"
-        return f"{self.cookie_name}{suffix}={session.cookie}; Path=/; Max-Age={session.seconds}; HttpOnly; SameSite=Strict{secure}"
+        return f"{self.cookie_name}{suffix}={session.cookie}; Path=/; Max-Age={session.lifetime_seconds}; HttpOnly; SameSite=Strict{secure}"
 
-    async def _call(self, request: visits.Request, reply_type: type[T] = type(None)) -> T:  # type: ignore[assignment]
-        """Send a request to the peer RPC service, and return its reply as a `reply_type`. Raises Refused."""
+    async def _call_rpc(self, request: visits.Request, reply_type: type[T] = type(None)) -> T:  # type: ignore[assignment]
+        """Send a request to the peer RPC service, and return its reply as a `reply_type`. Raises RequestRefused."""
         try:
             answer = await self.ask(request)
         except ManagerUnavailable as error:
@@ -191,21 +202,21 @@ class SessionGate:
         code = answer.data["code"] if isinstance(answer.data, dict) else ""
         if not code:
             raise manager_unavailable_error(ManagerUnavailable(answer.message))
-        raise Refused(
+        raise RequestRefused(
             _STATUS_BY_CODE.get(code, 401), code, _refusal_message(answer), remedy=_REMEDIES.get(code, ""), rc=answer.rc
         )
 
 
-class _Refusal(msgspec.Struct):
+class _RefusalData(msgspec.Struct):
     """The part of a refusal's data that holds its localized message."""
 
-    said: Said = ""
+    said: LocalizedText = ""
 
 
-def _refusal_message(refusal: protocol.Reply) -> Said:
+def _refusal_message(refusal: protocol.Reply) -> LocalizedText:
     """Return the localized message of a refusal, or its plain text if this release does not know the message."""
     try:
-        message = msgspec.convert(refusal.data, _Refusal).said
+        message = msgspec.convert(refusal.data, _RefusalData).said
         return message if in_words(message) == refusal.message else refusal.message
     except (msgspec.ValidationError, LookupError):
         return refusal.message
@@ -218,16 +229,16 @@ def form_token(proof: str) -> str:
 
 def make_sender(connection: ManagerConnection) -> Callable[[visits.Request], Awaitable[protocol.Answer]]:
     """Return the `ask` function that sends a request over this connection, with a timeout."""
-    return lambda request: connection.ask(request, ANSWER_SECONDS)
+    return lambda request: connection.ask(request, RPC_TIMEOUT_SECONDS)
 
 
-def routes(gate: SessionGate, ca_file: Path) -> list[BaseRoute]:
+def routes(authenticator: SessionAuthenticator, ca_file: Path) -> list[BaseRoute]:
     """Return the routes to sign in, to sign out and to fetch the CA certificate. `ca_file` may not exist."""
 
-    async def show_enter_page(request: Request) -> Response:
+    async def show_sign_in_page(request: Request) -> Response:
         """Show a page with a button. Chat programs open links for previews, so only the button redeems the code."""
         code = request.query_params.get("code", "")
-        await gate.check_link(code)
+        await authenticator.check_link(code)
         hours = SESSION_SECONDS // 3600
         text = localize(request, say("entry.opens", hours=hours))
         title, hidden_input = (
@@ -241,12 +252,12 @@ def routes(gate: SessionGate, ca_file: Path) -> list[BaseRoute]:
             element("form", hidden_input, button(title), method="post", action="/enter"),
         )
 
-    async def on_enter(request: Request) -> Response:
+    async def on_sign_in(request: Request) -> Response:
         code = (await read_form(request)).get("code", "")
-        return RedirectResponse("/", 303, {"Set-Cookie": await gate.redeem_link(code)})
+        return RedirectResponse("/", 303, {"Set-Cookie": await authenticator.redeem_link(code)})
 
-    async def on_leave(request: Request) -> Response:
-        header = {"Set-Cookie": await gate.end_session(request)}
+    async def on_sign_out(request: Request) -> Response:
+        header = {"Set-Cookie": await authenticator.end_session(request)}
         text = localize(request, say("entry.open-again"))
         return page(
             request,
@@ -257,12 +268,12 @@ def routes(gate: SessionGate, ca_file: Path) -> list[BaseRoute]:
 
     async def on_get_certificate(request: Request) -> Response:
         if not ca_file.exists():
-            raise Refused(404, "no-authority", "This console has a certificate of its administrator's, or none.")
+            raise RequestRefused(404, "no-authority", "This console has a certificate of its administrator's, or none.")
         return PlainTextResponse(ca_file.read_text(), media_type="application/x-x509-ca-cert")
 
     return [
-        Route("/enter", show_enter_page),
-        Route("/enter", on_enter, methods=["POST"]),
-        Route("/leave", on_leave, methods=["POST"]),
+        Route("/enter", show_sign_in_page),
+        Route("/enter", on_sign_in, methods=["POST"]),
+        Route("/leave", on_sign_out, methods=["POST"]),
         Route("/authority.pem", on_get_certificate),
     ]

@@ -1,8 +1,8 @@
 """Staged configuration changes: uploaded through the web console's API, previewed, and committed later.
 
 A user uploads a complete configuration, which is stored as a patch against the current one. Its *effects* are what the
-cluster would do because of it. This module sets the limits on number, size and age (`COUNT_MAX`, `BYTES_MAX`,
-`AGE_MAX_S`). When there is no room for another change, the user who takes up the most space loses their oldest one. A
+cluster would do because of it. This module sets the limits on number, size and age (`STAGED_COUNT_MAX`, `STAGED_BYTES_MAX`,
+`STAGED_AGE_MAX_S`). When there is no room for another change, the user who takes up the most space loses their oldest one. A
 staged change is visible to the user who staged it and to users who may read the whole CIB.
 """
 
@@ -26,13 +26,12 @@ from quorate.model.sentences import say
 from quorate.model.untrusted import decode_json
 from quorate.tools.failure import CommandFailed
 from quorate.tools.masks import HIDDEN, SecretMasker
-from quorate.tools.shell.obscured import refuse_masked_urls
-from quorate.tools.shell.obscured import restore_secrets as reveal_pairs
+from quorate.tools.shell.obscured import refuse_masked_urls, restore_secrets
 
 from ..cluster import CommandRefused
 from ..values import Change, Effects
 from .plan import PlanContext, add_sections, effects_of
-from .trial import change_of, difference_between
+from .trial import difference_between, patch_log_entry
 
 # Staged changes survive a restart of the console in a file in the state directory, which is opened with root
 # privileges. The file has one line for each staged change and one for each dropped change. It may contain secrets from
@@ -48,22 +47,22 @@ class StagedChange(msgspec.Struct, frozen=True, kw_only=True):
     """A staged change of the configuration."""
 
     id: str
-    by: str  # The user who staged it.
+    author: str = msgspec.field(name="by")  # The user who staged it.
     created_at: int
     patch: bytes
-    lines: tuple[str, ...]  # The difference in readable form.
+    diff_lines: tuple[str, ...] = msgspec.field(name="lines")  # The difference in readable form.
     epoch: tuple[int, int]  # (admin_epoch, epoch) of the configuration that the patch applies to.
     staged_effects: Effects | None = msgspec.field(default=None, name="shown")  # Its effects at the time it was staged.
 
 
-class _Line(msgspec.Struct, frozen=True, omit_defaults=True):
+class _StagedFileRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     """One line of the file: either a staged change, or the id of a dropped one."""
 
     staged: StagedChange | None = None
     dropped: str = ""
 
 
-class StagedStore:
+class StagedChangeFile:
     """An append-only file of staged changes.
 
     If `path` is None, nothing is persisted. `report_error` is called with the reason when the file cannot be used.
@@ -92,10 +91,10 @@ class StagedStore:
         return self._fd
 
     def add(self, staged: StagedChange) -> None:
-        self._append_record(_Line(staged))
+        self._append_record(_StagedFileRecord(staged))
 
-    def drop(self, name: str) -> None:
-        self._append_record(_Line(dropped=name))
+    def drop(self, change_id: str) -> None:
+        self._append_record(_StagedFileRecord(dropped=change_id))
 
     def is_full(self) -> bool:
         return self._fd >= 0 and os.fstat(self._fd).st_size > FILE_BYTES_MAX
@@ -106,10 +105,10 @@ class StagedStore:
             os.ftruncate(self._fd, 0)
             self._append_line(f"{_FILE_HEADER} {FORMAT_VERSION}".encode())
             for change in changes:
-                self._append_record(_Line(change))
+                self._append_record(_StagedFileRecord(change))
 
-    def _append_record(self, line: _Line) -> None:
-        self._append_line(msgspec.json.encode(line))
+    def _append_record(self, record: _StagedFileRecord) -> None:
+        self._append_line(msgspec.json.encode(record))
 
     def _append_line(self, text: bytes) -> None:
         if self._fd < 0:
@@ -141,31 +140,31 @@ def _read_changes(path: Path) -> dict[str, StagedChange]:
     changes: dict[str, StagedChange] = {}
     for text in filter(None, lines):
         try:
-            line = decode_json(text, _Line)
+            record = decode_json(text, _StagedFileRecord)
         except msgspec.MsgspecError:
             continue
-        if line.staged is not None:
-            changes[line.staged.id] = line.staged
-        changes.pop(line.dropped, None)
+        if record.staged is not None:
+            changes[record.staged.id] = record.staged
+        changes.pop(record.dropped, None)
     return changes
 
 
-COUNT_MAX = 32
-BYTES_MAX = 32 * 1024 * 1024  # The total for all staged changes.
-AGE_MAX_S = 86_400
+STAGED_COUNT_MAX = 32
+STAGED_BYTES_MAX = 32 * 1024 * 1024  # The total for all staged changes.
+STAGED_AGE_MAX_S = 86_400
 
 
 def staged_effects(change: StagedChange, context: PlanContext) -> Effects:
     """Return the effects of a staged change on the cluster in its current state. Raises CommandFailed if the change
     would be refused.
     """
-    return effects_of(context, change.patch, (), change.lines, (), change.id)
+    return effects_of(context, change.patch, (), change.diff_lines, (), change.id)
 
 
 def cib_with_change(change: StagedChange, context: PlanContext) -> bytes:
     """Return the complete CIB with the change applied. Raises CommandFailed if the cluster would refuse the change."""
     full_cib = parse_cib(context.full_status)
-    if refusal := apply_stored_change(full_cib, change_of(change.patch, context.now), is_new=True):
+    if refusal := apply_stored_change(full_cib, patch_log_entry(change.patch, context.now), is_new=True):
         raise CommandFailed(ExitCode.CONFIG, refusal)
     return full_cib.serialize()
 
@@ -175,17 +174,19 @@ def stage_configuration(context: PlanContext, xml: bytes) -> StagedChange:
 
     Raises CommandFailed if `xml` is not a configuration, changes nothing, or would be refused.
     """
-    current = context.visible_cib()
-    difference = difference_between(current, target_cib(current, xml), context.now, is_complete=context.can_read_all)
+    current_cib = context.visible_cib()
+    difference = difference_between(
+        current_cib, target_cib(current_cib, xml), context.now, can_read_all=context.can_read_all
+    )
     if not difference.patch:
         raise CommandRefused(ExitCode.EXISTS, say("reasons.nothing-new"))
     change = StagedChange(
         id=secrets.token_hex(8),
-        by=context.user,
+        author=context.user,
         created_at=int(context.now),
         patch=difference.patch,
-        lines=difference.lines,
-        epoch=epoch_of(current),
+        diff_lines=difference.lines,
+        epoch=epoch_of(current_cib),
     )
     return msgspec.structs.replace(change, staged_effects=staged_effects(change, context))
 
@@ -195,16 +196,18 @@ class StagedChanges:
     store.
     """
 
-    def __init__(self, store: StagedStore) -> None:
+    def __init__(self, store: StagedChangeFile) -> None:
         self._staged_store = store
         self._by_id = store.loaded_changes
 
     def add(self, change: StagedChange) -> None:
         """Add a change, after discarding expired ones and evicting others as needed to make room."""
         self._by_id = {
-            key: other for key, other in self._by_id.items() if change.created_at - other.created_at < AGE_MAX_S
+            key: stored_change
+            for key, stored_change in self._by_id.items()
+            if change.created_at - stored_change.created_at < STAGED_AGE_MAX_S
         }
-        while self._by_id and _size(change, *self._by_id.values()) > BYTES_MAX:
+        while self._by_id and _accounted_bytes(change, *self._by_id.values()) > STAGED_BYTES_MAX:
             self._evict_one()
         self._by_id[change.id] = change
         if self._staged_store.is_full():
@@ -214,41 +217,45 @@ class StagedChanges:
 
     def _evict_one(self) -> None:
         """Discard the oldest change of the user whose changes take up the most space."""
-        owners = {change.by for change in self._by_id.values()}
+        owners = {change.author for change in self._by_id.values()}
         heaviest_owner = max(
-            sorted(owners), key=lambda owner: _size(*(change for change in self._by_id.values() if change.by == owner))
+            sorted(owners),
+            key=lambda owner: _accounted_bytes(*(change for change in self._by_id.values() if change.author == owner)),
         )
-        del self._by_id[next(name for name, change in self._by_id.items() if change.by == heaviest_owner)]
+        del self._by_id[next(change_id for change_id, change in self._by_id.items() if change.author == heaviest_owner)]
 
-    def find(self, context: PlanContext, name: str) -> StagedChange:
+    def find(self, context: PlanContext, change_id: str) -> StagedChange:
         """Return the staged change with this id. Raises CommandFailed if it does not exist or the user may not see it."""
-        change = self._by_id.get(name)
-        if change is None or not self.is_visible(context, name):
-            raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-change", change=name))
+        change = self._by_id.get(change_id)
+        if change is None or not self.is_visible(context, change_id):
+            raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-change", change=change_id))
         return change
 
-    def is_visible(self, context: PlanContext, name: str) -> bool:
+    def is_visible(self, context: PlanContext, change_id: str) -> bool:
         """Return whether the change exists and the user either staged it or may read the whole CIB."""
-        return name in self._by_id and (self._by_id[name].by == context.user or context.can_read_all)
+        return change_id in self._by_id and (self._by_id[change_id].author == context.user or context.can_read_all)
 
-    def drop(self, name: str) -> None:
-        if self._by_id.pop(name, None) is not None:
-            self._staged_store.drop(name)
+    def drop(self, change_id: str) -> None:
+        if self._by_id.pop(change_id, None) is not None:
+            self._staged_store.drop(change_id)
 
 
-def _size(*changes: StagedChange) -> int:
-    """Return how many bytes the changes count toward `BYTES_MAX`.
+def _accounted_bytes(*changes: StagedChange) -> int:
+    """Return how many bytes the changes count toward `STAGED_BYTES_MAX`.
 
-    Each counts for at least `BYTES_MAX // COUNT_MAX`, which also limits their number to `COUNT_MAX`.
+    Each counts for at least `BYTES_MAX // COUNT_MAX`, which also limits their number to `STAGED_COUNT_MAX`.
     """
-    return sum(max(BYTES_MAX // COUNT_MAX, len(change.patch) + sum(map(len, change.lines))) for change in changes)
+    return sum(
+        max(STAGED_BYTES_MAX // STAGED_COUNT_MAX, len(change.patch) + sum(map(len, change.diff_lines)))
+        for change in changes
+    )
 
 
 def epoch_of(cib: Cib) -> tuple[int, int]:
     return cib.version.admin_epoch, cib.version.epoch
 
 
-def target_cib(current: Cib, xml: bytes) -> Cib:
+def target_cib(current_cib: Cib, xml: bytes) -> Cib:
     """Return a copy of the current CIB with the configuration from `xml`, a `<cib>` or `<configuration>` element.
 
     Secrets that are masked in `xml` keep their current values.
@@ -258,21 +265,27 @@ def target_cib(current: Cib, xml: bytes) -> Cib:
     ):  # The manager would refuse it anyway, and processing it until then is slow.
         raise CommandRefused(refusal.rc, refusal.message)
     try:
-        top = parse_fragment(xml)
+        uploaded_root = parse_fragment(xml)
     except CibError as error:
         raise CommandFailed(ExitCode.DATAERR, f"This is not valid XML for a configuration: {error}") from None
-    configuration = top if top.tag == "configuration" else top.find("configuration") if top.tag == "cib" else None
+    configuration = (
+        uploaded_root
+        if uploaded_root.tag == "configuration"
+        else uploaded_root.find("configuration")
+        if uploaded_root.tag == "cib"
+        else None
+    )
     if configuration is None:
-        raise CommandFailed(ExitCode.DATAERR, f"Give a <cib> or a <configuration>, not <{top.tag}>")
+        raise CommandFailed(ExitCode.DATAERR, f"Give a <cib> or a <configuration>, not <{uploaded_root.tag}>")
     add_sections(
-        configuration, current.configuration, only_empty=True
+        configuration, current_cib.configuration, only_empty=True
     )  # A user who may see nothing in a section never received that section.
-    target = current.copy()
-    if schema := top.get("validate-with"):
+    target = current_cib.copy()
+    if schema := uploaded_root.get("validate-with"):
         target.root.set("validate-with", schema)
     target.root.replace(target.configuration, configuration)
-    _restore_secrets(configuration, current)
-    refuse_masked_urls(configuration, current)
+    _restore_secrets(configuration, current_cib)
+    refuse_masked_urls(configuration, current_cib)
     target.invalidate_caches()
     return target
 
@@ -281,7 +294,7 @@ def new_change_value(change: StagedChange) -> Change:
     """Return the API value for a change that has just been staged."""
     assert change.staged_effects is not None
     return Change(
-        id=change.id, by=change.by, created_at=change.created_at, effects=change.staged_effects, is_stale=False
+        id=change.id, by=change.author, created_at=change.created_at, effects=change.staged_effects, is_stale=False
     )
 
 
@@ -295,7 +308,9 @@ def change_value(change: StagedChange, context: PlanContext) -> Change:
     current_effects = (
         change.staged_effects if is_stale and change.staged_effects is not None else staged_effects(change, context)
     )
-    return Change(id=change.id, by=change.by, created_at=change.created_at, effects=current_effects, is_stale=is_stale)
+    return Change(
+        id=change.id, by=change.author, created_at=change.created_at, effects=current_effects, is_stale=is_stale
+    )
 
 
 # Secrets are masked when the configuration is downloaded. When the masks come back in an upload, they are replaced with
@@ -308,7 +323,7 @@ ValueKey = tuple[str, ...]
 _MASKS_MAX = 8  # The most masks in one value that are restored when the text around them has changed.
 
 
-class _Value:
+class _XmlString:
     """A string in the XML that can be read and replaced: an attribute value or, if `name` is empty, the text of a
     comment.
     """
@@ -331,42 +346,44 @@ class _Value:
     def key(self) -> ValueKey:
         """The tag and id of the enclosing element and the attribute name, which identify this value across documents."""
         parent = self._element.getparent()
-        holder = self._element if self._name or parent is None else parent
-        return str(holder.tag), holder.get("id") or "", self._name
+        enclosing_element = self._element if self._name or parent is None else parent
+        return str(enclosing_element.tag), enclosing_element.get("id") or "", self._name
 
 
-def _restore_secrets(configuration: Element, current: Cib) -> None:
-    """Replace the masks in `configuration` with the values from `current`, wherever those would be masked again."""
+def _restore_secrets(configuration: Element, current_cib: Cib) -> None:
+    """Replace the masks in `configuration` with the values from `current_cib`, wherever those would be masked again."""
     secrets_by_key: dict[ValueKey, list[tuple[str, str]]] = {}
-    for value, masked_text in zip(_values(current.configuration), _masked_texts(current.configuration), strict=True):
+    for value, masked_text in zip(
+        _xml_strings(current_cib.configuration), _masked_texts(current_cib.configuration), strict=True
+    ):
         if value.text != masked_text:
             secrets_by_key.setdefault(value.key, []).append((value.text, masked_text))
-    values = list(_values(configuration))
+    values = list(_xml_strings(configuration))
     uploaded_texts = [value.text for value in values]
     for value, text in zip(values, uploaded_texts, strict=True):
         for original, masked_text in secrets_by_key.get(value.key, ()) if HIDDEN in text else ():
             if (restored := _unmask(text, original, masked_text)) != text:
                 value.text = restored
                 break
-    reveal_pairs(configuration, current)  # Handles attribute sets whose ids have changed.
+    restore_secrets(configuration, current_cib)  # Handles attribute sets whose ids have changed.
     for value, text, masked_text in zip(values, uploaded_texts, _masked_texts(configuration), strict=True):
         # the restored secret would not be masked again, so put the mask back
         if value.text != text != masked_text:
             value.text = text
 
 
-def _values(root: Element) -> Iterator[_Value]:
+def _xml_strings(root: Element) -> Iterator[_XmlString]:
     for element in root.iter():
         if isinstance(element, etree._Comment):
-            yield _Value(element, "")
+            yield _XmlString(element, "")
         elif isinstance(element.tag, str):
-            yield from (_Value(element, str(name)) for name in element.attrib)
+            yield from (_XmlString(element, str(name)) for name in element.attrib)
 
 
 def _masked_texts(root: Element) -> list[str]:
     return [
         value.text
-        for value in _values(etree.fromstring(SecretMasker().mask_xml(etree.tostring(root, with_tail=False))))
+        for value in _xml_strings(etree.fromstring(SecretMasker().mask_xml(etree.tostring(root, with_tail=False))))
     ]
 
 
@@ -378,5 +395,5 @@ def _unmask(text: str, original: str, masked: str) -> str:
     if not 0 < count <= _MASKS_MAX or text.count(HIDDEN) != count:
         return text
     match = re.fullmatch("(.*)".join(map(re.escape, masked.split(HIDDEN))), original, re.DOTALL)
-    pieces = iter(match.groups() if match is not None else (HIDDEN,) * count)
-    return re.sub(re.escape(HIDDEN), lambda _: next(pieces), text)
+    secret_parts = iter(match.groups() if match is not None else (HIDDEN,) * count)
+    return re.sub(re.escape(HIDDEN), lambda _: next(secret_parts), text)

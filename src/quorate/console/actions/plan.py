@@ -21,15 +21,15 @@ from lxml import etree
 
 from quorate.console.reading.snapshot import parse_cib
 from quorate.core.access import changes
-from quorate.core.access.visible import RESOURCE_TAGS, hidden_names, mentions_any, resources_of
-from quorate.core.doctor import Facts, Finding, Running, Severity, examine
+from quorate.core.access.visible import RESOURCE_TAGS, hidden_names, mentions_any, resource_ids_in
+from quorate.core.doctor import DoctorFacts, Finding, RunningClusterFacts, Severity, examine_cluster
 from quorate.core.doctor.departure import quorum_without
 from quorate.core.replication.stored import apply_stored_change
 from quorate.core.scheduler import schedule
 from quorate.model import entries
 from quorate.model.cib import Cib, acl, options_at, status
 from quorate.model.cib.clearing import clear_history
-from quorate.model.cib.holdings import possibly_active
+from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.fencing.devices import read_devices
 from quorate.model.messages import protocol
@@ -42,43 +42,49 @@ from quorate.model.settings import Settings
 from quorate.model.words import in_words
 from quorate.model.zones import LocalTime
 from quorate.tools.failure import CommandFailed
-from quorate.tools.simulate.injection import inject
-from quorate.tools.simulate.summary import SummaryLine, node_changes, resource_changes
+from quorate.tools.simulate.injection import inject_events
+from quorate.tools.simulate.summary import SummaryLine, fencing_messages, resource_changes
 from quorate.tools.simulate.timetable import Timetable
 
 from ..cluster import CommandRefused
 from ..reading.status import digest
 from ..reading.texts import effect_text, mask_secrets, message_text, plain_text
 from ..values import Answer, ConfirmOff, ConsoleAction, Effects, Fence, Level, Maintenance, Move, Text
-from .trial import ExtraRequest, change_of, command_of, difference_between, dry_run_command, history_cleared_entry
+from .trial import ExtraRequest, command_of, difference_between, dry_run_command, history_cleared_entry, patch_log_entry
 
 # Findings that the doctor (the configuration checker) would report for the new configuration but not for the current
 # one.
 
 
-_LEVELS: Mapping[Severity, Level] = {Severity.ADVICE: "notice", Severity.WARNING: "warning"}
+_LEVEL_BY_SEVERITY: Mapping[Severity, Level] = {Severity.ADVICE: "notice", Severity.WARNING: "warning"}
 
 
-def _new_findings(settings: Settings, reply: StatusReply, before: Cib, after: Cib, now: int) -> list[Text]:
-    existing_findings = [(finding.code, finding.problem) for finding in _doctor_findings(settings, reply, before, now)]
+def _new_findings(settings: Settings, reply: StatusReply, current_cib: Cib, changed_cib: Cib, now: int) -> list[Text]:
+    existing_findings = [
+        (finding.code, finding.problem) for finding in _doctor_findings(settings, reply, current_cib, now)
+    ]
     return [
         _text_of_finding(finding)
-        for finding in _doctor_findings(settings, reply, after, now)
+        for finding in _doctor_findings(settings, reply, changed_cib, now)
         if (finding.code, finding.problem) not in existing_findings
     ]
 
 
 def _doctor_findings(settings: Settings, reply: StatusReply, cib: Cib, now: int) -> tuple[Finding, ...]:
-    return examine(Facts(settings=settings, cib=cib, now=now, running=Running(status=reply), is_planned=True)).findings
+    return examine_cluster(
+        DoctorFacts(
+            settings=settings, cib=cib, now=now, running_cluster=RunningClusterFacts(status=reply), is_planned=True
+        )
+    ).findings
 
 
 def _text_of_finding(finding: Finding) -> Text:
     return Text(
         text=f"{in_words(finding.problem)}. {in_words(finding.remedy)}".strip(),
-        level=_LEVELS.get(finding.severity, "error"),
+        level=_LEVEL_BY_SEVERITY.get(finding.severity, "error"),
         code=f"doctor.{finding.code}",
         said=finding.problem,
-        command=finding.lines[0] if finding.lines else "",
+        command=finding.remedy_lines[0] if finding.remedy_lines else "",
     )
 
 
@@ -89,44 +95,46 @@ def _text_of_finding(finding: Finding) -> Text:
 _STOPPING_OPERATIONS, _STARTING_OPERATIONS = ("stop", "migrate_to"), ("start", "migrate_from")
 
 
-class Prediction(msgspec.Struct, frozen=True, kw_only=True):
+class TransitionPrediction(msgspec.Struct, frozen=True, kw_only=True):
     """What the scheduler would do with a CIB."""
 
     actions: tuple[Text, ...]
     downtime_s: dict[str, float]  # Downtime in seconds, by resource.
-    stopped: tuple[str, ...]  # Resources that are stopped and not started again.
-    started: tuple[str, ...] = ()  # Resources that are started and were not running anywhere.
+    stopped_resources: tuple[str, ...]  # Resources that are stopped and not started again.
+    started_resources: tuple[str, ...] = ()  # Resources that are started and were not running anywhere.
 
 
-def predict(root: etree._Element, now: LocalTime, lost_with_node: Collection[str] = ()) -> Prediction:
+def predict(root: etree._Element, now: LocalTime, lost_with_node: Collection[str] = ()) -> TransitionPrediction:
     """Return what the scheduler would do with a CIB, and how long services would be down.
 
     `lost_with_node` names the resources that go down with their node before anything else happens. The transition has
     no stop action for them, so they count as stopped unless it starts them elsewhere.
     """
     result = schedule(root, now)
-    ws = result.working_set
-    assert ws is not None
-    timetable = Timetable(result.graph, ws)
+    working_set = result.working_set
+    assert working_set is not None
+    timetable = Timetable(result.graph, working_set)
     down_at, up_at = timetable.first_start_times(_STOPPING_OPERATIONS), timetable.last_end_times(_STARTING_OPERATIONS)
     # A short outage of a fence device affects no user.
-    fence_devices = {rsc.id for rsc in ws.all_resources if rsc.is_fencing_device}
-    changes = sorted(resource_changes(ws), key=lambda change: down_at.get(change.resource.partition(":")[0], 0))
+    fence_devices = {rsc.id for rsc in working_set.all_resources if rsc.is_fencing_device}
+    changes = sorted(
+        resource_changes(working_set), key=lambda change: down_at.get(change.resource.partition(":")[0], 0)
+    )
     for change in changes:  # These go down at once, without a stop action.
         if change.resource in up_at and (change.resource in lost_with_node or change.verb in ("Move", "Recover")):
             down_at[change.resource] = 0
     stopped_resources = [change.resource for change in changes if change.verb == "Stop"]
     stopped_resources += [name for name in lost_with_node if name not in up_at and name not in stopped_resources]
-    fencings = node_changes(ws)
-    return Prediction(
+    fencings = fencing_messages(working_set)
+    return TransitionPrediction(
         actions=(*(message_text(fencing, "warning") for fencing in fencings), *map(_text_of_action, changes)),
         downtime_s={
-            name: round((up_at[name] - at) / 1000, 1)
-            for name, at in sorted(down_at.items())
+            name: round((up_at[name] - down_at_ms) / 1000, 1)
+            for name, down_at_ms in sorted(down_at.items())
             if name in up_at.keys() - fence_devices
         },
-        stopped=tuple(name for name in stopped_resources if name not in fence_devices),
-        started=tuple(
+        stopped_resources=tuple(name for name in stopped_resources if name not in fence_devices),
+        started_resources=tuple(
             change.resource
             for change in changes
             if change.verb == "Start" and change.resource in up_at.keys() - fence_devices - down_at.keys()
@@ -140,7 +148,7 @@ def _text_of_action(change: SummaryLine) -> Text:
     return msgspec.structs.replace(text, text=f"{text.text} {reason}".strip())
 
 
-NO_ACTIONS = Prediction(actions=(), downtime_s={}, stopped=())
+NO_ACTIONS = TransitionPrediction(actions=(), downtime_s={}, stopped_resources=())
 # The expiry of a temporary move. It depends on when the move is executed, so the ETag ignores it.
 _MOVE_EXPIRY = lazy_pattern(r'\bdate lt "[^"]*"')
 
@@ -164,7 +172,9 @@ class PlanContext(msgspec.Struct, frozen=True, kw_only=True):
         """Return the names of the nodes and resources that the user may not see."""
         if self.can_read_all:
             return frozenset()
-        return hidden_names(self.full_status, parse_cib(self.visible_status), resources_of(parse_cib(self.full_status)))
+        return hidden_names(
+            self.full_status, parse_cib(self.visible_status), resource_ids_in(parse_cib(self.full_status))
+        )
 
     def visible_cib(self) -> Cib:
         """Return a private copy of the CIB as the user sees it, with the schema version and all sections so that
@@ -201,30 +211,30 @@ class ActionPlan(msgspec.Struct, frozen=True, kw_only=True):
 
 def plan_action(context: PlanContext, action: ConsoleAction) -> ActionPlan:
     """Plan an action. Raises CommandFailed if it cannot be executed."""
-    current = context.visible_cib()
-    action = _resolve_names(current, action)
+    current_cib = context.visible_cib()
+    action = _resolve_names(current_cib, action)
     command = command_of(action)
     if command is None:
         return _plan_operator_decision(context, action)
-    trial = dry_run_command(command, current, context.visible_status, context.now)
-    target = current.copy()
-    target.root.replace(target.configuration, trial.cib.copy().configuration)
-    target.invalidate_caches()
-    difference = difference_between(current, target, context.now, is_complete=context.can_read_all)
+    dry_run = dry_run_command(command, current_cib, context.visible_status, context.now)
+    changed_cib = current_cib.copy()
+    changed_cib.root.replace(changed_cib.configuration, dry_run.cib.copy().configuration)
+    changed_cib.invalidate_caches()
+    difference = difference_between(current_cib, changed_cib, context.now, can_read_all=context.can_read_all)
     patch, lines = difference.patch, difference.lines
     command_line = " ".join(command)
     effects = effects_of(
         context,
         patch,
-        trial.extra_requests,
+        dry_run.extra_requests,
         lines,
-        [plain_text(mask_secrets(text), "warning") for text in trial.warnings],
+        [plain_text(mask_secrets(text), "warning") for text in dry_run.warnings],
         repr(action),
     )
     return ActionPlan(
         effects=msgspec.structs.replace(effects, leaves=_leftover_notes(context, action, lines)),
         patch=patch,
-        extra_requests=trial.extra_requests,
+        extra_requests=dry_run.extra_requests,
         command_line=command_line,
     )
 
@@ -254,25 +264,28 @@ def effects_of(
     context: PlanContext,
     patch: bytes,
     extra_requests: Sequence[ExtraRequest],
-    lines: Sequence[str],
+    diff_lines: Sequence[str],
     findings: Sequence[Text],
-    subject: str,
+    etag_subject: str,
 ) -> Effects:
     """Return the effects of a configuration change. Raises CommandFailed if the user may not make it."""
     full_cib = parse_cib(context.full_status)
     _check_change(context, full_cib, patch, extra_requests)
     if patch:
-        before = full_cib.copy()
-        if refusal := apply_stored_change(full_cib, change_of(patch, context.now), is_new=True):
+        unchanged_cib = full_cib.copy()
+        if refusal := apply_stored_change(full_cib, patch_log_entry(patch, context.now), is_new=True):
             raise CommandFailed(ExitCode.CONFIG, refusal)
         if context.settings is not None and context.can_read_all:
-            findings = [*findings, *_new_findings(context.settings, context.full_status, before, full_cib, context.now)]
+            findings = [
+                *findings,
+                *_new_findings(context.settings, context.full_status, unchanged_cib, full_cib, context.now),
+            ]
     for request in extra_requests:
         if isinstance(request, protocol.AttributeSet):
             status.set_attribute(full_cib, request.node or context.full_status.node, request.name, request.value)
         else:
             clear_history(full_cib, history_cleared_entry(request))
-    return _visible_effects(context, predict(full_cib.root, context.now), lines, findings, subject)
+    return _visible_effects(context, predict(full_cib.root, context.now), diff_lines, findings, etag_subject)
 
 
 def _check_change(context: PlanContext, full_cib: Cib, patch: bytes, extra_requests: Sequence[ExtraRequest]) -> None:
@@ -285,7 +298,7 @@ def _check_change(context: PlanContext, full_cib: Cib, patch: bytes, extra_reque
     if patch:
         request = protocol.CibChange(serial=0, request="", kind="patch", xml=patch)
         refusal = changes.request_refusal(full_cib, request, user, groups, now) or changes.prepare_for_log(
-            full_cib, change_of(patch, now, user, groups)
+            full_cib, patch_log_entry(patch, now, user, groups)
         )
     for extra_request in extra_requests:
         if isinstance(refusal, changes.ChangeRefusal):
@@ -300,36 +313,42 @@ def _check_change(context: PlanContext, full_cib: Cib, patch: bytes, extra_reque
 
 def _visible_effects(
     context: PlanContext,
-    prediction: Prediction,
-    lines: Sequence[str],
+    prediction: TransitionPrediction,
+    diff_lines: Sequence[str],
     findings: Sequence[Text],
-    subject: str,
+    etag_subject: str,
     rebooting_node: str = "",
 ) -> Effects:
     """Return the effects as shown to the user, without anything that ACLs hide from them.
 
-    `subject` identifies the action in the ETag. `rebooting_node` is a node that will come back by itself.
+    `etag_subject` identifies the action in the ETag. `rebooting_node` is a node that will come back by itself.
     """
     hidden_names = context.hidden_names()
     actions = tuple(redacted for text in prediction.actions if (redacted := _redact(text, hidden_names)) is not None)
     downtime_s = {
         name: seconds for name, seconds in prediction.downtime_s.items() if not mentions_any(name, hidden_names)
     }
-    stopped = tuple(name for name in prediction.stopped if not mentions_any(name, hidden_names))
+    stopped = tuple(name for name in prediction.stopped_resources if not mentions_any(name, hidden_names))
     started = tuple(  # a clone is named once, without instance numbers
-        dict.fromkeys(name.partition(":")[0] for name in prediction.started if not mentions_any(name, hidden_names))
+        dict.fromkeys(
+            name.partition(":")[0] for name in prediction.started_resources if not mentions_any(name, hidden_names)
+        )
     )
     return Effects(
-        etag=digest((subject, _caused_actions(context, actions), [_MOVE_EXPIRY.sub("", line) for line in lines])),
-        text=_summary(actions, downtime_s, stopped, started, sees_all=not hidden_names, rebooting_node=rebooting_node),
+        etag=digest(
+            (etag_subject, _additional_actions(context, actions), [_MOVE_EXPIRY.sub("", line) for line in diff_lines])
+        ),
+        text=_effects_summary(
+            actions, downtime_s, stopped, started, sees_all=not hidden_names, rebooting_node=rebooting_node
+        ),
         actions=actions,
-        difference=tuple(lines),
+        difference=tuple(diff_lines),
         stopped_s=downtime_s,
         findings=(*findings, effect_text("notice", "unseen")) if hidden_names else tuple(findings),
     )
 
 
-def _caused_actions(context: PlanContext, actions: Sequence[Text]) -> list[str]:
+def _additional_actions(context: PlanContext, actions: Sequence[Text]) -> list[str]:
     """Return the actions that the cluster would not take anyway. Their reasons are omitted, because they may contain
     fail counts.
     """
@@ -351,30 +370,30 @@ def _redact(text: Text, hidden_names: frozenset[str]) -> Text | None:
     return None if mentions_any(action, hidden_names) else msgspec.structs.replace(text, text=action)
 
 
-def _summary(
+def _effects_summary(
     actions: Sequence[Text],
     downtime_s: dict[str, float],
-    stopped: tuple[str, ...],
-    started: tuple[str, ...],
+    stopped_resources: tuple[str, ...],
+    started_resources: tuple[str, ...],
     *,
     sees_all: bool,
     rebooting_node: str,
 ) -> Text:
-    if stopped and rebooting_node:
-        return effect_text("error", "stops-until-back", names=stopped, node=rebooting_node)
-    if stopped:
-        return effect_text("error", "stops", names=stopped)
+    if stopped_resources and rebooting_node:
+        return effect_text("error", "stops-until-back", names=stopped_resources, node=rebooting_node)
+    if stopped_resources:
+        return effect_text("error", "stops", names=stopped_resources)
     if downtime_s:
         # these services are down for a while
         return effect_text("warning", "away", names=tuple(downtime_s), longest_ms=int(max(downtime_s.values()) * 1000))
-    if started:
-        return effect_text("notice", "starts", names=started)
+    if started_resources:
+        return effect_text("notice", "starts", names=started_resources)
     if not sees_all:  # "seen": the summary covers only what ACLs let the user see
         return effect_text("notice", "some-seen", count=len(actions)) if actions else effect_text("notice", "none-seen")
     return effect_text("notice", "some", count=len(actions)) if actions else effect_text("ok", "none")
 
 
-def _leftover_notes(context: PlanContext, action: ConsoleAction, lines: Sequence[str]) -> tuple[Text, ...]:
+def _leftover_notes(context: PlanContext, action: ConsoleAction, diff_lines: Sequence[str]) -> tuple[Text, ...]:
     """Return notes on what remains after the action: the constraints of a move, or cluster-wide maintenance mode."""
     if isinstance(action, Maintenance) and not action.on and (action.resource or action.node):
         is_cluster_in_maintenance = options_at(parse_cib(context.full_status), context.now).maintenance_mode
@@ -385,7 +404,7 @@ def _leftover_notes(context: PlanContext, action: ConsoleAction, lines: Sequence
         )
     if not isinstance(action, Move):
         return ()
-    constraint_ids = [line.split()[2] for line in lines if line.startswith("+ location cli-")]
+    constraint_ids = [line.split()[2] for line in diff_lines if line.startswith("+ location cli-")]
     command = f"crm resource clear {action.resource}"
     if action.minutes:
         return tuple(
@@ -404,7 +423,7 @@ def _plan_operator_decision(context: PlanContext, action: ConsoleAction) -> Acti
         raise CommandRefused(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=context.user))
     match action:
         case Fence(node=node, action=fence_action):
-            request = protocol.FenceAsked(serial=0, request="", target=node, action=fence_action)
+            request = protocol.FenceNodeRequest(serial=0, request="", target=node, action=fence_action)
             return ActionPlan(
                 effects=_fencing_effects(context, node, fence_action), extra_requests=(request,), confirmation_text=node
             )
@@ -442,7 +461,7 @@ def _fencing_effects(context: PlanContext, node: str, action: str) -> Effects:
 
 
 def _plan_confirm_off(context: PlanContext, node: str) -> ActionPlan:
-    request = protocol.FenceConfirmed(serial=0, request="", target=node)
+    request = protocol.ConfirmFencingRequest(serial=0, request="", target=node)
     return ActionPlan(
         effects=_node_event_effects(context, "node-down", node, "off"),
         extra_requests=(request,),
@@ -455,7 +474,9 @@ def _plan_answer(context: PlanContext, action: Answer) -> ActionPlan:
 
     The answer is "now" to fail over at once, "no" to forbid the failover, or "off" to confirm that the node is off.
     """
-    question = next((candidate for candidate in context.full_status.questions if candidate.id == action.question), None)
+    question = next(
+        (candidate for candidate in context.full_status.pending_decisions if candidate.id == action.question), None
+    )
     if question is None:
         raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-question", question=action.question))
     if action.word not in question.choices:
@@ -465,7 +486,7 @@ def _plan_answer(context: PlanContext, action: Answer) -> ActionPlan:
     node = question.node
     if action.word == "off":
         return _plan_confirm_off(context, node)
-    request = protocol.TakeoverAsked(
+    request = protocol.FailoverDecisionRequest(
         serial=0,
         request="",
         node=node,
@@ -479,21 +500,23 @@ def _plan_answer(context: PlanContext, action: Answer) -> ActionPlan:
     )
 
 
-def _node_event_effects(context: PlanContext, event: str, node: str, subject: str, rebooting_node: str = "") -> Effects:
+def _node_event_effects(
+    context: PlanContext, event: str, node: str, etag_subject: str, rebooting_node: str = ""
+) -> Effects:
     """Return the effects of a node event, such as a failure. `rebooting_node` is set if the node will come back by
     itself.
     """
     full_cib, status = parse_cib(context.full_status), context.full_status
-    lost_resources = possibly_active(full_cib, node) if event == "node-fail" else ()
+    lost_resources = possibly_active_resources(full_cib, node) if event == "node-fail" else ()
     if event:
-        inject([(event, node)], full_cib.root, context.now)
+        inject_events([(event, node)], full_cib.root, context.now)
     if (
         event == "node-fail"
         and status.quorate
-        and any(member.manager and member.name == node for member in status.nodes)
+        and any(member.has_manager and member.name == node for member in status.nodes)
     ):
         is_quorate, _ = quorum_without(full_cib, status, context.settings, [node], context.now)
         full_cib.root.set("have-quorum", "1" if is_quorate else "0")
     return _visible_effects(
-        context, predict(full_cib.root, context.now, lost_resources), (), (), f"{subject} {node}", rebooting_node
+        context, predict(full_cib.root, context.now, lost_resources), (), (), f"{etag_subject} {node}", rebooting_node
     )

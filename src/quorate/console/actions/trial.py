@@ -13,17 +13,17 @@ import re
 import msgspec
 from lxml import etree
 
-from quorate.core.replication.apply import operation_of
+from quorate.core.replication.apply import cib_operation_for
 from quorate.core.replication.guard import apply_guarded
 from quorate.core.replication.stored import apply_stored_change
 from quorate.model import entries
-from quorate.model.cib import Cib, CibError, diff, query, status
+from quorate.model.cib import Cib, CibError, create_patchset, query, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.messages import protocol
 from quorate.model.reports import ExitCode
 from quorate.model.zones import LocalTime
-from quorate.tools.client import ANSWER_SECONDS, AnswerT, request_id
+from quorate.tools.client import REPLY_TIMEOUT_SECONDS, AnswerT, new_request_id
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.difference import format_difference
 from quorate.tools.invocation import Invocation
@@ -34,10 +34,10 @@ from ..values import Cleanup, Clear, ConsoleAction, Maintenance, Move, Run, Stan
 # The command line (argv) that executes an action.
 
 
-Command = tuple[str, ...]
+CommandLine = tuple[str, ...]
 
 
-def command_of(action: ConsoleAction) -> Command | None:
+def command_of(action: ConsoleAction) -> CommandLine | None:
     """Return the command line that executes an action.
 
     Return None if the action is a direct request to the manager, such as fencing, and changes neither configuration nor
@@ -101,7 +101,7 @@ class DryRunConnection:
         self._serial = 0
 
     def new_key(self) -> str:
-        return request_id()
+        return new_request_id()
 
     def next_serial(self) -> int:
         self._serial += 1
@@ -110,13 +110,17 @@ class DryRunConnection:
     def close(self) -> None:
         pass
 
-    def ask(self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = ANSWER_SECONDS) -> AnswerT:
+    def ask(
+        self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = REPLY_TIMEOUT_SECONDS
+    ) -> AnswerT:
         reply = self._on_request(request)
         if isinstance(reply, answer):
             return reply
         raise CommandFailed(ExitCode.UNIMPLEMENT_FEATURE, f"{type(request).__name__} cannot be tried")
 
-    def change(self, request: protocol.Request, request_key: str, *, timeout: float = ANSWER_SECONDS) -> protocol.Reply:
+    def change(
+        self, request: protocol.Request, request_key: str, *, timeout: float = REPLY_TIMEOUT_SECONDS
+    ) -> protocol.Reply:
         return self.ask(request, protocol.Reply)
 
     def _on_request(self, request: protocol.Request) -> protocol.Answer:
@@ -177,7 +181,7 @@ class DryRunConnection:
             allow_create=request.allow_create,
             at=self._now,
         )
-        outcome = apply_guarded(self.cib, operation_of(entry))
+        outcome = apply_guarded(self.cib, cib_operation_for(entry))
         return protocol.Reply(serial=request.serial, rc=outcome.rc, message=outcome.message)
 
 
@@ -201,15 +205,15 @@ class DryRunResult(msgspec.Struct, frozen=True, kw_only=True):
     warnings: tuple[str, ...]  # The lines that the command wrote to standard error.
 
 
-def dry_run_command(command: Command, cib: Cib, reply: protocol.StatusReply, now: LocalTime) -> DryRunResult:
+def dry_run_command(command: CommandLine, cib: Cib, reply: protocol.StatusReply, now: LocalTime) -> DryRunResult:
     """Run a command against a copy of `cib`. Raises CommandFailed if the command fails."""
     connection = DryRunConnection(cib.copy(), reply, now)
     out, err = io.StringIO(), io.StringIO()
     name, *args = command
-    call = Invocation(
-        name=name, args=args, out=out, err=err, user="root", wall_clock=lambda: float(now), wire=connection
+    invocation = Invocation(
+        name=name, args=args, out=out, err=err, user="root", wall_clock=lambda: float(now), manager_transport=connection
     )
-    code = execute(call)
+    code = execute(invocation)
     messages = tuple(
         _SEVERITY_PREFIX.sub("", line.removeprefix(f"{name}: ")) for line in err.getvalue().splitlines() if line.strip()
     )
@@ -221,7 +225,7 @@ def dry_run_command(command: Command, cib: Cib, reply: protocol.StatusReply, now
 # The difference between the current and a target configuration, as a patch for the manager and as readable lines.
 
 
-class Difference(msgspec.Struct, frozen=True, kw_only=True):
+class ConfigurationDiff(msgspec.Struct, frozen=True, kw_only=True):
     """The difference between two configurations. `patch` is empty if they are the same.
 
     The patch is bound to the current configuration epoch. Status updates in the meantime do not invalidate it.
@@ -231,25 +235,25 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True):
     lines: tuple[str, ...] = ()
 
 
-def difference_between(current: Cib, target: Cib, now: int, *, is_complete: bool) -> Difference:
+def difference_between(current: Cib, target: Cib, now: int, *, can_read_all: bool) -> ConfigurationDiff:
     """Return the difference between two CIBs. Raises CommandFailed if the cluster would refuse the change.
 
-    `is_complete` means that ACLs hide nothing in them. Otherwise the change is not validated here: references to hidden
+    `can_read_all` means that ACLs hide nothing in them. Otherwise the change is not validated here: references to hidden
     objects would look like errors, so only the complete CIB can decide.
     """
-    patch = etree.fromstring(diff(current, target))
+    patch = etree.fromstring(create_patchset(current, target))
     for source in patch.iterfind("version/source"):
         source.attrib.pop("num_updates", "")
     xml: bytes = etree.tostring(patch, encoding="utf-8", xml_declaration=False)
-    result = current.copy() if is_complete else target
-    if is_complete and (refusal := apply_stored_change(result, change_of(xml, now), is_new=True)):
+    result = current.copy() if can_read_all else target
+    if can_read_all and (refusal := apply_stored_change(result, patch_log_entry(xml, now), is_new=True)):
         raise CommandFailed(ExitCode.CONFIG, refusal)
     # `result` is the CIB as the cluster would store it, so changes that the cluster would undo are not listed.
     lines = format_difference(current, result)
-    return Difference(patch=xml, lines=tuple(lines)) if lines else Difference()
+    return ConfigurationDiff(patch=xml, lines=tuple(lines)) if lines else ConfigurationDiff()
 
 
-def change_of(patch: bytes, now: int, user: str = "root", groups: tuple[str, ...] = ()) -> entries.Change:
+def patch_log_entry(patch: bytes, now: int, user: str = "root", groups: tuple[str, ...] = ()) -> entries.Change:
     return entries.Change(
         request="", origin="", client="console", user=user, kind="patch", xml=patch, at=now, groups=groups
     )

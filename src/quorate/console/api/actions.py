@@ -2,7 +2,7 @@
 simulations).
 
 A *staged change* is an uploaded configuration that is not committed yet. The *effects* of an action or change are what
-the cluster would do because of it. In a `Refused`, `rc` is Pacemaker's exit code for the error.
+the cluster would do because of it. In a `RequestRefused`, `rc` is Pacemaker's exit code for the error.
 
 The request body holds the fields of the action that are not in the path, and may be omitted if none is needed.
 `?dry_run=true` returns the effects and an ETag, and `If-Match` makes the action conditional on that ETag. A request
@@ -22,7 +22,7 @@ from quorate.console.live.actions import WAIT_SECONDS_MAX
 from quorate.model.decoding import decoded
 from quorate.model.time import parse_interval_ms
 
-from ..cluster import Refused
+from ..cluster import RequestRefused
 from ..values import (
     Answer,
     Change,
@@ -41,48 +41,52 @@ from ..values import (
 )
 from .endpoint import ApiCall, ApiResult, Endpoint, Handler, parse_etags
 
-KEY_CHARACTERS_MAX = 200
+IDEMPOTENCY_KEY_LENGTH_MAX = 200
 DISCONNECT_POLL_SECONDS = 1.0  # How often to check whether the client is still connected.
 T = TypeVar("T")
 _JSON = msgspec.json.Decoder()
-_TRUE, _FALSE = ("true", "1", "yes"), ("false", "0", "no", "")
+_TRUE_WORDS, _FALSE_WORDS = ("true", "1", "yes"), ("false", "0", "no", "")
 
 
-def _action_handler(kind: type[ConsoleAction], path_field: str = "") -> Handler:
+def _action_handler(action_type: type[ConsoleAction], path_field: str = "") -> Handler:
     """Return the handler for one kind of action. `path_field` names the action's field that is taken from the URL path."""
 
     async def handler(call: ApiCall) -> ApiResult:
-        action = _parse_action(call, kind, await call.request.body(), path_field)
+        action = _parse_action(call, action_type, await call.request.body(), path_field)
         if _query_flag(call, "dry_run"):
             effects = await _run_while_connected(call, call.cluster.effects(call.principal, action))
             return ApiResult(value=effects, etag=effects.etag)
-        result = await call.cluster.do(
-            call.principal, action, etag=required_etag(call), request=_idempotency_key(call), wait_s=wait_s(call)
+        result = await call.cluster.run_action(
+            call.principal,
+            action,
+            etag=required_etag(call),
+            request=_idempotency_key(call),
+            wait_s=requested_wait_s(call),
         )
         return ApiResult(value=result)
 
     return handler
 
 
-def body_fields(kind: type[ConsoleAction], path_field: str) -> tuple[str, ...]:
+def body_fields(action_type: type[ConsoleAction], path_field: str) -> tuple[str, ...]:
     """Return the names of the fields that the request body may contain."""
     # Maintenance takes a node or a resource, each with its own URL path.
-    path_fields = ("node", "resource") if kind is Maintenance else (path_field,)
-    return tuple(name for name in kind.__struct_fields__ if name not in path_fields)
+    path_fields = ("node", "resource") if action_type is Maintenance else (path_field,)
+    return tuple(name for name in action_type.__struct_fields__ if name not in path_fields)
 
 
-def _parse_action(call: ApiCall, kind: type[ConsoleAction], body: bytes, path_field: str) -> ConsoleAction:
+def _parse_action(call: ApiCall, action_type: type[ConsoleAction], body: bytes, path_field: str) -> ConsoleAction:
     body = body.removeprefix(codecs.BOM_UTF8)  # RFC 8259, section 8.1: a reader may ignore it
     try:
         fields = decoded(_JSON, body) if body.strip() else {}
     except msgspec.DecodeError as error:
-        raise Refused(400, "no-json", f"The body is not JSON: {error}", rc=65) from None
+        raise RequestRefused(400, "no-json", f"The body is not JSON: {error}", rc=65) from None
     if not isinstance(fields, dict):
-        raise Refused(400, "no-object", "The body must be a JSON object, such as {}", rc=65)
-    allowed_fields = body_fields(kind, path_field)
+        raise RequestRefused(400, "no-object", "The body must be a JSON object, such as {}", rc=65)
+    allowed_fields = body_fields(action_type, path_field)
     if unknown_fields := [name for name in fields if name not in allowed_fields]:
         remedy = f"It may have {', '.join(allowed_fields)}" if allowed_fields else "It needs no fields"
-        raise Refused(
+        raise RequestRefused(
             422,
             "unknown-field",
             f"The body has a field {str(unknown_fields[0])!r} that this does not know",
@@ -90,16 +94,18 @@ def _parse_action(call: ApiCall, kind: type[ConsoleAction], body: bytes, path_fi
             rc=65,
         )
     defaults = {"confirm": ""} if "confirm" in allowed_fields else {}  # A dry run needs no typed confirmation.
-    return _to_action(defaults | fields | ({path_field: call.path_parameter(path_field)} if path_field else {}), kind)
+    return _to_action(
+        defaults | fields | ({path_field: call.path_parameter(path_field)} if path_field else {}), action_type
+    )
 
 
-def _to_action(fields: dict[str, Any], kind: type[ConsoleAction]) -> ConsoleAction:
+def _to_action(fields: dict[str, Any], action_type: type[ConsoleAction]) -> ConsoleAction:
     try:
-        action = msgspec.convert(fields | {"act": kind.__struct_config__.tag}, kind)
+        action = msgspec.convert(fields | {"act": action_type.__struct_config__.tag}, action_type)
     except msgspec.ValidationError as error:
-        raise Refused(422, "invalid", f"The body does not fit: {error}", rc=65) from None
+        raise RequestRefused(422, "invalid", f"The body does not fit: {error}", rc=65) from None
     if isinstance(action, Move) and action.minutes < 0:
-        raise Refused(422, "invalid", "minutes cannot be negative", rc=65)
+        raise RequestRefused(422, "invalid", "minutes cannot be negative", rc=65)
     return action
 
 
@@ -107,31 +113,35 @@ def required_etag(call: ApiCall) -> str:
     """Return the ETag from `If-Match` that the action is conditional on, or "" if there is none."""
     tags = [tag for tag in parse_etags(call.request.headers.get("if-match", "")) if tag]
     if len(tags) > 1:
-        raise Refused(400, "one-etag", "Give one ETag in If-Match: that of the effects", rc=64)
+        raise RequestRefused(400, "one-etag", "Give one ETag in If-Match: that of the effects", rc=64)
     return "" if not tags or tags[0] == "*" else tags[0].strip('"')
 
 
 def _idempotency_key(call: ApiCall) -> str:
     key = call.request.headers.get("idempotency-key", "")
-    if len(key) > KEY_CHARACTERS_MAX:
-        raise Refused(400, "long-key", f"An Idempotency-Key has at most {KEY_CHARACTERS_MAX} characters", rc=64)
+    if len(key) > IDEMPOTENCY_KEY_LENGTH_MAX:
+        raise RequestRefused(
+            400, "long-key", f"An Idempotency-Key has at most {IDEMPOTENCY_KEY_LENGTH_MAX} characters", rc=64
+        )
     return key
 
 
-def wait_s(call: ApiCall) -> float:
+def requested_wait_s(call: ApiCall) -> float:
     """Return the `wait` query parameter in seconds, or 0 if it is absent."""
     text = call.request.query_params.get("wait", "")
     wait_ms = parse_interval_ms(text, -1) if text else 0
     if wait_ms is None or not 0 <= wait_ms <= WAIT_SECONDS_MAX * 1000:
-        raise Refused(400, "bad-wait", f"wait={text} is not a duration up to {WAIT_SECONDS_MAX:g}s, such as 30s", rc=64)
+        raise RequestRefused(
+            400, "bad-wait", f"wait={text} is not a duration up to {WAIT_SECONDS_MAX:g}s, such as 30s", rc=64
+        )
     return wait_ms / 1000
 
 
 def _query_flag(call: ApiCall, name: str) -> bool:
     text = call.request.query_params.get(name, "").lower()
-    if text not in (*_TRUE, *_FALSE):
-        raise Refused(400, "bad-option", f"{name}={text} is neither true nor false", rc=64)
-    return text in _TRUE
+    if text not in (*_TRUE_WORDS, *_FALSE_WORDS):
+        raise RequestRefused(400, "bad-option", f"{name}={text} is neither true nor false", rc=64)
+    return text in _TRUE_WORDS
 
 
 async def _run_while_connected(call: ApiCall, work: Coroutine[Any, Any, T]) -> T:
@@ -140,7 +150,7 @@ async def _run_while_connected(call: ApiCall, work: Coroutine[Any, Any, T]) -> T
     try:
         while not (await asyncio.wait([task], timeout=DISCONNECT_POLL_SECONDS))[0]:
             if await call.request.is_disconnected():
-                raise Refused(503, "gone", "Nobody waits for this any more")
+                raise RequestRefused(503, "gone", "Nobody waits for this any more")
         return task.result()
     finally:
         task.cancel()
@@ -149,35 +159,35 @@ async def _run_while_connected(call: ApiCall, work: Coroutine[Any, Any, T]) -> T
 async def _on_stage(call: ApiCall) -> ApiResult:
     body = await call.request.body()
     if not body.strip():
-        raise Refused(
+        raise RequestRefused(
             400, "no-body", "The body must be the new configuration: XML, as GET configuration gives it", rc=65
         )
-    change = await _run_while_connected(call, call.cluster.stage(call.principal, body))
+    change = await _run_while_connected(call, call.cluster.stage_change(call.principal, body))
     return ApiResult(
         value=change, etag=change.effects.etag, status=201, location=f"{call.request.url.path.rstrip('/')}/{change.id}"
     )
 
 
 async def _on_get_change(call: ApiCall) -> ApiResult:
-    change = await _run_while_connected(call, call.cluster.change(call.principal, call.path_parameter("change")))
+    change = await _run_while_connected(call, call.cluster.staged_change(call.principal, call.path_parameter("change")))
     return ApiResult(value=change, etag=change.effects.etag)
 
 
 async def _on_get_effects(call: ApiCall) -> ApiResult:
-    effects = (await call.cluster.change(call.principal, call.path_parameter("change"))).effects
+    effects = (await call.cluster.staged_change(call.principal, call.path_parameter("change"))).effects
     return ApiResult(value=effects, etag=effects.etag)
 
 
 async def _on_commit(call: ApiCall) -> ApiResult:
     return ApiResult(
-        value=await call.cluster.commit(
-            call.principal, call.path_parameter("change"), etag=required_etag(call), wait_s=wait_s(call)
+        value=await call.cluster.commit_change(
+            call.principal, call.path_parameter("change"), etag=required_etag(call), wait_s=requested_wait_s(call)
         )
     )
 
 
 async def _on_drop(call: ApiCall) -> ApiResult:
-    await call.cluster.drop(call.principal, call.path_parameter("change"))
+    await call.cluster.drop_change(call.principal, call.path_parameter("change"))
     return ApiResult(value=None)
 
 
@@ -190,17 +200,17 @@ async def _on_prove(call: ApiCall) -> ApiResult:
     return ApiResult(value=proof, status=202)
 
 
-def _action_endpoint(path: str, summary: str, kind: type[ConsoleAction], path_field: str = "") -> Endpoint:
+def _action_endpoint(path: str, summary: str, action_type: type[ConsoleAction], path_field: str = "") -> Endpoint:
     return Endpoint(
         method="POST",
         path=path,
         summary=summary,
         response_type=Done,
-        request_type=kind,
+        request_type=action_type,
         path_field=path_field,
         scope="operate",
         is_action=True,
-        handler=_action_handler(kind, path_field),
+        handler=_action_handler(action_type, path_field),
     )
 
 

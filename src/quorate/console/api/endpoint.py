@@ -12,7 +12,7 @@ from starlette.requests import Request
 
 from ..cluster import Cluster, Principal, Scope
 
-ROOT = "/api/v1"
+API_ROOT = "/api/v1"
 
 
 class ApiCall(msgspec.Struct, frozen=True, kw_only=True):
@@ -46,12 +46,12 @@ class Endpoint(msgspec.Struct, frozen=True, kw_only=True):
     path: str
     summary: str
     handler: Handler
-    response_type: Any = None  # The type of the JSON response. None means no body, or only one of type `media`.
+    response_type: Any = None  # The type of the JSON response. None means no body, or only one of type `media_type`.
     request_type: Any = None  # The type of the request body, which omits the field `path_field`.
     path_field: str = ""  # The action's field that is taken from the URL path.
     scope: Scope = "read"  # The scope that a token needs.
     is_action: bool = False  # Whether it accepts `dry_run`, `wait`, `If-Match` and `Idempotency-Key`.
-    media: str = "application/json"
+    media_type: str = msgspec.field(default="application/json", name="media")
     status: int = 200
 
 

@@ -19,7 +19,7 @@ from quorate.console.live.actions import WAIT_SECONDS_MAX
 from ..cluster import Scope
 from ..web.page import Problem
 from .actions import body_fields
-from .endpoint import ROOT, Endpoint
+from .endpoint import API_ROOT, Endpoint
 
 Schema = dict[str, Any]
 _REF_TEMPLATE = "#/components/schemas/{name}"
@@ -46,7 +46,7 @@ EVENTS_PATH_ITEM = {
 def openapi_document(endpoints: Sequence[Endpoint]) -> Schema:
     """Return the OpenAPI document for these endpoints."""
     response_types = {
-        _name_of(endpoint): endpoint.response_type for endpoint in endpoints if endpoint.response_type is not None
+        _endpoint_key(endpoint): endpoint.response_type for endpoint in endpoints if endpoint.response_type is not None
     } | {"Problem": Problem}
     references, components = msgspec.json.schema_components(list(response_types.values()), ref_template=_REF_TEMPLATE)
     schemas = dict(zip(response_types, references, strict=True))
@@ -56,10 +56,10 @@ def openapi_document(endpoints: Sequence[Endpoint]) -> Schema:
     )
     paths: dict[str, Schema] = {}
     for endpoint in endpoints:
-        paths.setdefault(ROOT + endpoint.path, {})[endpoint.method.lower()] = _operation(
+        paths.setdefault(API_ROOT + endpoint.path, {})[endpoint.method.lower()] = _operation(
             endpoint, schemas, action_schemas
         )
-    paths[f"{ROOT}/events"] = copy.deepcopy(EVENTS_PATH_ITEM)
+    paths[f"{API_ROOT}/events"] = copy.deepcopy(EVENTS_PATH_ITEM)
     return {
         "openapi": "3.1.0",
         "info": {
@@ -76,7 +76,7 @@ def openapi_document(endpoints: Sequence[Endpoint]) -> Schema:
     }
 
 
-def _name_of(endpoint: Endpoint) -> str:
+def _endpoint_key(endpoint: Endpoint) -> str:
     return f"{endpoint.method} {endpoint.path}"
 
 
@@ -148,9 +148,9 @@ def _body_schema(endpoint: Endpoint, action_schema: Schema) -> Schema:
 def _success_response(endpoint: Endpoint, schemas: dict[str, Schema]) -> Schema:
     if endpoint.response_type is None and endpoint.status == 204:
         return {"description": "Done"}
-    content: Schema = {} if endpoint.media == JSON else {endpoint.media: {"schema": _STRING_SCHEMA}}
+    content: Schema = {} if endpoint.media_type == JSON else {endpoint.media_type: {"schema": _STRING_SCHEMA}}
     if endpoint.response_type is not None:
-        schema = schemas[_name_of(endpoint)]
+        schema = schemas[_endpoint_key(endpoint)]
         content[JSON] = {
             "schema": {"anyOf": [schema, schemas["GET /changes/{change}/effects"]]} if endpoint.is_action else schema
         }

@@ -18,7 +18,7 @@ from starlette.responses import StreamingResponse
 
 from quorate.model.node_names import canonical_name
 
-from ..cluster import Cluster, Refused
+from ..cluster import Cluster, RequestRefused
 from ..reading.incidents import with_descendants
 from ..values import Arbiter, Fencing, Incident, Link, Node, Question, Resource, Status, TimeLine, Why
 from .endpoint import ApiCall, ApiResult, Endpoint, Handler
@@ -41,30 +41,30 @@ def _find_by_name(items: Iterable[T], name_of: Callable[[T], str], name: str, ki
     for item in items:
         if name_of(item) == name:
             return item
-    raise Refused(404, "nosuch", f"There is no {kind} {name}", rc=105)
+    raise RequestRefused(404, "nosuch", f"There is no {kind} {name}", rc=105)
 
 
-def _node(status: Status, call: ApiCall) -> Node:
+def _requested_node(status: Status, call: ApiCall) -> Node:
     name = canonical_name(call.path_parameter("node"), (node.name for node in status.nodes))
     return _find_by_name(status.nodes, lambda node: node.name, name, "node")
 
 
-def _resource(status: Status, call: ApiCall) -> Resource:
+def _requested_resource(status: Status, call: ApiCall) -> Resource:
     return _find_by_name(
         with_descendants(status.resources), lambda resource: resource.id, call.path_parameter("resource"), "resource"
     )
 
 
-async def _on_get_why(call: ApiCall) -> ApiResult:
-    return ApiResult(value=await call.cluster.why(call.principal, call.path_parameter("resource")))
+async def _on_get_placement_explanation(call: ApiCall) -> ApiResult:
+    return ApiResult(value=await call.cluster.explain_placement(call.principal, call.path_parameter("resource")))
 
 
 async def _on_get_fencing(call: ApiCall) -> ApiResult:
-    return ApiResult(value=await call.cluster.fencing(call.principal))
+    return ApiResult(value=await call.cluster.fencing_history(call.principal))
 
 
 async def _on_get_incident(call: ApiCall) -> ApiResult:
-    return ApiResult(value=await call.cluster.incident(call.principal, call.path_parameter("incident")))
+    return ApiResult(value=await call.cluster.incident_timeline(call.principal, call.path_parameter("incident")))
 
 
 async def _on_get_configuration(call: ApiCall) -> ApiResult:
@@ -110,7 +110,11 @@ ENDPOINTS = (
         handler=_status_handler(lambda status, _: status.nodes),
     ),
     Endpoint(
-        method="GET", path="/nodes/{node}", summary="One node", response_type=Node, handler=_status_handler(_node)
+        method="GET",
+        path="/nodes/{node}",
+        summary="One node",
+        response_type=Node,
+        handler=_status_handler(_requested_node),
     ),
     Endpoint(
         method="GET",
@@ -124,14 +128,14 @@ ENDPOINTS = (
         path="/resources/{resource}",
         summary="One resource",
         response_type=Resource,
-        handler=_status_handler(_resource),
+        handler=_status_handler(_requested_resource),
     ),
     Endpoint(
         method="GET",
         path="/resources/{resource}/why",
         summary="Why a resource runs where it does, and what would move it",
         response_type=Why,
-        handler=_on_get_why,
+        handler=_on_get_placement_explanation,
     ),
     Endpoint(
         method="GET",
@@ -180,7 +184,7 @@ ENDPOINTS = (
         path="/configuration",
         summary="The CIB without the values of secrets, as XML or JSON",
         handler=_on_get_configuration,
-        media=XML,
+        media_type=XML,
         response_type=XmlElement,
     ),
 )
@@ -214,7 +218,7 @@ async def _event_stream(first_etag: str, etags: AsyncIterator[str]) -> AsyncIter
                     continue
                 try:
                     yield _format_event(next_etag.result())
-                except (StopAsyncIteration, Refused):  # The user may no longer see the cluster.
+                except (StopAsyncIteration, RequestRefused):  # The user may no longer see the cluster.
                     return
                 next_etag = asyncio.ensure_future(anext(etags))
         finally:

@@ -13,7 +13,7 @@ from starlette.routing import BaseRoute, Route
 from ..cluster import Cluster
 from ..reading.status import digest
 from . import actions, reads
-from .endpoint import ROOT, ApiCall, ApiResult, Endpoint, parse_etags
+from .endpoint import API_ROOT, ApiCall, ApiResult, Endpoint, parse_etags
 from .openapi import openapi_document
 from .reads import on_get_events
 
@@ -22,12 +22,13 @@ ENDPOINTS = (*reads.ENDPOINTS, *actions.ENDPOINTS)
 
 def routes(cluster: Cluster) -> list[BaseRoute]:
     table_routes: list[BaseRoute] = [
-        Route(ROOT + row.path, _make_route_handler(cluster, row), methods=[row.method]) for row in ENDPOINTS
+        Route(API_ROOT + endpoint.path, _make_route_handler(cluster, endpoint), methods=[endpoint.method])
+        for endpoint in ENDPOINTS
     ]
     return [
         *table_routes,
-        Route(f"{ROOT}/events", partial(on_get_events, cluster), methods=["GET"]),
-        Route(f"{ROOT}/openapi.json", _on_get_openapi, methods=["GET"]),
+        Route(f"{API_ROOT}/events", partial(on_get_events, cluster), methods=["GET"]),
+        Route(f"{API_ROOT}/openapi.json", _on_get_openapi, methods=["GET"]),
     ]
 
 
@@ -40,11 +41,11 @@ def _cached_openapi_document() -> dict[str, object]:
     return openapi_document(ENDPOINTS)
 
 
-def _make_route_handler(cluster: Cluster, row: Endpoint) -> Callable[[Request], Awaitable[Response]]:
+def _make_route_handler(cluster: Cluster, endpoint: Endpoint) -> Callable[[Request], Awaitable[Response]]:
     async def on_request(request: Request) -> Response:
         # `visitor` is the authenticated user
         call = ApiCall(cluster=cluster, principal=request.state.visitor, request=request)
-        return _response(request, await row.handler(call))
+        return _response(request, await endpoint.handler(call))
 
     return on_request
 

@@ -25,25 +25,25 @@ from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.words import error_message
-from quorate.tools.client import request_id
+from quorate.tools.client import new_request_id
 from quorate.tools.failure import CommandFailed
 
 from ..actions.changes import (
     StagedChange,
+    StagedChangeFile,
     StagedChanges,
-    StagedStore,
     change_value,
     cib_with_change,
     epoch_of,
     new_change_value,
     stage_configuration,
+    staged_effects,
 )
-from ..actions.changes import staged_effects as effects_of
 from ..actions.plan import ActionPlan, PlanContext, plan_action
 from ..actions.trial import command_of
-from ..cluster import ANSWERS_BY_LINK, Principal, Refused
+from ..cluster import ALERT_LINK_ANSWERS, Principal, RequestRefused
 from ..proving.task import Task
-from ..reading.incidents import incident_of
+from ..reading.incidents import incident_id_of_question
 from ..reading.status import digest
 from ..reading.texts import effect_text
 from ..values import Answer, Change, ConsoleAction, Done, Effects, Proof
@@ -77,50 +77,54 @@ RECONNECT_SECONDS = 10.0  # How long to wait for a manager that has exited to co
 COMMAND_LENGTH_MAX = 1_000
 
 
-class Submitter:
+class RequestSubmitter:
     """Submits requests to the manager, and finds out their outcome if a reply is lost."""
 
     def __init__(self, connection: ManagerConnection) -> None:
         self._connection = connection
 
-    async def apply_patch(self, id: str, patch: bytes, command_line: str, view: VisibleStatus) -> None:
-        """Apply a patch to the configuration atomically. Raises Refused."""
+    async def apply_patch(self, request_id: str, patch: bytes, command_line: str, view: VisibleStatus) -> None:
+        """Apply a patch to the configuration atomically. Raises RequestRefused."""
         await self.send(
-            id,
+            request_id,
             protocol.CibChange(
-                serial=0, request=id, kind="patch", xml=patch, command=command_line[:COMMAND_LENGTH_MAX]
+                serial=0, request=request_id, kind="patch", xml=patch, command=command_line[:COMMAND_LENGTH_MAX]
             ),
             view,
         )
 
-    async def send(self, id: str, request: protocol.Request, view: VisibleStatus) -> None:
-        request = msgspec.structs.replace(request, request=id, user=view.user, groups=view.groups, client=CLIENT)
-        timeout_s = FENCING_TIMEOUT_SECONDS if isinstance(request, protocol.FenceAsked) else CHANGE_TIMEOUT_SECONDS
+    async def send(self, request_id: str, request: protocol.Request, view: VisibleStatus) -> None:
+        request = msgspec.structs.replace(
+            request, request=request_id, user=view.user, groups=view.groups, client=CLIENT
+        )
+        timeout_s = (
+            FENCING_TIMEOUT_SECONDS if isinstance(request, protocol.FenceNodeRequest) else CHANGE_TIMEOUT_SECONDS
+        )
         deadline = asyncio.get_running_loop().time() + RECONNECT_SECONDS
         while True:
             try:
-                answer = await self._connection.ask(request, timeout_s, view.proof)
+                answer = await self._connection.ask(request, timeout_s, view.credential)
                 break
             except ManagerUnavailable as error:
-                if await self.was_executed(id, view.proof, deadline):
+                if await self.was_executed(request_id, view.credential, deadline):
                     return
                 if asyncio.get_running_loop().time() > deadline:
                     raise _outcome_unknown_error(error) from None
         if not isinstance(answer, protocol.Reply) or answer.rc:
             raise refusal_for_answer(answer)
 
-    async def was_executed(self, id: str, proof: str, deadline: float = 0.0) -> bool:
+    async def was_executed(self, request_id: str, credential: str, deadline: float = 0.0) -> bool:
         """Ask the manager whether it has executed the request with this id.
 
-        Raises Refused if the request was refused, or if the manager does not answer by `deadline`.
+        Raises RequestRefused if the request was refused, or if the manager does not answer by `deadline`.
         """
         while True:
             try:
                 answer = await self._connection.ask(
                     # `Fate` asks for the outcome of an earlier request
-                    protocol.Fate(serial=0, request=id, user=CONSOLE_USER, client=CLIENT),
+                    protocol.Fate(serial=0, request=request_id, user=CONSOLE_USER, client=CLIENT),
                     CHANGE_TIMEOUT_SECONDS,
-                    proof,
+                    credential,
                 )
             except ManagerUnavailable as error:
                 if asyncio.get_running_loop().time() > deadline:
@@ -134,23 +138,23 @@ class Submitter:
                 raise refusal_for_code(int(outcome["rc"]), str(outcome.get("message", "")))
             return bool(outcome.get("known"))
 
-    async def wait_idle(self, wait_s: float, proof: str) -> bool:
+    async def wait_idle(self, wait_s: float, credential: str) -> bool:
         """Wait up to `wait_s` seconds for the cluster to become idle, and return whether it did."""
         try:
-            wait = protocol.WaitIdle(serial=0, timeout_ms=int(wait_s * 1000), user=CONSOLE_USER, client=CLIENT)
-            answer = await self._connection.ask(wait, wait_s + 5, proof)
+            wait_request = protocol.WaitIdle(serial=0, timeout_ms=int(wait_s * 1000), user=CONSOLE_USER, client=CLIENT)
+            answer = await self._connection.ask(wait_request, wait_s + 5, credential)
         except ManagerUnavailable:
             return False  # The action has been executed regardless.
         return isinstance(answer, protocol.Reply) and answer.rc == 0
 
 
-def _outcome_unknown_error(error: ManagerUnavailable) -> Refused:
+def _outcome_unknown_error(error: ManagerUnavailable) -> RequestRefused:
     reason = say("reasons.not-known", why=error_message(error))
-    return Refused(504, "indeterminate", reason, remedy=say("reasons.same-key"), rc=ExitCode.INDETERMINATE)
+    return RequestRefused(504, "indeterminate", reason, remedy=say("reasons.same-key"), rc=ExitCode.INDETERMINATE)
 
 
 T = TypeVar("T")
-Work = Callable[[], Coroutine[Any, Any, None]]
+AsyncJob = Callable[[], Coroutine[Any, Any, None]]
 IDEMPOTENCY_KEYS_MAX = 1_000
 WAIT_SECONDS_MAX = 300.0
 PRECONDITION_FAILED = 412
@@ -164,9 +168,9 @@ class ActionService:
     def __init__(
         self,
         viewer: StatusViewer,
-        submitter: Submitter,
+        submitter: RequestSubmitter,
         settings: Settings | None,
-        store: StagedStore,
+        store: StagedChangeFile,
         workers: Workers,
     ) -> None:
         self._viewer = viewer
@@ -187,26 +191,26 @@ class ActionService:
         return (await self._run_in_worker(principal, self._queue_for(action), plan_action, context, action)).effects
 
     async def run_action(
-        self, principal: Principal, action: ConsoleAction, *, etag: str, request: str, wait_s: float
+        self, principal: Principal, action: ConsoleAction, *, etag: str, idempotency_key: str, wait_s: float
     ) -> Done:
         """Execute an action. Once started, it runs to completion even if the caller disconnects."""
         _require_permission(principal, action)
-        id = digest((principal.user, principal.incident, request or request_id()))
+        action_id = digest((principal.user, principal.incident, idempotency_key or new_request_id()))
         return await self._run_once(
-            id,
+            action_id,
             digest(repr(action)),
-            lambda: self._execute(principal, action, etag, id, may_be_retry=bool(request)),
+            lambda: self._execute(principal, action, etag, action_id, may_be_retry=bool(idempotency_key)),
             wait_s,
             principal,
         )
 
     async def _execute(
-        self, principal: Principal, action: ConsoleAction, etag: str, id: str, *, may_be_retry: bool
+        self, principal: Principal, action: ConsoleAction, etag: str, action_id: str, *, may_be_retry: bool
     ) -> None:
         view = await self._fresh_view(principal)  # If the manager is down, this reports it as such.
-        if may_be_retry and await self._is_done(id, principal.proof):
+        if may_be_retry and await self._was_any_attempt_executed(action_id, principal.credential):
             return
-        for attempt_id in _attempt_ids(id):
+        for attempt_id in _attempt_ids(action_id):
             context = self._plan_context(view)
             action_plan = await self._run_in_worker(principal, self._queue_for(action), plan_action, context, action)
             if action_plan.confirmation_text and not is_same_name(
@@ -214,51 +218,61 @@ class ActionService:
             ):
                 raise refusal_for_code(107, say("reasons.type-name", node=action_plan.confirmation_text))
             if not (
-                may_be_retry and any(fence.id == id for fence in view.full_status.fences)
+                may_be_retry and any(fence.id == action_id for fence in view.full_status.fences)
             ):  # If this fencing has already begun, the manager reports its outcome.
                 _check_etag(etag, action_plan.effects)
             try:
                 return await self._submit_plan(
-                    action_plan, view, attempt_id, by=f"the link of {principal.incident}" if principal.incident else ""
+                    action_plan,
+                    view,
+                    attempt_id,
+                    decided_by=f"the link of {principal.incident}" if principal.incident else "",
                 )
-            except Refused as refusal:
-                if refusal.status != PRECONDITION_FAILED or attempt_id == _attempt_ids(id)[-1]:
+            except RequestRefused as refusal:
+                if refusal.status != PRECONDITION_FAILED or attempt_id == _attempt_ids(action_id)[-1]:
                     raise
             view = await self._fresh_view(principal)
 
-    async def _is_done(self, id: str, proof: str) -> bool:
-        """Return whether any attempt of this request was executed. Raises Refused."""
-        for attempt_id in _attempt_ids(id):
+    async def _was_any_attempt_executed(self, action_id: str, credential: str) -> bool:
+        """Return whether any attempt of this request was executed. Raises RequestRefused."""
+        for attempt_id in _attempt_ids(action_id):
             try:
-                return await self._submitter.was_executed(attempt_id, proof)
-            except Refused as refusal:
+                return await self._submitter.was_executed(attempt_id, credential)
+            except RequestRefused as refusal:
                 if refusal.status != PRECONDITION_FAILED:
                     raise
         return False
 
-    async def _submit_plan(self, action_plan: ActionPlan, view: VisibleStatus, id: str, by: str) -> None:
-        """Send the requests of a plan. The last one gets `id` itself, so if the manager knows that id, the whole plan
+    async def _submit_plan(
+        self, action_plan: ActionPlan, view: VisibleStatus, attempt_id: str, decided_by: str
+    ) -> None:
+        """Send the requests of a plan. The last one gets `attempt_id` itself, so if the manager knows that id, the whole plan
         was executed.
         """
         remaining_count = len(action_plan.extra_requests)
         if action_plan.patch:
             await self._submitter.apply_patch(
-                f"{id}-{remaining_count}" if remaining_count else id, action_plan.patch, action_plan.command_line, view
+                f"{attempt_id}-{remaining_count}" if remaining_count else attempt_id,
+                action_plan.patch,
+                action_plan.command_line,
+                view,
             )
         for request in action_plan.extra_requests:
             remaining_count -= 1
-            step_id = f"{id}-{remaining_count}" if remaining_count else id
-            if isinstance(request, protocol.TakeoverAsked) and by:
-                request = msgspec.structs.replace(request, decided_by=by)
+            step_id = f"{attempt_id}-{remaining_count}" if remaining_count else attempt_id
+            if isinstance(request, protocol.FailoverDecisionRequest) and decided_by:
+                request = msgspec.structs.replace(request, decided_by=decided_by)
             await self._submitter.send(step_id, request, view)
 
-    async def _run_once(self, id: str, subject: str, work: Work, wait_s: float, principal: Principal) -> Done:
+    async def _run_once(
+        self, action_id: str, subject: str, work: AsyncJob, wait_s: float, principal: Principal
+    ) -> Done:
         """Run `work` unless it has already been started under this id, and return its result. Optionally wait for the
         cluster to be idle.
         """
-        entry = self._requests.get(id)
+        entry = self._requests.get(action_id)
         if entry is not None and entry[0] != subject:
-            raise Refused(
+            raise RequestRefused(
                 422,
                 "key-used",
                 "This Idempotency-Key was used for something else already: use a new one for each action",
@@ -267,110 +281,116 @@ class ActionService:
         if entry is None:
             while len(self._requests) >= IDEMPOTENCY_KEYS_MAX:
                 del self._requests[next(iter(self._requests))]
-            entry = self._requests[id] = (subject, asyncio.create_task(self._run_work(id, work, principal)))
+            entry = self._requests[action_id] = (
+                subject,
+                asyncio.create_task(self._run_work(action_id, work, principal)),
+            )
         result = await asyncio.shield(entry[1])
         if not wait_s:
             return result
-        is_idle = await self._submitter.wait_idle(min(wait_s, WAIT_SECONDS_MAX), principal.proof)
+        is_idle = await self._submitter.wait_idle(min(wait_s, WAIT_SECONDS_MAX), principal.credential)
         text = effect_text("ok", "done-idle") if is_idle else effect_text("notice", "done-busy")
         return msgspec.structs.replace(result, is_idle=is_idle, text=text)
 
-    async def _run_work(self, id: str, work: Work, principal: Principal) -> Done:
+    async def _run_work(self, action_id: str, work: AsyncJob, principal: Principal) -> Done:
         try:
             await work()
         except BaseException:
-            self._requests.pop(id, None)  # The next request with this key tries again.
+            self._requests.pop(action_id, None)  # The next request with this key tries again.
             raise
         version = parse_cib((await self._fresh_view(principal)).full_status).version
         return Done(
-            request=id,
+            request=action_id,
             text=effect_text("ok", "done"),
             version=f"{version.admin_epoch}.{version.epoch}.{version.num_updates}",
         )
 
-    async def stage(self, principal: Principal, configuration: bytes) -> Change:
+    async def stage_change(self, principal: Principal, configuration: bytes) -> Change:
         require_scope(principal, "configure")
         context = self._plan_context(await self._fresh_view(principal))
         change = await self._run_in_worker(
-            principal, self._workers.documents, stage_configuration, context, configuration
+            principal, self._workers.upload_queue, stage_configuration, context, configuration
         )
         self._changes.add(change)
         return new_change_value(change)
 
-    async def change(self, principal: Principal, name: str) -> Change:
+    async def staged_change(self, principal: Principal, change_id: str) -> Change:
         require_scope(principal, "configure")
         context = self._plan_context(await self._fresh_view(principal))
         return await self._run_in_worker(
-            principal, self._workers.documents, change_value, self._find_change(context, name), context
+            principal, self._workers.upload_queue, change_value, self._find_change(context, change_id), context
         )
 
-    def _find_change(self, context: PlanContext, name: str) -> StagedChange:
-        """Return the staged change with this id. Raises Refused."""
+    def _find_change(self, context: PlanContext, change_id: str) -> StagedChange:
+        """Return the staged change with this id. Raises RequestRefused."""
         try:
-            return self._changes.find(context, name)
+            return self._changes.find(context, change_id)
         except CommandFailed as failure:
             raise refusal_for_code(failure.code, error_message(failure)) from None
 
-    async def commit(self, principal: Principal, name: str, *, etag: str, wait_s: float) -> Done:
+    async def commit_change(self, principal: Principal, change_id: str, *, etag: str, wait_s: float) -> Done:
         require_scope(principal, "configure")
 
-        id = digest(("change", name))
+        action_id = digest(("change", change_id))
 
         async def work() -> None:
             view = await self._fresh_view(principal)
             context = self._plan_context(view)
-            change = self._find_change(context, name)
-            if not await self._submitter.was_executed(id, principal.proof):
+            change = self._find_change(context, change_id)
+            if not await self._submitter.was_executed(action_id, principal.credential):
                 if etag:
                     _check_etag(
-                        etag, await self._run_in_worker(principal, self._workers.documents, effects_of, change, context)
+                        etag,
+                        await self._run_in_worker(
+                            principal, self._workers.upload_queue, staged_effects, change, context
+                        ),
                     )
-                await self._submitter.apply_patch(id, change.patch, f"staged change {name}", view)
-            self._changes.drop(name)
+                await self._submitter.apply_patch(action_id, change.patch, f"staged change {change_id}", view)
+            self._changes.drop(change_id)
 
-        return await self._run_once(id, name, work, wait_s, principal)
+        return await self._run_once(action_id, change_id, work, wait_s, principal)
 
-    async def drop(self, principal: Principal, name: str) -> None:
+    async def drop_change(self, principal: Principal, change_id: str) -> None:
         require_scope(principal, "configure")
         context = self._plan_context(await self._fresh_view(principal))
-        self._find_change(context, name)
-        self._changes.drop(name)
+        self._find_change(context, change_id)
+        self._changes.drop(change_id)
 
     async def proofs(self, principal: Principal) -> tuple[Proof, ...]:
         """Return the known proofs. A proof of a staged change is included only if the user may see that change."""
         require_scope(principal, "read")
         context = await self._unrestricted_context(principal)
-        epoch = _epoch(context)
+        epoch = _configuration_version(context)
         return tuple(
             msgspec.structs.replace(proof, is_stale=proof.version != epoch)
             for proof in self._proofs.all_proofs()
             if not proof.change or (principal.scope == "configure" and self._changes.is_visible(context, proof.change))
         )
 
-    async def prove(self, principal: Principal, name: str) -> Proof:
-        require_scope(principal, "configure" if name else "operate")
+    async def prove(self, principal: Principal, change_id: str) -> Proof:
+        require_scope(principal, "configure" if change_id else "operate")
         context = await self._unrestricted_context(principal)
         if context.settings is None:
-            raise Refused(409, "no-settings", say("reasons.no-settings"), rc=78)
+            raise RequestRefused(409, "no-settings", say("reasons.no-settings"), rc=78)
         current_cib = context.full_status.cib or b""
         cib = current_cib
-        if name:
+        if change_id:
             cib = await self._run_in_worker(
-                principal, self._workers.documents, cib_with_change, self._find_change(context, name), context
+                principal, self._workers.upload_queue, cib_with_change, self._find_change(context, change_id), context
             )
         # `present` is the CIB to compare with
-        task = Task(settings=context.settings, cib=cib, present=current_cib if name else b"")
-        return self._proofs.start_proof(task, name, _epoch(context), queue_key_of(principal))
+        task = Task(settings=context.settings, cib=cib, present=current_cib if change_id else b"")
+        return self._proofs.start_proof(task, change_id, _configuration_version(context), queue_key_of(principal))
 
     async def _unrestricted_context(self, principal: Principal) -> PlanContext:
-        """Return the planning context. Raises Refused if ACLs hide any node or resource from the user."""
+        """Return the planning context. Raises RequestRefused if ACLs hide any node or resource from the user."""
         context = self._plan_context(await self._viewer.visible_status(principal))
         if await asyncio.to_thread(context.hidden_names):
-            raise Refused(403, "insufficient-priv", say("reasons.sees-no-proof"), rc=4)
+            raise RequestRefused(403, "insufficient-priv", say("reasons.sees-no-proof"), rc=4)
         return context
 
     def _queue_for(self, action: ConsoleAction) -> WorkQueue:
-        return self._workers.decisions if command_of(action) is None else self._workers.actions
+        return self._workers.decision_queue if command_of(action) is None else self._workers.action_queue
 
     async def _run_in_worker(self, principal: Principal, queue: WorkQueue, work: Callable[..., T], *args: object) -> T:
         try:
@@ -393,14 +413,14 @@ class ActionService:
         )
 
 
-def _epoch(context: PlanContext) -> str:
+def _configuration_version(context: PlanContext) -> str:
     """Return the version of the configuration, in the form ADMIN_EPOCH.EPOCH."""
     return ".".join(map(str, epoch_of(parse_cib(context.full_status))))
 
 
-def _attempt_ids(id: str) -> list[str]:
+def _attempt_ids(action_id: str) -> list[str]:
     """Return a distinct request id for each attempt, because the manager remembers the ids that it has refused."""
-    return [id, *(f"{id}+{number}" for number in range(1, ATTEMPTS_MAX))]
+    return [action_id, *(f"{action_id}+{number}" for number in range(1, ATTEMPTS_MAX))]
 
 
 def _require_permission(principal: Principal, action: ConsoleAction) -> None:
@@ -411,12 +431,12 @@ def _require_permission(principal: Principal, action: ConsoleAction) -> None:
         require_scope(principal, "operate")
     elif (
         not isinstance(action, Answer)
-        or action.word not in ANSWERS_BY_LINK
-        or principal.incident != incident_of(action.question)
+        or action.word not in ALERT_LINK_ANSWERS
+        or principal.incident != incident_id_of_question(action.question)
     ):
         raise incident_only_error(principal)
 
 
 def _check_etag(etag: str, effects: Effects) -> None:
     if etag and etag != effects.etag:
-        raise Refused(412, "old", say("reasons.overtaken"), remedy=say("reasons.look-again"), rc=103)
+        raise RequestRefused(412, "old", say("reasons.overtaken"), remedy=say("reasons.look-again"), rc=103)

@@ -19,21 +19,21 @@ import msgspec
 from quorate.base import frames
 from quorate.model.messages import protocol, visits
 from quorate.model.reports import ExitCode
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
 
-from ..cluster import Refused
+from ..cluster import RequestRefused
 from ..reading.texts import mask_message
 
 CLIENT = "console"
 CONSOLE_USER = "root"  # The user as which the console itself reads the status. It still receives no secrets.
-CONNECT_SECONDS = 5.0
+CONNECT_TIMEOUT_SECONDS = 5.0
 
 
 class ManagerUnavailable(Exception):
     """The manager does not answer. `said` is the reason, as one sentence for the user."""
 
-    def __init__(self, said: Said) -> None:
+    def __init__(self, said: LocalizedText) -> None:
         super().__init__(in_words(said))
         self.said = said
 
@@ -57,26 +57,26 @@ class ManagerConnection:
     def is_open(self) -> bool:
         return self._writer is not None
 
-    async def ask(self, request: visits.Request, seconds: float, proof: str = "") -> protocol.Answer:
+    async def ask(self, request: visits.Request, timeout_s: float, credential: str = "") -> protocol.Answer:
         """Assign a serial number to a request, send it, and return the answer.
 
-        `proof` is the credential of the user on whose behalf it is sent. Raises ManagerUnavailable.
+        `credential` is the credential of the user on whose behalf it is sent. Raises ManagerUnavailable.
         """
-        if proof:
+        if credential:
             # wrap the request so that it is forwarded on behalf of that user
-            request = visits.For(proof=proof, request=cast(protocol.Request, request))
+            request = visits.ForwardedRequest(proof=credential, request=cast(protocol.Request, request))
         writer = await self._open()
         self._serial += 1
         serial = self._serial
         future: asyncio.Future[protocol.Answer] = asyncio.get_running_loop().create_future()
         self._pending[serial] = future
         try:
-            async with asyncio.timeout(seconds):
+            async with asyncio.timeout(timeout_s):
                 writer.write(frames.frame(visits.encode(msgspec.structs.replace(request, serial=serial))))
                 await writer.drain()
                 return await future
         except TimeoutError:
-            raise ManagerUnavailable(say("reasons.no-answer", seconds=f"{seconds:g}")) from None
+            raise ManagerUnavailable(say("reasons.no-answer", seconds=f"{timeout_s:g}")) from None
         except OSError as error:
             raise ManagerUnavailable(_connection_lost_message(error)) from None
         finally:
@@ -93,7 +93,7 @@ class ManagerConnection:
             if self._writer is not None:
                 return self._writer
             try:
-                async with asyncio.timeout(CONNECT_SECONDS):
+                async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
                     reader, writer = await asyncio.open_unix_connection(str(self._path))
             except (OSError, TimeoutError) as error:
                 reason = getattr(error, "strerror", None) or "no answer"
@@ -102,7 +102,9 @@ class ManagerConnection:
             self._reader_task = asyncio.create_task(self._read_answers(reader, writer))
             self._serial += 1
             writer.write(
-                frames.frame(protocol.encode(protocol.Subscribe(serial=self._serial, user=CONSOLE_USER, client=CLIENT)))
+                frames.frame(
+                    protocol.encode(protocol.SubscribeRequest(serial=self._serial, user=CONSOLE_USER, client=CLIENT))
+                )
             )
             return writer
 
@@ -124,7 +126,7 @@ class ManagerConnection:
             self._on_change()
 
     def _on_answer(self, answer: protocol.Answer) -> None:
-        if isinstance(answer, protocol.Changed):
+        if isinstance(answer, protocol.ChangeNotification):
             self._on_change()
             return
         future = self._pending.get(answer.serial)
@@ -161,7 +163,7 @@ STATUS_BY_EXIT_CODE: Mapping[int, int] = {
 }  # Any other exit code gives 409: the request cannot be executed now.
 
 
-def refusal_for_code(rc: int, reason: Said, *, remedy: Said = "") -> Refused:
+def refusal_for_code(rc: int, reason: LocalizedText, *, remedy: LocalizedText = "") -> RequestRefused:
     """Return the refusal for an exit code and a reason. The reason may quote the refused input, so secrets in it are
     masked.
     """
@@ -169,11 +171,11 @@ def refusal_for_code(rc: int, reason: Said, *, remedy: Said = "") -> Refused:
         code = ExitCode(rc).name.lower().replace("_", "-")
     except ValueError:
         code = "error"
-    return Refused(STATUS_BY_EXIT_CODE.get(rc, 409), code, mask_message(reason), remedy=remedy, rc=rc or 1)
+    return RequestRefused(STATUS_BY_EXIT_CODE.get(rc, 409), code, mask_message(reason), remedy=remedy, rc=rc or 1)
 
 
-def refusal_for_answer(answer: protocol.Answer) -> Refused:
+def refusal_for_answer(answer: protocol.Answer) -> RequestRefused:
     """Return the refusal for an answer that reports an error or has an unexpected type."""
     if isinstance(answer, protocol.Reply):
         return refusal_for_code(answer.rc, answer.said or answer.message or say("reasons.refused"))
-    return Refused(503, "protocol", say("reasons.no-sense"), rc=76)
+    return RequestRefused(503, "protocol", say("reasons.no-sense"), rc=76)

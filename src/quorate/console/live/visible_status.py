@@ -29,7 +29,7 @@ from quorate.model.sentences import say
 from quorate.model.words import error_message
 from quorate.model.zones import LocalTime
 
-from ..cluster import Principal, Refused, Scope
+from ..cluster import Principal, RequestRefused, Scope
 from .connection import CLIENT, CONSOLE_USER, ManagerConnection, ManagerUnavailable, refusal_for_answer
 from .workers import FairQueue
 
@@ -55,8 +55,8 @@ class StatusCache:
 
     def __init__(self, connection: ManagerConnection, scheduler_queue: FairQueue) -> None:
         self._connection = connection
-        self.user, self.proof = CONSOLE_USER, ""
-        self.last_proof = ""  # The credential that was sent with the last query.
+        self.user, self.credential = CONSOLE_USER, ""
+        self.last_credential = ""  # The credential that was sent with the last query.
         self._reply: protocol.StatusReply | None = None
         self._queried_at = 0.0
         self._cached_at = 0.0
@@ -67,7 +67,7 @@ class StatusCache:
     async def reply(self, since: float = 0.0) -> protocol.StatusReply:
         """Return the status. The same object is returned for as long as nothing changes.
 
-        The reply is to a query made no earlier than `since` (see `monotonic_seconds`). Raises Refused or
+        The reply is to a query made no earlier than `since` (see `monotonic_seconds`). Raises RequestRefused or
         ManagerUnavailable.
         """
         while True:
@@ -75,22 +75,22 @@ class StatusCache:
             if self._reply is not None and self._connection.is_open and is_fresh:
                 return self._reply
             if self._query_task is None or self._query_task.done():
-                self._query_task = asyncio.create_task(self._query(self.user, self.proof))
+                self._query_task = asyncio.create_task(self._query(self.user, self.credential))
             reply = await asyncio.shield(self._query_task)
             if self._queried_at >= since:
                 return reply
 
-    async def _query(self, user: str, proof: str) -> protocol.StatusReply:
-        self.last_proof = proof
+    async def _query(self, user: str, credential: str) -> protocol.StatusReply:
+        self.last_credential = credential
         await asyncio.sleep(max(0.0, self._queried_at + POLL_SECONDS - monotonic_seconds()))
         self._queried_at = monotonic_seconds()
         answer = await self._connection.ask(
-            protocol.StatusQuery(serial=0, user=user, client=CLIENT), QUERY_TIMEOUT_SECONDS, proof
+            protocol.StatusQuery(serial=0, user=user, client=CLIENT), QUERY_TIMEOUT_SECONDS, credential
         )
         if not isinstance(answer, protocol.StatusReply):
             raise refusal_for_answer(answer)
         if answer.cib is None:
-            raise Refused(503, "no-configuration", say("reasons.no-configuration"), rc=102)
+            raise RequestRefused(503, "no-configuration", say("reasons.no-configuration"), rc=102)
         new_reply = msgspec.structs.replace(answer, serial=0)
         if self._reply is None or new_reply != self._reply or monotonic_seconds() - self._cached_at > MAX_AGE_SECONDS:
             self._reply, self._cached_at = new_reply, monotonic_seconds()
@@ -103,7 +103,7 @@ class StatusCache:
         """Return the result of `compute` for this reply. It runs in a thread, once for all callers with the same key.
 
         If `compute` runs the scheduler, pass the user's `queue_key`, so that the computation waits in the scheduler
-        queue on behalf of that user. Raises Refused if that user has too many requests waiting.
+        queue on behalf of that user. Raises RequestRefused if that user has too many requests waiting.
         """
         run_in_thread = partial(self._run_on_scheduler_thread, queue_key) if queue_key else asyncio.to_thread
         future = self._derived_values.get(key) if reply is self._reply else None
@@ -143,7 +143,7 @@ class VisibleStatus(msgspec.Struct, frozen=True, kw_only=True):
     visible_status: StatusReply
     user: str
     groups: tuple[str, ...]
-    proof: str = ""  # the user's session cookie or token
+    credential: str = ""  # the user's session cookie or token
 
 
 class StatusViewer:
@@ -158,40 +158,40 @@ class StatusViewer:
         )
         self._restricted_caches: dict[tuple[str, tuple[str, ...]], StatusCache] = {}
 
-    async def reply(self, since: float = 0.0) -> StatusReply:
-        """Return the console's own view of the status, no older than `since` (see `monotonic_seconds`). Raises Refused."""
+    async def console_status(self, since: float = 0.0) -> StatusReply:
+        """Return the console's own view of the status, no older than `since` (see `monotonic_seconds`). Raises RequestRefused."""
         return await _cached_status(self._console_cache, since)
 
-    async def reply_for(self, principal: Principal, since: float) -> StatusReply:
-        """Return the status as this user sees it, no older than `since`. Raises Refused."""
-        return await _cached_status(self._cache_of(principal), since, principal.proof)
+    async def status_for(self, principal: Principal, since: float) -> StatusReply:
+        """Return the status as this user sees it, no older than `since`. Raises RequestRefused."""
+        return await _cached_status(self._cache_of(principal), since, principal.credential)
 
     async def visible_status(
         self, principal: Principal, *, since: float = 0.0, allow_alert_link: bool = False
     ) -> VisibleStatus:
         """Return the status both complete and as the user sees it.
 
-        `allow_alert_link` also admits a client that came through the signed link in an alert. Raises Refused if the
+        `allow_alert_link` also admits a client that came through the signed link in an alert. Raises RequestRefused if the
         user may read nothing.
         """
         cache = self._cache_of(principal, allow_alert_link=allow_alert_link)
         user = CONSOLE_USER if cache is self._console_cache else principal.user
         if not _is_restricted(principal) or cache is self._console_cache:
-            visible_reply = full_reply = await _cached_status(cache, since, principal.proof)
+            visible_reply = full_reply = await _cached_status(cache, since, principal.credential)
         else:
-            full_reply = await self.reply(since)
+            full_reply = await self.console_status(since)
             visible_reply = await _cached_status(
-                cache, monotonic_seconds(), principal.proof
+                cache, monotonic_seconds(), principal.credential
             )  # Query this one last: a change that is based on an older CIB would be refused.
         return VisibleStatus(
             full_status=full_reply,
             visible_status=visible_reply,
             user=user,
             groups=principal.groups,
-            proof=principal.proof,
+            credential=principal.credential,
         )
 
-    async def read(
+    async def derive_for_user(
         self,
         principal: Principal,
         key: Hashable,
@@ -205,25 +205,29 @@ class StatusViewer:
         Set `runs_scheduler` if `compute` runs the scheduler.
         """
         cache = self._cache_of(principal, allow_alert_link=allow_alert_link)
-        return await _read(
-            cache, key, compute, proof=principal.proof, queue_key=queue_key_of(principal) if runs_scheduler else ""
+        return await _derive_from_cache(
+            cache,
+            key,
+            compute,
+            credential=principal.credential,
+            queue_key=queue_key_of(principal) if runs_scheduler else "",
         )
 
-    async def read_all(self, key: Hashable, compute: Callable[[ClusterSnapshot], T]) -> T:
+    async def derive_for_console(self, key: Hashable, compute: Callable[[ClusterSnapshot], T]) -> T:
         """Return the result of `compute` on the console's own view, computed once for each version of the status."""
-        return await _read(self._console_cache, key, compute)
+        return await _derive_from_cache(self._console_cache, key, compute)
 
     def _cache_of(self, principal: Principal, *, allow_alert_link: bool = False) -> StatusCache:
         """Return the cache for the user's permissions.
 
-        Raises Refused if the client may see only one incident, unless `allow_alert_link` is set.
+        Raises RequestRefused if the client may see only one incident, unless `allow_alert_link` is set.
         """
         if allow_alert_link and principal.incident:
             return self._console_cache
         if principal.incident:
             raise incident_only_error(principal)
         if not principal.user:
-            raise Refused(403, "insufficient-priv", say("reasons.nobody-asks"), rc=4)
+            raise RequestRefused(403, "insufficient-priv", say("reasons.nobody-asks"), rc=4)
         cache = self._unrestricted_cache
         if _is_restricted(principal):
             identity = (principal.user, principal.groups)
@@ -235,7 +239,7 @@ class StatusViewer:
             self._restricted_caches[identity] = cache  # Move it to the end, as the most recently used.
             while len(self._restricted_caches) > RESTRICTED_CACHES_MAX:
                 del self._restricted_caches[next(iter(self._restricted_caches))]
-        cache.user, cache.proof = principal.user, principal.proof
+        cache.user, cache.credential = principal.user, principal.credential
         return cache
 
 
@@ -244,33 +248,38 @@ def queue_key_of(principal: Principal) -> str:
     return principal.user or f"the link of {principal.incident}"
 
 
-async def _read(
-    cache: StatusCache, key: Hashable, compute: Callable[[ClusterSnapshot], T], *, proof: str = "", queue_key: str = ""
+async def _derive_from_cache(
+    cache: StatusCache,
+    key: Hashable,
+    compute: Callable[[ClusterSnapshot], T],
+    *,
+    credential: str = "",
+    queue_key: str = "",
 ) -> T:
-    reply = await _cached_status(cache, 0.0, proof)
+    reply = await _cached_status(cache, 0.0, credential)
     return await cache.derive(reply, key, lambda: compute(build_snapshot(reply, local_now())), queue_key=queue_key)
 
 
-async def _cached_status(cache: StatusCache, since: float, proof: str = "") -> StatusReply:
-    """Return the status from a cache, which queries the manager if necessary. Raises Refused.
+async def _cached_status(cache: StatusCache, since: float, credential: str = "") -> StatusReply:
+    """Return the status from a cache, which queries the manager if necessary. Raises RequestRefused.
 
     The shared query may have been sent with the credential of another user whose session has just ended. In that case
-    it is repeated with `proof`, the caller's credential.
+    it is repeated with `credential`, the caller's credential.
     """
     try:
         try:
             return await cache.reply(since)
-        except Refused:
-            if cache.last_proof in ("", proof):
+        except RequestRefused:
+            if cache.last_credential in ("", credential):
                 raise
-        cache.proof = proof
+        cache.credential = credential
         return await cache.reply(since)
     except ManagerUnavailable as error:
         raise manager_unavailable_error(error) from None
 
 
-def manager_unavailable_error(error: ManagerUnavailable) -> Refused:
-    return Refused(503, "disconnect", error_message(error), remedy=say("reasons.look"), rc=102)
+def manager_unavailable_error(error: ManagerUnavailable) -> RequestRefused:
+    return RequestRefused(503, "disconnect", error_message(error), remedy=say("reasons.look"), rc=102)
 
 
 def _is_restricted(principal: Principal) -> bool:
@@ -283,8 +292,10 @@ def require_scope(principal: Principal, scope: Scope) -> None:
         raise incident_only_error(principal)
     if _SCOPES.index(principal.scope) < _SCOPES.index(scope):
         remedy = say("reasons.take-scope", scope=scope)
-        raise Refused(403, "scope", say("reasons.needs-scope", scope=scope, own=principal.scope), remedy=remedy, rc=4)
+        raise RequestRefused(
+            403, "scope", say("reasons.needs-scope", scope=scope, own=principal.scope), remedy=remedy, rc=4
+        )
 
 
-def incident_only_error(principal: Principal) -> Refused:
-    return Refused(403, "insufficient-priv", say("reasons.only-incident", incident=principal.incident), rc=4)
+def incident_only_error(principal: Principal) -> RequestRefused:
+    return RequestRefused(403, "insufficient-priv", say("reasons.only-incident", incident=principal.incident), rc=4)

@@ -28,13 +28,13 @@ from quorate.model.sentences import say
 from quorate.model.untrusted import decode_json
 from quorate.model.words import error_message
 from quorate.tools.failure import CommandFailed
-from quorate.tools.workers import PROCESSES_MAX, WorkerPool
+from quorate.tools.workers import WORKERS_MAX, WorkerPool
 
-from ..cluster import CommandRefused, Refused
+from ..cluster import CommandRefused, RequestRefused
 from ..values import Proof
 
 T = TypeVar("T")
-WAITING_MAX = 20  # Per user.
+QUEUED_JOBS_MAX = 20  # Per user.
 ACTION_TIMEOUT_SECONDS, DOCUMENT_TIMEOUT_SECONDS = 300, 30
 MEMORY_BYTES_MAX = 2 * 1024**3  # Per process, and therefore also per frame to or from it.
 _LOW_PRIORITY_NICE, _LOW_PRIORITY_OOM_SCORE = (
@@ -59,9 +59,9 @@ class FairQueue:
 
     @contextlib.asynccontextmanager
     async def slot(self, user: str) -> AsyncIterator[None]:
-        """Wait for a slot for this user, and hold it. Raises Refused if the user has too many jobs waiting."""
-        if self._job_counts[user] >= WAITING_MAX:
-            raise Refused(503, "busy", say("reasons.questions"), rc=11)
+        """Wait for a slot for this user, and hold it. Raises RequestRefused if the user has too many jobs waiting."""
+        if self._job_counts[user] >= QUEUED_JOBS_MAX:
+            raise RequestRefused(503, "busy", say("reasons.questions"), rc=11)
         self._job_counts[user] += 1
         try:
             async with self._user_locks.setdefault(user, asyncio.Lock()), self._slots:
@@ -73,11 +73,11 @@ class FairQueue:
 
 
 class WorkQueue:
-    """The queue and limits for one kind of job. `seconds` is the time limit of each job."""
+    """The queue and limits for one kind of job. `timeout_s` is the time limit of each job."""
 
-    def __init__(self, concurrency: int, seconds: int, *, is_low_priority: bool = False) -> None:
+    def __init__(self, concurrency: int, timeout_s: int, *, is_low_priority: bool = False) -> None:
         self.fair_queue = FairQueue(concurrency)
-        self.seconds = seconds
+        self.timeout_s = timeout_s
         self.is_low_priority = is_low_priority
 
 
@@ -85,11 +85,13 @@ class Workers:
     """The worker processes that plan actions and changes, with a queue for each of three kinds of job."""
 
     def __init__(self) -> None:
-        self.decisions = WorkQueue(1, ACTION_TIMEOUT_SECONDS)  # Direct requests to the manager, such as fencing a node.
+        self.decision_queue = WorkQueue(
+            1, ACTION_TIMEOUT_SECONDS
+        )  # Direct requests to the manager, such as fencing a node.
         # Changes to the cluster, whose cost depends only on the size of the cluster.
-        self.actions = WorkQueue(2, ACTION_TIMEOUT_SECONDS)
+        self.action_queue = WorkQueue(2, ACTION_TIMEOUT_SECONDS)
         # Configurations that a user has uploaded. This queue gets the processes that the two other queues do not use.
-        self.documents = WorkQueue(PROCESSES_MAX - 3, DOCUMENT_TIMEOUT_SECONDS, is_low_priority=True)
+        self.upload_queue = WorkQueue(WORKERS_MAX - 3, DOCUMENT_TIMEOUT_SECONDS, is_low_priority=True)
         self._pool: WorkerPool | None = None
 
     def start(self) -> None:
@@ -97,7 +99,7 @@ class Workers:
 
         Call this while the process has no threads yet, and no privilege that the jobs should not have.
         """
-        self._pool = WorkerPool.start(_serve)
+        self._pool = WorkerPool.start(_run_job_in_worker)
 
     def close(self) -> None:
         """Close the pool. Jobs that are still running run to completion."""
@@ -107,35 +109,35 @@ class Workers:
     async def run_job(self, queue: WorkQueue, user: str, work: Callable[..., T], *args: object) -> T:
         """Run `work(*args)` in a worker process. `work` must be a module-level function.
 
-        Raises Refused, and CommandFailed if `work` does.
+        Raises RequestRefused, and CommandFailed if `work` does.
         """
         async with queue.fair_queue.slot(user):
             parent_socket, worker_socket = socket.socketpair()
             with worker_socket:
-                is_accepted = self._pool is not None and self._pool.hand_over(
-                    worker_socket, b"%d %d" % (queue.seconds, queue.is_low_priority)
+                is_accepted = self._pool is not None and self._pool.submit_call(
+                    worker_socket, b"%d %d" % (queue.timeout_s, queue.is_low_priority)
                 )
             if not is_accepted:
                 parent_socket.close()
                 return await asyncio.to_thread(work, *args)
-            return cast(T, await _run_job(parent_socket, queue.seconds, pickle.dumps((work, args))))
+            return cast(T, await _run_job(parent_socket, queue.timeout_s, pickle.dumps((work, args))))
 
 
-async def _run_job(connection: socket.socket, seconds: int, job: bytes) -> object:
-    """Send a job to a worker process, and return its result. Raises Refused and CommandFailed.
+async def _run_job(connection: socket.socket, timeout_s: int, job: bytes) -> object:
+    """Send a job to a worker process, and return its result. Raises RequestRefused and CommandFailed.
 
     The process is killed when this function returns or is cancelled, even in the middle of the job.
     """
     pidfd = -1
     reader, writer = await asyncio.open_unix_connection(sock=connection)
     try:
-        async with asyncio.timeout(seconds):
+        async with asyncio.timeout(timeout_s):
             pidfd = os.pidfd_open(int(await frames.read(reader, MEMORY_BYTES_MAX)))
             writer.write(frames.frame(job))
             outcome, result = pickle.loads(await frames.read(reader, MEMORY_BYTES_MAX))
     except (TimeoutError, OSError, asyncio.IncompleteReadError):
-        raise Refused(
-            503, "too-heavy", say("reasons.too-heavy", seconds=seconds), remedy=say("reasons.change-less"), rc=124
+        raise RequestRefused(
+            503, "too-heavy", say("reasons.too-heavy", seconds=timeout_s), remedy=say("reasons.change-less"), rc=124
         ) from None
     finally:
         writer.transport.abort()
@@ -150,7 +152,7 @@ async def _run_job(connection: socket.socket, seconds: int, job: bytes) -> objec
     return result
 
 
-def _serve(connection: socket.socket, limits: bytes) -> None:
+def _run_job_in_worker(connection: socket.socket, limits: bytes) -> None:
     """Run one job under resource limits, in a worker process that exits afterwards."""
     connection.sendall(frames.frame(b"%d" % os.getpid()))
     seconds, is_low_priority = map(int, limits.split())
@@ -188,30 +190,38 @@ class ProofRunner:
 
     def __init__(self, now: Callable[[], int]) -> None:
         self._now = now
-        self._by_change: dict[str, Proof] = {}
+        self._proofs_by_change: dict[str, Proof] = {}
         self._queue = FairQueue(1)
         self._tasks: dict[str, asyncio.Task[None]] = {}  # By user.
 
     def all_proofs(self) -> tuple[Proof, ...]:
         """Return the proofs, newest first."""
-        return tuple(reversed(self._by_change.values()))
+        return tuple(reversed(self._proofs_by_change.values()))
 
-    def start_proof(self, task: Task, change: str, version: str, user: str) -> Proof:
-        """Start a proof, which waits its turn behind those of other users. Raises Refused.
+    def start_proof(self, task: Task, change_id: str, version: str, user: str) -> Proof:
+        """Start a proof, which waits its turn behind those of other users. Raises RequestRefused.
 
-        `change` is the id of the staged change to prove, or "" for the current configuration.
+        `change_id` is the id of the staged change to prove, or "" for the current configuration.
         """
-        previous_proof = self._by_change.get(change)
+        previous_proof = self._proofs_by_change.get(change_id)
         if (
             user in self._tasks
             or len(self._tasks) >= PROOFS_MAX
             or (previous_proof is not None and previous_proof.state == "running")
         ):
-            raise Refused(409, "busy", say("reasons.proof-busy"), rc=11)
-        self._by_change.pop(change, None)  # The new proof goes to the end of the order.
-        proof = self._by_change[change] = Proof(change=change, version=version, state="running", began_at=self._now())
-        while len(self._by_change) > PROOFS_MAX:
-            del self._by_change[next(name for name, other in self._by_change.items() if other.state != "running")]
+            raise RequestRefused(409, "busy", say("reasons.proof-busy"), rc=11)
+        self._proofs_by_change.pop(change_id, None)  # The new proof goes to the end of the order.
+        proof = self._proofs_by_change[change_id] = Proof(
+            change=change_id, version=version, state="running", began_at=self._now()
+        )
+        while len(self._proofs_by_change) > PROOFS_MAX:
+            del self._proofs_by_change[
+                next(
+                    stored_change_id
+                    for stored_change_id, stored_proof in self._proofs_by_change.items()
+                    if stored_proof.state != "running"
+                )
+            ]
         self._tasks[user] = asyncio.create_task(self._run(task, proof, user))
         self._tasks[user].add_done_callback(lambda _: self._tasks.pop(user))
         return proof
@@ -230,7 +240,7 @@ class ProofRunner:
             result = failed_result(say("reasons.proof-late", minutes=int(PROOF_SECONDS_MAX // 60)))
         except (OSError, msgspec.MsgspecError) as error:
             result = failed_result(say("reasons.proof-failed", why=str(error)))
-        self._by_change[proof.change] = msgspec.structs.replace(
+        self._proofs_by_change[proof.change] = msgspec.structs.replace(
             proof,
             state="failed" if result.problem else "done",
             ended_at=self._now(),

@@ -14,7 +14,7 @@ import msgspec
 from quorate.model.patterns import lazy_pattern
 from quorate.model.untrusted import decode_json
 
-from .samples import Family, Samples
+from .samples import MetricFamily, MetricSamples
 
 _VOLUME_LABELS = ("resource", "volume")
 _PEER_LABELS = ("resource", "peer_node_id", "volume")
@@ -72,28 +72,30 @@ def parse_resources(output: bytes) -> tuple[DrbdResource, ...] | None:
         return None
 
 
-RESOURCES = Family(
+RESOURCES = MetricFamily(
     name="ha_cluster_drbd_resources",
     labels=("resource", "role", "volume", "disk_state"),
-    text="A volume of DRBD on this node. Always 1",
+    help_text="A volume of DRBD on this node. Always 1",
 )
-CONNECTIONS = Family(
+CONNECTIONS = MetricFamily(
     name="ha_cluster_drbd_connections",
     labels=("resource", "peer_node_id", "peer_role", "volume", "peer_disk_state"),
-    text="The state of a DRBD volume on a peer, as this node sees it. Always 1",
+    help_text="The state of a DRBD volume on a peer, as this node sees it. Always 1",
 )
-REPLICA = Family(
-    name="quorate_drbd_replica_current", labels=_PEER_LABELS, text="Whether a peer that should have a disk has all data"
+REPLICA_CURRENT = MetricFamily(
+    name="quorate_drbd_replica_current",
+    labels=_PEER_LABELS,
+    help_text="Whether a peer that should have a disk has all data",
 )
-SPLIT_BRAIN = Family(
+SPLIT_BRAIN = MetricFamily(
     name="ha_cluster_drbd_split_brain",
     labels=_VOLUME_LABELS,
-    text="1 while DRBD reports a split brain. Otherwise there is no row",
+    help_text="1 while DRBD reports a split brain. Otherwise there is no row",
 )
 
 
-def _family(name: str, text: str, labels: tuple[str, ...]) -> Family:
-    return Family(name=f"ha_cluster_drbd_{name}", text=text, labels=labels)
+def _family(name: str, text: str, labels: tuple[str, ...]) -> MetricFamily:
+    return MetricFamily(name=f"ha_cluster_drbd_{name}", help_text=text, labels=labels)
 
 
 DEVICE_FAMILIES = {  # The metric family of each `DrbdDevice` field.
@@ -116,7 +118,7 @@ PEER_DEVICE_FAMILIES = {
 }
 
 
-def add_samples(samples: Samples, drbd: DrbdState) -> None:
+def add_samples(samples: MetricSamples, drbd: DrbdState) -> None:
     for name, split_volume in drbd.split_brains:
         samples.put(SPLIT_BRAIN, 1, resource=name, volume=split_volume)
     for resource in drbd.resources or ():
@@ -136,7 +138,7 @@ def add_samples(samples: Samples, drbd: DrbdState) -> None:
             _add_connection_samples(samples, resource.name, connection)
 
 
-def _add_connection_samples(samples: Samples, resource: str, connection: DrbdConnection) -> None:
+def _add_connection_samples(samples: MetricSamples, resource: str, connection: DrbdConnection) -> None:
     peer = str(connection.peer_node_id)
     for device in connection.peer_devices:
         volume, state = str(device.volume), device.peer_disk_state.lower()
@@ -150,7 +152,7 @@ def _add_connection_samples(samples: Samples, resource: str, connection: DrbdCon
             peer_disk_state=state,
         )
         if not device.peer_client:
-            samples.put(REPLICA, state == "uptodate", resource=resource, peer_node_id=peer, volume=volume)
+            samples.put(REPLICA_CURRENT, state == "uptodate", resource=resource, peer_node_id=peer, volume=volume)
         for field, family in PEER_DEVICE_FAMILIES.items():
             samples.put(family, getattr(device, field), resource=resource, peer_node_id=peer, volume=volume)
 
@@ -197,7 +199,7 @@ def _split_local_and_peer(text: str) -> tuple[str, str]:
     return local or "Unknown", peer or "Unknown"
 
 
-def _number(fields: Mapping[str, str], key: str) -> int:
+def _integer_field(fields: Mapping[str, str], key: str) -> int:
     value = fields.get(key, "")
     return int(value) if value.isdecimal() else 0
 
@@ -206,18 +208,18 @@ def _device(volume: int, state: str, fields: Mapping[str, str]) -> DrbdDevice:
     return DrbdDevice(
         volume=volume,
         disk_state=state,
-        written=_number(fields, "dw"),
-        read=_number(fields, "dr"),
-        al_writes=_number(fields, "al"),
-        bm_writes=_number(fields, "bm"),
-        upper_pending=_number(fields, "ap"),
-        lower_pending=_number(fields, "lo"),
+        written=_integer_field(fields, "dw"),
+        read=_integer_field(fields, "dr"),
+        al_writes=_integer_field(fields, "al"),
+        bm_writes=_integer_field(fields, "bm"),
+        upper_pending=_integer_field(fields, "ap"),
+        lower_pending=_integer_field(fields, "lo"),
     )
 
 
 def _peer_device(volume: int, state: str, fields: Mapping[str, str], size_kib: int) -> PeerDevice:
     """Return the state of a volume on the peer."""
-    out_of_sync_kib = _number(fields, "oos")
+    out_of_sync_kib = _integer_field(fields, "oos")
     percent_in_sync = (
         100.0 * max(0, size_kib - out_of_sync_kib) / size_kib if size_kib else 100.0 * (not out_of_sync_kib)
     )
@@ -225,10 +227,10 @@ def _peer_device(volume: int, state: str, fields: Mapping[str, str], size_kib: i
         volume=volume,
         peer_disk_state=state,
         percent_in_sync=round(percent_in_sync, 2),
-        received=_number(fields, "nr"),
-        sent=_number(fields, "ns"),
-        pending=_number(fields, "pe"),
-        unacked=_number(fields, "ua"),
+        received=_integer_field(fields, "nr"),
+        sent=_integer_field(fields, "ns"),
+        pending=_integer_field(fields, "pe"),
+        unacked=_integer_field(fields, "ua"),
     )
 
 

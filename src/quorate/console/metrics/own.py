@@ -12,7 +12,7 @@ Terms:
 
 from __future__ import annotations
 
-from quorate.core.doctor import TRANSITIONAL_STATES, failed_resource_ids, is_serving, state_of, verdict
+from quorate.core.doctor import TRANSITIONAL_STATES, failed_resource_ids, is_serving, state_of, summarize_health
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.arbiters import Verdict
@@ -22,27 +22,27 @@ from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
 from quorate.tools.monitor.resources import is_disabled
 from quorate.tools.monitor.status import ClusterStatus
-from quorate.tools.monitor.storage_sets import CacheMode, SetLocation, SetState, storage_set_states
-from quorate.tools.overview import RIGHTS
+from quorate.tools.monitor.storage_sets import CacheMode, StorageSetLocation, StorageSetState, storage_set_states
+from quorate.tools.overview import PARTITION_RIGHTS
 
-from .samples import Family, Samples
+from .samples import MetricFamily, MetricSamples
 
-SILENT = Verdict.SILENT.value
+ARBITER_NO_ANSWER = Verdict.SILENT.value
 FENCING_STATES = ("pending", "success", "failed")
 
 
-def _family(name: str, text: str, *labels: str) -> Family:
-    return Family(name=f"quorate_{name}", text=text, labels=("cluster", *labels))
+def _family(name: str, text: str, *labels: str) -> MetricFamily:
+    return MetricFamily(name=f"quorate_{name}", help_text=text, labels=("cluster", *labels))
 
 
 UP = _family("up", "Whether quorate runs on this node", "node")
 INFO = _family("info", "What runs on this node. Always 1", "node", "engine", "version")
-RIGHT = _family(
+NODE_PERMISSION = _family(
     "right", "What this node may do: keep services, fence, write the configuration, take over services", "right"
 )
-SYNCED = _family("configuration_synced", "Whether this node has the current state of the cluster")
+CONFIGURATION_SYNCED = _family("configuration_synced", "Whether this node has the current state of the cluster")
 WARNINGS = _family("warnings", "How many warnings `crm_mon` shows at the top")
-WAITING = _family("waiting", "1 while the cluster waits for something. Otherwise there is no row", "code")
+CLUSTER_WAITING = _family("waiting", "1 while the cluster waits for something. Otherwise there is no row", "code")
 STORE_CLOSED = _family(
     "store_closed",
     "1 while the store of a node accepts no changes until somebody does something. Otherwise there is no row",
@@ -67,7 +67,7 @@ RESOURCE_UP = _family(
 )
 
 
-VERDICT = _family(
+CLUSTER_SUMMARY = _family(
     "verdict",
     "What there is to say of the cluster, as `quorate explain` says it. The value is the place: 1 is the most important",
     "code",
@@ -83,7 +83,9 @@ RESOURCE_IN_TRANSITION = _family(
 
 
 NODE_MEMORY = _family("node_memory_bytes", "Memory of the node", "node")
-NODE_NEEDED = _family("node_memory_needed_bytes", "Memory of the node that cannot be freed without swapping", "node")
+NODE_MEMORY_NEEDED = _family(
+    "node_memory_needed_bytes", "Memory of the node that cannot be freed without swapping", "node"
+)
 RESOURCE_MEMORY = _family(
     "resource_memory_bytes",
     "Memory of the service on the node that cannot be freed without swapping",
@@ -96,35 +98,48 @@ RESOURCE_PROCESSORS = _family(
 MIB = 1024 * 1024
 
 
-def add_samples(samples: Samples, reply: StatusReply, status: ClusterStatus | None) -> None:
+def add_samples(samples: MetricSamples, reply: StatusReply, status: ClusterStatus | None) -> None:
     """Add the metrics that come from the manager's status reply. `status` is None if the configuration cannot be read."""
     cluster = reply.cluster
     samples.put(INFO, 1, cluster=cluster, node=reply.node, engine=reply.engine, version=reply.version)
-    for right in RIGHTS:
-        samples.put(RIGHT, right in reply.rights, cluster=cluster, right=right)
-    samples.put(SYNCED, reply.configuration_synced, cluster=cluster)
+    for right in PARTITION_RIGHTS:
+        samples.put(NODE_PERMISSION, right in reply.rights, cluster=cluster, right=right)
+    samples.put(CONFIGURATION_SYNCED, reply.configuration_synced, cluster=cluster)
     # a summary of the cluster's state, ranked by importance
-    verdict_items = () if status is None else verdict(Cib(status.cib), status.now, reply)
-    for rank, item in enumerate(verdict_items, 1):
-        samples.put(VERDICT, rank, cluster=cluster, code=item.code, level=item.level, text=in_words(item.message))
+    summary_statements = () if status is None else summarize_health(Cib(status.cib), status.now, reply)
+    for rank, statement in enumerate(summary_statements, 1):
+        samples.put(
+            CLUSTER_SUMMARY,
+            rank,
+            cluster=cluster,
+            code=statement.code,
+            level=statement.level,
+            text=in_words(statement.message),
+        )
     warnings = reply.banners if status is None else status.top_lines
     samples.put(WARNINGS, len(warnings), cluster=cluster)
-    for reason in reply.waiting:
-        samples.put(WAITING, 1, cluster=cluster, code=reason.code)
+    for reason in reply.wait_reasons:
+        samples.put(CLUSTER_WAITING, 1, cluster=cluster, code=reason.code)
     for message in reply.banner_messages:
         if message.code == "manager.store-closed" and isinstance(cause := message.fields["why"], Sentence):
             samples.put(
                 STORE_CLOSED, 1, cluster=cluster, node=str(message.fields["node"]), reason=cause.code.partition(".")[2]
             )
-    for name, won in reply.won:
-        if won.keys:
-            samples.put(STORE_KEYS, won.keys, cluster=cluster, node=name)
+    for node_name, won_keys in reply.leader_keys_by_node:
+        if won_keys.won_keys:
+            samples.put(STORE_KEYS, won_keys.won_keys, cluster=cluster, node=node_name)
     for link in reply.links:
         samples.put(LINK_UP, link.up, cluster=cluster, peer=link.peer, link=link.link, kind=link.kind)
     for arbiter in reply.arbiters:
         samples.put(ARBITER_GRANTED, arbiter.granted, cluster=cluster, arbiter=arbiter.name, kind=arbiter.kind)
-        samples.put(ARBITER_SILENT, arbiter.last == SILENT, cluster=cluster, arbiter=arbiter.name, kind=arbiter.kind)
-    for question in reply.questions:
+        samples.put(
+            ARBITER_SILENT,
+            arbiter.last_verdict == ARBITER_NO_ANSWER,
+            cluster=cluster,
+            arbiter=arbiter.name,
+            kind=arbiter.kind,
+        )
+    for question in reply.pending_decisions:
         samples.put(QUESTION_OPEN, 1, cluster=cluster, question=question.id.partition(":")[0], node=question.node)
     _add_usage_samples(samples, reply)
     # The records are in log order, so the last one wins.
@@ -135,26 +150,28 @@ def add_samples(samples: Samples, reply: StatusReply, status: ClusterStatus | No
         samples.put(FENCED_AT, record.began_at, cluster=cluster, target=target)
 
 
-def _add_usage_samples(samples: Samples, reply: StatusReply) -> None:
+def _add_usage_samples(samples: MetricSamples, reply: StatusReply) -> None:
     """Add the measured memory and CPU usage of nodes and services."""
     for usage in reply.usage:
         labels = {"cluster": reply.cluster, "node": usage.node}
         samples.put(NODE_MEMORY, usage.total_mib * MIB, **labels)
         samples.put(
-            NODE_NEEDED, (usage.others_mib + sum(service.memory_mib for service in usage.services)) * MIB, **labels
+            NODE_MEMORY_NEEDED,
+            (usage.non_service_mib + sum(service.memory_mib for service in usage.services)) * MIB,
+            **labels,
         )
         for service in usage.services:
             samples.put(RESOURCE_MEMORY, service.memory_mib * MIB, **labels, resource=service.name)
             samples.put(RESOURCE_PROCESSORS, service.cpu_percent / 100, **labels, resource=service.name)
 
 
-def add_resource_samples(samples: Samples, cluster: str, status: ClusterStatus) -> None:
+def add_resource_samples(samples: MetricSamples, cluster: str, status: ClusterStatus) -> None:
     failures = failed_resource_ids(status.ws)
     for rsc in status.ws.resources:
         if rsc.managed and not (rsc.maintenance or rsc.removed or is_disabled(rsc)):
             samples.put(RESOURCE_UP, is_serving(rsc), cluster=cluster, resource=rsc.id)
             is_in_transition = state_of(rsc, failures) in TRANSITIONAL_STATES and not any(
-                part.history_id in failures for part in primitives(rsc)
+                primitive.history_id in failures for primitive in primitives(rsc)
             )
             samples.put(RESOURCE_IN_TRANSITION, is_in_transition, cluster=cluster, resource=rsc.id)
 
@@ -162,17 +179,17 @@ def add_resource_samples(samples: Samples, cluster: str, status: ClusterStatus) 
 # Metrics of storage sets, as `quorate storage status` reports them. A value that is currently unknown has no sample.
 
 
-def _storage_family(name: str, text: str, *labels: str) -> Family:
-    return Family(name=f"quorate_storage_{name}", text=text, labels=("cluster", "set", *labels))
+def _storage_family(name: str, text: str, *labels: str) -> MetricFamily:
+    return MetricFamily(name=f"quorate_storage_{name}", help_text=text, labels=("cluster", "set", *labels))
 
 
-AT_HOME = _storage_family(
+SET_AT_HOME = _storage_family(
     "at_home", "Whether the storage set runs on its home controller. A set that does not run has no row", "node"
 )
-WHOLE = _storage_family(
+SET_NOT_DEGRADED = _storage_family(
     "whole", "Whether the storage set has all its disks and both copies of its write cache, and copies no disk"
 )
-PROBLEM = _storage_family(
+SET_PROBLEM = _storage_family(
     "problem",
     "1 while the storage set is not whole. `text` says what it lacks, until when, and what it cannot bear",
     "text",
@@ -181,27 +198,29 @@ VOLUME_UP = _storage_family("volume_up", "Whether clients reach the volume, by i
 WRITE_BACK = _storage_family("write_back", "Whether the write cache of the storage set is on")
 
 
-def add_storage_samples(samples: Samples, cluster: str, ws: WorkingSet) -> None:
-    for state in storage_set_states(ws):
+def add_storage_samples(samples: MetricSamples, cluster: str, working_set: WorkingSet) -> None:
+    for state in storage_set_states(working_set):
         labels = {"cluster": cluster, "set": state.storage_set.name}
-        if state.location in (SetLocation.HOME, SetLocation.AWAY):
-            samples.put(AT_HOME, state.location is SetLocation.HOME, **labels, node=state.node)
+        if state.location in (StorageSetLocation.HOME, StorageSetLocation.FAILED_OVER):
+            samples.put(SET_AT_HOME, state.location is StorageSetLocation.HOME, **labels, node=state.node)
         if state.degraded_reason is not None:
-            samples.put(WHOLE, not state.degraded_reason, **labels)
+            samples.put(SET_NOT_DEGRADED, not state.degraded_reason, **labels)
         if state.degraded_reason:
-            samples.put(PROBLEM, 1, **labels, text=state.degraded_reason)
-        if state.cache in (CacheMode.WRITE_BACK, CacheMode.WRITE_THROUGH):
-            samples.put(WRITE_BACK, state.cache is CacheMode.WRITE_BACK, **labels)
+            samples.put(SET_PROBLEM, 1, **labels, text=state.degraded_reason)
+        if state.cache_mode in (CacheMode.WRITE_BACK, CacheMode.WRITE_THROUGH):
+            samples.put(WRITE_BACK, state.cache_mode is CacheMode.WRITE_BACK, **labels)
         for volume, is_up in _reachable_volumes(state).items():
             if volume not in state.uncertain_volumes:
                 samples.put(VOLUME_UP, is_up, **labels, volume=volume)
 
 
-def _reachable_volumes(state: SetState) -> dict[str, bool]:
+def _reachable_volumes(state: StorageSetState) -> dict[str, bool]:
     """Return whether clients can reach each volume.
 
     For an iSCSI volume, only the direct path through the controller that runs the set counts, because the other
     controller merely forwards to that one.
     """
-    disks = {volume: any(path.is_direct for path in paths) for volume, paths in state.paths.items()}
-    return disks | {volume: not stopped_resources for volume, stopped_resources in state.missing_resources.items()}
+    iscsi_reachability = {volume: any(path.is_direct for path in paths) for volume, paths in state.paths.items()}
+    return iscsi_reachability | {
+        volume: not stopped_resources for volume, stopped_resources in state.missing_resources.items()
+    }

@@ -16,63 +16,63 @@ from quorate.model.values import parse_score
 from quorate.tools.monitor.resources import bundle_parts, display_id, is_active, shown_state
 from quorate.tools.monitor.status import (
     ClusterStatus,
-    histories,
-    located_resources,
+    constrained_resources,
+    location_scores,
+    resource_histories_by_node,
     sorted_nodes,
-    weights_of,
 )
 
 from ..reading.status import shown_attributes
-from .samples import Family, Samples
+from .samples import MetricFamily, MetricSamples
 
 INFINITY = 1_000_000  # Pacemaker's infinite score.
 
-NODES = Family(
-    name="ha_cluster_pacemaker_nodes", labels=("node", "type", "status"), text="Whether the node is in this status"
+NODES = MetricFamily(
+    name="ha_cluster_pacemaker_nodes", labels=("node", "type", "status"), help_text="Whether the node is in this status"
 )
-NODE_ATTRIBUTES = Family(
+NODE_ATTRIBUTES = MetricFamily(
     name="ha_cluster_pacemaker_node_attributes",
     labels=("node", "name", "value"),
-    text="An attribute of a node that is online. Always 1",
+    help_text="An attribute of a node that is online. Always 1",
 )
-RESOURCES = Family(
+RESOURCES = MetricFamily(
     name="ha_cluster_pacemaker_resources",
     labels=("node", "resource", "role", "managed", "status", "agent", "group", "clone"),
-    text="Whether the resource is in this status on the node. Without a node: it is stopped",
+    help_text="Whether the resource is in this status on the node. Without a node: it is stopped",
 )
-STONITH_ENABLED = Family(name="ha_cluster_pacemaker_stonith_enabled", text="Whether lost nodes are fenced")
-MAINTENANCE = Family(
-    name="ha_cluster_pacemaker_maintenance_mode_enabled", text="Whether the whole cluster is in maintenance mode"
+STONITH_ENABLED = MetricFamily(name="ha_cluster_pacemaker_stonith_enabled", help_text="Whether lost nodes are fenced")
+MAINTENANCE = MetricFamily(
+    name="ha_cluster_pacemaker_maintenance_mode_enabled", help_text="Whether the whole cluster is in maintenance mode"
 )
-FAIL_COUNT = Family(
+FAIL_COUNT = MetricFamily(
     name="ha_cluster_pacemaker_fail_count",
     labels=("node", "resource"),
     kind="untyped",
-    text="How often the resource has failed on the node",
+    help_text="How often the resource has failed on the node",
 )
-MIGRATION_THRESHOLD = Family(
+MIGRATION_THRESHOLD = MetricFamily(
     name="ha_cluster_pacemaker_migration_threshold",
     labels=("node", "resource"),
-    text="Number of failures after which the resource leaves the node",
+    help_text="Number of failures after which the resource leaves the node",
 )
-LAST_CHANGE = Family(
-    name="ha_cluster_pacemaker_config_last_change", text="When the configuration was last changed, in Unix time"
+LAST_CHANGE = MetricFamily(
+    name="ha_cluster_pacemaker_config_last_change", help_text="When the configuration was last changed, in Unix time"
 )
-CONSTRAINTS = Family(
+LOCATION_CONSTRAINTS = MetricFamily(
     name="ha_cluster_pacemaker_location_constraints",
     labels=("constraint", "node", "resource", "role"),
-    text="Score of a location constraint",
+    help_text="Score of a location constraint",
 )
 
 
-def add_samples(samples: Samples, status: ClusterStatus) -> None:
-    ws = status.ws
-    samples.put(STONITH_ENABLED, ws.fencing_enabled)
-    samples.put(MAINTENANCE, ws.maintenance_mode)
+def add_samples(samples: MetricSamples, status: ClusterStatus) -> None:
+    working_set = status.ws
+    samples.put(STONITH_ENABLED, working_set.fencing_enabled)
+    samples.put(MAINTENANCE, working_set.maintenance_mode)
     dc = status.reply.dc if status.reply is not None else None
-    for node in sorted_nodes(ws):
+    for node in sorted_nodes(working_set):
         _add_node_samples(samples, node, dc)
-    for rsc in ws.resources:
+    for rsc in working_set.resources:
         if not rsc.removed or is_active(rsc, fully=True):
             _add_resource_samples(samples, rsc)
     _add_fail_count_samples(samples, status)
@@ -83,7 +83,7 @@ def add_samples(samples: Samples, status: ClusterStatus) -> None:
         samples.put(LAST_CHANGE, changed_at)
 
 
-def _add_node_samples(samples: Samples, node: Node, dc: str | None) -> None:
+def _add_node_samples(samples: MetricSamples, node: Node, dc: str | None) -> None:
     states = {
         "online": node.online,
         "standby": node.standby,
@@ -101,7 +101,7 @@ def _add_node_samples(samples: Samples, node: Node, dc: str | None) -> None:
         samples.put(NODE_ATTRIBUTES, 1, node=node.name, name=name, value=value)
 
 
-def _add_resource_samples(samples: Samples, rsc: Resource, group: str = "", clone: str = "") -> None:
+def _add_resource_samples(samples: MetricSamples, rsc: Resource, group: str = "", clone: str = "") -> None:
     """Add the samples of a resource and its descendants. `clone` may also be the id of a bundle."""
     match rsc.kind:
         case ResourceVariant.PRIMITIVE:
@@ -117,7 +117,7 @@ def _add_resource_samples(samples: Samples, rsc: Resource, group: str = "", clon
                 _add_resource_samples(samples, child, group, rsc.id)
 
 
-def _add_primitive_samples(samples: Samples, rsc: Resource, group: str, clone: str) -> None:
+def _add_primitive_samples(samples: MetricSamples, rsc: Resource, group: str, clone: str) -> None:
     states = {
         "active": is_active(rsc, fully=True),
         "orphaned": rsc.removed,
@@ -141,36 +141,38 @@ def _add_primitive_samples(samples: Samples, rsc: Resource, group: str, clone: s
             )
 
 
-def _add_fail_count_samples(samples: Samples, status: ClusterStatus) -> None:
-    for node, entries in histories(status, operations=True):
+def _add_fail_count_samples(samples: MetricSamples, status: ClusterStatus) -> None:
+    for node, entries in resource_histories_by_node(status, with_operations=True):
         for entry in entries:
             count = math.inf if entry.fail_count >= INFINITY else entry.fail_count
             samples.put(FAIL_COUNT, count, node=node.name, resource=entry.id)
-            samples.put(MIGRATION_THRESHOLD, entry.threshold, node=node.name, resource=entry.id)
+            samples.put(MIGRATION_THRESHOLD, entry.migration_threshold, node=node.name, resource=entry.id)
 
 
-def _add_constraint_samples(samples: Samples, status: ClusterStatus, location: etree._Element) -> None:
+def _add_constraint_samples(samples: MetricSamples, status: ClusterStatus, location: etree._Element) -> None:
     """Add a location constraint. One with rules, resource sets or patterns is added as it currently evaluates."""
     role = (location.get("role") or "").lower()
     resource, node = location.get("rsc"), location.get("node")
     if resource and node:
-        score = _score(parse_score(location.get("score"), 0) or 0)
-        samples.put(CONSTRAINTS, score, constraint=location.get("id", ""), node=node, resource=resource, role=role)
+        score = _score_as_metric(parse_score(location.get("score"), 0) or 0)
+        samples.put(
+            LOCATION_CONSTRAINTS, score, constraint=location.get("id", ""), node=node, resource=resource, role=role
+        )
         return
-    names = [resource] if resource else [rsc.id for rsc in located_resources(status.ws, location)]
-    for id, target_node, weight, is_promoted in weights_of(status.ws, location):
+    names = [resource] if resource else [rsc.id for rsc in constrained_resources(status.ws, location)]
+    for constraint_id, target_node, weight, is_promoted in location_scores(status.ws, location):
         for name in names:
             samples.put(
-                CONSTRAINTS,
-                _score(weight),
-                constraint=id,
+                LOCATION_CONSTRAINTS,
+                _score_as_metric(weight),
+                constraint=constraint_id,
                 node=target_node.name,
                 resource=name,
                 role=role or "promoted" * is_promoted,
             )
 
 
-def _score(score: int) -> float:
+def _score_as_metric(score: int) -> float:
     return math.copysign(math.inf, score) if abs(score) >= INFINITY else score
 
 

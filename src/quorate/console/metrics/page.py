@@ -11,12 +11,12 @@ import msgspec
 from quorate.model.cib import CibError, parse_fragment
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import Settings
-from quorate.tools.monitor.options import XML_DEFAULT, DisplayOptions
+from quorate.tools.monitor.options import DEFAULT_XML_SECTIONS, DisplayOptions
 from quorate.tools.monitor.status import ClusterStatus, build_status
 
 from . import drbd, own, pacemaker, quorum
 from .drbd import DrbdState
-from .samples import Family, Samples
+from .samples import MetricFamily, MetricSamples
 
 
 class MetricInputs(msgspec.Struct, frozen=True, kw_only=True):
@@ -29,23 +29,27 @@ class MetricInputs(msgspec.Struct, frozen=True, kw_only=True):
     drbd: DrbdState | None = None
 
 
-SUCCESS = Family(
-    name="ha_cluster_scrape_success", labels=("collector",), text="Whether the metrics of this part could be collected"
+SCRAPE_SUCCESS = MetricFamily(
+    name="ha_cluster_scrape_success",
+    labels=("collector",),
+    help_text="Whether the metrics of this part could be collected",
 )
-DURATION = Family(
-    name="ha_cluster_scrape_duration_seconds", labels=("collector",), text="How long the collection of this part took"
+SCRAPE_DURATION = MetricFamily(
+    name="ha_cluster_scrape_duration_seconds",
+    labels=("collector",),
+    help_text="How long the collection of this part took",
 )
 
 
 def format_metrics(inputs: MetricInputs) -> bytes:
-    samples = Samples()
+    samples = MetricSamples()
     reply, settings = inputs.reply, inputs.settings
     cluster = reply.cluster if reply is not None else settings.cluster if settings is not None else ""
     node = reply.node if reply is not None else settings.node if settings is not None else ""
     samples.put(own.UP, reply is not None, cluster=cluster, node=node)
-    samples.put(SUCCESS, reply is not None, collector="corosync")
+    samples.put(SCRAPE_SUCCESS, reply is not None, collector="corosync")
     status = _cluster_status(inputs)
-    samples.put(SUCCESS, status is not None, collector="pacemaker")
+    samples.put(SCRAPE_SUCCESS, status is not None, collector="pacemaker")
     if reply is not None:
         quorum.add_vote_and_ring_samples(samples, reply, settings)
         own.add_samples(samples, reply, status)
@@ -56,16 +60,16 @@ def format_metrics(inputs: MetricInputs) -> bytes:
     if settings is not None:
         quorum.add_disk_samples(samples, settings, reply, inputs.missing_devices)
     if inputs.drbd is not None:
-        samples.put(SUCCESS, inputs.drbd.resources is not None, collector="drbd")
+        samples.put(SCRAPE_SUCCESS, inputs.drbd.resources is not None, collector="drbd")
         drbd.add_samples(samples, inputs.drbd)
     return samples.render()
 
 
 def format_durations(durations: dict[str, float]) -> bytes:
     """Format the time that each collector took, in seconds. The result is appended to the other metrics."""
-    samples = Samples()
+    samples = MetricSamples()
     for collector, seconds in durations.items():
-        samples.put(DURATION, seconds, collector=collector)
+        samples.put(SCRAPE_DURATION, seconds, collector=collector)
     return samples.render()
 
 
@@ -81,5 +85,5 @@ def _cluster_status(inputs: MetricInputs) -> ClusterStatus | None:
         root,
         inputs.now,
         reply=inputs.reply,
-        options=DisplayOptions(sections=set(XML_DEFAULT), inactive=True, timing=True, fence_level=3),
+        options=DisplayOptions(sections=set(DEFAULT_XML_SECTIONS), inactive=True, show_timing=True, fence_level=3),
     )

@@ -11,28 +11,28 @@ from quorate.model.arbiters import Verdict
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import SerialLink, Settings
 
-from .samples import Family, Samples
+from .samples import MetricFamily, MetricSamples
 
-QUORATE = Family(name="ha_cluster_corosync_quorate", text="Whether this node has quorum")
-RINGS = Family(
+QUORATE = MetricFamily(name="ha_cluster_corosync_quorate", help_text="Whether this node has quorum")
+RINGS = MetricFamily(
     name="ha_cluster_corosync_rings",
     labels=("ring_id", "node_id", "number", "address"),
-    text="Whether the heartbeat link works to every node that is up. 0 means that it is faulty",
+    help_text="Whether the heartbeat link works to every node that is up. 0 means that it is faulty",
 )
-RING_ERRORS = Family(name="ha_cluster_corosync_ring_errors", text="How many heartbeat links are faulty")
-MEMBER_VOTES = Family(
+RING_ERRORS = MetricFamily(name="ha_cluster_corosync_ring_errors", help_text="How many heartbeat links are faulty")
+MEMBER_VOTES = MetricFamily(
     name="ha_cluster_corosync_member_votes",
     labels=("node_id", "node", "local"),
-    text="Votes of each node that this node sees",
+    help_text="Votes of each node that this node sees",
 )
-QUORUM_VOTES = Family(
+QUORUM_VOTES = MetricFamily(
     name="ha_cluster_corosync_quorum_votes",
     labels=("type",),
-    text="Votes that are expected, present and needed, including the votes of arbiters",
+    help_text="Votes that are expected, present and needed, including the votes of arbiters",
 )
 
 
-def add_vote_and_ring_samples(samples: Samples, reply: StatusReply, settings: Settings | None) -> None:
+def add_vote_and_ring_samples(samples: MetricSamples, reply: StatusReply, settings: Settings | None) -> None:
     samples.put(QUORATE, reply.quorate)
     votes = {
         "expected_votes": reply.expected_votes,
@@ -60,13 +60,13 @@ def _votes_needed(reply: StatusReply, settings: Settings | None) -> int:
     return reply.expected_votes // 2 + 1
 
 
-def _add_ring_samples(samples: Samples, reply: StatusReply, settings: Settings | None) -> None:
+def _add_ring_samples(samples: MetricSamples, reply: StatusReply, settings: Settings | None) -> None:
     """Add the state of each link. A link does not count as faulty just because a peer is offline."""
     online_nodes = {node.name for node in reply.nodes if node.in_view}
     faulty_links = {link.link for link in reply.links if not link.up and link.peer in online_nodes}
     # the id of the current membership, which is shown as Corosync's ring id
     counter, coordinator, _ = reply.view
-    addresses = _addresses(reply, settings)
+    addresses = _local_link_addresses(reply, settings)
     for number, (name, address) in enumerate(addresses.items()):
         samples.put(
             RINGS,
@@ -79,7 +79,7 @@ def _add_ring_samples(samples: Samples, reply: StatusReply, settings: Settings |
     samples.put(RING_ERRORS, len(faulty_links & addresses.keys()))
 
 
-def _addresses(reply: StatusReply, settings: Settings | None) -> dict[str, str]:
+def _local_link_addresses(reply: StatusReply, settings: Settings | None) -> dict[str, str]:
     """Return this node's address on each link, in the order of quorate.toml. The addresses are "" if the file cannot be
     read.
     """
@@ -91,31 +91,31 @@ def _addresses(reply: StatusReply, settings: Settings | None) -> dict[str, str]:
     }
 
 
-DEVICES = Family(
+SBD_DEVICES = MetricFamily(
     name="ha_cluster_sbd_devices",
     labels=("device", "status"),
-    text="The device of a quorum disk. unhealthy means that it is missing or does not answer. Always 1",
+    help_text="The device of a quorum disk. unhealthy means that it is missing or does not answer. Always 1",
 )
-TIMEOUTS = Family(
+SBD_TIMEOUTS = MetricFamily(
     name="ha_cluster_sbd_timeouts",
     labels=("device", "type"),
-    text="Seconds until the watchdog resets the node, and until a node that was ordered to end counts as off",
+    help_text="Seconds until the watchdog resets the node, and until a node that was ordered to end counts as off",
 )
 
 
 def add_disk_samples(
-    samples: Samples, settings: Settings, reply: StatusReply | None, missing_devices: frozenset[str]
+    samples: MetricSamples, settings: Settings, reply: StatusReply | None, missing_devices: frozenset[str]
 ) -> None:
     arbiter_states = reply.arbiters if reply is not None else ()
-    silent_arbiters = {arbiter.name for arbiter in arbiter_states if arbiter.last == Verdict.SILENT.value}
+    silent_arbiters = {arbiter.name for arbiter in arbiter_states if arbiter.last_verdict == Verdict.SILENT.value}
     for arbiter in settings.arbiters:
         if arbiter.kind != "disk":
             continue
         device = arbiter.options["device"]
         is_healthy = device not in missing_devices and arbiter.name not in silent_arbiters
-        samples.put(DEVICES, 1, device=device, status="healthy" if is_healthy else "unhealthy")
+        samples.put(SBD_DEVICES, 1, device=device, status="healthy" if is_healthy else "unhealthy")
         times = disk_timing.times_of(settings, arbiter)
         if times.watchdog_ms:
-            samples.put(TIMEOUTS, times.watchdog_ms / 1000, device=device, type="watchdog")
+            samples.put(SBD_TIMEOUTS, times.watchdog_ms / 1000, device=device, type="watchdog")
             # the time from a poison pill until the node is certainly off
-            samples.put(TIMEOUTS, disk_timing.death_ms(times) / 1000, device=device, type="msgwait")
+            samples.put(SBD_TIMEOUTS, disk_timing.death_ms(times) / 1000, device=device, type="msgwait")

@@ -24,7 +24,7 @@ from quorate.model.ids import SECOND
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.zones import LocalTime
 
-from ..cluster import Cluster, Refused
+from ..cluster import Cluster, RequestRefused
 from .drbd import DrbdState, drbd8_resources, parse_resources
 from .page import MetricInputs, format_durations, format_metrics
 from .samples import CONTENT_TYPE
@@ -32,7 +32,7 @@ from .samples import CONTENT_TYPE
 CACHE_NS = SECOND  # How long one page is served to all scrapers.
 # Prometheus usually waits ten seconds, and a hung manager must be reported within that time.
 MANAGER_TIMEOUT_SECONDS = 5.0
-_DATE_SECONDS = 60  # The resolution with which date-based rules are evaluated.
+_RULE_TIME_RESOLUTION_SECONDS = 60  # The resolution with which date-based rules are evaluated.
 
 T = TypeVar("T")
 
@@ -51,7 +51,7 @@ class _MetricsEndpoint:
         self._lock = asyncio.Lock()
         self._page = b""
         self._inputs: MetricInputs | None = None
-        self._text = b""
+        self._metrics_text = b""
         self._collected_at: int | None = None
 
     async def on_scrape(self, _request: Request) -> Response:
@@ -64,7 +64,7 @@ class _MetricsEndpoint:
     async def _collect(self) -> bytes:
         durations: dict[str, float] = {}
         reply = await _measure(
-            _or_none(asyncio.wait_for(self._cluster.reply(), MANAGER_TIMEOUT_SECONDS)),
+            _none_if_unavailable(asyncio.wait_for(self._cluster.raw_status(), MANAGER_TIMEOUT_SECONDS)),
             durations,
             "corosync",
             "pacemaker",
@@ -74,18 +74,20 @@ class _MetricsEndpoint:
         missing_devices = _missing_devices(settings)
         if drbd is None:
             del durations["drbd"]
-        now = LocalTime(clock.wall() // _DATE_SECONDS * _DATE_SECONDS, clock.local_zone())
+        now = LocalTime(
+            clock.wall() // _RULE_TIME_RESOLUTION_SECONDS * _RULE_TIME_RESOLUTION_SECONDS, clock.local_zone()
+        )
         inputs = MetricInputs(now=now, reply=reply, settings=settings, missing_devices=missing_devices, drbd=drbd)
         if inputs != self._inputs:  # Otherwise the text would be the same.
-            self._text = await asyncio.to_thread(format_metrics, inputs)
+            self._metrics_text = await asyncio.to_thread(format_metrics, inputs)
             self._inputs = inputs
-        return self._text + format_durations(durations)
+        return self._metrics_text + format_durations(durations)
 
 
-async def _or_none(awaitable: Awaitable[T]) -> T | None:
+async def _none_if_unavailable(awaitable: Awaitable[T]) -> T | None:
     try:
         return await awaitable
-    except (Refused, TimeoutError):
+    except (RequestRefused, TimeoutError):
         return None
 
 

@@ -15,7 +15,7 @@ import msgspec
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 
-class Family(msgspec.Struct, frozen=True, kw_only=True):
+class MetricFamily(msgspec.Struct, frozen=True, kw_only=True):
     """A metric family: its name, help text and label names.
 
     The kind "untyped" is for names that Prometheus reserves for the parts of a histogram, such as those that end in
@@ -23,18 +23,18 @@ class Family(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     name: str
-    text: str
+    help_text: str
     labels: tuple[str, ...] = ()
     kind: Literal["gauge", "untyped"] = "gauge"
 
 
-class Samples:
+class MetricSamples:
     """The samples of one scrape."""
 
     def __init__(self) -> None:
-        self._rows: dict[Family, dict[tuple[str, ...], float]] = {}
+        self._samples_by_family: dict[MetricFamily, dict[tuple[str, ...], float]] = {}
 
-    def put(self, family: Family, value: float, /, **labels: str) -> None:
+    def put(self, family: MetricFamily, value: float, /, **labels: str) -> None:
         """Set the value of a sample.
 
         If it is set twice, the larger value wins. This happens when two stopped instances of a clone have the same
@@ -44,7 +44,7 @@ class Samples:
             raise ValueError(
                 f"{family.name} has the labels {', '.join(family.labels) or 'none'}, not {', '.join(labels) or 'none'}"
             )
-        rows = self._rows.setdefault(family, {})
+        rows = self._samples_by_family.setdefault(family, {})
         key = tuple(labels[name] for name in family.labels)
         rows[key] = max(value, rows.get(key, value))
 
@@ -52,12 +52,12 @@ class Samples:
         return "".join(self._lines()).encode()
 
     def _lines(self) -> Iterator[str]:
-        for family in sorted(self._rows, key=lambda metric: metric.name):
-            yield f"# HELP {family.name} {_escape(family.text)}\n# TYPE {family.name} {family.kind}\n"
-            for values, value in sorted(self._rows[family].items()):
+        for family in sorted(self._samples_by_family, key=lambda metric: metric.name):
+            yield f"# HELP {family.name} {_escape(family.help_text)}\n# TYPE {family.name} {family.kind}\n"
+            for label_values, value in sorted(self._samples_by_family[family].items()):
                 labels = ",".join(
                     f'{name}="{_escape(text, also_quotes=True)}"'
-                    for name, text in sorted(zip(family.labels, values, strict=True))
+                    for name, text in sorted(zip(family.labels, label_values, strict=True))
                 )
                 yield f"{family.name}{'{' + labels + '}' if labels else ''} {_format_number(value)}\n"
 

@@ -16,7 +16,7 @@ from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
 
-from ..cluster import Refused
+from ..cluster import RequestRefused
 from ..values import (
     Answer,
     Change,
@@ -35,21 +35,21 @@ from ..values import (
 )
 from ..web.elements import Child, Element, element
 from . import paths
-from .document import PageView, back_link, button, document, hidden_fields
+from .document import PageView, back_link, button, hidden_fields, page_document
 from .language import Localizer
 from .marks import icon
 
 # Actions that need a typed confirmation. The URL of their preview page does not contain it, so it defaults to "".
-_NEED_CONFIRMATION = ("fence", "confirm")
+_ACTIONS_WITH_CONFIRMATION = ("fence", "confirm")
 
 
 def parse_action(kind: str, fields: Mapping[str, str]) -> ConsoleAction:
-    """Return the action that form fields or query parameters describe. Raises Refused if they describe none."""
-    values = {**({"confirm": ""} if kind in _NEED_CONFIRMATION else {}), **fields, "act": kind}
+    """Return the action that form fields or query parameters describe. Raises RequestRefused if they describe none."""
+    values = {**({"confirm": ""} if kind in _ACTIONS_WITH_CONFIRMATION else {}), **fields, "act": kind}
     try:
         action: ConsoleAction = msgspec.convert(values, type=ConsoleAction, strict=False)
     except msgspec.ValidationError as error:
-        raise Refused(400, "bad-act", f"This address says nothing that can be done: {error}") from None
+        raise RequestRefused(400, "bad-act", f"This address says nothing that can be done: {error}") from None
     return action
 
 
@@ -168,14 +168,14 @@ def _notes(view: PageView, texts: Iterable[Text]) -> list[Element]:
         element(
             "p",
             icon(note.level),
-            element("span", view.i18n.text(note), _command(note)),
+            element("span", view.i18n.text(note), _command_element(note)),
             class_=f"note {note.level}",
         )
         for note in texts
     ]
 
 
-def _command(text: Text) -> Child:
+def _command_element(text: Text) -> Child:
     return [" ", element("code", text.command)] if text.command else None
 
 
@@ -214,14 +214,14 @@ MOVE_LIFETIMES_MINUTES = (0, 60, 480)  # The lifetimes offered for a move. 0 mea
 
 
 def confirmation_page(
-    view: PageView, action: ConsoleAction, effects: Effects, refusal: Refused | None = None
+    view: PageView, action: ConsoleAction, effects: Effects, refusal: RequestRefused | None = None
 ) -> Element:
     """Return the page that shows an action's effects and asks for confirmation. `refusal` is why the previous attempt
     was refused.
     """
     i18n = view.i18n
     label = _action_label(i18n, action, view.status)
-    return document(
+    return page_document(
         view,
         i18n("pages.ask-title"),
         back_link(i18n, target_page_url(action), i18n("pages.back")),
@@ -255,7 +255,7 @@ def confirmation_page(
     )
 
 
-def _refusal_note(view: PageView, refusal: Refused) -> Element:
+def _refusal_note(view: PageView, refusal: RequestRefused) -> Element:
     i18n = view.i18n
     text: Child = (
         # 412: the effects have changed since the preview
@@ -268,7 +268,7 @@ def _form_fields(view: PageView, action: ConsoleAction, effects: Effects) -> dic
     """Return the hidden form fields: the action, the ETag of the displayed effects, and a key so that a form sent twice
     executes once.
     """
-    fields = paths.fields_of(action)
+    fields = paths.action_form_fields(action)
     del fields["act"]
     fields.pop("confirm", None)
     return {**fields, "etag": effects.etag, "request": secrets.token_hex(16), **view.hidden_fields}
@@ -309,20 +309,20 @@ def _lifetime_choices(view: PageView, action: Move) -> Element:
     )
 
 
-COMMIT, DROP = "commit", "drop"
+COMMIT_BUTTON_VALUE, DROP_BUTTON_VALUE = "commit", "drop"
 
 
 def change_page(
-    view: PageView, change: Change, refusal: Refused | None = None, proof: Element | None = None
+    view: PageView, change: Change, refusal: RequestRefused | None = None, proof_paragraph: Element | None = None
 ) -> Element:
-    """Return the page of a staged change. `proof` is the paragraph about its fault simulation."""
+    """Return the page of a staged change. `proof_paragraph` is the paragraph about its fault simulation."""
     i18n = view.i18n
     stale_note = (
         element("p", icon("warning"), element("span", i18n("pages.stale")), class_="note warning")
         if change.is_stale
         else None
     )
-    return document(
+    return page_document(
         view,
         f"{i18n('pages.change')} {change.id}",
         back_link(i18n, "/"),
@@ -330,7 +330,7 @@ def change_page(
         element("h1", i18n("pages.change-ask", name=change.id)),
         element("p", i18n("pages.change-by", user=change.by, at=i18n.format_time(change.created_at)), class_="soft"),
         effects_summary(view, change.effects),
-        proof,
+        proof_paragraph,
         _change_form(view, change) if view.may_act else None,
         _effects_details(view, change.effects),
         auto_update=False,
@@ -350,8 +350,15 @@ def _change_form(view: PageView, change: Change) -> Element:
             "p",
             None
             if change.is_stale
-            else element("button", i18n("pages.commit"), type="submit", name="do", value=COMMIT, class_="button main"),
-            element("button", i18n("pages.drop"), type="submit", name="do", value=DROP, class_="button"),
+            else element(
+                "button",
+                i18n("pages.commit"),
+                type="submit",
+                name="do",
+                value=COMMIT_BUTTON_VALUE,
+                class_="button main",
+            ),
+            element("button", i18n("pages.drop"), type="submit", name="do", value=DROP_BUTTON_VALUE, class_="button"),
             class_="choices",
         ),
         method="post",

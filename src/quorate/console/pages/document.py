@@ -11,13 +11,13 @@ from collections.abc import Mapping
 
 import msgspec
 
-from ..cluster import Principal, Refused
+from ..cluster import Principal, RequestRefused
 from ..values import Level, Status
 from ..web.elements import Child, Element, element, render_remedy
 from ..web.page import LANGUAGE_TAGS
 from . import files
 from .language import Localizer
-from .marks import Mark, icon
+from .marks import IconName, icon
 
 EVENTS_URL = "/api/v1/events"
 _TITLE_PREFIXES = {"error": "\u2715 ", "warning": "! "}  # These make a problem visible on a background tab.
@@ -37,7 +37,9 @@ class PageView(msgspec.Struct, frozen=True):
         return self.principal.scope != "read"
 
 
-def document(view: PageView, title: str, *content: Child, auto_update: bool = True, level: Level = "ok") -> Element:
+def page_document(
+    view: PageView, title: str, *content: Child, auto_update: bool = True, level: Level = "ok"
+) -> Element:
     """Return a complete page around `content`.
 
     With `auto_update`, the browser merges in the new state whenever the cluster changes. Pages on which the user makes
@@ -149,12 +151,12 @@ def section(title: Child, *content: Child, name: str, class_: str = "") -> Eleme
     return element("section", element("h2", title, id=name), *content, aria_labelledby=name, class_=class_ or None)
 
 
-def row(mark: Mark, title: Child, *status_lines: Child, href: str | None = None) -> Element:
+def status_row(icon_name: IconName, title: Child, *status_lines: Child, href: str | None = None) -> Element:
     """Return a list item with an icon, a title and status lines in muted text below it. With `href`, the whole item is
     a link.
     """
     content = (
-        icon(mark),
+        icon(icon_name),
         element(
             "span",
             element("strong", title),
@@ -194,7 +196,7 @@ _TITLES_BY_STATUS: Mapping[int, str] = {
 }
 
 
-def _remedy(i18n: Localizer, refusal: Refused) -> Child:
+def _remedy(i18n: Localizer, refusal: RequestRefused) -> Child:
     """Return the remedy for a refusal.
 
     If the outcome is unknown (504), the remedy is to resubmit the form. That is safe, because the form carries the same
@@ -203,9 +205,9 @@ def _remedy(i18n: Localizer, refusal: Refused) -> Child:
     return i18n("pages.send-again") if refusal.status == 504 else render_remedy(i18n.plain(refusal.help))
 
 
-def refusal_page(view: PageView, refusal: Refused) -> Element:
+def refusal_page(view: PageView, refusal: RequestRefused) -> Element:
     i18n = view.i18n
-    return document(
+    return page_document(
         view,
         i18n(_TITLES_BY_STATUS.get(refusal.status, "pages.status-400")),
         back_link(i18n, "/"),

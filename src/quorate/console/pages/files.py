@@ -31,7 +31,7 @@ def _gzipped(name: str) -> bytes:
     return gzip.compress(_content(name))
 
 
-def load() -> None:
+def preload_files() -> None:
     """Load all static files into memory. The serving process may be unable to read files later."""
     for name in _MEDIA_TYPES:
         url(name)

@@ -18,13 +18,12 @@ from quorate.model.time import clamp_to_calendar
 from ..values import Bar, Mark, TimeLine
 from ..web.elements import Element, element
 from . import paths
-from .document import PageView, back_link, document, section
+from .document import PageView, back_link, page_document, section
 from .language import Localizer
-from .marks import Mark as Picture
-from .marks import icon
-from .overview import questions
+from .marks import IconName, icon
+from .overview import question_sections
 
-EVENT_ICONS: Mapping[str, Picture] = {
+EVENT_ICONS: Mapping[str, IconName] = {
     "lost": "error",
     "fencing": "warning",
     "fenced": "off",
@@ -53,7 +52,7 @@ def incident_page(view: PageView, timeline: TimeLine) -> Element:
             at=i18n.format_time(incident.began_at),
             span=i18n.format_duration(incident.ended_at - incident.began_at),
         )
-    return document(
+    return page_document(
         view,
         f"{i18n('pages.incident')} {i18n.format_time(incident.began_at)} \u00b7 {view.status.cluster}",
         back_link(i18n, "/") if not view.principal.incident else None,
@@ -64,29 +63,29 @@ def incident_page(view: PageView, timeline: TimeLine) -> Element:
             element("p", period_text, class_="lead"),
             class_="verdict plain",
         ),
-        questions(view, timeline.questions),
-        _lanes(i18n, timeline, events),
-        section(i18n("pages.events"), element("ol", _events(view, events), class_="events"), name="events")
+        question_sections(view, timeline.questions),
+        _timeline_section(i18n, timeline, events),
+        section(i18n("pages.events"), element("ol", _event_items(view, events), class_="events"), name="events")
         if events
         else None,
     )
 
 
-def _events(view: PageView, marks: Sequence[Mark]) -> list[Element]:
+def _event_items(view: PageView, events: Sequence[Mark]) -> list[Element]:
     """Return the list items for the events, numbered as in the timeline."""
     return [
         element(
             "li",
-            view.i18n.time(mark.at),
-            icon(EVENT_ICONS[mark.kind]),
+            view.i18n.time(event.at),
+            icon(EVENT_ICONS[event.kind]),
             element(
-                "a" if mark.resource and not view.principal.incident else "span",
-                view.i18n.text(mark.text),
-                href=paths.resource(mark.resource) if mark.resource and not view.principal.incident else None,
+                "a" if event.resource and not view.principal.incident else "span",
+                view.i18n.text(event.text),
+                href=paths.resource(event.resource) if event.resource and not view.principal.incident else None,
             ),
             id=f"event-{number}",
         )
-        for number, mark in enumerate(marks, 1)
+        for number, event in enumerate(events, 1)
     ]
 
 
@@ -150,43 +149,45 @@ def _time_range_of(timeline: TimeLine) -> TimeRange:
     return TimeRange(min(times) - margin, max(times) + margin)
 
 
-def _lanes(i18n: Localizer, timeline: TimeLine, marks: Sequence[Mark]) -> Element | None:
+def _timeline_section(i18n: Localizer, timeline: TimeLine, events: Sequence[Mark]) -> Element | None:
     nodes = list(
         dict.fromkeys(
             [
                 *timeline.incident.nodes,
                 *(bar.node for bar in timeline.bars),
-                *(mark.node for mark in marks if mark.node),
+                *(mark.node for mark in events if mark.node),
             ]
         )
     )
     if not nodes:
         return None
-    span = _time_range_of(timeline)
+    time_range = _time_range_of(timeline)
     return section(
         i18n("pages.time-line"),
-        [_lane(i18n, span, node, timeline.bars, marks) for node in nodes],
-        element("div", element("span"), _axis(span), class_="lane-row"),
+        [_lane(i18n, time_range, node, timeline.bars, events) for node in nodes],
+        element("div", element("span"), _axis(time_range), class_="lane-row"),
         name="time-line",
         class_="lanes",
     )
 
 
-def _lane(i18n: Localizer, span: TimeRange, node: str, bars: Sequence[Bar], marks: Sequence[Mark]) -> Element:
+def _lane(i18n: Localizer, time_range: TimeRange, node: str, bars: Sequence[Bar], events: Sequence[Mark]) -> Element:
     services = dict.fromkeys(bar.resource for bar in bars if bar.node == node)
-    markers = list(_markers(i18n, span, node, marks))
+    markers = list(_markers(i18n, time_range, node, events))
     return element(
         "div",
-        element("div", element("h3", node), _row(_MARKER_ROW_HEIGHT, markers, i18n("pages.events")), class_="lane-row"),
+        element(
+            "div", element("h3", node), _svg_row(_MARKER_ROW_HEIGHT, markers, i18n("pages.events")), class_="lane-row"
+        ),
         [
             element(
                 "div",
                 element("span", service, class_="label"),
-                _row(
+                _svg_row(
                     _BAR_HEIGHT,
                     [
-                        *_offline_blocks(span, node, marks),
-                        *(_bar(i18n, span, bar) for bar in bars if (bar.node, bar.resource) == (node, service)),
+                        *_offline_blocks(time_range, node, events),
+                        *(_bar(i18n, time_range, bar) for bar in bars if (bar.node, bar.resource) == (node, service)),
                     ],
                     None,
                 ),
@@ -195,7 +196,10 @@ def _lane(i18n: Localizer, span: TimeRange, node: str, bars: Sequence[Bar], mark
             for service in services
         ],
         element(
-            "div", element("span"), _row(_BAR_HEIGHT, list(_offline_blocks(span, node, marks)), None), class_="lane-row"
+            "div",
+            element("span"),
+            _svg_row(_BAR_HEIGHT, list(_offline_blocks(time_range, node, events)), None),
+            class_="lane-row",
         )
         if not services
         else None,
@@ -203,45 +207,45 @@ def _lane(i18n: Localizer, span: TimeRange, node: str, bars: Sequence[Bar], mark
     )
 
 
-def _row(height: int, content: Sequence[Element], label: str | None) -> Element:
+def _svg_row(height: int, content: Sequence[Element], label: str | None) -> Element:
     """Return one row of the drawing. A row of markers is a group of links; a bar is an image with a descriptive title."""
     return element("svg", content, width="100%", height=height, role="group" if label else None, aria_label=label)
 
 
-def _offline_blocks(span: TimeRange, node: str, marks: Sequence[Mark]) -> Iterator[Element]:
+def _offline_blocks(time_range: TimeRange, node: str, events: Sequence[Mark]) -> Iterator[Element]:
     """Yield a block for each period in which the node was offline, from its loss to its return."""
     start: int | None = None
-    for mark in (mark for mark in marks if mark.node == node):
-        if mark.kind in OFFLINE_EVENTS and start is None:
-            start = mark.at
-        elif mark.kind == "return" and start is not None:
-            yield _block(span, start, mark.at, "away")  # "away" is the CSS class of an offline period
+    for event in (event for event in events if event.node == node):
+        if event.kind in OFFLINE_EVENTS and start is None:
+            start = event.at
+        elif event.kind == "return" and start is not None:
+            yield _block(time_range, start, event.at, "away")  # "away" is the CSS class of an offline period
             start = None
     if start is not None:
-        yield _block(span, start, span.end, "away")
+        yield _block(time_range, start, time_range.end, "away")
 
 
-def _block(span: TimeRange, start: float, end: float, class_: str, title: str = "") -> Element:
-    left = span.position(start)
+def _block(time_range: TimeRange, start: float, end: float, class_: str, title: str = "") -> Element:
+    left = time_range.position(start)
     inset = 0 if class_ == "away" else 4
     return element(
         "rect",
         element("title", title) if title else None,
         x=f"{left}%",
         y=inset,
-        width=f"{max(round(span.position(end) - left, 2), 0.8)}%",
+        width=f"{max(round(time_range.position(end) - left, 2), 0.8)}%",
         height=_BAR_HEIGHT - 2 * inset,
         rx=None if class_ == "away" else 4,
         class_=class_,
     )
 
 
-def _bar(i18n: Localizer, span: TimeRange, bar: Bar) -> Element:
+def _bar(i18n: Localizer, time_range: TimeRange, bar: Bar) -> Element:
     end_labels = [i18n.format_time(at) if at is not None else "\u2026" for at in (bar.began_at, bar.ended_at)]
-    start = span.start if bar.began_at is None else bar.began_at
-    end = span.end if bar.ended_at is None else bar.ended_at
+    start = time_range.start if bar.began_at is None else bar.began_at
+    end = time_range.end if bar.ended_at is None else bar.ended_at
     return _block(
-        span,
+        time_range,
         start,
         end,
         f"bar {bar.role.lower()}",
@@ -249,50 +253,52 @@ def _bar(i18n: Localizer, span: TimeRange, bar: Bar) -> Element:
     )
 
 
-def _markers(i18n: Localizer, span: TimeRange, node: str, marks: Sequence[Mark]) -> Iterator[Element]:
+def _markers(i18n: Localizer, time_range: TimeRange, node: str, events: Sequence[Mark]) -> Iterator[Element]:
     """Yield the numbered markers of a node, each linked to its entry in the event list. If two would overlap, only the
     first is drawn.
     """
     last_position = -MARKER_SPACING
-    for number, mark in enumerate(marks, 1):
-        position = span.position(mark.at)
-        if mark.node != node or mark.kind not in NUMBERED_EVENTS or position - last_position < MARKER_SPACING:
+    for number, event in enumerate(events, 1):
+        position = time_range.position(event.at)
+        if event.node != node or event.kind not in NUMBERED_EVENTS or position - last_position < MARKER_SPACING:
             continue
         last_position = position
         yield element(
             "a",
-            element("title", f"{i18n.format_time(mark.at)} {i18n.plain(mark.text)}"),
+            element("title", f"{i18n.format_time(event.at)} {i18n.plain(event.text)}"),
             element("circle", cx=f"{position}%", cy=_MARKER_ROW_HEIGHT / 2, r=11),
             element("text", str(number), x=f"{position}%", y=_MARKER_ROW_HEIGHT / 2 + 4.5, text_anchor="middle"),
             href=f"#event-{number}",
-            class_=f"number {'away' if mark.kind in (*OFFLINE_EVENTS, 'failure') else ''}".strip(),
+            class_=f"number {'away' if event.kind in (*OFFLINE_EVENTS, 'failure') else ''}".strip(),
         )
 
 
-def _axis(span: TimeRange) -> Element:
+def _axis(time_range: TimeRange) -> Element:
     """Return the time axis, with a few ticks at round times, far enough apart for a phone screen."""
-    min_step = TICK_SPACING * (span.end - span.start)
+    min_step = TICK_SPACING * (time_range.end - time_range.start)
     step = next((step for step in TICK_STEPS_S if step >= min_step), int(min_step))
     time_format = "%H:%M:%S" if step < 60 else "%H:%M" if step < DAY_S else "%m-%d"
     texts = [
         element(
             "text",
             time.strftime(time_format, time.localtime(clamp_to_calendar(at))),
-            x=f"{span.position(at)}%",
+            x=f"{time_range.position(at)}%",
             y=16,
             text_anchor="middle",
         )
-        for at in _ticks(span, step)
+        for at in _ticks(time_range, step)
     ]
     return element("svg", texts, class_="axis", width="100%", height=22, aria_hidden="true")
 
 
-def _ticks(span: TimeRange, step: int) -> list[int]:
+def _ticks(time_range: TimeRange, step: int) -> list[int]:
     """Return tick times that are round in local time, except those so close to an end that their label would be cut
     off.
     """
-    utc_offset_s = time.localtime(clamp_to_calendar(span.start)).tm_gmtoff
-    first_tick = (int(span.start + utc_offset_s) // step + 1) * step - utc_offset_s
+    utc_offset_s = time.localtime(clamp_to_calendar(time_range.start)).tm_gmtoff
+    first_tick = (int(time_range.start + utc_offset_s) // step + 1) * step - utc_offset_s
     return [
-        at for at in range(first_tick, int(span.end) + 1, step) if TICK_MARGIN <= span.position(at) <= 100 - TICK_MARGIN
+        at
+        for at in range(first_tick, int(time_range.end) + 1, step)
+        if TICK_MARGIN <= time_range.position(at) <= 100 - TICK_MARGIN
     ]

@@ -10,7 +10,7 @@ import time
 import msgspec
 
 from quorate.model import words as tables
-from quorate.model.sentences import Field, Said, Sentence, say
+from quorate.model.sentences import Field, LocalizedText, Sentence, say
 from quorate.model.time import clamp_to_calendar
 
 from ..values import Text
@@ -47,8 +47,8 @@ class Localizer(msgspec.Struct, frozen=True):
     def __call__(self, code: str, /, **fields: Field) -> str:
         return tables.in_words(say(code, **fields), self.language)
 
-    def message(self, format_message: Said) -> str:
-        return tables.in_words(format_message, self.language)
+    def message(self, message: LocalizedText) -> str:
+        return tables.in_words(message, self.language)
 
     def text(self, text: Text) -> Child:
         """Return a text in the reader's language if a translation exists, and otherwise in English and marked as such."""
@@ -98,8 +98,8 @@ class Localizer(msgspec.Struct, frozen=True):
         )
 
 
-def load() -> None:
+def preload_tables() -> None:
     """Load all message tables that the pages use. The serving process may be unable to read files later."""
     for language in LANGUAGE_TAGS:
-        for part in _MESSAGE_TABLES:
-            tables.table(language, part)
+        for table_name in _MESSAGE_TABLES:
+            tables.table(language, table_name)

@@ -14,11 +14,11 @@ from ..values import Arbiter, Failure, Level, Node, Resource, Text
 from ..web.elements import Child, Element, element
 from .language import Localizer
 
-Mark = Literal["ok", "notice", "warning", "error", "busy", "off"]
+IconName = Literal["ok", "notice", "warning", "error", "busy", "off"]
 
 _CIRCLE = "M10 1a9 9 0 1 0 0 18a9 9 0 1 0 0-18z"
 _RING = _CIRCLE + "M10 3a7 7 0 1 1 0 14a7 7 0 1 1 0-14z"
-_SHAPES: Mapping[Mark, str] = {
+_SHAPES: Mapping[IconName, str] = {
     "ok": _CIRCLE + "M8.8 14.2L4.9 10.3l1.4-1.4l2.5 2.5l5.1-5.1l1.4 1.4z",
     "notice": _CIRCLE + "M9 8.6h2v6h-2zM9 5.2h2v2h-2z",
     "warning": "M10 1.2L19.6 18.4H0.4zM9 7.4h2v5.6h-2zM9 14.2h2v2h-2z",
@@ -26,7 +26,7 @@ _SHAPES: Mapping[Mark, str] = {
     "busy": _RING + "M9 5h2v4.6l3 3l-1.4 1.4L9 10.4z",
     "off": _RING,
 }
-RESOURCE_MARKS: Mapping[str, Mark] = {
+RESOURCE_ICONS: Mapping[str, IconName] = {
     "running": "ok",
     "partly": "warning",
     "starting": "busy",
@@ -37,45 +37,47 @@ RESOURCE_MARKS: Mapping[str, Mark] = {
     "blocked": "error",
     "unknown": "warning",
 }
-NODE_MARKS: Mapping[str, Mark] = {
+NODE_ICONS: Mapping[str, IconName] = {
     "online": "ok",
     "joining": "busy",
     "absent": "error",
     "fencing": "error",
     "off": "off",
 }
-ARBITER_MARKS: Mapping[str, Mark] = {
+ARBITER_ICONS: Mapping[str, IconName] = {
     "granted": "ok",
     "free": "ok",
     "refused": "warning",
     "silent": "error",
     "unknown": "off",
 }
-_MARKS_BY_URGENCY: tuple[Mark, ...] = ("error", "warning", "busy", "notice", "off", "ok")
+_ICONS_BY_URGENCY: tuple[IconName, ...] = ("error", "warning", "busy", "notice", "off", "ok")
 
 
-def shape(mark: Mark, **attributes: str | int) -> Element:
-    return element("path", d=_SHAPES[mark], fill_rule="evenodd", class_=f"mark {mark}", **attributes)
+def icon_shape(icon_name: IconName, **attributes: str | int) -> Element:
+    return element("path", d=_SHAPES[icon_name], fill_rule="evenodd", class_=f"mark {icon_name}", **attributes)
 
 
-def icon(mark: Mark | Level) -> Element:
-    return element("svg", shape(mark), class_="mark", viewBox="0 0 20 20", width=20, height=20, aria_hidden="true")
+def icon(icon_name: IconName | Level) -> Element:
+    return element(
+        "svg", icon_shape(icon_name), class_="mark", viewBox="0 0 20 20", width=20, height=20, aria_hidden="true"
+    )
 
 
 def urgency(resource: Resource) -> int:
     """Return a sort key that puts the resources that need attention first."""
-    return _MARKS_BY_URGENCY.index(resource_mark(resource))
+    return _ICONS_BY_URGENCY.index(resource_icon(resource))
 
 
-def resource_mark(resource: Resource) -> Mark:
+def resource_icon(resource: Resource) -> IconName:
     """Return the icon for a resource. A running one gets a notice if it has recorded failures, is in maintenance or is
     unmanaged.
     """
-    mark = RESOURCE_MARKS[resource.state]
+    icon_name = RESOURCE_ICONS[resource.state]
     return (
         "notice"
-        if mark == "ok" and (_has_failed(resource) or resource.is_maintenance or not resource.is_managed)
-        else mark
+        if icon_name == "ok" and (_has_failed(resource) or resource.is_maintenance or not resource.is_managed)
+        else icon_name
     )
 
 
@@ -130,9 +132,9 @@ def _location_phrases(i18n: Localizer, resource: Resource) -> Iterator[str]:
         yield i18n(code, nodes=tuple(nodes))
 
 
-def notes(i18n: Localizer, resource: Resource, *, with_text: bool = True) -> Iterator[Child]:
-    """Yield additional notes on a resource. With `with_text`, include the reason why it is not in its desired state."""
-    if with_text and resource.text is not None and resource.state != "disabled":
+def resource_notes(i18n: Localizer, resource: Resource, *, with_reason: bool = True) -> Iterator[Child]:
+    """Yield additional notes on a resource. With `with_reason`, include the reason why it is not in its desired state."""
+    if with_reason and resource.text is not None and resource.state != "disabled":
         yield i18n.text(resource.text)
     if resource.is_maintenance:
         yield i18n("pages.unwatched")

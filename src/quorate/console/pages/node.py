@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from quorate.model.node_names import canonical_name
 from quorate.model.sentences import say
 
-from ..cluster import Refused
+from ..cluster import RequestRefused
 from ..values import ConfirmOff, ConsoleAction, Fence, Maintenance, Node, Resource, Standby
 from ..web.elements import Element, element
 from . import actions, paths
-from .document import PageView, back_link, button, document, row, section
+from .document import PageView, back_link, button, page_document, section, status_row
 from .marks import format_node_state_since, icon
-from .overview import node_mark, service_row
+from .overview import node_icon, service_row
 
 NOTABLE_MEMORY_MIB = 512  # A service that needs less memory than this is not worth mentioning.
 
@@ -23,15 +23,15 @@ def node_page(view: PageView, name: str) -> Element:
     name = canonical_name(name, (member.name for member in status.nodes))
     node = next((member for member in status.nodes if member.name == name), None)
     if node is None:
-        raise Refused(404, "no-such-node", say("reasons.no-node", node=name))
+        raise RequestRefused(404, "no-such-node", say("reasons.no-node", node=name))
     local_resources = [resource for resource in status.resources if name in _nodes_of(resource)]
-    return document(
+    return page_document(
         view,
         f"{name} \u00b7 {status.cluster}",
         back_link(i18n, "/"),
         element(
             "section",
-            icon(node_mark(node)),
+            icon(node_icon(node)),
             element("h1", name),
             element(
                 "p",
@@ -50,9 +50,9 @@ def node_page(view: PageView, name: str) -> Element:
             else element("p", i18n("pages.runs-nothing"), class_="soft"),
             name="services",
         ),
-        _links(view, node),
+        _links_section(view, node),
         _actions_section(view, node),
-        _attributes(view, node),
+        _attributes_section(view, node),
     )
 
 
@@ -92,14 +92,14 @@ def _format_gib(mib: int) -> str:
     return f"{mib / 1024:.1f}"
 
 
-def _links(view: PageView, node: Node) -> Element | None:
+def _links_section(view: PageView, node: Node) -> Element | None:
     """Return the section with the links between this node and the node that serves the page."""
     i18n = view.i18n
     links = [link for link in view.status.links if link.peer == node.name]
     if not links:
         return None
     rows = [
-        row(
+        status_row(
             "ok" if link.is_up else "off" if node.state == "off" else "error",
             link.name,
             i18n(
@@ -138,16 +138,16 @@ def _actions_section(view: PageView, node: Node) -> Element | None:
 def _available_actions(node: Node) -> Iterator[tuple[str, ConsoleAction]]:
     if node.state in ("absent", "fencing"):
         yield "pages.do-confirm", ConfirmOff(node=node.name, confirm="")
-    on = not node.is_standby
-    yield ("pages.do-standby" if on else "pages.do-standby-off"), Standby(node=node.name, on=on)
-    on = not node.is_maintenance
-    yield ("pages.do-maintenance" if on else "pages.do-maintenance-off"), Maintenance(node=node.name, on=on)
+    turn_on = not node.is_standby
+    yield ("pages.do-standby" if turn_on else "pages.do-standby-off"), Standby(node=node.name, on=turn_on)
+    turn_on = not node.is_maintenance
+    yield ("pages.do-maintenance" if turn_on else "pages.do-maintenance-off"), Maintenance(node=node.name, on=turn_on)
     if node.state != "off":
         yield "pages.do-reboot", Fence(node=node.name, action="reboot", confirm="")
         yield "pages.do-off", Fence(node=node.name, action="off", confirm="")
 
 
-def _attributes(view: PageView, node: Node) -> Element | None:
+def _attributes_section(view: PageView, node: Node) -> Element | None:
     if not node.attributes:
         return None
     rows = [

@@ -14,19 +14,19 @@ from ..reading.resources import is_service
 from ..values import Answer, Arbiter, Incident, Link, Maintenance, Node, Question, Resource, Status, Text
 from ..web.elements import Child, Element, element
 from . import paths
-from .document import PageView, button, document, row, section
+from .document import PageView, button, page_document, section, status_row
 from .marks import (
-    ARBITER_MARKS,
-    NODE_MARKS,
-    Mark,
+    ARBITER_ICONS,
+    NODE_ICONS,
+    IconName,
     format_arbiter_state,
     format_node_state,
     format_node_state_since,
     format_resource_state,
     icon,
-    notes,
-    resource_mark,
-    shape,
+    icon_shape,
+    resource_icon,
+    resource_notes,
     urgency,
 )
 
@@ -48,11 +48,11 @@ def overview_page(view: PageView) -> Element:
         class_=f"verdict {status.verdict.level}",
         role="status",
     )
-    return document(
+    return page_document(
         view,
         status.cluster,
         verdict,
-        questions(view, status.questions),
+        question_sections(view, status.questions),
         [_note(view, note) for note in status.notes if _repeats_question(view, note)],
         element(
             "div",
@@ -61,7 +61,7 @@ def overview_page(view: PageView) -> Element:
             class_="columns",
         ),
         _past_incidents(view),
-        _fence_devices(view),
+        _fence_devices_section(view),
         _cluster_actions(view),
         level=status.verdict.level,
     )
@@ -100,20 +100,20 @@ def _cluster_actions(view: PageView) -> Element | None:
     """Return the buttons for actions on the whole cluster."""
     if not view.may_act:
         return None
-    on = not view.status.is_maintenance
-    text = view.i18n("pages.act-maintenance-all" if on else "pages.act-maintenance-all-off")
+    turn_on = not view.status.is_maintenance
+    text = view.i18n("pages.act-maintenance-all" if turn_on else "pages.act-maintenance-all-off")
     proof_button = button(view.i18n("pages.proof"), paths.proof())
-    return element("p", proof_button, button(text, paths.action_preview(Maintenance(on=on))), class_="choices end")
+    return element("p", proof_button, button(text, paths.action_preview(Maintenance(on=turn_on))), class_="choices end")
 
 
 # Questions that only an operator can decide. Each answer links to a page that previews its effects.
 
 
-def questions(view: PageView, open_questions: Iterable[Question]) -> list[Element]:
-    return [_question(view, question) for question in open_questions]
+def question_sections(view: PageView, open_questions: Iterable[Question]) -> list[Element]:
+    return [_question_section(view, question) for question in open_questions]
 
 
-def _question(view: PageView, question: Question) -> Element:
+def _question_section(view: PageView, question: Question) -> Element:
     i18n = view.i18n
     # a user who came through the link in an alert may also answer
     may_answer = view.may_act or bool(view.principal.incident)
@@ -125,15 +125,15 @@ def _question(view: PageView, question: Question) -> Element:
         )
         for number, choice in enumerate(question.choices)
     ]
-    name = f"question-{question.id}"
+    heading_id = f"question-{question.id}"
     return element(
         "section",
-        element("h2", i18n.text(question.text), id=name),
+        element("h2", i18n.text(question.text), id=heading_id),
         _deadline_note(view, question.until) if question.until is not None else None,
         element("p", choices, class_="choices")
         if may_answer
         else element("p", i18n("pages.may-not-answer"), class_="soft"),
-        aria_labelledby=name,
+        aria_labelledby=heading_id,
         class_="question",
     )
 
@@ -158,7 +158,7 @@ def services_section(view: PageView) -> Element:
     return section(view.i18n("pages.services"), content, name="services")
 
 
-def _fence_devices(view: PageView) -> Element | None:
+def _fence_devices_section(view: PageView) -> Element | None:
     devices = sorted((resource for resource in view.status.resources if not is_service(resource)), key=urgency)
     return (
         section(view.i18n("pages.fence-devices"), _service_list(view, devices), name="fence-devices", class_="quiet")
@@ -169,7 +169,7 @@ def _fence_devices(view: PageView) -> Element | None:
 
 def _service_list(view: PageView, resources: Sequence[Resource]) -> Child:
     """Return the list of services, with its end collapsed if it is long. Unhealthy services are always visible."""
-    visible_count = max(SERVICES_SHOWN_MAX, sum(resource_mark(resource) != "ok" for resource in resources))
+    visible_count = max(SERVICES_SHOWN_MAX, sum(resource_icon(resource) != "ok" for resource in resources))
     if len(resources) <= visible_count + 1:
         return element("ul", [service_row(view, resource) for resource in resources], class_="rows")
     return [
@@ -187,11 +187,11 @@ def service_row(view: PageView, resource: Resource) -> Element:
     members_text = (
         "" if resource.kind == "clone" else view.i18n("pages.row", names=tuple(child.id for child in resource.children))
     )
-    return row(
-        resource_mark(resource),
+    return status_row(
+        resource_icon(resource),
         resource.id,
         format_resource_state(view.i18n, resource),
-        *notes(view.i18n, resource),
+        *resource_notes(view.i18n, resource),
         members_text,
         href=paths.resource(resource.id),
     )
@@ -206,7 +206,7 @@ NODES_SHOWN_MAX = 8
 def nodes_section(view: PageView) -> Element:
     i18n, status = view.i18n, view.status
     has_diagram = _has_diagram(status)
-    sorted_nodes = sorted(status.nodes, key=lambda node: NODE_MARKS[node.state] != "error")
+    sorted_nodes = sorted(status.nodes, key=lambda node: NODE_ICONS[node.state] != "error")
     visible_count = max(NODES_SHOWN_MAX, sum(node.state != "online" for node in sorted_nodes))
     collapsed_nodes = sorted_nodes[visible_count:] if len(sorted_nodes) > visible_count + 1 else []
     return section(
@@ -232,8 +232,8 @@ def nodes_section(view: PageView) -> Element:
     )
 
 
-def node_mark(node: Node) -> Mark:
-    return "notice" if node.state == "online" and (node.is_standby or node.is_maintenance) else NODE_MARKS[node.state]
+def node_icon(node: Node) -> IconName:
+    return "notice" if node.state == "online" and (node.is_standby or node.is_maintenance) else NODE_ICONS[node.state]
 
 
 def _node_row(view: PageView, node: Node) -> Element:
@@ -243,8 +243,8 @@ def _node_row(view: PageView, node: Node) -> Element:
         if node.state == "online"
         else ()
     )
-    return row(
-        node_mark(node),
+    return status_row(
+        node_icon(node),
         node.name,
         format_node_state_since(i18n, node),
         i18n("pages.links-down", names=down_links) if down_links else None,
@@ -261,8 +261,8 @@ def arbiters_section(view: PageView) -> Element | None:
     if not all_arbiters:
         return None
     rows = [
-        row(
-            ARBITER_MARKS[arbiter.state],
+        status_row(
+            ARBITER_ICONS[arbiter.state],
             arbiter.name,
             format_arbiter_state(view.i18n, arbiter),
             _arbiter_message(view, arbiter),
@@ -276,14 +276,14 @@ def arbiters_section(view: PageView) -> Element | None:
 # link.
 
 
-PEERS_MAX = 6  # More would be an unreadable wall of boxes.
+DIAGRAM_PEERS_MAX = 6  # More would be an unreadable wall of boxes.
 _WIDTH, _BOX_WIDTH, _BOX_HEIGHT, _ROW_HEIGHT = 440, 150, 60, 84
 _LINK_SPACING = 16  # The distance between two links to the same node.
 _NAME_COLUMNS = 12
 
 
 def _has_diagram(status: Status) -> bool:
-    return any(node.is_here for node in status.nodes) and 1 < len(status.nodes) <= PEERS_MAX + 1
+    return any(node.is_here for node in status.nodes) and 1 < len(status.nodes) <= DIAGRAM_PEERS_MAX + 1
 
 
 def _diagram(view: PageView) -> Element:
@@ -291,14 +291,16 @@ def _diagram(view: PageView) -> Element:
     peers = [node for node in view.status.nodes if not node.is_here]
     height = len(peers) * _ROW_HEIGHT
     links = [
-        _links(peer, [link for link in view.status.links if link.peer == peer.name], height / 2, _row_centre_y(number))
+        _link_curves(
+            peer, [link for link in view.status.links if link.peer == peer.name], height / 2, _row_centre_y(number)
+        )
         for number, peer in enumerate(peers)
     ]
     return element(
         "svg",
         links,
-        _box(view, local_node, 1, height / 2),
-        [_box(view, peer, _WIDTH - _BOX_WIDTH - 1, _row_centre_y(number)) for number, peer in enumerate(peers)],
+        _node_box(view, local_node, 1, height / 2),
+        [_node_box(view, peer, _WIDTH - _BOX_WIDTH - 1, _row_centre_y(number)) for number, peer in enumerate(peers)],
         class_="picture wide",
         viewBox=f"0 0 {_WIDTH} {height}",
         width=_WIDTH,
@@ -312,22 +314,22 @@ def _row_centre_y(number: int) -> float:
     return (number + 0.5) * _ROW_HEIGHT
 
 
-def _box(view: PageView, node: Node, x: float, middle: float) -> Element:
+def _node_box(view: PageView, node: Node, x: float, centre_y: float) -> Element:
 
-    top = middle - _BOX_HEIGHT / 2
+    top = centre_y - _BOX_HEIGHT / 2
     state = format_node_state(view.i18n, node)
     return element(
         "a",
         element("title", f"{node.name}: {state}"),
         element("rect", x=x, y=top, width=_BOX_WIDTH, height=_BOX_HEIGHT, rx=10, class_="box"),
-        element("g", shape(node_mark(node)), transform=f"translate({x + 12} {top + 10}) scale(0.9)"),
+        element("g", icon_shape(node_icon(node)), transform=f"translate({x + 12} {top + 10}) scale(0.9)"),
         element("text", truncate(node.name, _NAME_COLUMNS), x=x + 38, y=top + 25, class_="name"),
         element("text", truncate(state, _NAME_COLUMNS + 4), x=x + 38, y=top + 45, class_="soft"),
         href=paths.node(node.name),
     )
 
 
-def _links(peer: Node, links: Sequence[Link], start: float, end: float) -> list[Element]:
+def _link_curves(peer: Node, links: Sequence[Link], start_y: float, end_y: float) -> list[Element]:
     """Return the links to a peer as parallel curves that start and end horizontally."""
     left, right = 1 + _BOX_WIDTH, _WIDTH - _BOX_WIDTH - 1
     middle = (left + right) / 2
@@ -335,14 +337,16 @@ def _links(peer: Node, links: Sequence[Link], start: float, end: float) -> list[
     for number, link in enumerate(links):
         offset = (number - (len(links) - 1) / 2) * _LINK_SPACING
         state = "up" if link.is_up else "off" if peer.state == "off" else "down"
-        path = f"M{left} {start + offset}C{middle} {start + offset} {middle} {end + offset} {right} {end + offset}"
+        path = (
+            f"M{left} {start_y + offset}C{middle} {start_y + offset} {middle} {end_y + offset} {right} {end_y + offset}"
+        )
         name = truncate(link.name, 10) + (" \u2715" if state == "down" else "")
         curves.append(
             element(
                 "g",
                 element("title", f"{link.name}: {link.address}"),
                 element("path", d=path, class_="line"),
-                element("text", name, x=right - 3, y=end + offset + 4, text_anchor="end"),
+                element("text", name, x=right - 3, y=end_y + offset + 4, text_anchor="end"),
                 class_=f"link {state}",
             )
         )
@@ -411,4 +415,4 @@ def _incident_row(view: PageView, incident: Incident) -> Element:
         at=i18n.format_time(incident.began_at),
         span=i18n.format_duration((incident.ended_at or i18n.now) - incident.began_at),
     )
-    return row("off", i18n.text(incident.text), period_text, href=paths.incident(incident.id))
+    return status_row("off", i18n.text(incident.text), period_text, href=paths.incident(incident.id))

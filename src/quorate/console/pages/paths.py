@@ -28,18 +28,18 @@ def change(name: str) -> str:
     return f"/changes/{quote(name, safe='')}"
 
 
-def proof(change: str = "") -> str:
-    """Return the path of a proof's page. `change` is the id of a staged change, or "" for the current configuration."""
-    return f"/proof?{urlencode({'change': change})}" if change else "/proof"
+def proof(change_id: str = "") -> str:
+    """Return the path of a proof's page. `change_id` is the id of a staged change, or "" for the current configuration."""
+    return f"/proof?{urlencode({'change': change_id})}" if change_id else "/proof"
 
 
 def action_preview(action: ConsoleAction) -> str:
     """Return the path of the page that previews an action."""
-    fields = fields_of(action)
+    fields = action_form_fields(action)
     return f"/act/{fields.pop('act')}?{urlencode(fields)}"
 
 
-def fields_of(action: ConsoleAction) -> dict[str, str]:
+def action_form_fields(action: ConsoleAction) -> dict[str, str]:
     return {name: _format_value(value) for name, value in msgspec.to_builtins(action).items() if value != ""}
 
 

@@ -17,11 +17,11 @@ from collections.abc import Mapping, Sequence
 from ..values import Fault, Proof, Text
 from ..web.elements import Child, Element, element
 from . import paths
-from .document import PageView, back_link, button, document, hidden_fields, row, section
+from .document import PageView, back_link, button, hidden_fields, page_document, section, status_row
 from .language import Localizer
-from .marks import Mark, icon
+from .marks import IconName, icon
 
-_ICONS_BY_VERDICT: Mapping[str, Mark] = {
+_ICONS_BY_VERDICT: Mapping[str, IconName] = {
     "unsafe": "error",
     "all-down": "error",
     "stays-down": "error",
@@ -40,16 +40,16 @@ _VERDICT_MESSAGES: Mapping[str, str] = {
     "not-played": "pages.end-not-played",
 }
 SEVERE_VERDICTS = ("unsafe", "all-down", "stays-down")
-NAMED_MAX = 3  # The most faults that a headline names.
+HEADLINE_FAULTS_MAX = 3  # The most faults that a headline names.
 
 
-def proof_page(view: PageView, change: str, proof: Proof | None) -> Element:
-    """Return the page of a proof. `change` is the id of the staged change, or "" for the current configuration."""
+def proof_page(view: PageView, change_id: str, proof: Proof | None) -> Element:
+    """Return the page of a proof. `change_id` is the id of the staged change, or "" for the current configuration."""
     i18n = view.i18n
-    return document(
+    return page_document(
         view,
         i18n("pages.proof"),
-        back_link(i18n, paths.change(change), i18n("pages.back")) if change else back_link(i18n, "/"),
+        back_link(i18n, paths.change(change_id), i18n("pages.back")) if change_id else back_link(i18n, "/"),
         element(
             "section",
             icon(_proof_icon(proof)),
@@ -57,8 +57,10 @@ def proof_page(view: PageView, change: str, proof: Proof | None) -> Element:
             _summary(i18n, proof),
             class_="verdict plain",
         ),
-        _form(view, change, proof) if view.may_act and (proof is None or proof.state != "running") else None,
-        _faults(view, proof) if proof is not None and proof.state == "done" else None,
+        _start_proof_form(view, change_id, proof)
+        if view.may_act and (proof is None or proof.state != "running")
+        else None,
+        _fault_sections(view, proof) if proof is not None and proof.state == "done" else None,
     )
 
 
@@ -73,7 +75,12 @@ def headline(i18n: Localizer, proof: Proof | None) -> str:
     ]:
         return i18n(
             "pages.proof-without",
-            names=", ".join([*unsimulated_faults[:NAMED_MAX], *(["..."] if unsimulated_faults[NAMED_MAX:] else [])]),
+            names=", ".join(
+                [
+                    *unsimulated_faults[:HEADLINE_FAULTS_MAX],
+                    *(["..."] if unsimulated_faults[HEADLINE_FAULTS_MAX:] else []),
+                ]
+            ),
         )
     if proof.change:
         return i18n(
@@ -86,13 +93,13 @@ def _is_bad(proof: Proof, fault: Fault) -> bool:
     return fault.change == "worse" if proof.change else fault.verdict in SEVERE_VERDICTS
 
 
-def _proof_icon(proof: Proof | None) -> Mark:
+def _proof_icon(proof: Proof | None) -> IconName:
     if proof is None or proof.state != "done":
         return "notice" if proof is None else "busy" if proof.state == "running" else "warning"
-    is_weak = bool(proof.powerless) or any(  # `powerless` has warnings about fence devices that cannot work
+    has_problems = bool(proof.powerless) or any(  # `powerless` has warnings about fence devices that cannot work
         _is_bad(proof, fault) or fault.verdict == "not-played" for fault in proof.faults
     )
-    return "warning" if is_weak else "ok"
+    return "warning" if has_problems else "ok"
 
 
 def _summary(i18n: Localizer, proof: Proof | None) -> Child:
@@ -104,22 +111,22 @@ def _summary(i18n: Localizer, proof: Proof | None) -> Child:
         return element("p", i18n.text(Text(text=proof.problem, said=proof.said_problem)))
     stale_note = element("p", i18n("pages.proof-old"), class_="soft") if proof.is_stale else None
     summary = i18n("pages.proof-at", at=i18n.format_time(proof.ended_at or proof.began_at), count=len(proof.faults))
-    left_out = ", ".join(proof.not_simulated)
+    not_simulated_text = ", ".join(proof.not_simulated)
     return [
         stale_note,
         [element("p", i18n("pages.proof-powerless"), " ", i18n.english(warning)) for warning in proof.powerless],
         # the cluster is in maintenance mode, and was simulated as if it were not
         element("p", i18n("pages.proof-maintained")) if proof.is_maintained else None,
         element("p", summary, class_="soft"),
-        element("p", i18n("pages.proof-without", names=left_out)) if left_out else None,
+        element("p", i18n("pages.proof-without", names=not_simulated_text)) if not_simulated_text else None,
     ]
 
 
-def _form(view: PageView, change: str, proof: Proof | None) -> Element:
+def _start_proof_form(view: PageView, change_id: str, proof: Proof | None) -> Element:
     text = view.i18n("pages.do-prove" if proof is None else "pages.do-prove-again")
     return element(
         "form",
-        hidden_fields({"change": change, **view.hidden_fields}),
+        hidden_fields({"change": change_id, **view.hidden_fields}),
         element(
             "p",
             element("button", text, type="submit", class_="button main" if proof is None else "button"),
@@ -130,7 +137,7 @@ def _form(view: PageView, change: str, proof: Proof | None) -> Element:
     )
 
 
-def _faults(view: PageView, proof: Proof) -> list[Element]:
+def _fault_sections(view: PageView, proof: Proof) -> list[Element]:
     order = list(_ICONS_BY_VERDICT)
     faults = sorted(
         proof.faults,
@@ -176,7 +183,7 @@ def _fault_row(view: PageView, fault: Fault) -> Element:
             was=_format_previous_outcome(i18n, fault.was),
         )
     remedy = [element("code", line) for line in fault.remedy]
-    return row(
+    return status_row(
         _ICONS_BY_VERDICT[fault.verdict],
         i18n.text(Text(text=fault.text, said=fault.said)),
         outcome,
@@ -193,13 +200,13 @@ def _format_previous_outcome(i18n: Localizer, previous: str) -> str:
     return i18n(code) if code else previous
 
 
-def proof_paragraph(view: PageView, name: str, proof: Proof | None) -> Element:
+def proof_paragraph(view: PageView, change_id: str, proof: Proof | None) -> Element:
     """Return the paragraph about the proof for the page of a staged change."""
     i18n = view.i18n
     is_done = proof is not None and proof.state == "done" and not proof.is_stale
     return element(
         "p",
         element("span", headline(i18n, proof), class_="soft") if is_done else None,
-        button(i18n("pages.proof"), paths.proof(name)),
+        button(i18n("pages.proof"), paths.proof(change_id)),
         class_="choices",
     )

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 
 from quorate.model.sentences import say
 
-from ..cluster import Refused
+from ..cluster import RequestRefused
 from ..reading.resources import is_service
 from ..values import (
     Cleanup,
@@ -31,14 +31,13 @@ from ..values import (
 from ..web.elements import Child, Element, element
 from . import paths
 from .actions import end_maintenance_button, inherited_maintenance, maintenance_note
-from .document import PageView, back_link, button, document, row, section
+from .document import PageView, back_link, button, page_document, section, status_row
 from .language import Localizer
-from .marks import Mark, format_failure, format_resource_state, icon, notes
-from .marks import resource_mark as mark_of
+from .marks import IconName, format_failure, format_resource_state, icon, resource_icon, resource_notes
 from .overview import service_row
 
 MOVE_COMMANDS = ("crm resource move ", "crm_resource -M ")
-_ICON_AND_LABEL_BY_VERDICT: Mapping[str, tuple[Mark, str]] = {
+_ICON_AND_LABEL_BY_VERDICT: Mapping[str, tuple[IconName, str]] = {
     "chosen": ("ok", "pages.chosen"),
     "possible": ("off", "pages.possible"),
     "forbidden": ("warning", "pages.forbidden"),
@@ -47,7 +46,7 @@ _ICON_AND_LABEL_BY_VERDICT: Mapping[str, tuple[Mark, str]] = {
 
 
 def _find_resource(status: Status, name: str) -> tuple[Resource, Resource | None]:
-    """Return the resource with this name, and its parent. Raises Refused if there is none."""
+    """Return the resource with this name, and its parent. Raises RequestRefused if there is none."""
 
     def search(siblings: tuple[Resource, ...], parent: Resource | None) -> Iterator[tuple[Resource, Resource | None]]:
         for candidate in siblings:
@@ -57,25 +56,25 @@ def _find_resource(status: Status, name: str) -> tuple[Resource, Resource | None
 
     for match in search(status.resources, None):
         return match
-    raise Refused(404, "no-such-resource", say("reasons.no-resource", resource=name))
+    raise RequestRefused(404, "no-such-resource", say("reasons.no-resource", resource=name))
 
 
 def resource_page(view: PageView, name: str, explanation: Why) -> Element:
     i18n = view.i18n
     resource, parent = _find_resource(view.status, name)
-    return document(
+    return page_document(
         view,
         f"{name} \u00b7 {view.status.cluster}",
         back_link(i18n, paths.resource(parent.id), parent.id) if parent else back_link(i18n, "/"),
         element(
             "section",
-            icon(mark_of(resource)),
+            icon(resource_icon(resource)),
             element("h1", name),
             element("p", format_resource_state(i18n, resource), class_="lead"),
             element("p", i18n.text(explanation.text)) if explanation.text.level != "ok" else None,
             [
                 element("p", note, class_="soft")
-                for note in notes(i18n, resource, with_text=explanation.text.level == "ok")
+                for note in resource_notes(i18n, resource, with_reason=explanation.text.level == "ok")
             ],
             [
                 element("p", format_reason(i18n, entry), class_="soft")
@@ -111,7 +110,7 @@ def _failures_section(view: PageView, resource: Resource) -> Element | None:
         return None
     i18n = view.i18n
     rows = [
-        row(
+        status_row(
             "warning",
             i18n("pages.failure", operation=failure.operation, node=failure.node, reason=format_failure(i18n, failure)),
             # `said` is the agent's exit reason, and `told` is the same as a localized message
@@ -151,7 +150,7 @@ def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) ->
         else None
     )
     can_move = _may_act(view, resource) and node_reasons.verdict == "possible" and not runs_on_node
-    moves = [
+    suggestion_items = [
         element("li", i18n.text(suggestion), [" ", element("code", suggestion.command)] if suggestion.command else None)
         for suggestion in node_reasons.moves  # suggestions for what would move the resource to this node
         if not (can_move and suggestion.command.startswith(MOVE_COMMANDS))  # The button replaces this command.
@@ -166,7 +165,7 @@ def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) ->
             element("span", i18n("pages.runs-here" if runs_on_node else code), class_="soft"),
         ),
         reasons,
-        [element("p", i18n("pages.would-help")), element("ul", moves)] if moves else None,
+        [element("p", i18n("pages.would-help")), element("ul", suggestion_items)] if suggestion_items else None,
         element(
             "p",
             button(
@@ -266,11 +265,14 @@ def _actions_section(view: PageView, resource: Resource) -> Element | None:
 
 
 def _available_actions(resource: Resource, node_count: int) -> Iterator[tuple[str, ConsoleAction]]:
-    is_off = resource.state == "disabled"
-    if is_service(resource) and node_count > 1 and not is_off:
+    is_disabled = resource.state == "disabled"
+    if is_service(resource) and node_count > 1 and not is_disabled:
         if resource.places and resource.kind != "clone":
             yield "pages.do-move-away", Move(resource=resource.id)
         yield "pages.do-clear", Clear(resource=resource.id)
-    yield ("pages.do-start" if is_off else "pages.do-stop"), Run(resource=resource.id, on=is_off)
-    on = not resource.is_maintenance
-    yield ("pages.do-maintenance" if on else "pages.do-maintenance-off"), Maintenance(resource=resource.id, on=on)
+    yield ("pages.do-start" if is_disabled else "pages.do-stop"), Run(resource=resource.id, on=is_disabled)
+    turn_on = not resource.is_maintenance
+    yield (
+        ("pages.do-maintenance" if turn_on else "pages.do-maintenance-off"),
+        Maintenance(resource=resource.id, on=turn_on),
+    )

@@ -21,15 +21,21 @@ from starlette.routing import BaseRoute, Route
 from quorate import __version__
 from quorate.host.clock import wall
 
-from ..cluster import Cluster, Principal, Refused
+from ..cluster import Cluster, Principal, RequestRefused
 from ..values import Done, Proof, Status, Text
 from ..web.elements import Element, element, html
 from ..web.guard import FORM_TOKEN, form_token, read_form
-from ..web.page import language_of
-from ..web.page import refusal_response as plain_refusal
+from ..web.page import language_of, refusal_response
 from . import files, language, paths
-from .actions import COMMIT, DROP, change_page, confirmation_page, parse_action, target_page_url
-from .document import PageView, document, refusal_page
+from .actions import (
+    COMMIT_BUTTON_VALUE,
+    DROP_BUTTON_VALUE,
+    change_page,
+    confirmation_page,
+    parse_action,
+    target_page_url,
+)
+from .document import PageView, page_document, refusal_page
 from .incident import incident_page
 from .language import Localizer
 from .marks import icon
@@ -45,7 +51,7 @@ from .resource import resource_page
 RESULTS_MAX = 256
 
 
-class ActionResults:
+class RecentActionResults:
     """The results of the most recent actions."""
 
     def __init__(self) -> None:
@@ -59,8 +65,8 @@ class ActionResults:
             del self._by_request[next(iter(self._by_request))]
         return result.request
 
-    def find(self, principal: Principal, name: str) -> Done | None:
-        owner, result = self._by_request.get(name, (None, None))
+    def find(self, principal: Principal, request_id: str) -> Done | None:
+        owner, result = self._by_request.get(request_id, (None, None))
         return result if owner == principal else None
 
 
@@ -69,9 +75,9 @@ RETRYABLE_STATUSES = (400, 409, 412)  # Nothing was done, and the user can decid
 
 
 def routes(cluster: Cluster) -> list[BaseRoute]:
-    files.load()
-    language.load()
-    pages = _Pages(cluster)
+    files.preload_files()
+    language.preload_tables()
+    pages = _PageHandlers(cluster)
     return [
         Route("/", pages.with_error_page(pages.on_overview)),
         Route("/resources/{name:path}", pages.with_error_page(pages.on_resource)),
@@ -87,12 +93,12 @@ def routes(cluster: Cluster) -> list[BaseRoute]:
     ]
 
 
-class _Pages:
+class _PageHandlers:
     """The request handlers of the pages."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._action_results = ActionResults()
+        self._action_results = RecentActionResults()
         # The last user and status, for the page that reports that the manager is down.
         self._last_status: tuple[str, Status] | None = None
 
@@ -105,19 +111,19 @@ class _Pages:
             principal: Principal = request.state.visitor
             try:
                 return await handler(request, principal)
-            except Refused as refusal:
+            except RequestRefused as refusal:
                 return await self._error_response(request, principal, refusal)
 
         return endpoint
 
-    async def _error_response(self, request: Request, principal: Principal, refusal: Refused) -> Response:
+    async def _error_response(self, request: Request, principal: Principal, refusal: RequestRefused) -> Response:
         try:
             view = await self._view(request, principal)
-        except Refused:
+        except RequestRefused:
             if self._last_status is None or self._last_status[0] != principal.user:
-                return plain_refusal(request, refusal)
-            view = _view_of(request, principal, self._last_status[1])
-        return _page(refusal_page(view, refusal), refusal.status)
+                return refusal_response(request, refusal)
+            view = _build_page_view(request, principal, self._last_status[1])
+        return _html_response(refusal_page(view, refusal), refusal.status)
 
     async def _view(self, request: Request, principal: Principal) -> PageView:
         if principal.incident:
@@ -125,7 +131,7 @@ class _Pages:
         else:
             status = await self._cluster.status(principal)
             self._last_status = principal.user, status
-        return _view_of(
+        return _build_page_view(
             request, principal, status, self._action_results.find(principal, request.query_params.get("done", ""))
         )
 
@@ -134,8 +140,8 @@ class _Pages:
         answer can end it.
         """
         try:
-            questions = (await self._cluster.incident(principal, principal.incident)).questions
-        except Refused as refusal:
+            questions = (await self._cluster.incident_timeline(principal, principal.incident)).questions
+        except RequestRefused as refusal:
             if refusal.status != 404:
                 raise
             questions = ()
@@ -155,24 +161,26 @@ class _Pages:
     async def on_overview(self, request: Request, principal: Principal) -> Response:
         if principal.incident:
             return RedirectResponse(paths.incident(principal.incident), 303)
-        return _page(overview_page(await self._view(request, principal)))
+        return _html_response(overview_page(await self._view(request, principal)))
 
     async def on_resource(self, request: Request, principal: Principal) -> Response:
         view, name = await self._view(request, principal), request.path_params["name"]
-        return _page(resource_page(view, name, await self._cluster.why(principal, name)))
+        return _html_response(resource_page(view, name, await self._cluster.explain_placement(principal, name)))
 
     async def on_node(self, request: Request, principal: Principal) -> Response:
-        return _page(node_page(await self._view(request, principal), request.path_params["name"]))
+        return _html_response(node_page(await self._view(request, principal), request.path_params["name"]))
 
     async def on_incident(self, request: Request, principal: Principal) -> Response:
         view = await self._view(request, principal)
         try:
-            return _page(incident_page(view, await self._cluster.incident(principal, request.path_params["name"])))
-        except Refused as refusal:
+            return _html_response(
+                incident_page(view, await self._cluster.incident_timeline(principal, request.path_params["name"]))
+            )
+        except RequestRefused as refusal:
             if refusal.status != 404 or view.confirmation is None:
                 raise
-            return _page(
-                document(
+            return _html_response(
+                page_document(
                     view, view.i18n("pages.incident"), element("p", view.i18n("pages.forgotten")), auto_update=False
                 )
             )
@@ -180,18 +188,20 @@ class _Pages:
     async def on_preview_action(self, request: Request, principal: Principal) -> Response:
         action = parse_action(request.path_params["act"], request.query_params)
         view = await self._view(request, principal)
-        return _page(confirmation_page(view, action, await self._cluster.effects(principal, action)))
+        return _html_response(confirmation_page(view, action, await self._cluster.effects(principal, action)))
 
     async def on_execute_action(self, request: Request, principal: Principal) -> Response:
         fields = await read_form(request)
         action = parse_action(request.path_params["act"], fields)
         try:
-            result = await self._cluster.do(principal, action, etag=_etag(fields), request=fields.get("request", ""))
-        except Refused as refusal:
+            result = await self._cluster.run_action(
+                principal, action, etag=_required_etag(fields), request=fields.get("request", "")
+            )
+        except RequestRefused as refusal:
             if refusal.status not in RETRYABLE_STATUSES:
                 raise
             view = await self._view(request, principal)
-            return _page(
+            return _html_response(
                 confirmation_page(view, action, await self._cluster.effects(principal, action), refusal), refusal.status
             )
         return self._redirect_with_result(
@@ -199,53 +209,61 @@ class _Pages:
         )
 
     async def on_change(self, request: Request, principal: Principal) -> Response:
-        view, name = await self._view(request, principal), request.path_params["name"]
-        staged_change = await self._cluster.change(principal, name)
-        return _page(
+        view, change_id = await self._view(request, principal), request.path_params["name"]
+        staged_change = await self._cluster.staged_change(principal, change_id)
+        return _html_response(
             change_page(
-                view, staged_change, proof=None if staged_change.is_stale else await self._proof_of_change(view, name)
+                view,
+                staged_change,
+                proof_paragraph=None if staged_change.is_stale else await self._proof_of_change(view, change_id),
             )
         )
 
     async def on_commit_or_drop(self, request: Request, principal: Principal) -> Response:
-        name, fields = request.path_params["name"], await read_form(request)
-        if fields.get("do") == DROP:
-            await self._cluster.drop(principal, name)
+        change_id, fields = request.path_params["name"], await read_form(request)
+        if fields.get("do") == DROP_BUTTON_VALUE:
+            await self._cluster.drop_change(principal, change_id)
             return RedirectResponse("/", 303)
-        if fields.get("do") != COMMIT:
-            raise Refused(
+        if fields.get("do") != COMMIT_BUTTON_VALUE:
+            raise RequestRefused(
                 400, "bad-form", "This form says neither that the change is to be made nor that it is to be dropped."
             )
         try:
-            result = await self._cluster.commit(principal, name, etag=_etag(fields))
-        except Refused as refusal:
+            result = await self._cluster.commit_change(principal, change_id, etag=_required_etag(fields))
+        except RequestRefused as refusal:
             if refusal.status not in RETRYABLE_STATUSES:
                 raise
             view = await self._view(request, principal)
-            return _page(change_page(view, await self._cluster.change(principal, name), refusal), refusal.status)
+            return _html_response(
+                change_page(view, await self._cluster.staged_change(principal, change_id), refusal), refusal.status
+            )
         return self._redirect_with_result(principal, result, "/")
 
     async def on_proof(self, request: Request, principal: Principal) -> Response:
-        name = request.query_params.get("change", "")
-        if name:
-            await self._cluster.change(principal, name)  # Checks that the change exists and that the user may see it.
-        return _page(proof_page(await self._view(request, principal), name, await self._proof(principal, name)))
-
-    async def on_start_proof(self, request: Request, principal: Principal) -> Response:
-        name = (await read_form(request)).get("change", "")
-        await self._cluster.prove(principal, name)
-        return RedirectResponse(paths.proof(name), 303)
-
-    async def _proof(self, principal: Principal, change: str) -> Proof | None:
-        return next(
-            (candidate for candidate in await self._cluster.proofs(principal) if candidate.change == change), None
+        change_id = request.query_params.get("change", "")
+        if change_id:
+            await self._cluster.staged_change(
+                principal, change_id
+            )  # Checks that the change exists and that the user may see it.
+        return _html_response(
+            proof_page(await self._view(request, principal), change_id, await self._find_proof(principal, change_id))
         )
 
-    async def _proof_of_change(self, view: PageView, name: str) -> Element | None:
+    async def on_start_proof(self, request: Request, principal: Principal) -> Response:
+        change_id = (await read_form(request)).get("change", "")
+        await self._cluster.prove(principal, change_id)
+        return RedirectResponse(paths.proof(change_id), 303)
+
+    async def _find_proof(self, principal: Principal, change_id: str) -> Proof | None:
+        return next(
+            (candidate for candidate in await self._cluster.proofs(principal) if candidate.change == change_id), None
+        )
+
+    async def _proof_of_change(self, view: PageView, change_id: str) -> Element | None:
         """Return the paragraph about the proof of a staged change, or None if the user may not see the whole cluster."""
         try:
-            return proof_paragraph(view, name, await self._proof(view.principal, name))
-        except Refused as refusal:
+            return proof_paragraph(view, change_id, await self._find_proof(view.principal, change_id))
+        except RequestRefused as refusal:
             if refusal.status != 403:
                 raise
             return None
@@ -254,16 +272,16 @@ class _Pages:
         return RedirectResponse(f"{url}?{urlencode({'done': self._action_results.store(principal, result)})}", 303)
 
 
-def _etag(fields: dict[str, str]) -> str:
+def _required_etag(fields: dict[str, str]) -> str:
     """Return the ETag of the effects that the form displayed. It is required: without it the action would run whatever
     its effects are now.
     """
     if not fields.get("etag"):
-        raise Refused(400, "bad-form", "This form does not say which effects were seen.")
+        raise RequestRefused(400, "bad-form", "This form does not say which effects were seen.")
     return fields["etag"]
 
 
-def _view_of(request: Request, principal: Principal, status: Status, result: Done | None = None) -> PageView:
+def _build_page_view(request: Request, principal: Principal, status: Status, result: Done | None = None) -> PageView:
     i18n = Localizer(language_of(request.headers.get("accept-language", "")), status.at)
     return PageView(
         principal, i18n, status, {FORM_TOKEN: form_token(request)}, _result_note(i18n, result) if result else None
@@ -274,5 +292,5 @@ def _result_note(i18n: Localizer, result: Done) -> Element:
     return element("p", icon("ok"), element("span", i18n.text(result.text)), class_="note ok", role="status")
 
 
-def _page(root: Element, status: int = 200) -> Response:
+def _html_response(root: Element, status: int = 200) -> Response:
     return Response(html(root), status, {"Vary": "Accept-Language"}, "text/html")

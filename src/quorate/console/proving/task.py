@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.model.sentences import Said
+from quorate.model.sentences import Sentence
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
 
@@ -27,8 +27,8 @@ class ProofResult(msgspec.Struct, frozen=True, kw_only=True):
     powerless: tuple[str, ...] = ()  # One sentence for each reason why fence devices cannot work.
     is_maintained: bool = False  # The cluster is in maintenance mode, and was simulated as if it were not.
     problem: str = ""  # Why nothing could be proved.
-    said_problem: Said | None = None  # `problem` as a localized message.
+    said_problem: Sentence | str | None = None  # `problem` as a localized message.
 
 
-def failed_result(reason: Said) -> ProofResult:
+def failed_result(reason: Sentence | str) -> ProofResult:
     return ProofResult(problem=in_words(reason), said_problem=reason)

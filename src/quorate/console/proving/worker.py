@@ -13,11 +13,11 @@ import sys
 
 import msgspec
 
-from quorate.analysis.proof.inputs import Inputs, NothingToProve, inputs_for_node
-from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
+from quorate.analysis.proof.inputs import NothingToProve, ProofInputs, inputs_for_node
+from quorate.analysis.proof.proof import NO_FAULT_KEY, Proof, prove
 from quorate.analysis.proof.remedies import find_remedies
-from quorate.analysis.proof.text import detail_message, differences, format_outcome
-from quorate.analysis.proof.verdicts import Verdict
+from quorate.analysis.proof.text import changed_verdicts, detail_message, format_outcome
+from quorate.analysis.proof.verdicts import FaultVerdict
 from quorate.core.recording import format_1, tags
 from quorate.host import realtime
 from quorate.model.cib import Cib
@@ -46,13 +46,18 @@ def run_task(task: Task) -> ProofResult:
         return ProofResult(problem=" ".join(map(str, error.args)))
     proof = prove(inputs.settings, inputs.cib, jobs=1)
     if current_inputs is None:
-        commands = {name: remedy.lines for name, remedy in find_remedies(inputs, proof, jobs=1).items()}
+        remedy_commands = {name: remedy.lines for name, remedy in find_remedies(inputs, proof, jobs=1).items()}
         return _result(
             inputs,
-            [_fault_of_verdict(verdict, proof, remedy=commands.get(verdict.id, ())) for verdict in proof.verdicts],
+            [
+                _fault_of_verdict(verdict, proof, remedy=remedy_commands.get(verdict.id, ()))
+                for verdict in proof.verdicts
+            ],
         )
     current_proof = prove(current_inputs.settings, current_inputs.cib, jobs=1)
-    worse_keys, better_keys = ({verdict.key for verdict in verdicts} for verdicts in differences(current_proof, proof))
+    worse_keys, better_keys = (
+        {verdict.key for verdict in verdicts} for verdicts in changed_verdicts(current_proof, proof)
+    )
     previous_outcomes = {verdict.key: format_outcome(verdict) for verdict in current_proof.verdicts}
     faults = [
         msgspec.structs.replace(
@@ -65,17 +70,17 @@ def run_task(task: Task) -> ProofResult:
     return _result(inputs, faults)
 
 
-def _result(inputs: Inputs, faults: list[Fault]) -> ProofResult:
+def _result(inputs: ProofInputs, faults: list[Fault]) -> ProofResult:
     return ProofResult(
         faults=tuple(sorted(faults, key=lambda fault: not fault.change)),
         not_simulated=inputs.not_simulated,
-        powerless=tuple(warning.text for warning in inputs.broken_devices),
+        powerless=tuple(warning.reason for warning in inputs.broken_devices),
         is_maintained=inputs.is_in_maintenance,
     )
 
 
-def _fault_of_verdict(verdict: Verdict, proof: Proof, remedy: tuple[str, ...] = ()) -> Fault:
-    message = verdict.said if verdict.text != NO_FAULT else say("proving.nothing-fails")
+def _fault_of_verdict(verdict: FaultVerdict, proof: Proof, remedy: tuple[str, ...] = ()) -> Fault:
+    message = verdict.said if verdict.text != NO_FAULT_KEY else say("proving.nothing-fails")
     reason = verdict.problem or detail_message(verdict, proof)
     return Fault(
         id=verdict.id,
@@ -84,7 +89,7 @@ def _fault_of_verdict(verdict: Verdict, proof: Proof, remedy: tuple[str, ...] = 
         verdict=verdict.outcome.name.lower().replace("_", "-") if verdict.is_simulated else "not-played",  # type: ignore[arg-type]
         faults_at_once=verdict.fault_count,
         seconds=round(verdict.outage_seconds, 1),
-        services=verdict.services,
+        services=verdict.affected_services,
         why=in_words(reason),
         remedy=remedy,
         said=message,

@@ -18,23 +18,23 @@ from typing import Literal
 
 import msgspec
 
-from quorate.model.cib.failures import failed_resource, is_requested
+from quorate.model.cib.failures import failed_resource, is_fencing_requested
 from quorate.model.ids import SECOND
-from quorate.model.messages.protocol import FenceRecord, Loss, OpenQuestion, StatusReply
+from quorate.model.messages.protocol import FenceRecord, NodeLoss, PendingDecision, StatusReply
 from quorate.model.sentences import say
 from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.tools.history.incidents import grouping
-from quorate.tools.history.incidents.availability import RunPeriod, stays
+from quorate.tools.history.incidents.availability import RunPeriod, find_run_periods
 from quorate.tools.history.incidents.entries import Fact, FactKind, primitive_name
-from quorate.tools.history.incidents.from_status import facts
+from quorate.tools.history.incidents.from_status import facts_from_status
 from quorate.tools.history.incidents.grouping import is_problem
 
 from ..values import Bar, Choice, Incident, Level, Mark, Question, Resource, Text, TimeLine
 from .snapshot import ClusterSnapshot
 from .texts import cluster_text, mask_message
 
-AGE_MAX_S = 7 * 86_400
-SHOWN_MAX = 50
+INCIDENT_AGE_MAX_S = 7 * 86_400
+INCIDENTS_SHOWN_MAX = 50
 BOOT_ID_PREFIX_LENGTH = 8
 _START_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
 
@@ -43,7 +43,7 @@ class IncidentRecord(msgspec.Struct, frozen=True, kw_only=True):
     """An incident as the console shows it, with the reconstructed incident from which it was made."""
 
     incident: Incident
-    history: grouping.Incident
+    source_incident: grouping.Incident
     # The periods in which services ran on each node, including those before the incident.
     run_periods: Sequence[RunPeriod]
 
@@ -59,50 +59,53 @@ def incident_records(snapshot: ClusterSnapshot, resources: Sequence[Resource]) -
     """
     used_ids: set[str] = set()
     records: list[IncidentRecord] = []
-    history_facts = facts(snapshot.reply, snapshot.ws)
-    run_periods = stays(history_facts)
-    for history in reversed(grouping.incidents(history_facts)):
-        if not any(map(is_problem, history.facts)) or (
-            history.ended_at is not None and snapshot.now - history.ended_at // SECOND >= AGE_MAX_S
+    history_facts = facts_from_status(snapshot.reply, snapshot.ws)
+    run_periods = find_run_periods(history_facts)
+    for source_incident in reversed(grouping.group_into_incidents(history_facts)):
+        if not any(map(is_problem, source_incident.facts)) or (
+            source_incident.ended_at is not None
+            and snapshot.now - source_incident.ended_at // SECOND >= INCIDENT_AGE_MAX_S
         ):
             continue
         for incident in (
-            *_node_incidents(snapshot, history),
-            *_multiple_active_incidents(history),
-            *_failure_incidents(history),
+            *_node_incidents(snapshot, source_incident),
+            *_multiple_active_incidents(source_incident),
+            *_failure_incidents(source_incident),
         ):
             if incident.id in used_ids:
                 incident = msgspec.structs.replace(incident, id=f"{incident.id}-{incident.began_at}")
             used_ids.add(incident.id)
-            records.append(IncidentRecord(incident=incident, history=history, run_periods=run_periods))
-    return sorted(records, key=lambda record: (-record.incident.began_at, record.incident.id))[:SHOWN_MAX]
+            records.append(IncidentRecord(incident=incident, source_incident=source_incident, run_periods=run_periods))
+    return sorted(records, key=lambda record: (-record.incident.began_at, record.incident.id))[:INCIDENTS_SHOWN_MAX]
 
 
-def _incident(history: grouping.Incident, name: str, text: Text, node: str, resources: Iterable[str]) -> Incident:
-    ended_at = None if history.ended_at is None else history.ended_at // SECOND
+def _build_incident(
+    source_incident: grouping.Incident, incident_id: str, text: Text, node: str, resources: Iterable[str]
+) -> Incident:
+    ended_at = None if source_incident.ended_at is None else source_incident.ended_at // SECOND
     return Incident(
-        id=name,
+        id=incident_id,
         text=text,
-        began_at=history.started_at // SECOND,
+        began_at=source_incident.started_at // SECOND,
         ended_at=ended_at,
         nodes=(node,),
         resources=tuple(sorted(resources)),
     )
 
 
-def _node_incidents(snapshot: ClusterSnapshot, history: grouping.Incident) -> Iterator[Incident]:
+def _node_incidents(snapshot: ClusterSnapshot, source_incident: grouping.Incident) -> Iterator[Incident]:
     """Yield an incident for each node that was lost or fenced."""
-    requests = {fence.id: fence for fence in snapshot.reply.fences}
+    fences_by_id = {fence.id: fence for fence in snapshot.reply.fences}
     node_boots = dict.fromkeys(
         # the key of a LOST fact is the node's boot id, and that of a FENCING fact is the id of the request
-        (fact.node, fact.key if fact.kind is FactKind.LOST else requests[fact.key].boot_id)
-        for fact in history.facts
-        if fact.kind is FactKind.LOST or fact.kind is FactKind.FENCING
+        (fact.node, fact.key if fact.kind is FactKind.NODE_LOST else fences_by_id[fact.key].boot_id)
+        for fact in source_incident.facts
+        if fact.kind is FactKind.NODE_LOST or fact.kind is FactKind.FENCING_REQUESTED
     )
     started_resources = {
         primitive_name(fact.resource)
-        for fact in history.facts
-        if fact.kind is FactKind.DONE and fact.operation in _START_OPERATIONS and not fact.is_device
+        for fact in source_incident.facts
+        if fact.kind is FactKind.ACTION_COMPLETED and fact.operation in _START_OPERATIONS and not fact.is_device
     }
     for name, boot_id in node_boots:
         fences = [
@@ -112,74 +115,79 @@ def _node_incidents(snapshot: ClusterSnapshot, history: grouping.Incident) -> It
         ]
         losses = [loss for loss in snapshot.reply.losses if (loss.node, loss.boot_id) == (name, boot_id)]
         text = _text_of_node(name, fences, losses[-1] if losses else None)
-        yield _incident(
-            history,
+        yield _build_incident(
+            source_incident,
             _incident_id(name, boot_id),
             text,
             name,
-            started_resources | {interruption.resource for interruption in history.interruptions},
+            started_resources | {interruption.resource for interruption in source_incident.interruptions},
         )
 
 
-def _text_of_node(name: str, fences: Sequence[FenceRecord], loss: Loss | None) -> Text:
+def _text_of_node(node_name: str, fences: Sequence[FenceRecord], loss: NodeLoss | None) -> Text:
     last_fence = fences[-1] if fences else None
     successful_fence = next((fence for fence in fences if fence.state == "success"), None)
     if last_fence is None:
-        return _text_of_loss(name, loss)
+        return _text_of_loss(node_name, loss)
     if last_fence.state == "pending":
-        return cluster_text("error", "incident-fencing", node=name)
+        return cluster_text("error", "incident-fencing", node=node_name)
     if successful_fence is None:
-        was_lost = not (failed_resource(last_fence.cause_message) or is_requested(last_fence.cause_message))
-        summary = say("cluster.lost-unfenced" if was_lost else "cluster.not-fenced", node=name)
-        return cluster_text("error", "incident-fencing-failed", node=name, what=summary)
+        was_lost = not (failed_resource(last_fence.cause_message) or is_fencing_requested(last_fence.cause_message))
+        summary = say("cluster.lost-unfenced" if was_lost else "cluster.not-fenced", node=node_name)
+        return cluster_text("error", "incident-fencing-failed", node=node_name, what=summary)
     if successful_fence.device == MANUAL_DEVICE:
-        return cluster_text("warning", "mark-confirmed", node=name)
+        return cluster_text("warning", "mark-confirmed", node=node_name)
     if resource := failed_resource(successful_fence.cause_message):
-        return cluster_text("warning", "incident-failed-there", node=name, resource=resource)
-    if is_requested(successful_fence.cause_message):
-        return cluster_text("notice", "incident-by-hand", node=name)
-    return cluster_text("warning", "incident-fenced", node=name)
+        return cluster_text("warning", "incident-failed-there", node=node_name, resource=resource)
+    if is_fencing_requested(successful_fence.cause_message):
+        return cluster_text("notice", "incident-by-hand", node=node_name)
+    return cluster_text("warning", "incident-fenced", node=node_name)
 
 
-def _text_of_loss(name: str, loss: Loss | None) -> Text:
+def _text_of_loss(node_name: str, loss: NodeLoss | None) -> Text:
     """Return the text about a node that was lost and not fenced."""
     if loss is not None and loss.decision:
         return cluster_text(
-            "warning" if loss.presumed_off_at else "error", f"incident-{loss.decision}", node=name, by=loss.decided_by
+            "warning" if loss.presumed_off_at else "error",
+            f"incident-{loss.decision}",
+            node=node_name,
+            by=loss.decided_by,
         )
     if loss is not None and loss.presumed_off_at:
-        return cluster_text("warning", "incident-unfenced", node=name)
-    return cluster_text("error", "incident-lost", node=name)
+        return cluster_text("warning", "incident-unfenced", node=node_name)
+    return cluster_text("error", "incident-lost", node=node_name)
 
 
-def _multiple_active_incidents(history: grouping.Incident) -> Iterator[Incident]:
+def _multiple_active_incidents(source_incident: grouping.Incident) -> Iterator[Incident]:
     """Yield an incident for each service that was found running on several nodes."""
     for fact in {
-        primitive_name(fact.resource): fact for fact in history.facts if fact.kind is FactKind.MULTIPLE_ACTIVE
+        primitive_name(fact.resource): fact for fact in source_incident.facts if fact.kind is FactKind.MULTIPLE_ACTIVE
     }.values():
         name = primitive_name(fact.resource)
         text = cluster_text(
-            "error" if history.ended_at is None else "warning", "was-twice", name=name, nodes=fact.nodes
+            "error" if source_incident.ended_at is None else "warning", "was-twice", name=name, nodes=fact.nodes
         )
-        incident = _incident(history, f"{name}-twice", text, fact.node, (name,))
+        incident = _build_incident(source_incident, f"{name}-twice", text, fact.node, (name,))
         yield msgspec.structs.replace(incident, nodes=fact.nodes)
 
 
-def _failure_incidents(history: grouping.Incident) -> Iterator[Incident]:
+def _failure_incidents(source_incident: grouping.Incident) -> Iterator[Incident]:
     """Yield an incident for each resource failure, except on nodes that were lost or fenced in the same incident."""
-    lost_nodes = {fact.node for fact in history.facts if fact.kind in (FactKind.LOST, FactKind.FENCING)}
-    down_resources = {outage.resource for outage in history.open_interruptions}
+    lost_nodes = {
+        fact.node for fact in source_incident.facts if fact.kind in (FactKind.NODE_LOST, FactKind.FENCING_REQUESTED)
+    }
+    down_resources = {outage.resource for outage in source_incident.open_interruptions}
     for name, node in dict.fromkeys(
-        (primitive_name(fact.resource), fact.node) for fact in _failures(history) if fact.node not in lost_nodes
+        (primitive_name(fact.resource), fact.node) for fact in _failures(source_incident) if fact.node not in lost_nodes
     ):
         text = cluster_text(
             "error" if name in down_resources else "warning", "incident-failure", resource=name, node=node
         )
-        yield _incident(history, f"{name}-{node}", text, node, (name,))
+        yield _build_incident(source_incident, f"{name}-{node}", text, node, (name,))
 
 
-def _failures(history: grouping.Incident) -> Iterator[Fact]:
-    return (fact for fact in history.facts if fact.kind is FactKind.FAILED)
+def _failures(source_incident: grouping.Incident) -> Iterator[Fact]:
+    return (fact for fact in source_incident.facts if fact.kind is FactKind.ACTION_FAILED)
 
 
 def with_descendants(resources: Iterable[Resource]) -> Iterator[Resource]:
@@ -196,20 +204,20 @@ _LEVEL_BY_ANSWER: Mapping[str, Level] = {"now": "warning", "no": "notice", "off"
 
 
 def questions(reply: StatusReply) -> Iterator[Question]:
-    for question in reply.questions:
+    for question in reply.pending_decisions:
         choices = tuple(_choice(question.node, answer) for answer in question.choices)
         yield Question(
             id=question.id,
             text=_question_text(question),
             node=question.node,
-            until=question.until or None,
+            until=question.deadline_at or None,
             choices=choices,
         )
 
 
-def incident_of(question: str) -> str:
+def incident_id_of_question(question_id: str) -> str:
     """Return the id of the incident that a question is about, given the question's id."""
-    _, _, node_and_boot = question.partition(":")
+    _, _, node_and_boot = question_id.partition(":")
     node, _, boot_id = node_and_boot.partition(":")
     return _incident_id(node, boot_id)
 
@@ -219,7 +227,7 @@ def _choice(node: str, answer: str) -> Choice:
     return Choice(word=answer, text=text, confirm=node if answer == "off" else "")
 
 
-def _question_text(question: OpenQuestion) -> Text:
+def _question_text(question: PendingDecision) -> Text:
     if "off" in question.choices:
         return cluster_text("error", "is-off", node=question.node)
     is_refused = "no" not in question.choices
@@ -243,53 +251,57 @@ _MARK_KIND_BY_OPERATION: dict[str, Literal["start", "stop", "promote", "demote"]
 
 
 def timeline(snapshot: ClusterSnapshot, record: IncidentRecord) -> TimeLine:
-    marks = sorted((mark for fact in record.history.facts for mark in _marks(fact)), key=lambda mark: mark.at)
+    marks = sorted(
+        (mark for fact in record.source_incident.facts for mark in _timeline_marks(fact)), key=lambda mark: mark.at
+    )
     return TimeLine(
         incident=record.incident,
         marks=tuple(marks),
         bars=tuple(_bars(record)),
         questions=tuple(
-            question for question in questions(snapshot.reply) if incident_of(question.id) == record.incident.id
+            question
+            for question in questions(snapshot.reply)
+            if incident_id_of_question(question.id) == record.incident.id
         ),
     )
 
 
-def _marks(fact: Fact) -> Iterator[Mark]:
+def _timeline_marks(fact: Fact) -> Iterator[Mark]:
     node = fact.node
     match fact.kind:
-        case FactKind.LOST:
+        case FactKind.NODE_LOST:
             yield _mark(fact, "lost", cluster_text("error", "mark-lost", node=node))
-        case FactKind.FENCING:
-            cause, by = mask_message(fact.reason), fact.by or say("reasons.cluster")
+        case FactKind.FENCING_REQUESTED:
+            cause, fenced_by = mask_message(fact.reason), fact.actor or say("reasons.cluster")
             yield _mark(
                 fact,
                 "fencing",
-                cluster_text("warning", "mark-fencing", by=by, node=node, action=fact.operation, cause=cause),
+                cluster_text("warning", "mark-fencing", by=fenced_by, node=node, action=fact.operation, cause=cause),
             )
-        case FactKind.NOT_FENCED:
+        case FactKind.FENCING_FAILED:
             reason = mask_message(fact.reason) or say("reasons.no-reason")
             yield _mark(fact, "fencing", cluster_text("error", "mark-fencing-failed", node=node, reason=reason))
         # the time within which the node guarantees to stop its services or self-fence has passed
-        case FactKind.FENCED if fact.is_promise_expired:
+        case FactKind.FENCED if fact.is_self_fencing_wait_over:
             yield _mark(fact, "fenced", cluster_text("notice", "mark-expired", node=node))
         case FactKind.FENCED:
             yield _mark(
                 fact,
                 "fenced",
-                cluster_text("notice", "mark-fenced", node=node, device=fact.by or say("reasons.other-node")),
+                cluster_text("notice", "mark-fenced", node=node, device=fact.actor or say("reasons.other-node")),
             )
-        case FactKind.CONFIRMED:
+        case FactKind.CONFIRMED_OFF:
             yield _mark(fact, "decision", cluster_text("notice", "mark-confirmed", node=node))
         case FactKind.FAILOVER_DECISION:
-            yield _mark(fact, "decision", cluster_text("notice", f"mark-{fact.why}", node=node, by=fact.by))
-        case FactKind.WAIT_EXPIRED if fact.is_promise_expired:
+            yield _mark(fact, "decision", cluster_text("notice", f"mark-{fact.reason_text}", node=node, by=fact.actor))
+        case FactKind.WAIT_EXPIRED if fact.is_self_fencing_wait_over:
             yield _mark(fact, "decision", cluster_text("notice", "mark-expired", node=node))
         case FactKind.WAIT_EXPIRED:
             # the node is assumed to be off without having been fenced
             yield _mark(fact, "decision", cluster_text("warning", "mark-lapsed", node=node))
-        case FactKind.REJOINED:
+        case FactKind.NODE_REJOINED:
             yield _mark(fact, "return", cluster_text("ok", "mark-return", node=node))
-        case FactKind.FAILED:
+        case FactKind.ACTION_FAILED:
             text = cluster_text(
                 "error",
                 "mark-failure",
@@ -300,7 +312,7 @@ def _marks(fact: Fact) -> Iterator[Mark]:
             yield _mark(fact, "failure", text)
         case FactKind.MULTIPLE_ACTIVE:
             yield _mark(fact, "failure", cluster_text("error", "was-twice", name=fact.resource, nodes=fact.nodes))
-        case FactKind.DONE if not fact.is_device:
+        case FactKind.ACTION_COMPLETED if not fact.is_device:
             kind = _MARK_KIND_BY_OPERATION[fact.operation]
             yield _mark(fact, kind, cluster_text("notice", f"mark-{kind}", resource=fact.resource))
         case _:

@@ -13,18 +13,17 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Literal
 
-from quorate.core.doctor import State, failed_resource_ids, state_of
+from quorate.core.doctor import OverallState, failed_resource_ids, state_of
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
-from quorate.core.scheduler.working_set import Resource as Known
+from quorate.core.scheduler.working_set import Resource as ScheduledResource
 from quorate.core.scheduler.working_set import ResourceVariant
 from quorate.model.sentences import Sentence
 from quorate.tools.explain import causes, text, trials
-from quorate.tools.explain.command import is_held_up
+from quorate.tools.explain.command import is_start_delayed_by_wait
 from quorate.tools.monitor.formatting import rc_text, result_message, status_text
 from quorate.tools.monitor.resources import bundle_parts, display_id, is_bundle_connection, shown_state
-from quorate.tools.monitor.status import ShownFailure as Failed
-from quorate.tools.monitor.status import failures
+from quorate.tools.monitor.status import ShownFailure, failed_actions
 
 from ..values import Failure, NodeReasons, Place, Reason, Resource, Text, Why
 from .snapshot import ClusterSnapshot, parse_cib
@@ -45,7 +44,7 @@ def is_service(resource: Resource) -> bool:
     return not resource.agent.startswith("stonith:")
 
 
-def resources(snapshot: ClusterSnapshot) -> Iterator[Resource]:
+def top_level_resources(snapshot: ClusterSnapshot) -> Iterator[Resource]:
     """Yield the top-level resources in configuration order, followed by removed resources that are still running."""
     recorded_failures, failed_names = all_failures(snapshot), failed_resource_ids(snapshot.ws)
     for rsc in snapshot.ws.resources:
@@ -54,10 +53,10 @@ def resources(snapshot: ClusterSnapshot) -> Iterator[Resource]:
 
 
 def all_failures(snapshot: ClusterSnapshot) -> list[Failure]:
-    return [_failure(failed) for failed in failures(snapshot.status)]
+    return [_failure(failed) for failed in failed_actions(snapshot.status)]
 
 
-def _failure(failed_operation: Failed) -> Failure:
+def _failure(failed_operation: ShownFailure) -> Failure:
     return Failure(
         resource=failed_operation.resource,
         node=failed_operation.node,
@@ -76,7 +75,7 @@ def _failure(failed_operation: Failed) -> Failure:
     )
 
 
-def _resource(rsc: Known, recorded_failures: list[Failure], failed_names: Collection[str]) -> Resource:
+def _resource(rsc: ScheduledResource, recorded_failures: list[Failure], failed_names: Collection[str]) -> Resource:
     """Convert a resource of the scheduler (`Known`) to the console's value."""
     parts = list(bundle_parts(rsc)) if rsc.kind is ResourceVariant.BUNDLE else rsc.children
     children = tuple(
@@ -105,7 +104,7 @@ def _resource(rsc: Known, recorded_failures: list[Failure], failed_names: Collec
     )
 
 
-def _without_idle_instances(rsc: Known, children: tuple[Resource, ...]) -> tuple[Resource, ...]:
+def _without_idle_instances(rsc: ScheduledResource, children: tuple[Resource, ...]) -> tuple[Resource, ...]:
     """Drop the anonymous clone instances that run nowhere. If none is left, keep one to show what the clone consists
     of.
     """
@@ -115,7 +114,7 @@ def _without_idle_instances(rsc: Known, children: tuple[Resource, ...]) -> tuple
     return active_children or children[:1]
 
 
-def _places(rsc: Known) -> Iterator[Place]:
+def _places(rsc: ScheduledResource) -> Iterator[Place]:
     for node in rsc.running_on:
         yield Place(node=node.name, role=shown_state(rsc))
     if not rsc.running_on and rsc.pending_node is not None and rsc.pending_task:
@@ -123,7 +122,7 @@ def _places(rsc: Known) -> Iterator[Place]:
 
 
 def _problem_text(
-    rsc: Known, state: State, own_failures: tuple[Failure, ...], children: tuple[Resource, ...]
+    rsc: ScheduledResource, state: OverallState, own_failures: tuple[Failure, ...], children: tuple[Resource, ...]
 ) -> Text | None:
     """Return why the resource is not in its desired state, or None if there is nothing to say."""
     if state == "disabled":
@@ -163,22 +162,22 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
 
     For a clone, each node is described by the instance that fits it best.
     """
-    waiting = snapshot.reply.waiting  # What the cluster is waiting for before it can act.
-    if causes.find(snapshot.ws, name) is None:
+    wait_reasons = snapshot.reply.wait_reasons  # What the cluster is waiting for before it can act.
+    if causes.find_resource_or_clone(snapshot.ws, name) is None:
         return None
     if (
-        scheduler_failure := next((reason for reason in waiting if reason.code == "scheduler"), None)
+        scheduler_failure := next((reason for reason in wait_reasons if reason.code == "scheduler"), None)
     ) is not None:  # The scheduler would fail here too.
         return Why(resource=name, text=manager_text(scheduler_failure.text, scheduler_failure.said, "error"))
     schedule_result = schedule(parse_cib(snapshot.reply).root, snapshot.now, record_causes=True)
     ws = schedule_result.working_set
     assert ws is not None
-    rsc = causes.find(ws, name)
+    rsc = causes.find_resource_or_clone(ws, name)
     assert rsc is not None
-    explanations = [causes.explain(schedule_result, part) for part in primitives(rsc)]
+    explanations = [causes.explain_placement(schedule_result, part) for part in primitives(rsc)]
     move_trials = trials.find_moves(schedule_result, rsc, explanations, snapshot.now)
     for explanation in explanations:
-        if is_held_up(explanation, waiting):
+        if is_start_delayed_by_wait(explanation, wait_reasons):
             explanation.not_running.append(causes.ExplainedCause(kind="waiting", resource=explanation.resource))
     obstacles = [
         cause
@@ -189,7 +188,7 @@ def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
         resource=name,
         text=_placement_summary(name, explanations),
         nodes=tuple(_node_reasons(node.name, explanations, move_trials) for node in ws.ordered_nodes),
-        reasons=_reasons(obstacles),
+        reasons=_reasons_from_causes(obstacles),
     )
 
 
@@ -241,29 +240,30 @@ def _node_reasons(
         (candidate for explanation in explanations for candidate in explanation.nodes if candidate.node == name),
         key=lambda candidate: _VERDICTS_BEST_FIRST.index(candidate.verdict),
     )
-    is_here = any(explanation.node == name for explanation in explanations)
+    is_assigned_node = any(explanation.node == name for explanation in explanations)
     helpful_trials = [
         trial
         for trial in move_trials
-        if not is_here and any(place.partition(" ")[0] == name for place in trial.target_nodes)
+        if not is_assigned_node and any(place.partition(" ")[0] == name for place in trial.target_nodes)
     ]
     return NodeReasons(
         node=name,
         verdict=best_candidate.verdict,  # type: ignore[arg-type]  # one of the four
         score=best_candidate.score,
-        reasons=_reasons(best_candidate.causes),
+        reasons=_reasons_from_causes(best_candidate.causes),
         moves=tuple(
-            explanation_text(text.change_message(trial), _command(trial.remedy or "")) for trial in helpful_trials
+            explanation_text(text.change_message(trial), _remedy_command(trial.remedy or ""))
+            for trial in helpful_trials
         ),
     )
 
 
-def _command(remedy: str) -> str:
+def _remedy_command(remedy: str) -> str:
     """Return the command in a remedy, or "" if the remedy is prose."""
     return remedy if remedy.startswith("crm") else ""
 
 
-def _reasons(explanations: Iterable[causes.ExplainedCause]) -> tuple[Reason, ...]:
+def _reasons_from_causes(explained_causes: Iterable[causes.ExplainedCause]) -> tuple[Reason, ...]:
     return tuple(
         Reason(
             kind=cause.kind,
@@ -273,5 +273,5 @@ def _reasons(explanations: Iterable[causes.ExplainedCause]) -> tuple[Reason, ...
             node=cause.node or "",
             score=cause.score,
         )
-        for cause in dict.fromkeys(explanations)
+        for cause in dict.fromkeys(explained_causes)
     )

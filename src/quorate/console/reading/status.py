@@ -2,11 +2,11 @@
 
 Terms:
 - manager: the node's main daemon. The snapshot holds its status reply.
-- verdict: the ranked summary of the cluster's state. Each `Point` is one statement of it, and `Point.step` is the
+- verdict: the ranked summary of the cluster's state. Each `VerdictPoint` is one statement of it, and `VerdictPoint.next_step` is the
   action that the operator should take next.
 - arbiter: a third party that helps to decide quorum. Its *grant* is a lease on its votes.
 - promise: a node's guarantee to self-fence within a known time after it is cut off.
-- `Sentence`: a localized message, made of a code and fields. `Said` is a `Sentence` or a plain string, and fields named
+- `Sentence`: a localized message, made of a code and fields. `LocalizedText` is a `Sentence` or a plain string, and fields named
   `said...` hold such messages.
 
 `ws` is the scheduler's working set.
@@ -24,20 +24,20 @@ from msgspec.structs import replace
 
 from quorate.core.doctor import (
     NodeState,
-    Point,
+    VerdictPoint,
     format_point,
     pending_fencings,
     state_of_node,
     state_of_remote_node,
-    verdict,
+    summarize_health,
 )
-from quorate.core.scheduler.working_set import Node as Known
+from quorate.core.scheduler.working_set import Node as ScheduledNode
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.promise_summary import summarize_promises
-from quorate.model.sentences import Said, Sentence
+from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.state.usage import NodeUsage
 from quorate.model.store.won import WonKeysReport
 from quorate.model.words import in_words
@@ -46,28 +46,28 @@ from quorate.tools.monitor.status import attributes_of, sorted_nodes
 
 from ..values import Arbiter, Fencing, Level, Link, Node, Status, Text
 from .incidents import incident_records, questions
-from .resources import resources
+from .resources import top_level_resources
 from .snapshot import ClusterSnapshot
 from .texts import manager_text, mask_message, mask_secrets
 
 _encoder = msgspec.json.Encoder(order="deterministic")
 
 
-def status(snapshot: ClusterSnapshot, consoles: Mapping[str, str]) -> Status:
+def build_console_status(snapshot: ClusterSnapshot, console_urls: Mapping[str, str]) -> Status:
     """Return the cluster status for the pages and the API. Its `etag` is a digest of everything in it except the time."""
     reply = snapshot.reply
-    services = tuple(resources(snapshot))
+    services = tuple(top_level_resources(snapshot))
     verdict, *other_verdict_texts = verdict_texts(snapshot)
-    pairs = zip_longest(snapshot.status.banners, reply.banner_messages)
+    banners = zip_longest(snapshot.status.banners, reply.banner_messages)
     warnings = [
         manager_text(text, message, "warning")
-        for text, message in pairs
-        if not is_covered(message, (verdict, *other_verdict_texts))
+        for text, message in banners
+        if not is_covered_by_verdict(message, (verdict, *other_verdict_texts))
     ]
     result = Status(
         cluster=reply.cluster,
         node=reply.node,
-        version=version(snapshot),
+        version=cib_version(snapshot),
         at=int(snapshot.now),
         etag="",
         verdict=verdict,
@@ -79,7 +79,7 @@ def status(snapshot: ClusterSnapshot, consoles: Mapping[str, str]) -> Status:
         is_maintenance=snapshot.ws.maintenance_mode,
         notes=(*other_verdict_texts, *warnings),
         questions=tuple(questions(reply)),
-        nodes=tuple(nodes(snapshot, consoles)),
+        nodes=tuple(nodes(snapshot, console_urls)),
         links=tuple(links(reply)),
         arbiters=tuple(arbiters(reply)),
         resources=services,
@@ -88,7 +88,7 @@ def status(snapshot: ClusterSnapshot, consoles: Mapping[str, str]) -> Status:
     return msgspec.structs.replace(result, etag=digest(msgspec.structs.replace(result, at=0)))
 
 
-def version(snapshot: ClusterSnapshot) -> str:
+def cib_version(snapshot: ClusterSnapshot) -> str:
     root = snapshot.status.cib
     return ".".join(root.get(part, "0") for part in ("admin_epoch", "epoch", "num_updates"))
 
@@ -97,7 +97,7 @@ def digest(value: object) -> str:
     return hashlib.blake2b(_encoder.encode(value), digest_size=12).hexdigest()
 
 
-def fencing(reply: StatusReply) -> tuple[Fencing, ...]:
+def fencing_history(reply: StatusReply) -> tuple[Fencing, ...]:
     """Return the fencing history, newest first."""
     records = reply.fences[::-1]  # The latest log entry comes first.
     return tuple(
@@ -143,39 +143,39 @@ def verdict_texts(snapshot: ClusterSnapshot) -> list[Text]:
 
     The first text is complete, with the reason and the next step. Those two also follow as separate texts.
     """
-    first_point, *other_points = verdict(Cib(snapshot.status.cib), snapshot.now, snapshot.reply)
+    first_point, *other_points = summarize_health(Cib(snapshot.status.cib), snapshot.now, snapshot.reply)
     # Without its age, which would change the text every minute.
     full_text = mask_secrets(in_words(format_point(replace(first_point, since=None), snapshot.now)))
-    texts = [replace(_with_command(first_point), text=full_text)]
+    texts = [replace(_text_with_command(first_point), text=full_text)]
     if first_point.reason and first_point.code not in _CODES_EXPLAINED_BY_MANAGER:
         texts.append(_text(first_point.reason, first_point.level))
     if (
-        isinstance(first_point.step, Sentence)
-        and first_point.step.code.startswith(_OWN_CODE_PREFIX)
+        isinstance(first_point.next_step, Sentence)
+        and first_point.next_step.code.startswith(_OWN_CODE_PREFIX)
         and not first_point.has_condition
     ):
-        texts.append(_text(first_point.step, first_point.level))
-    texts += _condition(first_point)
+        texts.append(_text(first_point.next_step, first_point.level))
+    texts += _command_condition_texts(first_point)
     for point in other_points:
-        texts += [_with_command(point), *_condition(point)]
+        texts += [_text_with_command(point), *_command_condition_texts(point)]
     return texts
 
 
-def _with_command(point: Point) -> Text:
+def _text_with_command(point: VerdictPoint) -> Text:
     return replace(
         _text(point.message, point.level),
         command="" if point.command_line.startswith(_ANSWER_COMMAND) else point.command_line,
     )
 
 
-def _condition(point: Point) -> list[Text]:
+def _command_condition_texts(point: VerdictPoint) -> list[Text]:
     """Return the text that says when or where a command applies, if it has such a condition. It is shown before the
     command.
     """
-    return [replace(_text(point.step, point.level), command=point.command_line)] if point.has_condition else []
+    return [replace(_text(point.next_step, point.level), command=point.command_line)] if point.has_condition else []
 
 
-def is_covered(message: Sentence | None, points: Sequence[Text]) -> bool:
+def is_covered_by_verdict(message: Sentence | None, points: Sequence[Text]) -> bool:
     """Return whether one of `points` already says the same as this message from the manager."""
     if message is None:
         return False
@@ -190,7 +190,7 @@ def is_covered(message: Sentence | None, points: Sequence[Text]) -> bool:
     )
 
 
-def _text(message: Said, level: Level) -> Text:
+def _text(message: LocalizedText, level: Level) -> Text:
     return manager_text(in_words(message), message if isinstance(message, Sentence) else None, level)
 
 
@@ -207,10 +207,10 @@ class PastOperation(msgspec.Struct, frozen=True, kw_only=True):
     resource: str
     node: str
     task: str
-    is_done: bool  # It has completed successfully.
+    has_succeeded: bool  # It has completed successfully.
 
 
-def operations(ws: WorkingSet) -> Iterator[PastOperation]:
+def past_operations(ws: WorkingSet) -> Iterator[PastOperation]:
     for state in ws.cib.iterfind("status/node_state"):
         for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
             if resource.get("class") == "stonith":
@@ -224,7 +224,7 @@ def operations(ws: WorkingSet) -> Iterator[PastOperation]:
                     resource=resource.get("id") or "",
                     node=state.get("uname") or "",
                     task=task,
-                    is_done=task in STATE_CHANGING_TASKS
+                    has_succeeded=task in STATE_CHANGING_TASKS
                     and record.get("op-status") == "0"
                     and record.get("rc-code") in ("0", "8"),
                 )
@@ -246,20 +246,20 @@ _REFUSING_ANSWERS = ("held", "stale", "objects")
 POSTPONING_KINDS = ("manual", "delay")  # Kinds of arbiter that only delay a failover.
 
 
-def nodes(snapshot: ClusterSnapshot, consoles: Mapping[str, str]) -> Iterator[Node]:
-    """Yield the cluster nodes in order of id, then the remote and guest nodes. `consoles` has the URL of each node's
+def nodes(snapshot: ClusterSnapshot, console_urls: Mapping[str, str]) -> Iterator[Node]:
+    """Yield the cluster nodes in order of id, then the remote and guest nodes. `console_urls` has the URL of each node's
     console by name.
     """
     reply = snapshot.reply
-    fencing = pending_fencings(reply)
+    fencings_in_progress = pending_fencings(reply)
     usage = {node_usage.node: node_usage for node_usage in reply.usage}
     # By node: the keys and claims that its programs hold in the two-node key-value store.
-    store_holdings = dict(reply.won)
-    promises = {entry.node: entry for entry in reply.promises}
+    store_holdings = dict(reply.leader_keys_by_node)
+    promises = {promise_entry.node: promise_entry for promise_entry in reply.promises}
     for member in sorted(reply.nodes, key=lambda node: node.id):
-        state = state_of_node(member, fencing)
+        state = state_of_node(member, fencings_in_progress)
         scheduler_node = snapshot.ws.node_by_name.get(member.name)
-        entry = promises.get(member.name)
+        promise_entry = promises.get(member.name)
         yield Node(
             name=member.name,
             id=member.id,
@@ -272,30 +272,30 @@ def nodes(snapshot: ClusterSnapshot, consoles: Mapping[str, str]) -> Iterator[No
             votes=member.votes,
             health=_health(scheduler_node.attributes if scheduler_node is not None else {}),
             attributes=shown_attributes(scheduler_node),
-            console=consoles.get(member.name, ""),
-            store_keys=store_holdings.get(member.name, WonKeysReport()).keys,
+            console=console_urls.get(member.name, ""),
+            store_keys=store_holdings.get(member.name, WonKeysReport()).won_keys,
             has_claims=store_holdings.get(member.name, WonKeysReport()).claims > 0,
-            promise=_text(summarize_promises([entry])[0], "notice") if entry is not None else None,
-            self_fence_ms=entry.promise.off_ms if entry is not None else 0,
-            **_memory(usage.get(member.name)),
+            promise=_text(summarize_promises([promise_entry])[0], "notice") if promise_entry is not None else None,
+            self_fence_ms=promise_entry.promise.off_ms if promise_entry is not None else 0,
+            **_memory_fields(usage.get(member.name)),
         )
     for node in sorted_nodes(snapshot.ws):
         if node.is_remote_or_guest:
-            yield _remote_node(node, state_of_remote_node(node, fencing))
+            yield _remote_node(node, state_of_remote_node(node, fencings_in_progress))
 
 
-def _memory(usage: NodeUsage | None) -> dict[str, Any]:
+def _memory_fields(usage: NodeUsage | None) -> dict[str, Any]:
     if usage is None:
         return {}
     services = {service.name: service.memory_mib for service in usage.services if service.memory_mib}
     return {
         "memory_mib": usage.total_mib,
-        "memory_needed_mib": usage.others_mib + sum(services.values()),
+        "memory_needed_mib": usage.non_service_mib + sum(services.values()),
         "services_memory_mib": services,
     }
 
 
-def _remote_node(node: Known, state: NodeState) -> Node:
+def _remote_node(node: ScheduledNode, state: NodeState) -> Node:
     """Convert a remote or guest node of the scheduler (`Known`) to the console's value."""
     return Node(
         name=node.name,
@@ -310,7 +310,7 @@ def _remote_node(node: Known, state: NodeState) -> Node:
     )
 
 
-def shown_attributes(node: Known | None) -> dict[str, str]:
+def shown_attributes(node: ScheduledNode | None) -> dict[str, str]:
     """Return a node's attributes with secrets masked."""
     masks = SecretMasker()
     attributes = attributes_of(node) if node is not None else []
@@ -353,8 +353,8 @@ def _arbiter_state(arbiter: protocol.ArbiterState) -> Literal["granted", "free",
     """Return the state of an arbiter. "silent" takes precedence, because a grant that is not renewed will expire."""
     if arbiter.kind in POSTPONING_KINDS:
         return "free" if arbiter.granted else "refused"
-    if arbiter.last == "silent":
+    if arbiter.last_verdict == "silent":
         return "silent"
     if arbiter.granted:
         return "granted"
-    return "refused" if arbiter.last in _REFUSING_ANSWERS else "free" if arbiter.last else "unknown"
+    return "refused" if arbiter.last_verdict in _REFUSING_ANSWERS else "free" if arbiter.last_verdict else "unknown"

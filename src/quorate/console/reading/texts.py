@@ -6,7 +6,7 @@ A message (`Sentence`) is a code with fields, which a table for each language tu
 
 from __future__ import annotations
 
-from quorate.model.sentences import Field, Said, Sentence, map_texts, say
+from quorate.model.sentences import Field, LocalizedText, Sentence, map_texts, say
 from quorate.model.words import in_words
 from quorate.tools.masks import SecretMasker
 
@@ -50,7 +50,7 @@ def explanation_text(message: Sentence, command: str = "") -> Text:
     return _text("notice", map_texts(message, mask_secrets), command)
 
 
-def mask_message(message: Said) -> Said:
+def mask_message(message: LocalizedText) -> LocalizedText:
     """Mask the secrets in a message that may quote an agent."""
     return map_texts(message, mask_secrets) if isinstance(message, Sentence) else mask_secrets(message)
 

@@ -26,7 +26,7 @@ from quorate.host.web.entrance import mark_authenticated
 from quorate.model.sentences import say
 from quorate.model.values import parse_digits
 
-from ..cluster import Principal, Refused
+from ..cluster import Principal, RequestRefused
 from .page import refusal_response
 
 # Forms: their fields, and the CSRF token that proves that a form came from one of the console's pages.
@@ -43,7 +43,7 @@ def form_token(request: Request) -> str:
 
 
 async def read_form(request: Request) -> dict[str, str]:
-    """Return the fields of a submitted form. If a field occurs twice, the last value wins. Raises Refused if the body
+    """Return the fields of a submitted form. If a field occurs twice, the last value wins. Raises RequestRefused if the body
     is not a form.
     """
     return parse_form(request.headers.get("content-type", ""), await request.body())
@@ -51,11 +51,11 @@ async def read_form(request: Request) -> dict[str, str]:
 
 def parse_form(content_type: str, body: bytes) -> dict[str, str]:
     if content_type.partition(";")[0].strip().lower() != FORM_TYPE:
-        raise Refused(415, "not-a-form", f"This address takes a form ({FORM_TYPE}) only.")
+        raise RequestRefused(415, "not-a-form", f"This address takes a form ({FORM_TYPE}) only.")
     try:
         return dict(parse_qsl(body.decode(), keep_blank_values=True, errors="strict", max_num_fields=_FIELDS_MAX))
     except ValueError:
-        raise Refused(400, "not-a-form", "This is not a form that a browser has sent.") from None
+        raise RequestRefused(400, "not-a-form", "This is not a form that a browser has sent.") from None
 
 
 RATE_PER_S = 10.0
@@ -93,10 +93,10 @@ class Authentication(msgspec.Struct, frozen=True, kw_only=True):
 class RequestAuthenticator(Protocol):
     """Identifies the sender of a request for the guard."""
 
-    async def visit(self, request: Request) -> Authentication | None:
-        """Authenticate a request. Return None if the path is public. Raises Refused."""
+    async def authenticate(self, request: Request) -> Authentication | None:
+        """Authenticate a request. Return None if the path is public. Raises RequestRefused."""
 
-    async def client(self, request: Request, body: bytes) -> str:
+    async def public_client_key(self, request: Request, body: bytes) -> str:
         """Return the rate-limit key of a request to a public page (its session or signed link), or "" if the sender is
         anonymous.
         """
@@ -139,12 +139,12 @@ class Guard:
                 body_size = len(body)
                 receive = _replay_body(body, receive)
             await _ResponseRunner(self._app, scope, receive, send, authentication, self._stream_counts).run()
-        except Refused as error:
+        except RequestRefused as error:
             await refusal_response(request, error)(scope, receive, _with_headers(send))
         except ClientDisconnect:
             return
         finally:
-            self._release(user, body_size)
+            self._release_body_bytes(user, body_size)
 
     def _check_host(self, request: Request) -> None:
         try:
@@ -153,14 +153,16 @@ class Guard:
             name = ""
         if self._host_names and name not in self._host_names:
             remedy = f'[console] names = ["{name}"]' if name else ""
-            raise Refused(421, "unknown-host", f"This console is not known as {name or 'nothing'}.", remedy=remedy)
+            raise RequestRefused(
+                421, "unknown-host", f"This console is not known as {name or 'nothing'}.", remedy=remedy
+            )
 
     async def _authenticate(self, request: Request) -> Authentication | None:
         """Authenticate and rate-limit a request. A refused sender is counted by address, like any anonymous one."""
         try:
-            authentication = await self._authenticator.visit(request)
-        except Refused:
-            self._check_rate(_address(request))
+            authentication = await self._authenticator.authenticate(request)
+        except RequestRefused:
+            self._check_rate(_address_key(request))
             raise
         if authentication is not None:
             self._check_rate(authentication.client)
@@ -169,38 +171,38 @@ class Guard:
         return authentication
 
     async def _count_public_request(self, request: Request, body: bytes) -> None:
-        if client := await self._authenticator.client(request, body):
+        if client := await self._authenticator.public_client_key(request, body):
             mark_authenticated(request.scope, client)
-        self._check_rate(client or _address(request))
+        self._check_rate(client or _address_key(request))
 
     async def _read_checked_body(self, request: Request, authentication: Authentication | None, user: str) -> bytes:
-        """Read the body of a state-changing request, and check that it is not a cross-site forgery. Raises Refused."""
+        """Read the body of a state-changing request, and check that it is not a cross-site forgery. Raises RequestRefused."""
         if authentication is None:
             try:
                 _check_origin(request)
                 body = await self._read_body(request, ANONYMOUS_BODY_BYTES_MAX, user)
-            except Refused:
-                self._check_rate(_address(request))
+            except RequestRefused:
+                self._check_rate(_address_key(request))
                 raise
             await self._count_public_request(request, body)
             return body
         _check_origin(request)
         body = await self._read_body(request, BODY_BYTES_MAX, user)
         if authentication.form_token:
-            _check_form(request, body, authentication.form_token)
+            _check_form_token(request, body, authentication.form_token)
         return body
 
     def _check_rate(self, client: str) -> None:
         if not self._rates.allows(client, RATE_PER_S, self._now()):
-            raise Refused(429, "too-many-requests", RATE_LIMIT_MESSAGE)
+            raise RequestRefused(429, "too-many-requests", RATE_LIMIT_MESSAGE)
 
     async def _read_body(self, request: Request, limit: int, user: str) -> bytes:
         """Read the body of a request. It counts toward `_body_bytes` from its first chunk until the response is sent.
-        Raises Refused.
+        Raises RequestRefused.
         """
         content_length = request.headers.get("content-length", "0")
         if not content_length.isdecimal():
-            raise Refused(400, "bad-length", "The length of the request is not a number.")
+            raise RequestRefused(400, "bad-length", "The length of the request is not a number.")
         body = bytearray()
         try:
             self._check_size(parse_digits(content_length), limit, user)
@@ -209,25 +211,27 @@ class Guard:
                 self._body_bytes[user] += len(chunk)
                 self._check_size(len(body), limit, user)
         except BaseException:
-            self._release(user, len(body))
+            self._release_body_bytes(user, len(body))
             raise
         return bytes(body)
 
-    def _release(self, user: str, size: int) -> None:
+    def _release_body_bytes(self, user: str, size: int) -> None:
         self._body_bytes[user] -= size
         if not self._body_bytes[user]:
             del self._body_bytes[user]
 
     def _check_size(self, size: int, limit: int, user: str) -> None:
         if size > limit:
-            raise Refused(413, "too-large", f"The request is too large: at most {limit // 1024} KiB are accepted.")
+            raise RequestRefused(
+                413, "too-large", f"The request is too large: at most {limit // 1024} KiB are accepted."
+            )
         if size > SMALL_BODY_BYTES and (
             self._body_bytes[user] > TOTAL_BODY_BYTES_MAX // 4 or self._body_bytes.total() > TOTAL_BODY_BYTES_MAX
         ):
-            raise Refused(503, "busy", "Too many large requests are under way. Try again in a moment.")
+            raise RequestRefused(503, "busy", "Too many large requests are under way. Try again in a moment.")
 
 
-def _address(request: Request) -> str:
+def _address_key(request: Request) -> str:
     return f"address {network_of(request.client.host) if request.client else ''}"
 
 
@@ -236,15 +240,15 @@ def _check_origin(request: Request) -> None:
     origin, site = request.headers.get("origin"), request.headers.get("sec-fetch-site", "same-origin")
     host = request.headers.get("host", "").lower()
     if (origin is not None and origin.lower().partition("://")[2] != host) or site not in ("same-origin", "none"):
-        raise Refused(403, "foreign-origin", say("entry.foreign-origin"))
+        raise RequestRefused(403, "foreign-origin", say("entry.foreign-origin"))
 
 
-def _check_form(request: Request, body: bytes, expected: str) -> None:
+def _check_form_token(request: Request, body: bytes, expected_token: str) -> None:
     token = request.headers.get("x-form-token", "")
     if not token and request.headers.get("content-type", "").startswith(FORM_TYPE):
         token = parse_form(FORM_TYPE, body).get(FORM_TOKEN, "")
-    if not hmac.compare_digest(token.encode(), expected.encode()):
-        raise Refused(403, "old-form", say("entry.old-form"))
+    if not hmac.compare_digest(token.encode(), expected_token.encode()):
+        raise RequestRefused(403, "old-form", say("entry.old-form"))
 
 
 def _replay_body(body: bytes, receive: Receive) -> Receive:
@@ -292,7 +296,7 @@ class _ResponseRunner:
         await self._app(self._scope, self._receive, self._on_send)
 
     async def run(self) -> None:
-        """Serve the request, and close a stream once its session is no longer valid. Raises Refused if the client has
+        """Serve the request, and close a stream once its session is no longer valid. Raises RequestRefused if the client has
         too many streams.
         """
         task = asyncio.create_task(self._call_app())
@@ -300,7 +304,9 @@ class _ResponseRunner:
             while not task.done():
                 await asyncio.wait([task], timeout=SESSION_CHECK_SECONDS if self._authentication else None)
                 if self._has_too_many_streams:
-                    raise Refused(429, "too-many-streams", f"{STREAMS_MAX} streams are open already. Close some.")
+                    raise RequestRefused(
+                        429, "too-many-streams", f"{STREAMS_MAX} streams are open already. Close some."
+                    )
                 if (
                     not task.done()
                     and self._is_stream

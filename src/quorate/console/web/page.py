@@ -12,10 +12,10 @@ import msgspec
 from starlette.requests import Request
 from starlette.responses import Response
 
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
-from ..cluster import Refused
+from ..cluster import RequestRefused
 from .elements import Child, Element, element, html, render_remedy
 
 # The languages of the pages, and selection of the one that a browser prefers.
@@ -40,10 +40,10 @@ def language_of(accept_language: str) -> str:
     return ENGLISH
 
 
-STYLE, ICON = "/static/page.css", "/static/icon.svg"  # Shared by all pages.
+STYLESHEET_PATH, ICON_PATH = "/static/page.css", "/static/icon.svg"  # Shared by all pages.
 
 
-def localize(request: Request, message: Said) -> str:
+def localize(request: Request, message: LocalizedText) -> str:
     """Return the text of a message in the user's language."""
     return in_words(message, _language(request))
 
@@ -61,8 +61,8 @@ def page(
         element("meta", charset="utf-8"),
         element("meta", name="viewport", content="width=device-width, initial-scale=1"),
         element("title", f"{title} - {name}"),
-        element("link", rel="icon", href=ICON),
-        element("link", rel="stylesheet", href=STYLE),
+        element("link", rel="icon", href=ICON_PATH),
+        element("link", rel="stylesheet", href=STYLESHEET_PATH),
     )
     header = element("header", element("a", element("span", name), href="/", class_="home"))
     body = element("body", header, element("main", element("h1", title), *content))
@@ -94,10 +94,10 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
     code: str
     remedy: str = ""
     rc: int = 1
-    said: Said | None = None
+    said: LocalizedText | None = None
 
 
-def refusal_response(request: Request, error: Refused) -> Response:
+def refusal_response(request: Request, error: RequestRefused) -> Response:
     headers = {}
     if error.status in (429, 503):
         headers["Retry-After"] = _RETRY_SECONDS

@@ -19,19 +19,18 @@ from collections.abc import Collection, Iterator
 import msgspec
 from lxml import etree
 
-from quorate.core.replication.apply import FAULT, operation_of
+from quorate.core.replication.apply import RC_INTERNAL_ERROR, cib_operation_for
 from quorate.core.replication.guard import hide_internal_sets, replaces_status
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, acl, acl_changes, clearing, parse_fragment, patch_paths, paths
 from quorate.model.cib.acl import CODE
 from quorate.model.cib.document import CONFIGURATION_SECTIONS, Element, ancestors, attributes_of
-from quorate.model.cib.edit import TOO_MANY_ATTRIBUTES_CODE
-from quorate.model.cib.edit import too_many_attributes_diagnostic as flaw_of_crowded
+from quorate.model.cib.edit import TOO_MANY_ATTRIBUTES_CODE, too_many_attributes_diagnostic
 from quorate.model.cib.operations import Operation, apply
 from quorate.model.messages import protocol
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import Diagnostic, ExitCode
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 
 RC_PERMISSION, RC_USAGE, RC_DATA = ExitCode.INSUFFICIENT_PRIV.value, ExitCode.USAGE.value, ExitCode.DATAERR.value
 RC_CONFIGURATION, RC_NO_SUCH = ExitCode.CONFIG.value, ExitCode.NOSUCH.value
@@ -47,15 +46,15 @@ BYTES_MAX = 8 * 2**20
 DEPTH_MAX = 64
 # The limit per element: far more than any known element has, yet small enough for a quadratic pass over the attributes.
 ATTRIBUTES_MAX = 200
-_TOO_DEEP = etree.XPath(f"boolean({'/'.join('*' * DEPTH_MAX)})")
-_UTF_8 = lazy_pattern(rb"\s*<[^?\0]")  # XML without a declaration can only be UTF-8.
+_IS_TOO_DEEP = etree.XPath(f"boolean({'/'.join('*' * DEPTH_MAX)})")
+_UNDECLARED_XML_START = lazy_pattern(rb"\s*<[^?\0]")  # XML without a declaration can only be UTF-8.
 
 
 class ChangeRefusal(msgspec.Struct, frozen=True):
     """The reply to a change that is not logged. An `rc` of 0 means that there is nothing to do."""
 
     rc: int
-    message: Said
+    message: LocalizedText
 
 
 def slow_search_refusal(search: str) -> ChangeRefusal:
@@ -106,7 +105,7 @@ def _count_elements(xml: bytes) -> int:
     UTF-8 is counted without parsing, because it has only one way to write an angle bracket. Other encodings are parsed:
     UTF-7, for example, has a second way.
     """
-    if _UTF_8.match(xml) is not None:
+    if _UNDECLARED_XML_START.match(xml) is not None:
         return xml.count(b"<") - xml.count(b"</")
     try:
         return sum(1 for _ in parse_fragment(xml).iter())
@@ -123,12 +122,12 @@ def request_refusal(
         return rejection
     if request.xpath is not None and request.kind not in XPATH_KINDS:
         return ChangeRefusal(RC_USAGE, say("refusals.takes-no-xpath", kind=request.kind, kinds=XPATH_KINDS))
-    if request.xpath is not None and not paths.is_quick(request.xpath):
+    if request.xpath is not None and not paths.is_quick_search(request.xpath):
         return slow_search_refusal(request.xpath)
     if request.kind == "patch" and (path := _first_rejected_path(request.xml, SEARCHES_MAX if is_restricted else None)):
         return ChangeRefusal(RC_DATA, say("refusals.no-patch-path", path=path[:200]))
-    if not request.forced and (text := acl.xpath_refusal_reason(cib, request.xml)):
-        return ChangeRefusal(RC_CONFIGURATION, say("refusals.stored-by-force", problem=text))
+    if not request.forced and (problem := acl.xpath_refusal_reason(cib, request.xml)):
+        return ChangeRefusal(RC_CONFIGURATION, say("refusals.stored-by-force", problem=problem))
     return None
 
 
@@ -148,7 +147,7 @@ def _first_rejected_path(xml: bytes | None, searches_max: int | None) -> str:
         if patch_paths.is_indexable(path):
             continue
         search_count += 1
-        if not paths.is_path(path) or (searches_max is not None and search_count > searches_max):
+        if not paths.is_absolute_path(path) or (searches_max is not None and search_count > searches_max):
             return path
     return ""
 
@@ -168,7 +167,7 @@ def attribute_limit_refusal(xml: bytes | None) -> ChangeRefusal | None:
     for element in root.iter(etree.Element):
         if (len(element) if element.tag == "change-list" else len(element.attrib)) > ATTRIBUTES_MAX:
             # `flaw_of_crowded` builds the diagnostic for an element with too many attributes.
-            return ChangeRefusal(RC_DATA, flaw_of_crowded(element, ATTRIBUTES_MAX).said)
+            return ChangeRefusal(RC_DATA, too_many_attributes_diagnostic(element, ATTRIBUTES_MAX).said)
     return None
 
 
@@ -177,7 +176,7 @@ def _may_exceed_attribute_limit(xml: bytes) -> bool:
 
     It counts the equals signs in each tag, and the attribute changes in a patch set.
     """
-    if _UTF_8.match(xml) is None or xml.count(b"<change-attr") > ATTRIBUTES_MAX:
+    if _UNDECLARED_XML_START.match(xml) is None or xml.count(b"<change-attr") > ATTRIBUTES_MAX:
         return True
     return any(tag.count(b"=") > ATTRIBUTES_MAX for tag in xml.split(b"<"))
 
@@ -218,23 +217,23 @@ def _dry_run_refusal(cib: Cib, entry: entries.Change) -> ChangeRefusal | None:
     """
     before = _cib_for_dry_run(cib, entry)
     try:
-        after, reports = dry_run(before, entry.user, operation_of(entry), entry.groups)
+        after, reports = dry_run(before, entry.user, cib_operation_for(entry), entry.groups)
     except MemoryError:
         raise
     except Exception as error:
-        # `FAULT` is the return code for an unexpected exception.
-        return ChangeRefusal(FAULT, say("refusals.fault", kind=type(error).__name__, error=str(error)))
+        # `RC_INTERNAL_ERROR` is the return code for an unexpected exception.
+        return ChangeRefusal(RC_INTERNAL_ERROR, say("refusals.fault", kind=type(error).__name__, error=str(error)))
     if reports and reports[0].code == TOO_MANY_ATTRIBUTES_CODE:
         return ChangeRefusal(RC_DATA, reports[0].said)
     if reports:
         return ChangeRefusal(RC_PERMISSION, say("refusals.denied", reason=reports[0].said))
-    if not entry.kind.startswith("delete") and _TOO_DEEP(after.root):
+    if not entry.kind.startswith("delete") and _IS_TOO_DEEP(after.root):
         return ChangeRefusal(RC_DATA, say("refusals.too-deep", most=DEPTH_MAX))
     if _exceeds_size_limit(after.configuration, before.configuration) or _exceeds_size_limit(
         after.status, before.status
     ):
         return ChangeRefusal(RC_DATA, say("refusals.configuration-full", most=BYTES_MAX // 2**20))
-    keeps_status = replaces_status(operation_of(entry))
+    keeps_status = replaces_status(cib_operation_for(entry))
     if rejection := status_write_objection(before, after, entry.user, entry.groups, keeps_status=keeps_status):
         return ChangeRefusal(RC_PERMISSION, say("refusals.denied", reason=rejection))
     return None
@@ -296,7 +295,9 @@ def _cib_for_dry_run(cib: Cib, entry: entries.Change) -> Cib:
     return Cib(root)
 
 
-def check(cib: Cib, user: str | None, operation: Operation, groups: Collection[str] = ()) -> list[Diagnostic]:
+def permission_errors(
+    cib: Cib, user: str | None, operation: Operation, groups: Collection[str] = ()
+) -> list[Diagnostic]:
     """Return the errors that forbid a user's operation, without changing the CIB. An empty list means that it may run."""
     return dry_run(cib, user, operation, groups)[1]
 
@@ -304,7 +305,7 @@ def check(cib: Cib, user: str | None, operation: Operation, groups: Collection[s
 def dry_run(
     cib: Cib, user: str | None, operation: Operation, groups: Collection[str] = ()
 ) -> tuple[Cib, list[Diagnostic]]:
-    """Run an operation on a copy. Return the resulting CIB and the errors that `check` reports."""
+    """Run an operation on a copy. Return the resulting CIB and the errors that `permission_errors` reports."""
     after = cib.copy()
     user_operation = msgspec.structs.replace(operation, user=user, groups=tuple(groups))
     outcome = apply(after, user_operation, with_patch=False, attributes_max=ATTRIBUTES_MAX)
@@ -323,7 +324,7 @@ def dry_run(
 # Attributes that make the cluster fence or shut down a node. There are dedicated requests for that.
 CONTROL_ATTRIBUTES = frozenset({"terminate", "shutdown"})
 # `_wildcard_permission_objection` tests the user's permission to write an attribute with this name.
-_PROBE_NAME = "any-other"
+_DUMMY_ATTRIBUTE_NAME = "any-other"
 _ATTRIBUTE_SET_TAGS = frozenset({"transient_attributes", "instance_attributes", "utilization"})
 
 
@@ -432,14 +433,14 @@ def _skeleton(state: Element) -> set[tuple[str, frozenset[tuple[str, str]]]]:
 
 def _changed_attributes(before: Element, after: Element) -> Iterator[str]:
     """Yield the names of the changed node attributes, except failure attributes that were only deleted."""
-    old_pairs, new_pairs = _pairs(before), _pairs(after)
+    old_pairs, new_pairs = _transient_nvpairs(before), _transient_nvpairs(after)
     for pair in sorted(new_pairs ^ old_pairs, key=sorted):
         name = dict(pair).get("name", "")
         if pair in new_pairs or not _is_failure_attribute(name):
             yield name
 
 
-def _pairs(state: Element) -> set[frozenset[tuple[str, str]]]:
+def _transient_nvpairs(state: Element) -> set[frozenset[tuple[str, str]]]:
     return {frozenset(attributes_of(pair)) for pair in state.iterfind("transient_attributes//nvpair")}
 
 
@@ -451,21 +452,23 @@ def _wildcard_permission_objection(
     Such a wildcard permission is meant only for cleaning up failures. To detect it, a dummy attribute is added to
     `cib`, and the user's permission to write it is tested.
     """
-    probes = []
+    dummy_attributes = []
     for state in {state: None for state, _ in changed_attributes}:
         attribute_sets = state.findall("transient_attributes/instance_attributes")
         for attribute_set in attribute_sets or [
             etree.SubElement(etree.SubElement(state, "transient_attributes"), "instance_attributes")
         ]:
-            probes.append(
+            dummy_attributes.append(
                 etree.SubElement(
-                    attribute_set, "nvpair", {"id": _PROBE_NAME, "name": _PROBE_NAME, "value": _PROBE_NAME}
+                    attribute_set,
+                    "nvpair",
+                    {"id": _DUMMY_ATTRIBUTE_NAME, "name": _DUMMY_ATTRIBUTE_NAME, "value": _DUMMY_ATTRIBUTE_NAME},
                 )
             )
-    if not probes:
+    if not dummy_attributes:
         return None
     permissions = acl.Permissions(cib, rules)
-    if any(permissions.may_write(probe) for probe in probes):
+    if any(permissions.may_write(dummy_attribute) for dummy_attribute in dummy_attributes):
         return say("refusals.attribute-unnamed", name=changed_attributes[0][1])
     return None
 

@@ -22,15 +22,15 @@ RESOURCE_TAGS: Final = ("primitive", "group", "clone", "master", "bundle")
 
 
 def filter_status(
-    status: protocol.StatusReply, visible_cib: Cib, resources: frozenset[str], *, with_document: bool
+    status: protocol.StatusReply, visible_cib: Cib, all_resource_ids: frozenset[str], *, with_document: bool
 ) -> protocol.StatusReply:
     """Return the status as a restricted user may see it.
 
-    `visible_cib` is the part of the CIB that the user may read, and `resources` has the ids of all resources. A message
+    `visible_cib` is the part of the CIB that the user may read, and `all_resource_ids` has the ids of all resources. A message
     that names a hidden node or resource is left out.
     """
-    visible_nodes = _nodes_of(visible_cib)
-    hidden = hidden_names(status, visible_cib, resources)
+    visible_nodes = _node_names_in(visible_cib)
+    hidden = hidden_names(status, visible_cib, all_resource_ids)
     banners = [
         pair for pair in zip(status.banners, status.banner_messages, strict=True) if not mentions_any(pair[0], hidden)
     ]
@@ -41,12 +41,14 @@ def filter_status(
         links=tuple(link for link in status.links if link.peer in visible_nodes),
         fences=tuple(_redact_fence(fence, hidden) for fence in status.fences if fence.target in visible_nodes),
         # The nodes that are not known to use the new cluster key yet.
-        keys_behind=tuple(name for name in status.keys_behind if name in visible_nodes),
+        nodes_with_old_key=tuple(name for name in status.nodes_with_old_key if name in visible_nodes),
         banners=tuple(text for text, _ in banners),
         banner_messages=tuple(message for _, message in banners),
-        waiting=tuple(item for item in status.waiting if not mentions_any(f"{item.text} {item.command}", hidden)),
+        wait_reasons=tuple(
+            item for item in status.wait_reasons if not mentions_any(f"{item.text} {item.command}", hidden)
+        ),
         arbiters=(),  # The user may not query these directly either.
-        questions=(),
+        pending_decisions=(),
         slow_actions=tuple(
             (name, message) for name, message in status.slow_actions if not mentions_any(in_words(message), hidden)
         ),
@@ -57,14 +59,14 @@ def filter_status(
     )
 
 
-def hidden_names(status: protocol.StatusReply, visible_cib: Cib, resources: frozenset[str]) -> frozenset[str]:
+def hidden_names(status: protocol.StatusReply, visible_cib: Cib, all_resource_ids: frozenset[str]) -> frozenset[str]:
     """Return the names of the nodes and resources that are not in `visible_cib`."""
-    return frozenset(node.name for node in status.nodes) - _nodes_of(visible_cib) | resources - resources_of(
+    return frozenset(node.name for node in status.nodes) - _node_names_in(
         visible_cib
-    )
+    ) | all_resource_ids - resource_ids_in(visible_cib)
 
 
-def _nodes_of(cib: Cib) -> frozenset[str]:
+def _node_names_in(cib: Cib) -> frozenset[str]:
     paths = ("configuration/nodes/node", "status/node_state")
     return frozenset(element.get("uname", "") for path in paths for element in cib.root.iterfind(path))
 
@@ -82,13 +84,13 @@ def _redact_fence(fence: protocol.FenceRecord, hidden: Collection[str]) -> proto
 
 
 def _redact_usage(usage: NodeUsage, hidden: Collection[str]) -> NodeUsage:
-    """Return the usage with the memory of hidden services counted under `others_mib`."""
+    """Return the usage with the memory of hidden services counted under `non_service_mib`."""
     hidden_mib = sum(service.memory_mib for service in usage.services if service.name in hidden)
     services = tuple(service for service in usage.services if service.name not in hidden)
-    return msgspec.structs.replace(usage, others_mib=usage.others_mib + hidden_mib, services=services)
+    return msgspec.structs.replace(usage, non_service_mib=usage.non_service_mib + hidden_mib, services=services)
 
 
-def resources_of(cib: Cib) -> frozenset[str]:
+def resource_ids_in(cib: Cib) -> frozenset[str]:
     section = cib.section("resources")
     return (
         frozenset() if section is None else frozenset(element.get("id", "") for element in section.iter(*RESOURCE_TAGS))

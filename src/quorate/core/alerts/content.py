@@ -19,12 +19,12 @@ from quorate.core import effects as fx
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib.handovers import is_reloading
-from quorate.model.cib.status import transition_target
-from quorate.model.engine.group import ENGINE_EXIT_CAUSES
+from quorate.model.cib.status import expected_rc_of
+from quorate.model.engine.group import PEER_ENGINE_EXIT_CAUSES
 from quorate.model.ids import SECOND
 from quorate.model.patterns import lazy_pattern
 
-CANCELLED, COMPLETE = 1, 0  # Pacemaker's execution statuses (`op-status`)
+OP_STATUS_CANCELLED, OP_STATUS_COMPLETE = 1, 0  # Pacemaker's execution statuses (`op-status`)
 RC_REFUSED = 99  # the exit code of an operation that was refused and never ran
 _RC_TEXTS = {
     0: "ok",
@@ -59,10 +59,10 @@ _STATUS_TEXTS = {
 }
 
 
-def resource_values(result: entries.ActionResult) -> dict[str, str]:
-    is_complete = result.status == COMPLETE
+def resource_alert_values(result: entries.ActionResult) -> dict[str, str]:
+    is_complete = result.status == OP_STATUS_COMPLETE
     description = _RC_TEXTS.get(result.rc, "unknown") if is_complete else _STATUS_TEXTS.get(result.status, "UNKNOWN!")
-    target_rc = transition_target(result.key)
+    target_rc = expected_rc_of(result.key)
     return {
         "node": result.node,
         "rsc": result.resource,
@@ -80,9 +80,9 @@ def is_reportable(result: entries.ActionResult) -> bool:
     """Return whether a result causes an alert. An operation that never ran does not, nor does a probe with the expected
     result.
     """
-    if result.rc == RC_REFUSED and result.status != CANCELLED:
+    if result.rc == RC_REFUSED and result.status != OP_STATUS_CANCELLED:
         return False
-    return not (_is_probe(result) and result.rc == transition_target(result.key))
+    return not (_is_probe(result) and result.rc == expected_rc_of(result.key))
 
 
 def _is_probe(result: entries.ActionResult) -> bool:
@@ -94,7 +94,7 @@ def observed_state(result: entries.ActionResult) -> tuple[str, str] | None:
 
     Return None for a result that is an event in its own right.
     """
-    if result.status == CANCELLED:
+    if result.status == OP_STATUS_CANCELLED:
         return None
     state = f"{result.status}:{result.rc}"
     # A different reason for being degraded is a new state. Timestamps are removed from the reason, so that a change in
@@ -108,16 +108,16 @@ def observed_state(result: entries.ActionResult) -> tuple[str, str] | None:
     return None
 
 
-def state_after(result: entries.ActionResult) -> str | None:
+def probe_state_after(result: entries.ActionResult) -> str | None:
     """Return the state ("status:rc") that a probe would find after this operation, or None if the operation failed or
     does not determine it.
     """
-    if result.status != COMPLETE or result.rc != 0:
+    if result.status != OP_STATUS_COMPLETE or result.rc != 0:
         return None
     return {"start": "0:0", "demote": "0:0", "promote": "0:8", "stop": "0:7"}.get(result.operation)
 
 
-def fencing_values(result: entries.FenceResult, request: entries.FenceRequest | None) -> dict[str, str]:
+def fencing_alert_values(result: entries.FenceResult, request: entries.FenceRequest | None) -> dict[str, str]:
     client = f"{request.client}@{request.origin}" if request is not None else "the cluster"
     outcome = "OK" if result.confirmed else result.reason or "Error occurred"
     return {
@@ -135,12 +135,12 @@ class AlertRule(msgspec.Struct, frozen=True, kw_only=True):
     kind: str  # the kind of the alert (`CRM_alert_kind`)
     task: str  # what happened, such as "down" (`CRM_alert_task`)
     subject: str = ""  # format string over the report's fields; each state of a subject is reported once
-    clears: bool = False  # the report clears the subject, and is sent only if there is something to clear
-    again_s: int = 0  # a subject that is never cleared is reported again after this many seconds
+    clears_subject: bool = False  # the report clears the subject, and is sent only if there is something to clear
+    repeat_after_s: int = 0  # a subject that is never cleared is reported again after this many seconds
     # True if the report concerns the whole cluster, so that only the DC sends the alert. False if it concerns what this
     # node sees.
     dc_only: bool = False
-    node: str = ""  # the report field that names the node
+    node_field: str = ""  # the report field that names the node
 
     def subject_of(self, fields: Mapping[str, str]) -> str:
         return self.subject.format_map(_Fields(fields)) if self.subject else ""
@@ -161,29 +161,31 @@ _WAITING_SUBJECT = "waiting:{what}"
 # failover, and "room" is free disk space. An "arbiter" is a third party that helps to decide quorum, and a "part" is an
 # optional component of the manager.
 RULES_BY_CODE: dict[str, AlertRule] = {
-    "link-down": AlertRule(kind="link", task="down", subject=_LINK_SUBJECT, node="peer"),
-    "link-up": AlertRule(kind="link", task="up", subject=_LINK_SUBJECT, clears=True, node="peer"),
+    "link-down": AlertRule(kind="link", task="down", subject=_LINK_SUBJECT, node_field="peer"),
+    "link-up": AlertRule(kind="link", task="up", subject=_LINK_SUBJECT, clears_subject=True, node_field="peer"),
     "fencing-no-executor": AlertRule(
-        kind="fencing-owed", task="owed", subject=_UNFENCED_SUBJECT, dc_only=True, node="target"
+        kind="fencing-owed", task="owed", subject=_UNFENCED_SUBJECT, dc_only=True, node_field="target"
     ),
     "fencing-devices-unusable": AlertRule(
-        kind="fencing-owed", task="owed", subject=_UNFENCED_SUBJECT, dc_only=True, node="target"
+        kind="fencing-owed", task="owed", subject=_UNFENCED_SUBJECT, dc_only=True, node_field="target"
     ),
     "takeover-postponed": AlertRule(
-        kind="takeover", task="postponed", subject=_FAILOVER_SUBJECT, dc_only=True, node="target"
+        kind="takeover", task="postponed", subject=_FAILOVER_SUBJECT, dc_only=True, node_field="target"
     ),
     "takeover-decided": AlertRule(
-        kind="takeover", task="decided", subject=_FAILOVER_SUBJECT, dc_only=True, node="target"
+        kind="takeover", task="decided", subject=_FAILOVER_SUBJECT, dc_only=True, node_field="target"
     ),
     "takeover-ended": AlertRule(
-        kind="takeover", task="ended", subject=_FAILOVER_SUBJECT, clears=True, dc_only=True, node="target"
+        kind="takeover", task="ended", subject=_FAILOVER_SUBJECT, clears_subject=True, dc_only=True, node_field="target"
     ),
     "arbiter-silent": AlertRule(kind="arbiter", task="silent", subject=_ARBITER_SUBJECT, dc_only=True),
     "arbiter-objects": AlertRule(kind="arbiter", task="objects", subject=_ARBITER_SUBJECT, dc_only=True),
-    "arbiter-answers": AlertRule(kind="arbiter", task="answers", subject=_ARBITER_SUBJECT, clears=True, dc_only=True),
+    "arbiter-answers": AlertRule(
+        kind="arbiter", task="answers", subject=_ARBITER_SUBJECT, clears_subject=True, dc_only=True
+    ),
     "waiting": AlertRule(kind="quorum", task="waiting", subject=_WAITING_SUBJECT, dc_only=True),
     "waiting-ended": AlertRule(
-        kind="quorum", task="waiting-ended", subject=_WAITING_SUBJECT, clears=True, dc_only=True
+        kind="quorum", task="waiting-ended", subject=_WAITING_SUBJECT, clears_subject=True, dc_only=True
     ),
     **{
         f"update-{task}": AlertRule(kind="update", task=task, dc_only=True)
@@ -192,15 +194,21 @@ RULES_BY_CODE: dict[str, AlertRule] = {
     "fenced-and-alive": AlertRule(kind="split-brain", task="fenced-and-alive"),
     "configuration-lost": AlertRule(kind="configuration", task="lost"),
     "part-disabled": AlertRule(
-        kind="configuration", task="part-disabled", subject="part:{node}:{part}", again_s=_HOUR_S, node="node"
+        kind="configuration",
+        task="part-disabled",
+        subject="part:{node}:{part}",
+        repeat_after_s=_HOUR_S,
+        node_field="node",
     ),
     "replica-differs": AlertRule(kind="configuration", task="differs"),
     "storage-low": AlertRule(kind="storage", task="low", subject="room"),
-    "storage-room": AlertRule(kind="storage", task="room", subject="room", clears=True),
-    "storage-failed": AlertRule(kind="storage", task="failed", subject="storage", again_s=_HOUR_S),
-    "foreign-state": AlertRule(kind="configuration", task="foreign-state", subject="foreign:{node}", again_s=_HOUR_S),
+    "storage-room": AlertRule(kind="storage", task="room", subject="room", clears_subject=True),
+    "storage-failed": AlertRule(kind="storage", task="failed", subject="storage", repeat_after_s=_HOUR_S),
+    "foreign-state": AlertRule(
+        kind="configuration", task="foreign-state", subject="foreign:{node}", repeat_after_s=_HOUR_S
+    ),
     "settings-differ": AlertRule(
-        kind="configuration", task="settings-differ", subject="settings:{node}", again_s=_HOUR_S
+        kind="configuration", task="settings-differ", subject="settings:{node}", repeat_after_s=_HOUR_S
     ),
 }
 # Network diagnoses that lead to split brain if they go unnoticed. The other diagnoses are only logged.
@@ -221,8 +229,8 @@ RULES_BY_CODE |= {
         kind="split-brain" if code == "duplicate-id" else "link",
         task=code,
         subject="wire:" + code + ":{peer}:{link}:{source}",
-        again_s=_HOUR_S,
-        node="peer",
+        repeat_after_s=_HOUR_S,
+        node_field="peer",
     )
     for code in _NETWORK_DIAGNOSES
 }
@@ -231,7 +239,7 @@ RULES_BY_CODE |= {
 # `quorate reload` replaces the engine of a node, and the node and its links are back within a moment. No alert is sent
 # for such an outage, unless the node or link is not back in time.
 
-TIMER = "alerts-planned"
+PLANNED_OUTAGE_TIMER = "alerts-planned"
 RETURN_WAIT_NS = 5 * SECOND  # how long the other nodes wait for an engine that has exited
 
 
@@ -240,46 +248,49 @@ class PlannedOutages:
 
     def __init__(self, node: str) -> None:
         self._node = node
-        self._until: dict[str, int] = {}  # in ns, by absent node
+        self._node_deadlines: dict[str, int] = {}  # in ns, by absent node
         # By (peer, link) that is down: the deadline in ns, and the report to send after it.
-        self._links: dict[tuple[str, str], tuple[int, fx.Report]] = {}
+        self._held_link_reports: dict[tuple[str, str], tuple[int, fx.Report]] = {}
 
     def is_expected_back(self, name: str, state: ReplicatedState, now: int) -> bool:
         """Return whether a node that is not in the membership is expected back, and start its wait if necessary.
 
         A node whose own engine is being replaced loses all other nodes for a moment.
         """
-        if name not in self._until and (is_reloading(state.cib, name) or is_reloading(state.cib, self._node)):
-            self._until[name] = now + RETURN_WAIT_NS
-        return now < self._until.get(name, 0)
+        if name not in self._node_deadlines and (is_reloading(state.cib, name) or is_reloading(state.cib, self._node)):
+            self._node_deadlines[name] = now + RETURN_WAIT_NS
+        return now < self._node_deadlines.get(name, 0)
 
     def on_node_back(self, name: str) -> None:
-        self._until.pop(name, None)
+        self._node_deadlines.pop(name, None)
 
     def timers(self, now: int) -> list[fx.Effect]:
         """Return the timer for the next deadline, if there is one."""
         deadlines = [
             deadline
-            for deadline in (*self._until.values(), *(deadline for deadline, _ in self._links.values()))
+            for deadline in (
+                *self._node_deadlines.values(),
+                *(deadline for deadline, _ in self._held_link_reports.values()),
+            )
             if now < deadline
         ]
-        return [fx.SetTimer(name=TIMER, at=min(deadlines))] if deadlines else []
+        return [fx.SetTimer(name=PLANNED_OUTAGE_TIMER, at=min(deadlines))] if deadlines else []
 
-    def hold_back(self, report: fx.Report, state: ReplicatedState, now: int) -> bool:
+    def hold_back_link_report(self, report: fx.Report, state: ReplicatedState, now: int) -> bool:
         """Hold back a link-down report if the engine at either end is being replaced. Return whether it was held back."""
         peer = report.fields.get("peer", "")
         link = peer, report.fields.get("link", "")
         if report.code == "link-up":
-            self._links.pop(link, None)
+            self._held_link_reports.pop(link, None)
         if report.code != "link-down":
             return False
-        is_peer_reloading = report.fields.get("cause") in ENGINE_EXIT_CAUSES and is_reloading(state.cib, peer)
+        is_peer_reloading = report.fields.get("cause") in PEER_ENGINE_EXIT_CAUSES and is_reloading(state.cib, peer)
         if not is_peer_reloading and not is_reloading(state.cib, self._node):
             return False
-        self._links[link] = now + RETURN_WAIT_NS, report
+        self._held_link_reports[link] = now + RETURN_WAIT_NS, report
         return True
 
     def pop_overdue_reports(self, now: int) -> list[fx.Report]:
         """Remove and return the held-back reports of the links that are still down after their deadline."""
-        overdue_links = [link for link, (deadline, _) in self._links.items() if now >= deadline]
-        return [self._links.pop(link)[1] for link in overdue_links]
+        overdue_links = [link for link, (deadline, _) in self._held_link_reports.items() if now >= deadline]
+        return [self._held_link_reports.pop(link)[1] for link in overdue_links]

@@ -5,7 +5,7 @@ Terms:
 - driver: the I/O layer, which executes the effects that `Alerts` returns.
 - engine: the node's membership and messaging process. A *view* is a membership that it reports.
 - report: a log message with a code and fields.
-- `Situation`: an event with the current membership, DC and quorum.
+- `ClusterSituation`: an event with the current membership, DC and quorum.
 - subject: something whose state can be derived again (members, links, quorum, fencing). Examples are `node:NAME`, and
   `owed:NAME` for a node that still has to be fenced.
 - lane: the queue of one recipient of one alert, identified by (alert id, recipient id).
@@ -35,7 +35,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import alerts as model
@@ -49,20 +49,20 @@ from quorate.model.values import parse_digits
 from quorate.model.zones import UTC, LocalTime
 
 from .content import (
-    CANCELLED,
+    OP_STATUS_CANCELLED,
     RULES_BY_CODE,
     AlertRule,
     PlannedOutages,
-    fencing_values,
+    fencing_alert_values,
     is_reportable,
     observed_state,
-    resource_values,
-    state_after,
+    probe_state_after,
+    resource_alert_values,
 )
-from .content import TIMER as PLANNED_TIMER
-from .questions import TIMER as ASK_TIMER
-from .questions import Questions
-from .queue import Queue
+from .content import PLANNED_OUTAGE_TIMER as PLANNED_TIMER
+from .questions import ESCALATION_TIMER as ASK_TIMER
+from .questions import OpenQuestions
+from .queue import AlertQueue
 
 SUBJECTS_MAX = 5_000
 RECENT_RESULTS_MAX = 500
@@ -82,64 +82,64 @@ class Alerts(ManagerPart):
     report. The effects of `on_result` must come before the effect that submits the result to the log.
     """
 
-    EVENTS = (ev.Started, ev.Situation, ev.Applied, ev.AlertExited, group.ViewChanged)
+    EVENTS = (ev.ManagerStarted, ev.ClusterSituation, ev.EntryApplied, ev.AlertExited, group.ViewChanged)
     TIMERS = ("alerts-",)
     OPTIONAL = "alerts"  # the name under which this part can be disabled
 
     def __init__(self, node: str, nodes: Sequence[tuple[str, int]]) -> None:
         self._node = node
-        self._nodes = {node_id: name for name, node_id in nodes}
-        self._queue = Queue(self._dropped_event, self._store_record)
-        self._questions = Questions(self._enqueue_question, self._store_record)
+        self._node_names_by_id = {node_id: name for name, node_id in nodes}
+        self._queue = AlertQueue(self._new_alerts_dropped_event, self._store_record)
+        self._questions = OpenQuestions(self._enqueue_question, self._store_record)
         self._last_reported: OrderedDict[str, str] = OrderedDict()  # the last reported state, by subject
         self._reported_at: dict[str, int] = {}
         # recent operation results, so that none is reported twice
         # kept so that no result is reported twice
-        self._seen: OrderedDict[tuple[str, str, int, int, int], None] = OrderedDict()
-        self._planned = PlannedOutages(node)  # outages of an engine reload, whose alerts are held back
+        self._recent_results: OrderedDict[tuple[str, str, int, int, int], None] = OrderedDict()
+        self._planned_outages = PlannedOutages(node)  # outages of an engine reload, whose alerts are held back
         self._view: group.View | None = None
         # by (node, attribute name); tracked only while an alert selects the attribute
-        self._attributes: dict[tuple[str, str], str] = {}
+        self._last_attribute_values: dict[tuple[str, str], str] = {}
         self._sequence = 0  # the sequence number of the last alert event
-        self._records = 0
+        self._records_since_compaction = 0
         self._boot_id = ""
         # the wall-clock time of the newest record that an earlier manager stored in this boot
-        self._last_wall = 0
+        self._last_journal_wall_time = 0
         self._is_first_sync = True
-        self._situation: ev.Situation | None = None
+        self._situation: ev.ClusterSituation | None = None
         self._alerts: tuple[model.Alert, ...] = ()
         # (configuration change count, wall-clock second) at which `_alerts` was read
-        self._read_at: tuple[int, int] = (-1, -1)
-        self._cib_read: Cib | None = None  # the CIB from which `_alerts` was read
+        self._alerts_read_at: tuple[int, int] = (-1, -1)
+        self._alerts_source_cib: Cib | None = None  # the CIB from which `_alerts` was read
         self._has_journal = False  # whether any record is stored on disk
         self._now = self._wall = 0
         self._zone = UTC
         self._effects: list[fx.Effect] = []
 
-    def _on_started(self, event: ev.Started, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def _on_started(self, event: ev.ManagerStarted, now: int, state: ReplicatedState) -> list[fx.Effect]:
         """Resume with the queue that an earlier manager, or an earlier boot, left behind."""
         self._zone = event.zone
-        self._begin_event(now, event.wall, state)
+        self._begin_event(now, event.wall_time, state)
         self._boot_id = event.boot_id
         self._restore(event.alert_records, event.boot_id)
         if event.alert_records:
-            self._compact()
-        self._effects += self._questions.resume(self._alerts, now, event.wall)
+            self._compact_journal()
+        self._effects += self._questions.resume(self._alerts, now, event.wall_time)
         return self._finish_event()
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> list[fx.Effect]:
         now, wall, state = moment.now, moment.wall, moment.state
-        if isinstance(event, ev.Started):
+        if isinstance(event, ev.ManagerStarted):
             return self._on_started(event, now, state)
         if isinstance(event, group.ViewChanged):
             return self._on_view_changed(event.view, now, wall, state)
-        if not isinstance(event, (ev.Applied, ev.Situation, ev.AlertExited, ev.TimerFired)):
+        if not isinstance(event, (ev.EntryApplied, ev.ClusterSituation, ev.AlertExited, ev.TimerFired)):
             return []
         self._begin_event(now, wall, state)
         match event:
-            case ev.Situation():
+            case ev.ClusterSituation():
                 self._on_situation(event, state)
-            case ev.Applied():
+            case ev.EntryApplied():
                 if event.rc == 0:
                     self._on_applied(event, state)
             case ev.AlertExited():
@@ -161,7 +161,7 @@ class Alerts(ManagerPart):
 
     def set_nodes(self, nodes: Sequence[tuple[str, int]]) -> None:
         """Replace the names and ids of all nodes, after they have changed."""
-        self._nodes = {node_id: name for name, node_id in nodes}
+        self._node_names_by_id = {node_id: name for name, node_id in nodes}
 
     def _on_view_changed(self, view: group.View, now: int, wall: int, state: ReplicatedState) -> list[fx.Effect]:
         """Send alerts for the nodes that have joined or left the membership."""
@@ -172,50 +172,50 @@ class Alerts(ManagerPart):
 
     def _on_planned_timer(self, state: ReplicatedState) -> None:
         """Send the alerts for links and nodes that did not come back in time after an engine reload."""
-        for report in self._planned.pop_overdue_reports(self._now):
+        for report in self._planned_outages.pop_overdue_reports(self._now):
             self._apply_rule(report, RULES_BY_CODE[report.code])
         if self._view is not None:
             self._report_membership(self._view, state)
 
     def _report_membership(self, view: group.View, state: ReplicatedState) -> None:
-        for node_id, name in self._nodes.items():
+        for node_id, name in self._node_names_by_id.items():
             subject = f"node:{name}"
             last_state = self._last_reported.get(subject)
             if name == self._node:
                 continue  # as in Pacemaker, a node reports only on the other nodes
             is_member = node_id in view.nodes
             if is_member:
-                self._planned.on_node_back(name)
+                self._planned_outages.on_node_back(name)
             if (not is_member and last_state is None) or last_state == ("member" if is_member else "lost"):
                 continue
-            if not is_member and self._planned.is_expected_back(name, state, self._now):
+            if not is_member and self._planned_outages.is_expected_back(name, state, self._now):
                 continue
             desc = "member" if is_member else "lost"
             self._set_reported(subject, desc)
             values = {"node": name, "nodeid": str(node_id), "desc": desc}
             self._enqueue("node", values, id=f"node:{name}:{desc}:{view.id}")
-        self._effects += self._planned.timers(self._now)
+        self._effects += self._planned_outages.timers(self._now)
 
     def on_report(
-        self, report: fx.Report, situation: ev.Situation, now: int, wall: int, state: ReplicatedState
+        self, report: fx.Report, situation: ev.ClusterSituation, now: int, wall: int, state: ReplicatedState
     ) -> list[fx.Effect]:
         """Send an alert for a report of the manager, if `RULES_BY_CODE` has a rule for it."""
         rule = RULES_BY_CODE.get(report.code)
         if rule is None or (rule.dc_only and situation.dc != self._node):
             return []
         self._begin_event(now, wall, state)
-        if self._planned.hold_back(report, state, now):
-            self._effects += self._planned.timers(now)
+        if self._planned_outages.hold_back_link_report(report, state, now):
+            self._effects += self._planned_outages.timers(now)
         else:
             self._apply_rule(report, rule)
         return self._finish_event()
 
     def on_alert_raised(
-        self, request: protocol.AlertRaised, now: int, wall: int, state: ReplicatedState
+        self, request: protocol.RaiseAlertRequest, now: int, wall: int, state: ReplicatedState
     ) -> tuple[int, list[fx.Effect]]:
         """Queue an alert that a program or a user has raised. Return the number of recipients, and the effects."""
         self._begin_event(now, wall, state)
-        lanes = self._lanes(request.kind)
+        lanes = self._lanes_for_kind(request.kind)
         desc = request.text[:TEXT_CHARACTERS_MAX]
         self._enqueue(request.kind, {"node": self._node, "task": request.task, "desc": desc}, lanes=lanes)
         return len(lanes), self._finish_event()
@@ -228,43 +228,43 @@ class Alerts(ManagerPart):
         """Note the current time, and read the configured alerts again if they may have changed."""
         self._now, self._wall = now, wall
         read_key = (state.cib.configuration_changes, wall)
-        if read_key != self._read_at or self._cib_read is not state.cib:
-            self._read_at, self._cib_read = read_key, state.cib
+        if read_key != self._alerts_read_at or self._alerts_source_cib is not state.cib:
+            self._alerts_read_at, self._alerts_source_cib = read_key, state.cib
             self._alerts = model.read_alerts(state.cib, LocalTime(wall, self._zone))
 
     def _finish_event(self) -> list[fx.Effect]:
         """Compact the journal if needed, start the alert agents that can run, and return the collected effects."""
         # Store the state even if no alert was sent for it, so that the next manager knows what is not new.
-        is_first = bool(self._alerts) and not self._has_journal
-        if is_first or self._records > RECORDS_MAX + 2 * len(self._queue):
-            self._compact()
+        needs_first_record = bool(self._alerts) and not self._has_journal
+        if needs_first_record or self._records_since_compaction > RECORDS_MAX + 2 * len(self._queue):
+            self._compact_journal()
         self._effects += self._queue.start_agents(self._alerts, self._now, self._wall)
         effects, self._effects = self._effects, []
         return effects
 
-    def _store_record(self, record: model.Record) -> None:
+    def _store_record(self, record: model.JournalRecord) -> None:
         if not self._alerts and not self._has_journal:
             return
         if not self._has_journal:
-            self._compact()  # the journal begins with the boot that it belongs to
-        self._records += 1
+            self._compact_journal()  # the journal begins with the boot that it belongs to
+        self._records_since_compaction += 1
         self._effects.append(fx.JournalAlert(record=record))
 
-    def _compact(self) -> None:
+    def _compact_journal(self) -> None:
         """Replace the journal on disk with one record that holds the whole state."""
         self._has_journal = True
         snapshot = model.JournalSnapshot(
             boot_id=self._boot_id,
             sequence=self._sequence,
-            wall=self._wall,
+            wall_seconds=self._wall,
             last_reported=dict(self._last_reported),
             queued=self._queue.records(),
             questions=self._questions.records(),
         )
-        self._records = 0
-        self._effects.append(fx.JournalAlert(record=snapshot, replaces=True))
+        self._records_since_compaction = 0
+        self._effects.append(fx.JournalAlert(record=snapshot, replaces_journal=True))
 
-    def _restore(self, records: Sequence[model.Record], boot_id: str) -> None:
+    def _restore(self, records: Sequence[model.JournalRecord], boot_id: str) -> None:
         """Restore the state from the journal. If it is from an earlier boot, drop the per-boot subjects and the open
         questions.
         """
@@ -275,26 +275,26 @@ class Alerts(ManagerPart):
                     stored_boot_id = record.boot_id
                     self._sequence = max(self._sequence, record.sequence)
                     self._last_reported = OrderedDict(record.last_reported)
-                    self._last_wall = max(self._last_wall, record.wall)
+                    self._last_journal_wall_time = max(self._last_journal_wall_time, record.wall_seconds)
                     for queued_event in record.queued:
                         self._queue.put(queued_event.event, queued_event.destinations, persist=False)
                     for question_record in record.questions:
                         self._questions.restore(question_record)
-                case model.Queued():
+                case model.AlertQueued():
                     self._sequence = max(self._sequence, record.event.sequence)
-                    self._last_wall = max(self._last_wall, record.event.wall)
+                    self._last_journal_wall_time = max(self._last_journal_wall_time, record.event.wall)
                     self._queue.put(record.event, record.destinations, persist=False)
                 case model.AlertDone():
-                    self._queue.forget(record.sequence, (record.alert, record.recipient))
+                    self._queue.remove_sent_event(record.sequence, (record.alert, record.recipient))
                 case model.LastReported():
-                    self._last_wall = max(self._last_wall, record.wall)
+                    self._last_journal_wall_time = max(self._last_journal_wall_time, record.wall_seconds)
                     self._last_reported.pop(record.subject, None)
                     if record.state:
                         self._last_reported[record.subject] = record.state
                 case model.QuestionAsked():
                     self._questions.restore(record)
         if stored_boot_id != boot_id:
-            self._last_wall = 0
+            self._last_journal_wall_time = 0
             for subject in [subject for subject in self._last_reported if subject.startswith(_PER_BOOT_SUBJECTS)]:
                 del self._last_reported[subject]
             for question in self._questions.open_ids():
@@ -309,7 +309,7 @@ class Alerts(ManagerPart):
             self._last_reported[subject] = state
             if len(self._last_reported) > SUBJECTS_MAX:
                 self._last_reported.popitem(last=False)
-        self._store_record(model.LastReported(subject=subject, state=state, wall=self._wall))
+        self._store_record(model.LastReported(subject=subject, state=state, wall_seconds=self._wall))
 
     def _new_event(self, kind: str, values: dict[str, str], id: str = "") -> model.AlertEvent:
         self._sequence += 1
@@ -322,11 +322,13 @@ class Alerts(ManagerPart):
             values=values,
         )
 
-    def _dropped_event(self, count: int) -> model.AlertEvent:
+    def _new_alerts_dropped_event(self, count: int) -> model.AlertEvent:
         desc = f"{count} alerts for you were left out: too many, or too old"
         return self._new_event("alerts", {"node": self._node, "task": "dropped", "desc": desc})
 
-    def _lanes(self, kind: str, attribute: str = "", *, skip_questioned: bool = False) -> list[tuple[str, str]]:
+    def _lanes_for_kind(
+        self, kind: str, attribute: str = "", *, skip_questioned: bool = False
+    ) -> list[tuple[str, str]]:
         """Return the lanes that receive this kind of alert. With `skip_questioned`, leave out the recipients who get a
         question instead.
         """
@@ -351,7 +353,7 @@ class Alerts(ManagerPart):
         """Queue an alert for its recipients. `fields` holds the values for which Pacemaker's alert agent interface has
         no variable (QUORATE_alert_*).
         """
-        lanes = self._lanes(kind) if lanes is None else lanes
+        lanes = self._lanes_for_kind(kind) if lanes is None else lanes
         if not lanes:
             return
         event = self._new_event(kind, values, id)
@@ -363,36 +365,38 @@ class Alerts(ManagerPart):
 
     def _report_operation(self, result: entries.ActionResult) -> None:
         identity = (result.key, result.operation, result.call_id, result.rc, result.changed_at)
-        if not is_reportable(result) or identity in self._seen:
+        if not is_reportable(result) or identity in self._recent_results:
             return
-        self._seen[identity] = None
-        if len(self._seen) > RECENT_RESULTS_MAX:
-            self._seen.popitem(last=False)
+        self._recent_results[identity] = None
+        if len(self._recent_results) > RECENT_RESULTS_MAX:
+            self._recent_results.popitem(last=False)
         subject_state = observed_state(result)
         if subject_state is not None:
             subject, state = subject_state
             if self._last_reported.get(subject) == state:
                 return
             self._set_reported(subject, state)
-        elif (state_now := state_after(result)) is not None:
+        elif (state_now := probe_state_after(result)) is not None:
             prefix = f"rsc:{result.resource}:{result.node}"
             for subject in [key for key in self._last_reported if key.startswith(f"{prefix}:")]:
                 self._set_reported(subject, "")
             self._set_reported(prefix, state_now)
-        elif result.status == CANCELLED:
+        elif result.status == OP_STATUS_CANCELLED:
             self._set_reported(f"rsc:{result.resource}:{result.node}:{result.interval_ms}", "")
-        self._enqueue("resource", resource_values(result), fields={"reason": result.reason} if result.reason else {})
+        self._enqueue(
+            "resource", resource_alert_values(result), fields={"reason": result.reason} if result.reason else {}
+        )
 
-    def _on_applied(self, applied: ev.Applied, state: ReplicatedState) -> None:
+    def _on_applied(self, applied: ev.EntryApplied, state: ReplicatedState) -> None:
         entry = applied.entry
         if isinstance(entry, entries.FenceResult):
             self._on_fence_result(entry, state)
         elif isinstance(entry, entries.ActionResult):
-            self._report_fail_count(entry, applied.mine, state)
+            self._report_fail_count(entry, applied.is_own, state)
         elif isinstance(entry, entries.TakeoverWord):
             self._on_failover_decision(entry, state)
         elif isinstance(entry, entries.AttributeUpdate) and applied.changed:
-            self._on_attribute_update(entry, applied.mine, state)
+            self._on_attribute_update(entry, applied.is_own, state)
 
     def _on_fence_result(self, result: entries.FenceResult, state: ReplicatedState) -> None:
         if result.void or f"fence:{result.id}" in self._last_reported:
@@ -401,7 +405,7 @@ class Alerts(ManagerPart):
         fence = state.fences.get(result.id)
         request = fence.request if fence is not None else None
         cause = {"cause": request.cause} if request is not None else {}
-        self._enqueue("fencing", fencing_values(result, request), id=f"fence:{result.id}", fields=cause)
+        self._enqueue("fencing", fencing_alert_values(result, request), id=f"fence:{result.id}", fields=cause)
         situation = self._situation
         if result.confirmed or result.action == "on" or situation is None or situation.dc != self._node:
             return
@@ -425,7 +429,7 @@ class Alerts(ManagerPart):
             result = fence.result
             if result is None or result.void or f"fence:{result.id}" in self._last_reported:
                 continue
-            if self._last_wall and result.at >= self._last_wall:
+            if self._last_journal_wall_time and result.at >= self._last_journal_wall_time:
                 self._on_fence_result(result, state)
             else:
                 self._set_reported(f"fence:{result.id}", "told")
@@ -434,7 +438,7 @@ class Alerts(ManagerPart):
         self, update: entries.AttributeUpdate, is_from_this_node: bool, state: ReplicatedState
     ) -> None:
         if update.name == optional_parts.ATTRIBUTE:
-            self._report_disabled_parts(update.node, optional_parts.decode(update.value))
+            self._report_disabled_parts(update.node, optional_parts.decode_parts(update.value))
         if not update.pattern and not is_private_on(state.cib, update.node, update.name):
             self._report_attribute(update.node, update.name, update.set_type, is_from_this_node, state)
 
@@ -457,7 +461,7 @@ class Alerts(ManagerPart):
 
     def _report_fail_count(self, result: entries.ActionResult, is_from_this_node: bool, state: ReplicatedState) -> None:
         """Send attribute alerts for the fail count and the last failure time, which a failed operation updates."""
-        if status.has_failed(result.rc, result.status, result.key):
+        if status.is_failed_result(result.rc, result.status, result.key):
             for name in ("last-failure", "fail-count"):
                 attribute = f"{name}-{result.resource}#{result.operation}_{result.interval_ms}"
                 if status.get_attribute(state.cib, result.node, attribute) is not None:
@@ -466,14 +470,14 @@ class Alerts(ManagerPart):
     def _report_attribute(
         self, node: str, name: str, set_type: str, is_from_this_node: bool, state: ReplicatedState
     ) -> None:
-        lanes = self._lanes("attribute", name)
+        lanes = self._lanes_for_kind("attribute", name)
         if not lanes:
             return
         value = status.get_attribute(state.cib, node, name, set_type) or ""
-        previous_value = self._attributes.get((node, name))
-        self._attributes[(node, name)] = value
-        if len(self._attributes) > SUBJECTS_MAX:
-            del self._attributes[next(iter(self._attributes))]
+        previous_value = self._last_attribute_values.get((node, name))
+        self._last_attribute_values[(node, name)] = value
+        if len(self._last_attribute_values) > SUBJECTS_MAX:
+            del self._last_attribute_values[next(iter(self._last_attribute_values))]
         if previous_value == value or not is_from_this_node:
             return
         values = {"node": node, "attribute_name": name, "attribute_value": value}
@@ -482,7 +486,7 @@ class Alerts(ManagerPart):
             values["nodeid"] = str(record.id)
         self._enqueue("attribute", values, lanes=lanes)
 
-    def _on_situation(self, situation: ev.Situation, state: ReplicatedState) -> None:
+    def _on_situation(self, situation: ev.ClusterSituation, state: ReplicatedState) -> None:
         self._situation = situation
         if not situation.synced:
             return
@@ -507,9 +511,9 @@ class Alerts(ManagerPart):
                 report = fx.Report(severity="notice", code="takeover-ended", fields=fields)
                 self._apply_rule(report, RULES_BY_CODE["takeover-ended"])
 
-    def _report_quorum(self, situation: ev.Situation) -> None:
+    def _report_quorum(self, situation: ev.ClusterSituation) -> None:
         # quorum is not decided yet, for example while an arbiter's answer is awaited
-        if situation.rights.deliberating:
+        if situation.rights.is_decision_pending:
             return
         state = "gained" if situation.rights.quorate else "lost"
         last_state = self._last_reported.get("quorum")
@@ -518,7 +522,7 @@ class Alerts(ManagerPart):
         self._set_reported("quorum", state)
         if last_state is None or situation.dc != self._node:
             return
-        reasons = " ".join(reason for _, reason in situation.rights.why)
+        reasons = " ".join(reason for _, reason in situation.rights.denial_reasons)
         desc = "This partition has quorum" if state == "gained" else f"This partition has no quorum ({reasons})"
         self._enqueue("quorum", {"node": self._node, "task": state, "desc": desc})
 
@@ -535,16 +539,22 @@ class Alerts(ManagerPart):
         subject = rule.subject_of(fields)
         last_state = self._last_reported.get(subject, "") if subject else ""
         if subject:
-            state = str(self._wall) if rule.again_s else rule.task
-            if rule.clears and not last_state:
+            state = str(self._wall) if rule.repeat_after_s else rule.task
+            if rule.clears_subject and not last_state:
                 return
-            if rule.again_s and last_state.isdecimal() and self._wall - parse_digits(last_state) < rule.again_s:
+            if (
+                rule.repeat_after_s
+                and last_state.isdecimal()
+                and self._wall - parse_digits(last_state) < rule.repeat_after_s
+            ):
                 return
-            if not rule.again_s and last_state == state:
+            if not rule.repeat_after_s and last_state == state:
                 return
-            self._set_reported(subject, "" if rule.clears else state)
-        values = {"task": rule.task, "node": fields.get(rule.node, "") or self._node}
-        node_id = next((candidate_id for candidate_id, name in self._nodes.items() if name == values["node"]), 0)
+            self._set_reported(subject, "" if rule.clears_subject else state)
+        values = {"task": rule.task, "node": fields.get(rule.node_field, "") or self._node}
+        node_id = next(
+            (candidate_id for candidate_id, name in self._node_names_by_id.items() if name == values["node"]), 0
+        )
         if node_id:
             values["nodeid"] = str(node_id)
         if rule.kind == "takeover":
@@ -559,10 +569,10 @@ class Alerts(ManagerPart):
         question = model.TakeoverQuestion(
             target=fields.get("target", ""),
             boot_id=fields.get("boot_id", ""),
-            until=parse_digits(until) if until.isdecimal() else 0,
+            fail_over_at=parse_digits(until) if until.isdecimal() else 0,
             loss=int(fields.get("loss", "0")),
         )
-        lanes = self._lanes("takeover", skip_questioned=True)
+        lanes = self._lanes_for_kind("takeover", skip_questioned=True)
         if rule.task == "postponed":
             self._enqueue("takeover", values, report=report, lanes=lanes)
             self._effects += self._questions.ask(question, self._alerts, self._now, self._wall)

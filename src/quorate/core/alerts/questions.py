@@ -18,7 +18,7 @@ from quorate.core import effects as fx
 from quorate.model import alerts as model
 from quorate.model.ids import MILLISECOND, SECOND
 
-TIMER = "alerts-ask"
+ESCALATION_TIMER = "alerts-ask"
 QUESTIONS_MAX = 100
 
 SendQuestion = Callable[[model.TakeoverQuestion, tuple[str, str], int], None]  # question, lane, number asked before
@@ -29,41 +29,50 @@ class AskedQuestion(msgspec.Struct):
 
     question: model.TakeoverQuestion
     alert: str
-    number: int  # of the recipient who was asked last; keeps counting across rounds
-    wall: int  # wall-clock second at which the last recipient was asked
-    next_at: int  # when the next recipient is asked, in ns
+    recipient_index: int = msgspec.field(
+        name="number"
+    )  # of the recipient who was asked last; keeps counting across rounds
+    last_asked_wall_time: int = msgspec.field(name="wall")  # wall-clock second at which the last recipient was asked
+    escalate_at: int = msgspec.field(name="next_at")  # when the next recipient is asked, in ns
 
 
-class Questions:
+class OpenQuestions:
     """The open questions. `send` puts a question into a lane, and `store` writes a record to disk."""
 
-    def __init__(self, send: SendQuestion, store: Callable[[model.Record], None]) -> None:
+    def __init__(self, send: SendQuestion, store: Callable[[model.JournalRecord], None]) -> None:
         self._send = send
         self._store = store
-        self._open: dict[tuple[str, str], AskedQuestion] = {}  # by (question id, alert id)
+        self._open_questions: dict[tuple[str, str], AskedQuestion] = {}  # by (question id, alert id)
 
     def records(self) -> tuple[model.QuestionAsked, ...]:
         return tuple(
-            model.QuestionAsked(question=entry.question, alert=entry.alert, number=entry.number, wall=entry.wall)
-            for entry in self._open.values()
+            model.QuestionAsked(
+                question=entry.question,
+                alert=entry.alert,
+                recipient_index=entry.recipient_index,
+                wall_seconds=entry.last_asked_wall_time,
+            )
+            for entry in self._open_questions.values()
         )
 
     def restore(self, record: model.QuestionAsked) -> None:
         """Restore the state of a question from a record on the disk."""
         key = (record.question.id, record.alert)
-        if record.number < 0:  # the record marks the question as closed
-            self._open.pop(key, None)
+        if record.recipient_index < 0:  # the record marks the question as closed
+            self._open_questions.pop(key, None)
         else:
-            self._open[key] = AskedQuestion(record.question, record.alert, record.number, record.wall, 0)
+            self._open_questions[key] = AskedQuestion(
+                record.question, record.alert, record.recipient_index, record.wall_seconds, 0
+            )
 
     def resume(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
         """Continue after a restart with the remaining time of each wait."""
-        for entry in self._open.values():
+        for entry in self._open_questions.values():
             recipients = _recipients_to_ask(alerts, entry.alert)
             if recipients:
-                wait_ms = recipients[entry.number % len(recipients)].escalate_ms
-                remaining_ns = max(0, wait_ms * MILLISECOND - max(0, wall - entry.wall) * SECOND)
-                entry.next_at = now + remaining_ns
+                wait_ms = recipients[entry.recipient_index % len(recipients)].escalate_ms
+                remaining_ns = max(0, wait_ms * MILLISECOND - max(0, wall - entry.last_asked_wall_time) * SECOND)
+                entry.escalate_at = now + remaining_ns
         return self._timer_effects()
 
     def ask(
@@ -72,53 +81,70 @@ class Questions:
         """Send the question to the first recipient of each alert that has `quorate-ask`."""
         for alert in alerts:
             key = (question.id, alert.id)
-            if key in self._open or len(self._open) >= QUESTIONS_MAX or not _recipients_to_ask(alerts, alert.id):
+            if (
+                key in self._open_questions
+                or len(self._open_questions) >= QUESTIONS_MAX
+                or not _recipients_to_ask(alerts, alert.id)
+            ):
                 continue
-            self._open[key] = AskedQuestion(question, alert.id, -1, wall, now)
-            self._ask_next(self._open[key], alerts, now, wall)
+            self._open_questions[key] = AskedQuestion(question, alert.id, -1, wall, now)
+            self._ask_next(self._open_questions[key], alerts, now, wall)
         return self._timer_effects()
 
     def on_timer(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
-        for entry in list(self._open.values()):
-            if entry.next_at <= now:
+        for entry in list(self._open_questions.values()):
+            if entry.escalate_at <= now:
                 self._ask_next(entry, alerts, now, wall)
         return self._timer_effects()
 
     def close(self, question_id: str, alerts: Sequence[model.Alert]) -> list[tuple[str, str]]:
         """Close a question, and return the lanes of the recipients who were asked."""
         lanes: list[tuple[str, str]] = []
-        for key, entry in list(self._open.items()):
+        for key, entry in list(self._open_questions.items()):
             if key[0] == question_id:
-                del self._open[key]
-                self._store(model.QuestionAsked(question=entry.question, alert=entry.alert, number=-1, wall=entry.wall))
+                del self._open_questions[key]
+                self._store(
+                    model.QuestionAsked(
+                        question=entry.question,
+                        alert=entry.alert,
+                        recipient_index=-1,
+                        wall_seconds=entry.last_asked_wall_time,
+                    )
+                )
                 lanes += [
                     (entry.alert, recipient.id)
-                    for recipient in _recipients_to_ask(alerts, entry.alert)[: entry.number + 1]
+                    for recipient in _recipients_to_ask(alerts, entry.alert)[: entry.recipient_index + 1]
                 ]
         return lanes
 
     def open_ids(self) -> tuple[str, ...]:
-        return tuple(dict.fromkeys(question for question, _ in self._open))
+        return tuple(dict.fromkeys(question for question, _ in self._open_questions))
 
     def targets(self) -> tuple[tuple[str, str], ...]:
         """Return (question id, target node) for each open question."""
-        return tuple(dict.fromkeys((key[0], entry.question.target) for key, entry in self._open.items()))
+        return tuple(dict.fromkeys((key[0], entry.question.target) for key, entry in self._open_questions.items()))
 
     def _ask_next(self, entry: AskedQuestion, alerts: Sequence[model.Alert], now: int, wall: int) -> None:
         recipients = _recipients_to_ask(alerts, entry.alert)
         if not recipients:
-            entry.next_at = now + 60 * SECOND  # no recipient is on duty at this hour, so check again later
+            entry.escalate_at = now + 60 * SECOND  # no recipient is on duty at this hour, so check again later
             return
-        entry.number += 1
-        recipient = recipients[entry.number % len(recipients)]
-        entry.wall, entry.next_at = wall, now + recipient.escalate_ms * MILLISECOND
-        self._store(model.QuestionAsked(question=entry.question, alert=entry.alert, number=entry.number, wall=wall))
-        self._send(entry.question, (entry.alert, recipient.id), entry.number)
+        entry.recipient_index += 1
+        recipient = recipients[entry.recipient_index % len(recipients)]
+        entry.last_asked_wall_time, entry.escalate_at = wall, now + recipient.escalate_ms * MILLISECOND
+        self._store(
+            model.QuestionAsked(
+                question=entry.question, alert=entry.alert, recipient_index=entry.recipient_index, wall_seconds=wall
+            )
+        )
+        self._send(entry.question, (entry.alert, recipient.id), entry.recipient_index)
 
     def _timer_effects(self) -> list[fx.Effect]:
-        if not self._open:
+        if not self._open_questions:
             return []
-        return [fx.SetTimer(name=TIMER, at=min(asked.next_at for asked in self._open.values()))]
+        return [
+            fx.SetTimer(name=ESCALATION_TIMER, at=min(asked.escalate_at for asked in self._open_questions.values()))
+        ]
 
 
 def _recipients_to_ask(alerts: Sequence[model.Alert], alert_id: str) -> tuple[model.Recipient, ...]:

@@ -2,7 +2,7 @@
 and the queue starts the alert agents.
 
 Within a lane, events are sent one at a time in the order in which they happened, except that a question to an operator
-goes ahead of the other waiting events. Lanes run in parallel, with at most `RUNNING_MAX` agents at once.
+goes ahead of the other waiting events. Lanes run in parallel, with at most `RUNNING_AGENTS_MAX` agents at once.
 
 An agent that exits with code 75 (EX_TEMPFAIL in sysexits.h) is called again after 1 s. The delay doubles each time, up
 to a minute, and the lane waits meanwhile. As in Pacemaker, any other exit code or a timeout ends the call: an agent
@@ -27,55 +27,55 @@ from quorate.model.ids import SECOND
 
 LANE_EVENTS_MAX = 500
 LANES_MAX = 1_000
-RUNNING_MAX = 16
+RUNNING_AGENTS_MAX = 16
 EX_TEMPFAIL = 75
 RETRY_DELAY_NS_MAX = 60 * SECOND
-TIMER = "alerts-queue"
+RETRY_TIMER = "alerts-queue"
 
 
-class Lane(msgspec.Struct):
+class RecipientLane(msgspec.Struct):
     """The events that wait for one recipient of one alert."""
 
     alert: str
     recipient: str
     # the events' sequence numbers; the first may be running
-    waiting: deque[int] = msgspec.field(default_factory=deque)
-    running: str = ""  # "" if no agent is running
-    not_before: int = 0  # in ns
+    waiting_sequences: deque[int] = msgspec.field(name="waiting", default_factory=deque)
+    running_call_key: str = msgspec.field(default="", name="running")  # "" if no agent is running
+    retry_at: int = msgspec.field(default=0, name="not_before")  # in ns
     failures: int = 0  # consecutive calls that asked for a retry
-    dropped: int = 0  # dropped events that have not been reported yet
+    dropped_count: int = msgspec.field(default=0, name="dropped")  # dropped events that have not been reported yet
 
     @property
     def key(self) -> tuple[str, str]:
         return (self.alert, self.recipient)
 
 
-class Queue:
+class AlertQueue:
     """The lanes of all recipients.
 
     `make_dropped_event` builds the event that reports a number of dropped alerts. `store` writes a record to disk.
     """
 
     def __init__(
-        self, make_dropped_event: Callable[[int], model.AlertEvent], store: Callable[[model.Record], None]
+        self, make_dropped_event: Callable[[int], model.AlertEvent], store: Callable[[model.JournalRecord], None]
     ) -> None:
         self._make_dropped_event = make_dropped_event
         self._store = store
         self._events: dict[int, model.AlertEvent] = {}
-        self._lanes: dict[tuple[str, str], Lane] = {}
-        self._running: dict[str, Lane] = {}
+        self._lanes: dict[tuple[str, str], RecipientLane] = {}
+        self._lanes_by_call_key: dict[str, RecipientLane] = {}
 
     def __len__(self) -> int:
-        return sum(len(lane.waiting) for lane in self._lanes.values())
+        return sum(len(lane.waiting_sequences) for lane in self._lanes.values())
 
-    def records(self) -> tuple[model.Queued, ...]:
+    def records(self) -> tuple[model.AlertQueued, ...]:
         """Return the events that have not been sent yet, in the order in which they happened."""
         lanes: dict[int, list[tuple[str, str]]] = {}
         for lane in self._lanes.values():
-            for sequence in lane.waiting:
+            for sequence in lane.waiting_sequences:
                 lanes.setdefault(sequence, []).append(lane.key)
         return tuple(
-            model.Queued(event=self._events[sequence], destinations=tuple(lanes[sequence]))
+            model.AlertQueued(event=self._events[sequence], destinations=tuple(lanes[sequence]))
             for sequence in sorted(lanes)
         )
 
@@ -86,53 +86,53 @@ class Queue:
         if not lanes:
             return
         if persist:
-            self._store(model.Queued(event=event, destinations=tuple(lanes)))
+            self._store(model.AlertQueued(event=event, destinations=tuple(lanes)))
         self._events[event.sequence] = event
         for lane_key in lanes:
             lane = self._lanes.get(lane_key)
             if lane is None:
                 if len(self._lanes) >= LANES_MAX:
                     continue
-                lane = self._lanes[lane_key] = Lane(*lane_key)
+                lane = self._lanes[lane_key] = RecipientLane(*lane_key)
             if event.question is None:
-                lane.waiting.append(event.sequence)
+                lane.waiting_sequences.append(event.sequence)
             else:
-                lane.waiting.insert(1 if lane.running else 0, event.sequence)
-            if len(lane.waiting) > LANE_EVENTS_MAX:
+                lane.waiting_sequences.insert(1 if lane.running_call_key else 0, event.sequence)
+            if len(lane.waiting_sequences) > LANE_EVENTS_MAX:
                 self._drop(lane, self._index_to_drop(lane))
 
-    def forget(self, sequence: int, lane_key: tuple[str, str]) -> None:
+    def remove_sent_event(self, sequence: int, lane_key: tuple[str, str]) -> None:
         """Remove an event from a lane, because a record on disk says that it was already sent."""
         lane = self._lanes.get(lane_key)
-        if lane is not None and sequence in lane.waiting:
-            lane.waiting.remove(sequence)
+        if lane is not None and sequence in lane.waiting_sequences:
+            lane.waiting_sequences.remove(sequence)
             self._clean_up(lane, sequence)
 
-    def _index_to_drop(self, lane: Lane) -> int:
+    def _index_to_drop(self, lane: RecipientLane) -> int:
         """Return the index of the oldest event that is neither a question nor being sent, or else that of the oldest
         question.
         """
         droppable_indexes = (
             index
-            for index, sequence in enumerate(lane.waiting)
-            if self._events[sequence].question is None and not (index == 0 and lane.running)
+            for index, sequence in enumerate(lane.waiting_sequences)
+            if self._events[sequence].question is None and not (index == 0 and lane.running_call_key)
         )
-        return next(droppable_indexes, len(lane.waiting) - 1)
+        return next(droppable_indexes, len(lane.waiting_sequences) - 1)
 
-    def _drop(self, lane: Lane, index: int) -> None:
-        sequence = lane.waiting[index]
-        del lane.waiting[index]
-        lane.dropped += 1
+    def _drop(self, lane: RecipientLane, index: int) -> None:
+        sequence = lane.waiting_sequences[index]
+        del lane.waiting_sequences[index]
+        lane.dropped_count += 1
         self._mark_done(lane, sequence)
 
-    def _mark_done(self, lane: Lane, sequence: int) -> None:
+    def _mark_done(self, lane: RecipientLane, sequence: int) -> None:
         self._store(model.AlertDone(sequence=sequence, alert=lane.alert, recipient=lane.recipient))
         self._clean_up(lane, sequence)
 
-    def _clean_up(self, lane: Lane, sequence: int) -> None:
-        if not lane.waiting and not lane.dropped:
+    def _clean_up(self, lane: RecipientLane, sequence: int) -> None:
+        if not lane.waiting_sequences and not lane.dropped_count:
             self._lanes.pop(lane.key, None)
-        if not any(sequence in other.waiting for other in self._lanes.values()):
+        if not any(sequence in other_lane.waiting_sequences for other_lane in self._lanes.values()):
             self._events.pop(sequence, None)
 
     def start_agents(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
@@ -140,17 +140,17 @@ class Queue:
         effects: list[fx.Effect] = []
         retry_times: list[int] = []
         for lane in list(self._lanes.values()):
-            if lane.running or len(self._running) >= RUNNING_MAX:
+            if lane.running_call_key or len(self._lanes_by_call_key) >= RUNNING_AGENTS_MAX:
                 continue
-            if lane.not_before > now:
-                retry_times.append(lane.not_before)
+            if lane.retry_at > now:
+                retry_times.append(lane.retry_at)
                 continue
             effects += self._start_next(lane, alerts, now, wall)
         if retry_times:
-            effects.append(fx.SetTimer(name=TIMER, at=min(retry_times)))
+            effects.append(fx.SetTimer(name=RETRY_TIMER, at=min(retry_times)))
         return effects
 
-    def _start_next(self, lane: Lane, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
+    def _start_next(self, lane: RecipientLane, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
         alert = next((candidate for candidate in alerts if candidate.id == lane.alert), None)
         recipient = (
             next((candidate for candidate in alert.recipients if candidate.id == lane.recipient), None)
@@ -158,52 +158,54 @@ class Queue:
             else None
         )
         effects: list[fx.Effect] = []
-        while lane.waiting:
-            event = self._events[lane.waiting[0]]
+        while lane.waiting_sequences:
+            event = self._events[lane.waiting_sequences[0]]
             if alert is None or recipient is None:  # it is no longer configured or enabled
-                self._mark_done(lane, lane.waiting.popleft())
+                self._mark_done(lane, lane.waiting_sequences.popleft())
             elif event.kind != "alerts" and (wall - event.wall) * 1000 > recipient.max_age_ms:
                 self._drop(lane, 0)
             else:
                 break
         if alert is None or recipient is None:
-            lane.dropped = 0
+            lane.dropped_count = 0
             self._lanes.pop(lane.key, None)
             return effects
-        if lane.dropped:
-            fields = {"alert": lane.alert, "recipient": recipient.value or "", "number": str(lane.dropped)}
+        if lane.dropped_count:
+            fields = {"alert": lane.alert, "recipient": recipient.value or "", "number": str(lane.dropped_count)}
             effects.append(fx.Report(severity="warning", code="alerts-dropped", fields=fields))
-            dropped_event = self._make_dropped_event(lane.dropped)
-            lane.dropped = 0
-            self._store(model.Queued(event=dropped_event, destinations=(lane.key,)))
+            dropped_event = self._make_dropped_event(lane.dropped_count)
+            lane.dropped_count = 0
+            self._store(model.AlertQueued(event=dropped_event, destinations=(lane.key,)))
             self._events[dropped_event.sequence] = dropped_event
-            lane.waiting.appendleft(dropped_event.sequence)
-        if not lane.waiting:
+            lane.waiting_sequences.appendleft(dropped_event.sequence)
+        if not lane.waiting_sequences:
             return effects
-        event = self._events[lane.waiting[0]]
-        lane.running = f"alert:{event.sequence}:{lane.alert}:{lane.recipient}"
-        self._running[lane.running] = lane
+        event = self._events[lane.waiting_sequences[0]]
+        lane.running_call_key = f"alert:{event.sequence}:{lane.alert}:{lane.recipient}"
+        self._lanes_by_call_key[lane.running_call_key] = lane
         # move it behind the lanes that wait for their turn
         self._lanes[lane.key] = self._lanes.pop(lane.key)
-        effects.append(fx.RunAlert(key=lane.running, path=alert.path, alert=alert.id, recipient=recipient, event=event))
+        effects.append(
+            fx.RunAlert(key=lane.running_call_key, path=alert.path, alert=alert.id, recipient=recipient, event=event)
+        )
         return effects
 
     def on_agent_exited(self, event: ev.AlertExited, now: int) -> list[fx.Effect]:
         """Finish the lane's current event, or schedule a retry if the agent asked for one."""
-        lane = self._running.pop(event.key, None)
+        lane = self._lanes_by_call_key.pop(event.key, None)
         if lane is None:
             return []
-        lane.running = ""
+        lane.running_call_key = ""
         fields = {"alert": lane.alert, "recipient": lane.recipient, "reason": event.reason}
         if event.rc == EX_TEMPFAIL and not event.timed_out:
             lane.failures += 1
             delay_ns = min(RETRY_DELAY_NS_MAX, SECOND << min(lane.failures - 1, 10))
-            lane.not_before = now + delay_ns
+            lane.retry_at = now + delay_ns
             fields["delay_s"] = str(delay_ns // SECOND)
             return [fx.Report(severity="warning", code="alert-again", fields=fields)]
-        lane.failures = lane.not_before = 0
-        if lane.waiting:
-            self._mark_done(lane, lane.waiting.popleft())
+        lane.failures = lane.retry_at = 0
+        if lane.waiting_sequences:
+            self._mark_done(lane, lane.waiting_sequences.popleft())
         if event.rc == 0 and not event.timed_out:
             return []
         code = "alert-timeout" if event.timed_out else "alert-failed"

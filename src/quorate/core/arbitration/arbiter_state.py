@@ -29,7 +29,7 @@ class LoggedVerdict(msgspec.Struct, frozen=True, kw_only=True):
     """An arbiter's verdict as it was delivered through the replicated log."""
 
     verdict: Verdict
-    until: int = 0  # When a positive verdict expires, in BOOTTIME ns.
+    expires_at: int = msgspec.field(default=0, name="until")  # When a positive verdict expires, in BOOTTIME ns.
     token: int = 0  # The fencing token of a grant.
     holder: str = ""
     detail: str = ""
@@ -37,13 +37,13 @@ class LoggedVerdict(msgspec.Struct, frozen=True, kw_only=True):
 
     def is_in_force(self, now: int) -> bool:
         """Return whether the verdict is positive and has not expired."""
-        return self.verdict in POSITIVE_VERDICTS and now < self.until
+        return self.verdict in POSITIVE_VERDICTS and now < self.expires_at
 
 
-class PendingQuestion(msgspec.Struct):
+class PendingArbiterRequest(msgspec.Struct):
     """A request to an arbiter that has not been answered yet."""
 
-    question: Question
+    request: Question = msgspec.field(name="question")
     asked_at: int
     deadline: int
 
@@ -56,8 +56,8 @@ class ArbiterState(msgspec.Struct):
     verdicts_by_holder: dict[str, LoggedVerdict] = msgspec.field(name="words", default_factory=dict)
     # The verdict in effect for the partition: the one in `verdicts_by_holder` that expires last.
     effective_verdict: LoggedVerdict | None = msgspec.field(default=None, name="heard")
-    next_at: int = 0
-    pending_question: PendingQuestion | None = msgspec.field(default=None, name="open")  # The request in flight.
+    next_request_at: int = msgspec.field(default=0, name="next_at")
+    pending_request: PendingArbiterRequest | None = msgspec.field(default=None, name="open")  # The request in flight.
     token: int = 0  # The fencing token of this node's grant.
     is_holder: bool = False  # The arbiter may have this node recorded as the holder.
     counting_members: tuple[str, ...] = msgspec.field(
@@ -68,7 +68,7 @@ class ArbiterState(msgspec.Struct):
     )  # From this time on, by the local clock, none of them counts it.
     # Until this time, a member that has been lost may still count this node's grant. Such a member notices the loss at
     # most one token timeout later than this node.
-    lost_until: int = 0
+    lost_member_counts_until: int = msgspec.field(default=0, name="lost_until")
     withdrawal_index: int = msgspec.field(
         default=0, name="taken_back_at"
     )  # The index in this view's log of the entry that withdrew the grant; 0 if none.
@@ -78,10 +78,10 @@ class ArbiterState(msgspec.Struct):
     min_epoch: int = msgspec.field(
         default=0, name="floor"
     )  # An epoch of this lineage that the arbiter has recorded. Requests use at least this epoch.
-    last: ArbiterAnswer | None = None
-    last_at: int = 0
+    last_answer: ArbiterAnswer | None = msgspec.field(default=None, name="last")
+    last_answer_at: int = msgspec.field(default=0, name="last_at")
     # An entry is kept until the grant is delivered through the log.
-    until: dict[int, int] = msgspec.field(default_factory=dict)
+    grant_expiry_by_request: dict[int, int] = msgspec.field(name="until", default_factory=dict)
     # The highest lineage that the arbiter is known to have recorded from this partition.
     accepted_lineage: int = 0
     # The fencing token of the last grant to this node that was delivered through the log.
@@ -119,6 +119,6 @@ def _claim_state(unclaimed: dict[str, ArbiterState], arbiter: Arbiter, names: It
         return None
     state = unclaimed.pop(name)
     if state.arbiter.name != arbiter.name:
-        state.pending_question = None  # The answer would arrive under the old name.
+        state.pending_request = None  # The answer would arrive under the old name.
     state.arbiter = arbiter
     return state

@@ -8,23 +8,23 @@ docs/decisions/0500-self-fencing-promises.md).
 from __future__ import annotations
 
 
-class Continuity:
+class QuorumContinuity:
     """Remembers the time up to which no other partition can have had quorum."""
 
     def __init__(self) -> None:
         self.exclusive_until: int | None = None  # BOOTTIME ns; None if this node has never had quorum.
-        self.view_began = 0  # When the current view (membership) began, in BOOTTIME ns.
+        self.view_began_at = 0  # When the current view (membership) began, in BOOTTIME ns.
         self._has_node_quorum = False  # The partition has quorum from the nodes' votes alone.
 
-    def note_quorum(self, now: int, *, by_nodes: bool = False, leases_until: int = 0) -> None:
+    def note_quorum(self, now: int, *, has_node_quorum: bool = False, leases_until: int = 0) -> None:
         """Record the partition's current quorum.
 
-        `by_nodes` means that the nodes' votes alone give quorum. If quorum depends on grants, `leases_until` is when
+        `has_node_quorum` means that the nodes' votes alone give quorum. If quorum depends on grants, `leases_until` is when
         the first of their leases expires. With neither, the partition has no quorum.
         """
-        if by_nodes or self._has_node_quorum or leases_until:
+        if has_node_quorum or self._has_node_quorum or leases_until:
             self.exclusive_until = max(now, leases_until)
-        self._has_node_quorum = by_nodes
+        self._has_node_quorum = has_node_quorum
 
     def on_release(self, now: int) -> None:
         """Note that this node releases a grant, which another partition may acquire from now on."""
@@ -37,11 +37,11 @@ class Continuity:
             return lease_ns
         return 0 if self.exclusive_until is None else max(0, min(lease_ns, self.exclusive_until + lease_ns - now))
 
-    def adopt(self, remaining_ns: int, lease_ns: int) -> None:
+    def adopt_remaining_time(self, remaining_ns: int, lease_ns: int) -> None:
         """Adopt another member's `remaining_ns`, counted from the start of this view (membership), if it is longer than
         this node's.
         """
-        until = self.view_began + remaining_ns - lease_ns
+        until = self.view_began_at + remaining_ns - lease_ns
         if remaining_ns > 0 and (self.exclusive_until is None or until > self.exclusive_until):
             self.exclusive_until = until
 

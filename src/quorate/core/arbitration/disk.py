@@ -34,7 +34,7 @@ from quorate.core.arbitration.disk_format import Fault, Header, Letter, Record
 from quorate.core.arbitration.disk_lease import Lease, Look
 from quorate.model.arbiters import ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
 HEARTBEAT_TIMER = "disk-beat"
@@ -153,7 +153,7 @@ class LogMessage(msgspec.Struct, frozen=True, kw_only=True):
 
     severity: str
     code: str
-    fields: dict[str, Said]
+    fields: dict[str, Sentence | str]
 
 
 Effect = Union[Write, Read, DiskReply, EndNode, Alarm, LogMessage]
@@ -164,8 +164,8 @@ class _Peer(msgspec.Struct):
 
     record: Record | None = None
     changed_at: int = 0
-    alive: bool | None = None  # None while it is not known yet.
-    fault: Said = ""
+    is_alive: bool | None = None  # None while it is not known yet.
+    fault: Sentence | str = ""
 
 
 class DiskNode:
@@ -188,25 +188,25 @@ class DiskNode:
         )
         self._peers = [_Peer() for _ in self._names]
         self._manager_status = ManagerStatus()
-        self._key = 0  # The number of the latest I/O operation.
+        self._io_key = 0  # The number of the latest I/O operation.
         self._in_flight: Write | Read | None = None
         # The record that was just written and has not been verified by a read yet.
-        self._written: Record | None = None
+        self._unverified_record: Record | None = None
         # Which of the slot's two copies was last verified. The next write goes to the other.
         self._good_copy = 0
         self._has_read_own_slot = (
             False  # The slot is read before it is written, so that no Paxos promise in it is lost.
         )
         self._issued_at = 0  # When the latest I/O operation was issued.
-        self._beat_at = 0  # The time from which the interval to the next heartbeat is counted.
+        self._heartbeat_base_time = 0  # The time from which the interval to the next heartbeat is counted.
         self._beat_at_once = False  # Start the next heartbeat without waiting for its timer.
         self._client: int | None = None  # The client whose arbiter request is open.
         self._reply_deadline = 0
-        self._wait_reason: Said = ""  # Why the open request has no answer yet.
-        self._read_at: int | None = None  # When the last successful read of the mailbox was issued.
-        self._halt_reason: Said = ""  # Why this node has stopped writing for good; empty if it has not.
-        self._io_error: Said = ""
-        self._mailbox_fault: Said = ""
+        self._wait_reason: Sentence | str = ""  # Why the open request has no answer yet.
+        self._mailbox_read_at: int | None = None  # When the last successful read of the mailbox was issued.
+        self._halt_reason: Sentence | str = ""  # Why this node has stopped writing for good; empty if it has not.
+        self._io_error: Sentence | str = ""
+        self._mailbox_fault: Sentence | str = ""
         self._pill: Letter | None = None
         self._is_self_fencing = False
 
@@ -214,12 +214,12 @@ class DiskNode:
         """Return whether the watchdog may be fed; see the module docstring."""
         if self._pill is not None:
             return False
-        if self._read_at is not None and now - self._read_at <= self._setup.watch_ms * MILLISECOND:
+        if self._mailbox_read_at is not None and now - self._mailbox_read_at <= self._setup.watch_ms * MILLISECOND:
             return True
         return self._manager_status.is_majority(now)
 
     @property
-    def problem(self) -> Said:
+    def problem(self) -> Sentence | str:
         """Why the disk is unusable now; empty if it is usable."""
         return self._halt_reason or self._io_error or self._mailbox_fault
 
@@ -230,7 +230,7 @@ class DiskNode:
             case DiskDone():
                 return self._on_io_done(event, now)
             case QuestionReceived():
-                return self._on_question(event, now)
+                return self._on_arbiter_request(event, now)
             case TimerFired():
                 return self._on_timer(event.name, now)
             case ManagerStatus():
@@ -249,7 +249,7 @@ class DiskNode:
             return self._self_fence()
         return []
 
-    def _timeout_reason(self, now: int) -> Said:
+    def _timeout_reason(self, now: int) -> Sentence | str:
         if self._in_flight is not None:
             code = "disk.write-hangs" if isinstance(self._in_flight, Write) else "disk.read-hangs"
             return say(code, since_ms=(now - self._issued_at) // MILLISECOND)
@@ -260,7 +260,7 @@ class DiskNode:
             return []  # The next heartbeat follows when it completes.
         if not self._has_read_own_slot or self._halt_reason:
             return self._start_read(now)
-        self._beat_at = now
+        self._heartbeat_base_time = now
         self._beat_at_once = False
         members_mask, reported_at = self._manager_status.sees, self._manager_status.at
         self._record = msgspec.structs.replace(
@@ -275,19 +275,19 @@ class DiskNode:
             complete=self._manager_status.is_majority(now),
             manager=reported_at > 0 and now - reported_at <= MANAGER_STATUS_NS_MAX,
         )
-        self._key += 1
+        self._io_key += 1
         self._issued_at = now
-        self._in_flight = Write(key=self._key, record=self._record, copy=1 - self._good_copy)
+        self._in_flight = Write(key=self._io_key, record=self._record, copy=1 - self._good_copy)
         return [self._in_flight]
 
     def _start_read(self, now: int) -> list[Effect]:
         if self._in_flight is not None:
             return []
-        self._key += 1
+        self._io_key += 1
         self._issued_at = now
         if not self._has_read_own_slot or self._halt_reason:
-            self._beat_at = now
-        self._in_flight = Read(key=self._key)
+            self._heartbeat_base_time = now
+        self._in_flight = Read(key=self._io_key)
         return [self._in_flight]
 
     def _on_io_done(self, event: DiskDone, now: int) -> list[Effect]:
@@ -301,23 +301,23 @@ class DiskNode:
                 *self._start_read(now),
             ]  # Read anyway: there may be a poison pill.
         if event.error:
-            is_new_error = self._written is not None or not self._io_error
+            is_new_error = self._unverified_record is not None or not self._io_error
             return [
                 *self._on_disk_error(event.error if is_new_error else self._io_error),
                 *self._schedule_heartbeat(now),
             ]
         if isinstance(operation, Write):
-            self._written = operation.record
+            self._unverified_record = operation.record
             return self._start_read(now)
         self._add_slots(event.slots)
         effects = self._check_mailbox(event.letter)
         if not self._has_read_own_slot:
             effects += self._load_own_slot(event.slots[self._setup.slot])
         if not isinstance(event.letter, Fault):
-            self._read_at = self._issued_at
+            self._mailbox_read_at = self._issued_at
             if isinstance(event.letter, Letter) and event.letter.boot == self._setup.boot:
                 effects += self._on_poison_pill(event.letter, now)
-        if not self._halt_reason and self._written is not None:
+        if not self._halt_reason and self._unverified_record is not None:
             effects += self._verify_and_step_lease(event.slots, now)
         effects += self._monitor_peers(event.slots, now)
         return [*effects, *self._schedule_heartbeat(now)]
@@ -326,14 +326,14 @@ class DiskNode:
         """Start the next heartbeat at once if that was requested, otherwise set its timer."""
         if self._beat_at_once and not self._halt_reason:
             return self._start_heartbeat(now)
-        at = self._beat_at + self._setup.interval_ms * MILLISECOND
+        at = self._heartbeat_base_time + self._setup.interval_ms * MILLISECOND
         if self._io_error and self._client is not None:
             at = min(at, now + _RETRY_NS)
         return [Alarm(name=HEARTBEAT_TIMER, at=max(now + MILLISECOND, at))]
 
-    def _on_disk_error(self, error: Said) -> list[Effect]:
+    def _on_disk_error(self, error: Sentence | str) -> list[Effect]:
         self._lease.interrupted()
-        self._written = None
+        self._unverified_record = None
         self._wait_reason = error
         if self._io_error == error:
             return []
@@ -355,9 +355,9 @@ class DiskNode:
 
     def _verify_and_step_lease(self, slots: Sequence[Record | Fault], now: int) -> list[Effect]:
         """Compare this node's slot with what was written. If they match, advance the lease by one step."""
-        written, stored_record = self._written, slots[self._setup.slot]
+        written, stored_record = self._unverified_record, slots[self._setup.slot]
         assert written is not None
-        self._written = None
+        self._unverified_record = None
         if isinstance(stored_record, Fault):
             # The slot could not be read back after the write.
             return self._on_disk_error(say("disk.not-found-again", fault=stored_record.what))
@@ -382,7 +382,7 @@ class DiskNode:
             effects += self._reply(step.answer, now)
         self._beat_at_once = self._beat_at_once or step.again
         if step.look_at is not None and not self._beat_at_once:
-            self._beat_at = step.look_at - self._setup.interval_ms * MILLISECOND
+            self._heartbeat_base_time = step.look_at - self._setup.interval_ms * MILLISECOND
         return effects
 
     def _clear_io_error(self) -> list[Effect]:
@@ -391,46 +391,46 @@ class DiskNode:
         self._io_error = ""
         return [self._log("notice", "disk-works")]
 
-    def _on_question(self, event: QuestionReceived, now: int) -> list[Effect]:
+    def _on_arbiter_request(self, event: QuestionReceived, now: int) -> list[Effect]:
         effects = self._reply_silent(say("disk.newer-question"))
-        question = event.question
-        if question.holder != self._names[self._setup.slot]:
+        request = event.question
+        if request.holder != self._names[self._setup.slot]:
             own_name = self._names[self._setup.slot]
             return [
                 *effects,
                 DiskReply(
                     client=event.client,
-                    answer=_silent_answer(question, say("disk.own-node", node=question.holder, here=own_name)),
+                    answer=_silent_answer(request, say("disk.own-node", node=request.holder, here=own_name)),
                 ),
             ]
         if self._halt_reason or self._pill is not None:
             cause = self._halt_reason or say("disk.being-ended")
-            return [*effects, DiskReply(client=event.client, answer=_silent_answer(question, cause))]
+            return [*effects, DiskReply(client=event.client, answer=_silent_answer(request, cause))]
         self._client = event.client
         self._reply_deadline = now + self._setup.timeout_ms * MILLISECOND
         self._wait_reason = ""
-        self._lease.ask(question)
+        self._lease.ask(request)
         return [*effects, Alarm(name=REPLY_TIMER, at=self._reply_deadline), *self._start_heartbeat(now)]
 
-    def _reply_silent(self, cause: Said) -> list[Effect]:
+    def _reply_silent(self, cause: Sentence | str) -> list[Effect]:
         """End the open request, if there is one, with the verdict `SILENT`, which means that the disk has no answer."""
-        question, client = self._lease.question, self._client
+        request, client = self._lease.question, self._client
         self._client = None
         self._lease.forget()
-        if question is None or client is None:
+        if request is None or client is None:
             return []
-        return [DiskReply(client=client, answer=_silent_answer(question, cause))]
+        return [DiskReply(client=client, answer=_silent_answer(request, cause))]
 
     def _reply(self, answer: ArbiterAnswer, now: int) -> list[Effect]:
         client = self._client
-        question = self._lease.question
+        request = self._lease.question
         self._client = None
         self._lease.forget()
-        if client is None or question is None:
+        if client is None or request is None:
             return []
         # A status request only asks who holds the lease.
-        if answer.verdict is not Verdict.GRANTED or question.operation is Operation.LOOK:
-            answer = _with_details(answer, self._describe_absent_peers(now, question.members))
+        if answer.verdict is not Verdict.GRANTED or request.operation is Operation.LOOK:
+            answer = _with_details(answer, self._describe_absent_peers(now, request.members))
         return [DiskReply(client=client, answer=answer)]
 
     def _add_slots(self, slots: Sequence[Record | Fault]) -> None:
@@ -457,12 +457,12 @@ class DiskNode:
                 continue
             peer.fault = ""
             if peer.record is None or (record.boot, record.sequence) != (peer.record.boot, peer.record.sequence):
-                if peer.record is not None and peer.alive is not True:
-                    peer.alive = True
+                if peer.record is not None and peer.is_alive is not True:
+                    peer.is_alive = True
                     effects.append(self._log("notice", "disk-peer-lives", node=name))
                 peer.changed_at = now
-            elif peer.alive is not False and now - peer.changed_at > self._silence_limit_ns(record):
-                peer.alive = False
+            elif peer.is_alive is not False and now - peer.changed_at > self._silence_limit_ns(record):
+                peer.is_alive = False
                 effects.append(self._log("warning", "disk-peer-silent", node=name))
             peer.record = record
         return effects
@@ -477,17 +477,17 @@ class DiskNode:
             name = self._names[slot]
             if not name or slot == self._setup.slot or name in members:
                 continue
-            if peer.record is None or not peer.alive:
-                unknown = peer.record is not None and peer.alive is None
-                messages.append(say("disk.peer-unknown" if unknown else "disk.peer-silent", node=name))
+            if peer.record is None or not peer.is_alive:
+                is_unknown = peer.record is not None and peer.is_alive is None
+                messages.append(say("disk.peer-unknown" if is_unknown else "disk.peer-silent", node=name))
                 continue
             peer_members = tuple(
-                self._names[other] for other in range(len(self._peers)) if peer.record.sees >> other & 1
+                self._names[peer_slot] for peer_slot in range(len(self._peers)) if peer.record.sees >> peer_slot & 1
             )
-            manager = say("disk.manager-silent")
+            manager_message = say("disk.manager-silent")
             if peer.record.manager:
-                manager = say("disk.sees", nodes=peer_members) if peer_members else say("disk.sees-nobody")
-            messages.append(say("disk.peer-lives", node=name, manager=manager))
+                manager_message = say("disk.sees", nodes=peer_members) if peer_members else say("disk.sees-nobody")
+            messages.append(say("disk.peer-lives", node=name, manager=manager_message))
         return tuple(messages)
 
     def _check_mailbox(self, mailbox: Letter | Fault | None) -> list[Effect]:
@@ -520,12 +520,12 @@ class DiskNode:
         self._is_self_fencing = True
         return [EndNode(how=self._pill.how, cause=say("disk.letter", cause=self._pill.cause))]
 
-    def _log(self, severity: str, code: str, **fields: Said) -> LogMessage:
+    def _log(self, severity: str, code: str, **fields: Sentence | str) -> LogMessage:
         return LogMessage(severity=severity, code=code, fields={"arbiter": self._setup.arbiter, **fields})
 
 
-def _silent_answer(question: Question, cause: Said) -> ArbiterAnswer:
-    return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=in_words(cause))
+def _silent_answer(request: Question, cause: Sentence | str) -> ArbiterAnswer:
+    return ArbiterAnswer(arbiter=request.arbiter, key=request.key, verdict=Verdict.SILENT, detail=in_words(cause))
 
 
 def _with_details(answer: ArbiterAnswer, details: tuple[Sentence, ...]) -> ArbiterAnswer:

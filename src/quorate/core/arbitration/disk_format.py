@@ -63,7 +63,9 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
 
     what: Sentence  # The problem and its remedy, worded to follow the name of the block.
     blank: bool = False  # The block is all zeros.
-    damaged: bool = False  # The block may have been valid once (a torn write, a bad sector).
+    is_damaged: bool = msgspec.field(
+        default=False, name="damaged"
+    )  # The block may have been valid once (a torn write, a bad sector).
 
     @property
     def text(self) -> str:
@@ -78,7 +80,7 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     key: bytes  # The disk's own key, generated together with `disk`.
     block_bytes: int
     cluster: str
-    created: int  # Wall-clock seconds, for display only.
+    created_at: int  # Wall-clock seconds, for display only.
     base_term: int  # Lease terms are numbered from here, so a reinitialized disk never repeats a fencing token.
     nodes: tuple[int, ...]  # The id of the node that owns each slot; 0 for a free slot.
 
@@ -89,7 +91,7 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
         return self.nodes.index(node_id) if node_id in self.nodes else None
 
 
-class Value(msgspec.Struct, frozen=True, kw_only=True):
+class LeaseHolder(msgspec.Struct, frozen=True, kw_only=True):
     """The value that a Paxos ballot decides: the lease holder for a term (slot and boot), and the version of its
     configuration (epoch and lineage).
     """
@@ -100,14 +102,14 @@ class Value(msgspec.Struct, frozen=True, kw_only=True):
     lineage: int = 0
 
 
-NO_HOLDER = Value()
+NO_HOLDER = LeaseHolder()
 
 
 class Record(msgspec.Struct, frozen=True, kw_only=True):
     """The contents of one node's slot. Only that node writes it.
 
-    The fields form three groups: the heartbeat (up to `end_ms`), the lease (`decided` to `margin_ms`), and the Disk
-    Paxos ballot (from `term`).
+    The fields form three groups: the heartbeat (up to `end_ms`), the lease (`decided_term` to `margin_ms`), and the Disk
+    Paxos ballot (from `ballot_term`).
     """
 
     node_id: int
@@ -124,19 +126,21 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     end_failed: bool = False
     answered: int = 0  # The number of the last poison pill that it obeyed.
     end_ms: int = 0  # How long it may take to self-fence after that.
-    decided: int = 0  # The highest term whose holder is known.
-    holder: Value = NO_HOLDER  # The holder of the term `decided`.
-    released: int = 0  # The highest term that this node has released.
+    decided_term: int = msgspec.field(default=0, name="decided")  # The highest term whose holder is known.
+    holder: LeaseHolder = NO_HOLDER  # The holder of the term `decided_term`.
+    released_term: int = msgspec.field(default=0, name="released")  # The highest term that this node has released.
     renewal: int = 0  # Incremented with each claim (renewal of the lease) by this node.
     lease_ms: int = 0  # The duration of that claim.
     # How long the node may still act after its lease has expired. Only older versions of quorate set it. Newer ones
     # write 0, and instead guarantee to self-fence within a known time.
     margin_ms: int = 0
-    term: int = 0  # The term whose holder the ballot decides.
+    ballot_term: int = msgspec.field(default=0, name="term")  # The term whose holder the ballot decides.
     ballot: int = msgspec.field(default=0, name="tried")  # The highest ballot number that this node has begun.
-    accepted: int = 0  # The ballot number under which `value` was accepted; 0 if none.
-    value: Value = NO_HOLDER
-    given_up: bool = True
+    accepted_ballot: int = msgspec.field(
+        default=0, name="accepted"
+    )  # The ballot number under which `value` was accepted; 0 if none.
+    value: LeaseHolder = NO_HOLDER
+    is_ballot_abandoned: bool = msgspec.field(default=True, name="given_up")
 
 
 class Letter(msgspec.Struct, frozen=True, kw_only=True):
@@ -187,7 +191,7 @@ def encode_header(header: Header, key: bytes) -> bytes:
     name = header.cluster.encode()[:64]
     nodes = (*header.nodes, *(0 for _ in range(SLOTS_MAX - len(header.nodes))))
     encrypted_key = _mask_key(header.key, key, header.disk)
-    payload = _HEADER.pack(len(header.nodes), header.created, header.base_term, name, *nodes, encrypted_key)
+    payload = _HEADER.pack(len(header.nodes), header.created_at, header.base_term, name, *nodes, encrypted_key)
     return _sign(header, KIND_HEADER, 0, 0, payload)
 
 
@@ -200,7 +204,13 @@ def _mask_key(disk_key: bytes, key: bytes, disk: bytes) -> bytes:
 
 
 def encode_record(record: Record, slot: int, header: Header) -> bytes:
-    flags = record.complete | record.manager << 1 | record.ending << 2 | record.end_failed << 3 | record.given_up << 4
+    flags = (
+        record.complete
+        | record.manager << 1
+        | record.ending << 2
+        | record.end_failed << 3
+        | record.is_ballot_abandoned << 4
+    )
     holder, value = record.holder, record.value
     payload = _RECORD.pack(
         record.node_id,
@@ -213,17 +223,17 @@ def encode_record(record: Record, slot: int, header: Header) -> bytes:
         record.lease_ms,
         flags,
         record.answered,
-        record.decided,
+        record.decided_term,
         holder.slot,
         holder.boot,
         holder.epoch,
         holder.lineage,
         record.margin_ms,
-        record.released,
+        record.released_term,
         record.renewal,
-        record.term,
+        record.ballot_term,
         record.ballot,
-        record.accepted,
+        record.accepted_ballot,
         value.slot,
         value.boot,
         value.epoch,
@@ -278,13 +288,15 @@ def read_header(data: bytes, cluster: str, keys: Sequence[bytes], size: int) -> 
     header = _decode_header_copy(data, cluster, keys)
     if isinstance(header, Fault):
         for block_bytes in BLOCK_SIZES:
-            second = _decode_header_copy(data[block_bytes : block_bytes + _CONTENT_BYTES], cluster, keys)
-            if isinstance(second, Header) and second.block_bytes == block_bytes:
-                header = second
+            second_copy = _decode_header_copy(data[block_bytes : block_bytes + _CONTENT_BYTES], cluster, keys)
+            if isinstance(second_copy, Header) and second_copy.block_bytes == block_bytes:
+                header = second_copy
                 break
     if isinstance(header, Header) and size < disk_bytes(header.block_bytes):
-        needed = disk_bytes(header.block_bytes)
-        return Fault(what=say("disk.wrong-size", size=size, slots=SLOTS_MAX, block=header.block_bytes, needed=needed))
+        needed_bytes = disk_bytes(header.block_bytes)
+        return Fault(
+            what=say("disk.wrong-size", size=size, slots=SLOTS_MAX, block=header.block_bytes, needed=needed_bytes)
+        )
     return header
 
 
@@ -330,7 +342,7 @@ def _decode_header_copy(
         key=disk_key,
         block_bytes=envelope.block_bytes,
         cluster=cluster,
-        created=created,
+        created_at=created,
         base_term=base_term,
         nodes=tuple(slot_owners),
     )
@@ -341,9 +353,9 @@ def read_record(copies: Sequence[bytes], slot: int, node_id: int, header: Header
     that is not blank.
     """
     results = [_decode_record_copy(data, slot, node_id, header) for data in copies]
-    valid = [record for record in results if isinstance(record, Record)]
-    if valid:
-        return max(valid, key=lambda record: record.sequence)
+    valid_records = [record for record in results if isinstance(record, Record)]
+    if valid_records:
+        return max(valid_records, key=lambda record: record.sequence)
     faults = [fault for fault in results if isinstance(fault, Fault)]
     return next((fault for fault in faults if not fault.blank), faults[0])
 
@@ -399,17 +411,17 @@ def _decode_record_copy(data: bytes, slot: int, node_id: int, header: Header) ->
         end_failed=bool(flags & 8),
         answered=acknowledged_pill,
         end_ms=end_ms,
-        decided=decided,
-        holder=Value(slot=holder_slot, boot=holder_boot, epoch=holder_epoch, lineage=holder_lineage),
-        released=released,
+        decided_term=decided,
+        holder=LeaseHolder(slot=holder_slot, boot=holder_boot, epoch=holder_epoch, lineage=holder_lineage),
+        released_term=released,
         renewal=renewal,
         lease_ms=lease_ms,
         margin_ms=margin_ms,
-        term=term,
+        ballot_term=term,
         ballot=ballot,
-        accepted=accepted,
-        value=Value(slot=value_slot, boot=value_boot, epoch=value_epoch, lineage=value_lineage),
-        given_up=bool(flags & 16),
+        accepted_ballot=accepted,
+        value=LeaseHolder(slot=value_slot, boot=value_boot, epoch=value_epoch, lineage=value_lineage),
+        is_ballot_abandoned=bool(flags & 16),
     )
 
 
@@ -420,9 +432,11 @@ def read_letter(data: bytes, slot: int, header: Header) -> Letter | Fault | None
         return None if envelope.blank else envelope
     if len(envelope.payload) != _PILL.size:
         return _malformed_fault()
-    boot, number, off, by, wall_ms, cause = _PILL.unpack(envelope.payload)
+    boot, number, is_power_off, sender_id, wall_ms, cause = _PILL.unpack(envelope.payload)
     text = cause.rstrip(b"\0").decode(errors="replace")
-    return Letter(boot=boot, number=number, how="off" if off else "reboot", by=by, wall_ms=wall_ms, cause=text)
+    return Letter(
+        boot=boot, number=number, how="off" if is_power_off else "reboot", by=sender_id, wall_ms=wall_ms, cause=text
+    )
 
 
 def _decode_authenticated(data: bytes, kind: int, slot: int, header: Header) -> _Envelope | Fault:
@@ -452,7 +466,7 @@ def _decode_envelope(data: bytes, kind: int, slot: int | None) -> _Envelope | Fa
     if content[: len(MAGIC)] != MAGIC:
         return Fault(what=say("disk.no-block"))
     if zlib.crc32(content[:-4]) != _CRC.unpack(content[-4:])[0]:
-        return Fault(what=say("disk.damaged"), damaged=True)
+        return Fault(what=say("disk.damaged"), is_damaged=True)
     _, version, block_kind, block_slot, block_bytes, length, _, sequence, disk, cluster = _ENVELOPE.unpack_from(content)
     if version != VERSION:
         return Fault(what=say("disk.other-format", version=version, known=VERSION))

@@ -40,10 +40,10 @@ from collections.abc import Sequence
 
 import msgspec
 
-from quorate.core.arbitration.disk_format import NO_SLOT, SLOTS_MAX, Fault, Record, Value
+from quorate.core.arbitration.disk_format import NO_SLOT, SLOTS_MAX, Fault, LeaseHolder, Record
 from quorate.model.arbiters import ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
 
 _BACKOFF_NS = 15 * MILLISECOND  # Multiplied by the slot number, so that competing nodes do not collide forever.
@@ -51,12 +51,12 @@ _REREAD_NS = 50 * MILLISECOND  # A damaged block may be a write in progress, so 
 PPM = 1_000_000
 
 
-def stretched_ms(duration_ms: int, drift_ppm: int) -> int:
+def drift_adjusted_ms(duration_ms: int, drift_ppm: int) -> int:
     """Return how long a fast clock must wait to be sure that a slow clock has counted `duration_ms`."""
     return -(-duration_ms * (PPM + drift_ppm) // (PPM - drift_ppm))
 
 
-class Stage(enum.Enum):
+class LeaseStage(enum.Enum):
     """The purpose of the last write."""
 
     IDLE = "idle"
@@ -72,7 +72,7 @@ class LeaseStep(msgspec.Struct, frozen=True, kw_only=True):
     me: Record  # The record that this node writes next.
     again: bool = False  # Write it without waiting for the next heartbeat.
     answer: ArbiterAnswer | None = None  # The answer to the open request, if there is one now.
-    waits: Said = ""  # Why there is no answer yet.
+    waits: LocalizedText = ""  # Why there is no answer yet.
     look_at: int | None = None  # Retry at this time instead of at the next regular heartbeat.
 
 
@@ -96,182 +96,200 @@ class Lease:
         self._names = names
         self._base_term = base_term
         self._drift_ppm = drift_ppm
-        self._stage = Stage.IDLE
-        self._question: Question | None = None
-        self._own_ballot = False  # The current ballot is for the term after one that this node holds itself.
-        self._pause_until = 0  # The end of the back-off after this node was outbid, in BOOTTIME ns.
-        self._tries = 0  # How often the open request has had to wait for another node's ballot.
+        self._stage = LeaseStage.IDLE
+        self._request: Question | None = None
+        self._is_ballot_as_holder = False  # The current ballot is for the term after one that this node holds itself.
+        self._backoff_until = 0  # The end of the back-off after this node was outbid, in BOOTTIME ns.
+        self._ballot_wait_count = 0  # How often the open request has had to wait for another node's ballot.
         self._last_claim: tuple[int, int] = (-1, -1)  # The holder's last observed (term, renewal).
         # The completion time of the read in which `_last_claim` was first seen.
         self._last_claim_seen_at = 0
 
     @property
     def question(self) -> Question | None:
-        return self._question
+        return self._request
 
     @property
-    def stage(self) -> Stage:
+    def stage(self) -> LeaseStage:
         return self._stage
 
-    def ask(self, question: Question) -> None:
+    def ask(self, request: Question) -> None:
         """Replace the open request. A ballot in progress continues for the new request."""
-        self._question = question
-        self._tries = 0
-        if self._stage in (Stage.CLAIM, Stage.RELEASE):
-            self._stage = Stage.IDLE
+        self._request = request
+        self._ballot_wait_count = 0
+        if self._stage in (LeaseStage.CLAIM, LeaseStage.RELEASE):
+            self._stage = LeaseStage.IDLE
 
     def forget(self) -> None:
         """Drop the open request, because no client waits for the answer any more."""
-        self._question = None
+        self._request = None
 
     def interrupted(self) -> None:
         """Restart the current step, because the last write may not have reached the disk."""
-        self._stage = Stage.IDLE
+        self._stage = LeaseStage.IDLE
 
     def started(self, own_record: Record) -> Record:
         """Return the record to continue with after this node first read its slot. A ballot from a previous run is
         abandoned.
         """
-        self._stage = Stage.IDLE
-        return msgspec.structs.replace(own_record, given_up=True)
+        self._stage = LeaseStage.IDLE
+        return msgspec.structs.replace(own_record, is_ballot_abandoned=True)
 
     def step(self, scan: Look) -> LeaseStep:
         """Advance the protocol by one step, after a heartbeat that wrote this node's slot and read all slots."""
         own_record = self._adopt_latest_term(scan)
         self._observe_holder(own_record, scan)
-        question = self._question
-        if question is None:
+        request = self._request
+        if request is None:
             return self._abandon_ballot(own_record)
         problem = self._slot_problem(scan.slots)
-        if question.operation is Operation.LOOK:  # A status request.
-            return LeaseStep(me=own_record, answer=self._status_answer(own_record, scan, question))
+        if request.operation is Operation.LOOK:  # A status request.
+            return LeaseStep(me=own_record, answer=self._status_answer(own_record, scan, request))
         if problem:
             return LeaseStep(me=own_record, waits=problem, look_at=scan.done + _REREAD_NS)
-        if question.operation is Operation.RELEASE:
-            return self._release(own_record, scan, question)
-        if (question.lineage, question.epoch) < (own_record.holder.lineage, own_record.holder.epoch):
+        if request.operation is Operation.RELEASE:
+            return self._release(own_record, scan, request)
+        if (request.lineage, request.epoch) < (own_record.holder.lineage, own_record.holder.epoch):
             return self._finish_request(
-                own_record, self._answer(own_record, question, Verdict.STALE, self._stale_reason(own_record, question))
+                own_record, self._answer(own_record, request, Verdict.STALE, self._stale_reason(own_record, request))
             )
-        return self._acquire(own_record, scan, question)
+        return self._acquire(own_record, scan, request)
 
-    def _acquire(self, own_record: Record, scan: Look, question: Question) -> LeaseStep:
+    def _acquire(self, own_record: Record, scan: Look, request: Question) -> LeaseStep:
         match self._stage:
-            case Stage.PREPARE if own_record.term > own_record.decided:
-                return self._on_prepare_written(own_record, scan, question)
-            case Stage.ACCEPT if own_record.term > own_record.decided:
-                return self._on_accept_written(own_record, scan, question)
-            case Stage.CLAIM if self._is_holder(own_record) and scan.me.decided == own_record.decided:
-                return self._on_claim_written(own_record, scan, question)
-        self._stage = Stage.IDLE
-        if scan.done < self._pause_until:
+            case LeaseStage.PREPARE if own_record.ballot_term > own_record.decided_term:
+                return self._on_prepare_written(own_record, scan, request)
+            case LeaseStage.ACCEPT if own_record.ballot_term > own_record.decided_term:
+                return self._on_accept_written(own_record, scan, request)
+            case LeaseStage.CLAIM if self._is_holder(own_record) and scan.me.decided_term == own_record.decided_term:
+                return self._on_claim_written(own_record, scan, request)
+        self._stage = LeaseStage.IDLE
+        if scan.done < self._backoff_until:
             # The message says that another node has begun a ballot.
-            return LeaseStep(me=own_record, waits=say("disk.another-stands"), look_at=self._pause_until)
+            return LeaseStep(me=own_record, waits=say("disk.another-stands"), look_at=self._backoff_until)
         if self._is_holder(own_record):
-            return self._claim(own_record, question)
-        if question.operation is Operation.RENEW:
-            is_free, reason = self._availability(own_record, scan, question)
+            return self._claim(own_record, request)
+        if request.operation is Operation.RENEW:
+            is_free, reason = self._availability(own_record, scan, request)
             verdict = Verdict.FREE if is_free else Verdict.HELD
-            return self._finish_request(own_record, self._answer(own_record, question, verdict, reason))
-        is_free, reason = self._availability(own_record, scan, question)
+            return self._finish_request(own_record, self._answer(own_record, request, verdict, reason))
+        is_free, reason = self._availability(own_record, scan, request)
         if not is_free:
-            return self._finish_request(own_record, self._answer(own_record, question, Verdict.HELD, reason))
+            return self._finish_request(own_record, self._answer(own_record, request, Verdict.HELD, reason))
         return self._start_ballot(own_record, scan, is_holder=False)
 
-    def _claim(self, own_record: Record, question: Question) -> LeaseStep:
-        self._stage = Stage.CLAIM
-        holder = msgspec.structs.replace(own_record.holder, epoch=question.epoch, lineage=question.lineage)
+    def _claim(self, own_record: Record, request: Question) -> LeaseStep:
+        self._stage = LeaseStage.CLAIM
+        holder = msgspec.structs.replace(own_record.holder, epoch=request.epoch, lineage=request.lineage)
         claim = msgspec.structs.replace(
-            own_record, renewal=own_record.renewal + 1, lease_ms=question.lease_ms, margin_ms=0, holder=holder
+            own_record, renewal=own_record.renewal + 1, lease_ms=request.lease_ms, margin_ms=0, holder=holder
         )
         return LeaseStep(me=claim, again=True)
 
-    def _on_claim_written(self, own_record: Record, scan: Look, question: Question) -> LeaseStep:
+    def _on_claim_written(self, own_record: Record, scan: Look, request: Question) -> LeaseStep:
         """Grant the request unless a node has begun the next term. The claim is on disk, and no newer term is decided."""
-        self._stage = Stage.IDLE
+        self._stage = LeaseStage.IDLE
         for slot, record in enumerate(self._records(scan)):
-            if record.term == own_record.decided + 1 and (not record.given_up or record.accepted):
-                if slot != self._slot and not record.given_up and not record.accepted and self._tries == 0:
-                    self._tries = 1  # If that node is alive, it will see the claim and abandon its ballot.
+            if record.ballot_term == own_record.decided_term + 1 and (
+                not record.is_ballot_abandoned or record.accepted_ballot
+            ):
+                if (
+                    slot != self._slot
+                    and not record.is_ballot_abandoned
+                    and not record.accepted_ballot
+                    and self._ballot_wait_count == 0
+                ):
+                    self._ballot_wait_count = 1  # If that node is alive, it will see the claim and abandon its ballot.
                     return LeaseStep(
                         # "disk.asks": the named node has begun a ballot.
-                        me=own_record, waits=say("disk.asks", node=self._names[slot]), look_at=scan.done + _REREAD_NS
+                        me=own_record,
+                        waits=say("disk.asks", node=self._names[slot]),
+                        look_at=scan.done + _REREAD_NS,
                     )
                 return self._start_ballot(own_record, scan, is_holder=True)
-        detail = say("disk.claim", term=own_record.decided, claim=own_record.renewal)
+        detail = say("disk.claim", term=own_record.decided_term, claim=own_record.renewal)
         return self._finish_request(
-            own_record, self._answer(own_record, question, Verdict.GRANTED, detail, token=own_record.decided)
+            own_record, self._answer(own_record, request, Verdict.GRANTED, detail, token=own_record.decided_term)
         )
 
     def _start_ballot(self, own_record: Record, scan: Look, *, is_holder: bool) -> LeaseStep:
         """Start a ballot for the term after the last decided one."""
-        term = own_record.decided + 1
-        highest_ballot = max((record.ballot for record in self._records(scan) if record.term == term), default=0)
-        highest_ballot = max(highest_ballot, own_record.ballot if own_record.term == term else 0)
+        term = own_record.decided_term + 1
+        highest_ballot = max((record.ballot for record in self._records(scan) if record.ballot_term == term), default=0)
+        highest_ballot = max(highest_ballot, own_record.ballot if own_record.ballot_term == term else 0)
         ballot = msgspec.structs.replace(
-            own_record, term=term, ballot=(highest_ballot // SLOTS_MAX + 1) * SLOTS_MAX + self._slot, given_up=False
+            own_record,
+            ballot_term=term,
+            ballot=(highest_ballot // SLOTS_MAX + 1) * SLOTS_MAX + self._slot,
+            is_ballot_abandoned=False,
         )
-        if own_record.term != term:
-            ballot = msgspec.structs.replace(ballot, accepted=0, value=Value())
-        self._stage = Stage.PREPARE
-        self._own_ballot = is_holder
+        if own_record.ballot_term != term:
+            ballot = msgspec.structs.replace(ballot, accepted_ballot=0, value=LeaseHolder())
+        self._stage = LeaseStage.PREPARE
+        self._is_ballot_as_holder = is_holder
         return LeaseStep(me=ballot, again=True)
 
-    def _on_prepare_written(self, own_record: Record, scan: Look, question: Question) -> LeaseStep:
+    def _on_prepare_written(self, own_record: Record, scan: Look, request: Question) -> LeaseStep:
         if self._is_outbid(own_record, scan):
             return self._back_off(own_record, scan)
-        if not self._own_ballot:
-            is_free, reason = self._availability(own_record, scan, question)
+        if not self._is_ballot_as_holder:
+            is_free, reason = self._availability(own_record, scan, request)
             if not is_free:
-                self._stage = Stage.IDLE
-                abandoned_record = msgspec.structs.replace(own_record, given_up=True)
+                self._stage = LeaseStage.IDLE
+                abandoned_record = msgspec.structs.replace(own_record, is_ballot_abandoned=True)
                 return LeaseStep(
-                    me=abandoned_record, again=True, answer=self._answer(own_record, question, Verdict.HELD, reason)
+                    me=abandoned_record, again=True, answer=self._answer(own_record, request, Verdict.HELD, reason)
                 )
-        best = max(
-            (record for record in self._records(scan) if record.term == own_record.term and record.accepted),
-            key=lambda record: record.accepted,
+        highest_accepted_record = max(
+            (
+                record
+                for record in self._records(scan)
+                if record.ballot_term == own_record.ballot_term and record.accepted_ballot
+            ),
+            key=lambda record: record.accepted_ballot,
             default=None,
         )
-        own_value = Value(slot=self._slot, boot=self._boot, epoch=question.epoch, lineage=question.lineage)
-        self._stage = Stage.ACCEPT
+        own_value = LeaseHolder(slot=self._slot, boot=self._boot, epoch=request.epoch, lineage=request.lineage)
+        self._stage = LeaseStage.ACCEPT
         return LeaseStep(
             me=msgspec.structs.replace(
-                own_record, accepted=own_record.ballot, value=own_value if best is None else best.value
+                own_record,
+                accepted_ballot=own_record.ballot,
+                value=own_value if highest_accepted_record is None else highest_accepted_record.value,
             ),
             again=True,
         )
 
-    def _on_accept_written(self, own_record: Record, scan: Look, question: Question) -> LeaseStep:
+    def _on_accept_written(self, own_record: Record, scan: Look, request: Question) -> LeaseStep:
         if self._is_outbid(own_record, scan):
             return self._back_off(own_record, scan)
         decided_record = msgspec.structs.replace(
-            own_record, decided=own_record.term, holder=own_record.value, given_up=True
+            own_record, decided_term=own_record.ballot_term, holder=own_record.value, is_ballot_abandoned=True
         )
         if not self._is_holder(decided_record):
-            self._stage = Stage.IDLE
-            holder = self._name(decided_record.holder.slot)
+            self._stage = LeaseStage.IDLE
+            holder = self._node_name(decided_record.holder.slot)
             # Another node's earlier ballot has won the term.
-            detail = say("disk.stood-before", node=holder, term=decided_record.decided)
+            detail = say("disk.stood-before", node=holder, term=decided_record.decided_term)
             return LeaseStep(
-                me=decided_record, again=True, answer=self._answer(decided_record, question, Verdict.HELD, detail)
+                me=decided_record, again=True, answer=self._answer(decided_record, request, Verdict.HELD, detail)
             )
-        return self._claim(decided_record, question)
+        return self._claim(decided_record, request)
 
-    def _release(self, own_record: Record, scan: Look, question: Question) -> LeaseStep:
+    def _release(self, own_record: Record, scan: Look, request: Question) -> LeaseStep:
         if self._is_holder(own_record):
-            self._stage = Stage.RELEASE
-            return LeaseStep(me=msgspec.structs.replace(own_record, released=own_record.decided), again=True)
-        is_free, reason = self._availability(own_record, scan, question)
+            self._stage = LeaseStage.RELEASE
+            return LeaseStep(me=msgspec.structs.replace(own_record, released_term=own_record.decided_term), again=True)
+        is_free, reason = self._availability(own_record, scan, request)
         verdict = Verdict.FREE if is_free else Verdict.HELD
-        return self._finish_request(own_record, self._answer(own_record, question, verdict, reason))
+        return self._finish_request(own_record, self._answer(own_record, request, verdict, reason))
 
     def _abandon_ballot(self, own_record: Record) -> LeaseStep:
         """Abandon any ballot in progress when no request is open, so that it does not block other nodes."""
-        self._stage = Stage.IDLE
-        if own_record.given_up:
+        self._stage = LeaseStage.IDLE
+        if own_record.is_ballot_abandoned:
             return LeaseStep(me=own_record)
-        return LeaseStep(me=msgspec.structs.replace(own_record, given_up=True), again=True)
+        return LeaseStep(me=msgspec.structs.replace(own_record, is_ballot_abandoned=True), again=True)
 
     def _records(self, scan: Look) -> list[Record]:
         """Return all slots, with this node's own as it was written. The caller has made sure that none is damaged."""
@@ -283,15 +301,15 @@ class Lease:
     def _adopt_latest_term(self, scan: Look) -> Record:
         """Return this node's record, updated with the newest decided term in any slot."""
         own_record = scan.me
-        if own_record.decided < self._base_term:
-            own_record = msgspec.structs.replace(own_record, decided=self._base_term, holder=Value())
+        if own_record.decided_term < self._base_term:
+            own_record = msgspec.structs.replace(own_record, decided_term=self._base_term, holder=LeaseHolder())
         for record in scan.slots:
             if (
                 isinstance(record, Record)
-                and record.decided >= own_record.decided
+                and record.decided_term >= own_record.decided_term
                 and _term_order(record) > _term_order(own_record)
             ):
-                own_record = msgspec.structs.replace(own_record, decided=record.decided, holder=record.holder)
+                own_record = msgspec.structs.replace(own_record, decided_term=record.decided_term, holder=record.holder)
         return own_record
 
     def _observe_holder(self, own_record: Record, scan: Look) -> None:
@@ -299,33 +317,33 @@ class Lease:
         holder = scan.slots[own_record.holder.slot] if own_record.holder.slot < len(scan.slots) else None
         if isinstance(holder, Fault):
             return
-        claim = (own_record.decided, holder.renewal if holder is not None else 0)
+        claim = (own_record.decided_term, holder.renewal if holder is not None else 0)
         if claim != self._last_claim:
             self._last_claim, self._last_claim_seen_at = claim, scan.done
 
-    def _availability(self, own_record: Record, scan: Look, question: Question) -> tuple[bool, Sentence]:
+    def _availability(self, own_record: Record, scan: Look, request: Question) -> tuple[bool, Sentence]:
         """Return whether a ballot for the next term may begin, and the reason."""
         slot = own_record.holder.slot
-        name = self._name(slot)
+        name = self._node_name(slot)
         if slot == NO_SLOT:
             return True, say("disk.nobody-holds")
         if slot >= len(scan.slots):
-            return False, say("disk.held-without-slot", node=name, term=own_record.decided)
+            return False, say("disk.held-without-slot", node=name, term=own_record.decided_term)
         holder = scan.slots[slot]
         if isinstance(holder, Fault):
-            return False, say("disk.held-with-fault", node=name, term=own_record.decided, fault=holder.what)
-        if holder.released >= own_record.decided:
+            return False, say("disk.held-with-fault", node=name, term=own_record.decided_term, fault=holder.what)
+        if holder.released_term >= own_record.decided_term:
             return True, say("disk.given-back", node=name)  # The holder has released the lease.
         if holder.boot != own_record.holder.boot:
             return True, say("disk.held-by-former-boot", node=name)
-        lease_ms = max(holder.lease_ms, question.lease_ms)
-        wait_ns = stretched_ms(lease_ms + holder.margin_ms, self._drift_ppm) * MILLISECOND
+        lease_ms = max(holder.lease_ms, request.lease_ms)
+        wait_ns = drift_adjusted_ms(lease_ms + holder.margin_ms, self._drift_ppm) * MILLISECOND
         silent_ns = scan.issued - self._last_claim_seen_at
         if silent_ns >= wait_ns:
             # The holder's lease has expired.
             return True, say("disk.lapsed", node=name, silent_ms=silent_ns // MILLISECOND)
         remaining_ms = (wait_ns - silent_ns) // MILLISECOND + 1
-        return False, say("disk.held-until", node=name, term=own_record.decided, rest_ms=remaining_ms)
+        return False, say("disk.held-until", node=name, term=own_record.decided_term, rest_ms=remaining_ms)
 
     def _is_outbid(self, own_record: Record, scan: Look) -> bool:
         """Return whether another node has a higher ballot for the same term.
@@ -333,82 +351,87 @@ class Lease:
         A ballot that was abandoned before it accepted a value does not count.
         """
         return any(
-            record.accepted > own_record.ballot
-            or (record.ballot > own_record.ballot and not (record.given_up and record.accepted < record.ballot))
+            record.accepted_ballot > own_record.ballot
+            or (
+                record.ballot > own_record.ballot
+                and not (record.is_ballot_abandoned and record.accepted_ballot < record.ballot)
+            )
             for record in self._records(scan)
-            if record.term == own_record.term
+            if record.ballot_term == own_record.ballot_term
         )
 
     def _back_off(self, own_record: Record, scan: Look) -> LeaseStep:
-        self._stage = Stage.IDLE
-        self._tries += 1
-        self._pause_until = scan.done + self._slot * self._tries * _BACKOFF_NS
+        self._stage = LeaseStage.IDLE
+        self._ballot_wait_count += 1
+        self._backoff_until = scan.done + self._slot * self._ballot_wait_count * _BACKOFF_NS
         return LeaseStep(
             # "disk.another-stands": another node has begun a ballot.
-            me=msgspec.structs.replace(own_record, given_up=True), again=True, waits=say("disk.another-stands")
+            me=msgspec.structs.replace(own_record, is_ballot_abandoned=True),
+            again=True,
+            waits=say("disk.another-stands"),
         )
 
     def _is_holder(self, own_record: Record) -> bool:
         return (
             own_record.holder.slot == self._slot
             and own_record.holder.boot == self._boot
-            and own_record.released < own_record.decided
+            and own_record.released_term < own_record.decided_term
         )
 
-    def _slot_problem(self, slots: Sequence[Record | Fault]) -> Said:
+    def _slot_problem(self, slots: Sequence[Record | Fault]) -> LocalizedText:
         for slot, record in enumerate(slots):
             if isinstance(record, Fault) and slot != self._slot:
-                return say("disk.slot", node=self._name(slot), fault=record.what)
+                return say("disk.slot", node=self._node_name(slot), fault=record.what)
         return ""
 
-    def _status_answer(self, own_record: Record, scan: Look, question: Question) -> ArbiterAnswer:
+    def _status_answer(self, own_record: Record, scan: Look, request: Question) -> ArbiterAnswer:
         """Return the answer to a `LOOK` request, which only asks who holds the lease."""
         problem = self._slot_problem(scan.slots)
         if self._is_holder(own_record):
             return self._answer(
                 own_record,
-                question,
+                request,
                 Verdict.HELD,
-                say("disk.held", node=self._name(self._slot), term=own_record.decided),
+                say("disk.held", node=self._node_name(self._slot), term=own_record.decided_term),
             )
-        is_free, reason = self._availability(own_record, scan, question)
+        is_free, reason = self._availability(own_record, scan, request)
         detail = say("flaws.together", sentences=(reason, problem)) if problem else reason
-        return self._answer(own_record, question, Verdict.FREE if is_free else Verdict.HELD, detail)
+        return self._answer(own_record, request, Verdict.FREE if is_free else Verdict.HELD, detail)
 
     def _finish_request(self, own_record: Record, answer: ArbiterAnswer) -> LeaseStep:
         """Return a step that delivers the answer and abandons any ballot that was started for it."""
-        self._stage = Stage.IDLE
-        if own_record.given_up:
+        self._stage = LeaseStage.IDLE
+        if own_record.is_ballot_abandoned:
             return LeaseStep(me=own_record, answer=answer)
-        return LeaseStep(me=msgspec.structs.replace(own_record, given_up=True), again=True, answer=answer)
+        return LeaseStep(me=msgspec.structs.replace(own_record, is_ballot_abandoned=True), again=True, answer=answer)
 
     def _answer(
-        self, own_record: Record, question: Question, verdict: Verdict, detail: Said, token: int = 0
+        self, own_record: Record, request: Question, verdict: Verdict, detail: LocalizedText, token: int = 0
     ) -> ArbiterAnswer:
         return ArbiterAnswer(
-            arbiter=question.arbiter,
-            key=question.key,
+            arbiter=request.arbiter,
+            key=request.key,
             verdict=verdict,
             token=token,
-            holder=self._name(own_record.holder.slot) if own_record.holder.slot != NO_SLOT else "",
+            holder=self._node_name(own_record.holder.slot) if own_record.holder.slot != NO_SLOT else "",
             epoch=own_record.holder.epoch,
             lineage=own_record.holder.lineage,
             detail=in_words(detail),
         )
 
-    def _stale_reason(self, own_record: Record, question: Question) -> Sentence:
+    def _stale_reason(self, own_record: Record, request: Question) -> Sentence:
         return say(
             "disk.stale",
-            node=self._name(own_record.holder.slot),
+            node=self._node_name(own_record.holder.slot),
             epoch=own_record.holder.epoch,
             lineage=own_record.holder.lineage,
-            asked_epoch=question.epoch,
-            asked_lineage=question.lineage,
+            asked_epoch=request.epoch,
+            asked_lineage=request.lineage,
         )
 
-    def _name(self, slot: int) -> str:
+    def _node_name(self, slot: int) -> str:
         return self._names[slot] if slot < len(self._names) else f"slot {slot}"
 
 
 def _term_order(record: Record) -> tuple[int, int, int]:
-    return record.decided, record.holder.lineage, record.holder.epoch
+    return record.decided_term, record.holder.lineage, record.holder.epoch

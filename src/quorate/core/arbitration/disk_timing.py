@@ -16,7 +16,7 @@ The calculations are pure functions, used by `quorate disk check` and `quorate d
 A node that can read its mailbox self-fences as soon as it finds a pill. A node that cannot read it stays healthy for
 `watch_ms` after its last successful read. It also stays healthy while it is in a view (membership) with a majority of
 the votes, and it may take `token_ms` and a little longer to notice that it has lost that majority. Once it is
-unhealthy, its liveness timestamp becomes stale (`STALE_MS`) and the watchdog is no longer fed. The node is off
+unhealthy, its liveness timestamp becomes stale (`LIVENESS_STALE_MS`) and the watchdog is no longer fed. The node is off
 `watchdog_ms` later.
 """
 
@@ -25,20 +25,20 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.arbitration.disk_format import NO_BOOT, Fault, Letter, Record
-from quorate.core.arbitration.disk_lease import stretched_ms
+from quorate.core.arbitration.disk_lease import drift_adjusted_ms
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
 
-INTERVAL_MS = 500  # The time between two disk heartbeats.
-WATCH_MS = 3_000  # A mailbox counts as monitored if it was read within this time.
+HEARTBEAT_INTERVAL_MS = 500  # The time between two disk heartbeats.
+MAILBOX_WATCH_MS = 3_000  # A mailbox counts as monitored if it was read within this time.
 STAMP_MS = 250  # How often the disk process and the manager update their liveness timestamps.
 # The watchdog feeder (the process that feeds the watchdog) treats an older timestamp of the disk process as stale.
-STALE_MS = 1_500
+LIVENESS_STALE_MS = 1_500
 # The time from the loss of a peer until there is a view without it and the manager has reported that.
-VIEW_MS = 3_000
+VIEW_CHANGE_MS = 3_000
 WATCHDOG_MS_MIN = 2_000
 QUIET_MS = 2_000  # A slot counts as silent only after it is unchanged for this long.
 QUIET_HEARTBEATS = 4  # It must also be unchanged for this many of its node's heartbeat intervals.
@@ -52,28 +52,28 @@ class DiskTimeouts(msgspec.Struct, frozen=True, kw_only=True):
     token_ms: int
     watchdog_ms: int = 0  # 0 if there is no watchdog.
     manager_stall_ms: int = 10_000  # How long the manager may hang before the watchdog is no longer fed.
-    interval_ms: int = INTERVAL_MS
-    watch_ms: int = WATCH_MS
+    interval_ms: int = HEARTBEAT_INTERVAL_MS
+    watch_ms: int = MAILBOX_WATCH_MS
     lease_ms: int = 8_000  # The disk arbiter's lease.
     timeout_ms: int = 2_000  # How long the cluster waits for the disk arbiter's answer.
-    ask_ms: int = 2_000  # How often the disk arbiter is asked.
+    request_interval_ms: int = 2_000  # How often the disk arbiter is asked.
     drift_ppm: int = 10_000
-    fence_ms: int = 0  # The cluster's timeout for the fence device; 0 if there is no device.
+    fence_timeout_ms: int = 0  # The cluster's timeout for the fence device; 0 if there is no device.
     pill_timeout_ms: int = 0  # How long that device waits for a poison pill to be acknowledged; 0 means automatic.
 
 
 def times_of(settings: Settings, arbiter: Arbiter) -> DiskTimeouts:
     """Return the timeouts of a quorum disk and the watchdog as configured in quorate.toml."""
-    beat_ms = int(arbiter.options.get("beat_ms") or INTERVAL_MS)
+    beat_ms = int(arbiter.options.get("beat_ms") or HEARTBEAT_INTERVAL_MS)
     return DiskTimeouts(
         token_ms=settings.token_ms,
         watchdog_ms=settings.watchdog.timeout_ms if settings.watchdog.device else 0,
         manager_stall_ms=settings.manager_stall_ms,
         interval_ms=beat_ms,
-        watch_ms=max(WATCH_MS, 6 * beat_ms),
+        watch_ms=max(MAILBOX_WATCH_MS, 6 * beat_ms),
         lease_ms=arbiter.lease_ms,
         timeout_ms=arbiter.timeout_ms,
-        ask_ms=arbiter.interval_ms,
+        request_interval_ms=arbiter.interval_ms,
         drift_ppm=arbiter.drift_ppm,
     )
 
@@ -89,18 +89,18 @@ def death_ms(times: DiskTimeouts) -> int:
     """
     if not times.watchdog_ms:
         return 0
-    unmonitored_ms = max(times.watch_ms, times.token_ms + VIEW_MS + STALE_MS)
-    return unmonitored_ms + STALE_MS + STAMP_MS + feed_interval_ms(times.watchdog_ms) + times.watchdog_ms
+    unmonitored_ms = max(times.watch_ms, times.token_ms + VIEW_CHANGE_MS + LIVENESS_STALE_MS)
+    return unmonitored_ms + LIVENESS_STALE_MS + STAMP_MS + feed_interval_ms(times.watchdog_ms) + times.watchdog_ms
 
 
-def quiet_ms(interval_ms: int) -> int:
+def silence_threshold_ms(interval_ms: int) -> int:
     """Return how long a slot must be unchanged before its node counts as silent."""
     return max(QUIET_MS, QUIET_HEARTBEATS * interval_ms)
 
 
 def pill_wait_ms(target_death_ms: int, drift_ppm: int) -> int:
     """Return how long the sender of a poison pill waits, by its own clock, before a silent target counts as off."""
-    return stretched_ms(target_death_ms, drift_ppm) + MARGIN_MS
+    return drift_adjusted_ms(target_death_ms, drift_ppm) + MARGIN_MS
 
 
 def hang_reset_ms(manager_stall_ms: int, watchdog_ms: int) -> int:
@@ -125,23 +125,23 @@ def _timing_problem(problem: Sentence, remedy: Sentence, template: str = "flaws.
 
 def timing_problems(times: DiskTimeouts) -> tuple[TimingProblem, ...]:
     """Return the problems with these timeouts, the worst first."""
-    results: list[TimingProblem] = []
-    if times.fence_ms and not times.watchdog_ms:
-        results.append(_timing_problem(say("disk.no-watchdog"), say("disk.set-watchdog")))
+    problems: list[TimingProblem] = []
+    if times.fence_timeout_ms and not times.watchdog_ms:
+        problems.append(_timing_problem(say("disk.no-watchdog"), say("disk.set-watchdog")))
     if 0 < times.watchdog_ms < WATCHDOG_MS_MIN:
-        results.append(
+        problems.append(
             _timing_problem(
                 say("disk.watchdog-hasty", watchdog_ms=times.watchdog_ms),
                 say("disk.give-more", least_ms=WATCHDOG_MS_MIN),
             )
         )
     wait_ms = pill_wait_ms(death_ms(times), times.drift_ppm) if times.watchdog_ms else 0
-    longest_ms = wait_ms + quiet_ms(times.interval_ms) + AGENT_OVERHEAD_MS
-    if times.fence_ms and longest_ms > times.fence_ms:
-        problem = say("disk.fencing-long", longest_ms=longest_ms, given_ms=times.fence_ms)
-        results.append(_timing_problem(problem, say("disk.raise-timeouts"), "flaws.so"))
+    longest_ms = wait_ms + silence_threshold_ms(times.interval_ms) + AGENT_OVERHEAD_MS
+    if times.fence_timeout_ms and longest_ms > times.fence_timeout_ms:
+        problem = say("disk.fencing-long", longest_ms=longest_ms, given_ms=times.fence_timeout_ms)
+        problems.append(_timing_problem(problem, say("disk.raise-timeouts"), "flaws.so"))
     if times.pill_timeout_ms and times.pill_timeout_ms < wait_ms:
-        results.append(
+        problems.append(
             _timing_problem(
                 say("disk.letter-short", letter_ms=times.pill_timeout_ms, wait_ms=wait_ms),
                 say("disk.raise-or-leave-out"),
@@ -149,22 +149,26 @@ def timing_problems(times: DiskTimeouts) -> tuple[TimingProblem, ...]:
         )
     if times.watch_ms < 3 * times.interval_ms:
         problem = say("disk.read-seldom", interval_ms=times.interval_ms, watch_ms=times.watch_ms)
-        results.append(_timing_problem(problem, say("disk.read-often", most_ms=times.watch_ms // 3)))
-    if times.lease_ms < 2 * times.ask_ms + 2 * times.timeout_ms:
-        problem = say("disk.lease-short", lease_ms=times.lease_ms, ask_ms=times.ask_ms, timeout_ms=times.timeout_ms)
-        results.append(
+        problems.append(_timing_problem(problem, say("disk.read-often", most_ms=times.watch_ms // 3)))
+    if times.lease_ms < 2 * times.request_interval_ms + 2 * times.timeout_ms:
+        problem = say(
+            "disk.lease-short", lease_ms=times.lease_ms, ask_ms=times.request_interval_ms, timeout_ms=times.timeout_ms
+        )
+        problems.append(
             _timing_problem(
-                problem, say("disk.longer-lease", least_ms=2 * times.ask_ms + 2 * times.timeout_ms), "flaws.so"
+                problem,
+                say("disk.longer-lease", least_ms=2 * times.request_interval_ms + 2 * times.timeout_ms),
+                "flaws.so",
             )
         )
     if times.timeout_ms < 8 * 50:
-        results.append(
+        problems.append(
             _timing_problem(say("disk.timeout-short", timeout_ms=times.timeout_ms), say("disk.longer-timeout"))
         )
     if times.manager_stall_ms and times.watchdog_ms and times.watchdog_ms > 6 * times.manager_stall_ms:
         problem = say("disk.watchdog-slow", watchdog_ms=times.watchdog_ms, stall_ms=times.manager_stall_ms)
-        results.append(_timing_problem(problem, say("disk.shorten-watchdog")))
-    return tuple(results)
+        problems.append(_timing_problem(problem, say("disk.shorten-watchdog")))
+    return tuple(problems)
 
 
 # Eviction is fencing by poison pill. A pill is aimed at one boot of the target node. The cluster normally names that
@@ -182,7 +186,7 @@ NO_WATCHDOG_WAIT_MS = 10_000  # How long to wait for an acknowledgement when sil
 class EvictionResult(msgspec.Struct, frozen=True, kw_only=True):
     """The outcome of an eviction: whether the target is off, and a message that gives the reason."""
 
-    off: bool
+    is_off: bool
     message: Sentence
 
     @property
@@ -191,7 +195,7 @@ class EvictionResult(msgspec.Struct, frozen=True, kw_only=True):
         return in_words(self.message)
 
 
-class Eviction:
+class PoisonPillEviction:
     """One attempt to fence a node with a poison pill.
 
     The caller writes `pill`, and then calls `check` about every half second with what it has read. `needs_rewrite` is
@@ -211,18 +215,18 @@ class Eviction:
         *,
         drift_ppm: int,
         pill_timeout_ms: int = 0,
-        is_named: bool = False,
+        is_boot_named: bool = False,
     ) -> None:
         self._name = name
         self._pill = pill
-        self._is_boot_confirmed = is_named
+        self._is_boot_confirmed = is_boot_named
         self._last_record = record
         self._changed_at = now
         self._is_acknowledged = False
         self._in_mailbox_since: int | None = None
         self._drift_ppm = drift_ppm
         self._pill_timeout_ms = pill_timeout_ms
-        self._death_ms = record.death_ms if record.boot == pill.boot else 0
+        self._pill_to_off_ms = record.death_ms if record.boot == pill.boot else 0
         self._began_at = now
         self.needs_rewrite = True
 
@@ -238,9 +242,9 @@ class Eviction:
     @property
     def wait_ms(self) -> int:
         """How long the pill must be in the mailbox before a silent target counts as off; 0 if silence proves nothing."""
-        if not self._death_ms:
+        if not self._pill_to_off_ms:
             return 0
-        return max(self._pill_timeout_ms, pill_wait_ms(self._death_ms, self._drift_ppm))
+        return max(self._pill_timeout_ms, pill_wait_ms(self._pill_to_off_ms, self._drift_ppm))
 
     def check(
         self, record: Record | Fault, mailbox: Letter | Fault | None, read_began: int, read_done: int
@@ -252,21 +256,21 @@ class Eviction:
         """
         self._check_mailbox(mailbox, read_done)
         if isinstance(record, Fault):
-            return EvictionResult(off=False, message=say("disk.slot", node=self._name, fault=record.what))
+            return EvictionResult(is_off=False, message=say("disk.slot", node=self._name, fault=record.what))
         if (record.boot, record.sequence) != (self._last_record.boot, self._last_record.sequence):
             if record.boot != self._pill.boot:
                 return self._result_for_other_boot()
             self._is_boot_confirmed = True
             self._changed_at = read_done
-            if record.death_ms > self._death_ms:
-                self._death_ms = record.death_ms
+            if record.death_ms > self._pill_to_off_ms:
+                self._pill_to_off_ms = record.death_ms
                 self._in_mailbox_since = self._in_mailbox_since and read_done
         self._last_record = record
         if not self._is_acknowledged and record.ending and record.answered == self._pill_number(mailbox):
             self._is_acknowledged, self._began_at = True, read_done
         quiet_ms = (read_began - self._changed_at) // MILLISECOND
         if self._is_self_fencing and quiet_ms >= self._required_quiet_ms + self._last_record.end_ms:
-            return EvictionResult(off=True, message=say("disk.answered", node=self._name))
+            return EvictionResult(is_off=True, message=say("disk.answered", node=self._name))
         return self._check_silence(quiet_ms, read_began)
 
     @property
@@ -275,12 +279,12 @@ class Eviction:
 
     @property
     def _required_quiet_ms(self) -> int:
-        return quiet_ms(self._last_record.interval_ms)
+        return silence_threshold_ms(self._last_record.interval_ms)
 
     def _result_for_other_boot(self) -> EvictionResult:
         if self._is_boot_confirmed:
-            return EvictionResult(off=True, message=say("disk.boot-over", node=self._name))
-        return EvictionResult(off=False, message=say("disk.another-boot", node=self._name))
+            return EvictionResult(is_off=True, message=say("disk.boot-over", node=self._name))
+        return EvictionResult(is_off=False, message=say("disk.another-boot", node=self._name))
 
     def _check_silence(self, quiet_ms: int, now: int) -> EvictionResult | None:
         if not self.wait_ms:
@@ -290,12 +294,12 @@ class Eviction:
             return None
         if self._in_mailbox_since is None:
             # The pill is no longer in the mailbox.
-            return EvictionResult(off=False, message=say("disk.letter-gone", node=self._name))
+            return EvictionResult(is_off=False, message=say("disk.letter-gone", node=self._name))
         if quiet_ms >= self._required_quiet_ms:
-            return EvictionResult(off=True, message=say("disk.silent-long", node=self._name, wait_ms=self.wait_ms))
+            return EvictionResult(is_off=True, message=say("disk.silent-long", node=self._name, wait_ms=self.wait_ms))
         if (self._changed_at - since) // MILLISECOND < self.wait_ms:
             return None  # The target may have stopped only just now.
-        return EvictionResult(off=False, message=say("disk.disobeys", node=self._name))
+        return EvictionResult(is_off=False, message=say("disk.disobeys", node=self._name))
 
     def _check_without_watchdog(self, quiet_ms: int, now: int) -> EvictionResult | None:
         """Fail after `NO_WATCHDOG_WAIT_MS` without an acknowledgement. After an acknowledgement, the target gets that
@@ -311,7 +315,7 @@ class Eviction:
             code = "disk.not-answered-anew"
         else:
             code = "disk.not-answered"
-        return EvictionResult(off=False, message=say(code, node=self._name))
+        return EvictionResult(is_off=False, message=say(code, node=self._name))
 
     def _pill_number(self, mailbox: Letter | Fault | None) -> int:
         """Return the number of the poison pill that the target must acknowledge."""

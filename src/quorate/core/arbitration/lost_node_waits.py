@@ -55,13 +55,13 @@ from quorate.model.ids import MILLISECOND, SECOND
 NEVER = 1 << 62  # The end time of a wait that never times out.
 
 
-def manager_grace_until(gone_at: int, grace_ms: int) -> int:
+def manager_grace_until(manager_gone_at: int, grace_ms: int) -> int:
     """Return when the wait ends for a manager that its supervisor is restarting.
 
     The node counts as online until then, and as lost afterwards. Every member tracks this wait, so a new DC does not
     restart it.
     """
-    return gone_at + grace_ms * MILLISECOND
+    return manager_gone_at + grace_ms * MILLISECOND
 
 
 # The longest wait for an engine to restart. After this time, the affected node's manager, which has no membership,
@@ -75,16 +75,16 @@ STABLE_UPTIME_NS = 60 * SECOND  # A node that has been back for this long gets t
 LOSSES_MAX = 5
 
 
-def engine_grace_ms(manager_grace_ms: int, stops_ms: int) -> int:
+def engine_grace_ms(manager_grace_ms: int, stop_services_ms: int) -> int:
     """Return the length of the wait for an engine that has exited.
 
-    `stops_ms` is 0 with fencing. Without fencing it is the time that the node needs to stop all its services: nothing
+    `stop_services_ms` is 0 with fencing. Without fencing it is the time that the node needs to stop all its services: nothing
     powers the node off, so they must certainly have stopped.
     """
-    return min(manager_grace_ms, ENGINE_GRACE_MS) + stops_ms
+    return min(manager_grace_ms, ENGINE_GRACE_MS) + stop_services_ms
 
 
-def engine_restart_latest(lost_at: int, grace_ns: int, spent_ns: int) -> int:
+def engine_restart_deadline(lost_at: int, grace_ns: int, spent_ns: int) -> int:
     """Return when the wait for an engine ends if the machine keeps responding.
 
     `spent_ns` is how long the node has already been absent since it was last stable.
@@ -92,11 +92,11 @@ def engine_restart_latest(lost_at: int, grace_ns: int, spent_ns: int) -> int:
     return lost_at + grace_ns - spent_ns
 
 
-def engine_restart_until(lost_at: int, grace_ns: int, spent_ns: int, sign_at: int) -> int:
+def engine_restart_until(lost_at: int, grace_ns: int, spent_ns: int, last_sign_of_life_at: int) -> int:
     """Return when the wait for an engine ends, given the machine's last sign of life. A machine without power gives
     none.
     """
-    return min(engine_restart_latest(lost_at, grace_ns, spent_ns), sign_at + SIGN_OF_LIFE_NS)
+    return min(engine_restart_deadline(lost_at, grace_ns, spent_ns), last_sign_of_life_at + SIGN_OF_LIFE_NS)
 
 
 # The time from the announcement of an engine change to the change itself. All nodes have received the announcement by
@@ -106,31 +106,31 @@ CHANGE_LEAD_NS = 1500 * MILLISECOND
 CHANGE_GRACE_NS = 15 * SECOND
 
 
-def engine_change_until(announced_at: int, token_ms: int, stops_ms: int) -> int:
+def engine_change_until(announced_at: int, token_ms: int, stop_services_ms: int) -> int:
     """Return when the wait for another node ends while all nodes change their engine. Signs of life do not matter here.
 
     `announced_at` is when this node learned of the change. The other node may begin later, by `CHANGE_LEAD_NS` plus a
-    token timeout. `stops_ms` is as for `engine_grace_ms`.
+    token timeout. `stop_services_ms` is as for `engine_grace_ms`.
     """
     own_end = announced_at + CHANGE_LEAD_NS + CHANGE_GRACE_NS
-    return own_end + CHANGE_LEAD_NS + (token_ms + stops_ms) * MILLISECOND
+    return own_end + CHANGE_LEAD_NS + (token_ms + stop_services_ms) * MILLISECOND
 
 
-def failover_delay_until(lost_at: int, decision: str, postponing: Iterable[Arbiter]) -> int:
+def failover_delay_until(lost_at: int, decision: str, postponing_arbiters: Iterable[Arbiter]) -> int:
     """Return when the failover delay ends.
 
-    `postponing` has the arbiters (configured third parties) of the kinds `delay` and `manual`, which impose the delay.
+    `postponing_arbiters` has the arbiters (configured third parties) of the kinds `delay` and `manual`, which impose the delay.
     `decision` is the operator's answer to whether to fail over: "now", "no", or "" if there is none.
     """
     if decision == "now":
         return 0
     if decision == "no":
         return NEVER
-    ends = (
+    end_times = (
         NEVER if arbiter.kind == "manual" else lost_at + arbiter.int_option("takeover_ms") * MILLISECOND
-        for arbiter in postponing
+        for arbiter in postponing_arbiters
     )
-    return max((0, *ends))
+    return max((0, *end_times))
 
 
 def never_seen_until(started_at: int, dc_deadtime_ms: int) -> int:
@@ -141,14 +141,14 @@ def never_seen_until(started_at: int, dc_deadtime_ms: int) -> int:
 
 
 # Links that recover together are all confirmed within this many token timeouts of each other.
-REGAINED_TOKENS = 2
+REGAINED_TOKEN_TIMEOUTS = 2
 
 
 def quorum_regained_until(regained_at: int, token_ms: int) -> int:
     """Return when the wait for other separated nodes ends, so that no node is fenced because its link recovers a moment
     later than the others.
     """
-    return regained_at + REGAINED_TOKENS * token_ms * MILLISECOND
+    return regained_at + REGAINED_TOKEN_TIMEOUTS * token_ms * MILLISECOND
 
 
 def rejoin_until(planned_at: int, dc_deadtime_ms: int) -> int:
@@ -176,13 +176,13 @@ def late_order_until(begun_at: int, device_ms: int, delay_ms: int) -> int:
 
 
 # The loss of a node is noticed within this many token timeouts plus this fixed time.
-NOTICE_TOKENS, NOTICE_NS = 3, 2 * SECOND
+LOSS_NOTICE_TOKEN_TIMEOUTS, LOSS_NOTICE_NS = 3, 2 * SECOND
 BOOT_RESERVE_NS = 5 * SECOND  # Extra time for a node to boot after a late order has powered it off.
 
 
 def late_order_notice_ns(token_ms: int) -> int:
     """Return for how long after the end of a late order a loss of its target is attributed to that order."""
-    return NOTICE_NS + NOTICE_TOKENS * token_ms * MILLISECOND
+    return LOSS_NOTICE_NS + LOSS_NOTICE_TOKEN_TIMEOUTS * token_ms * MILLISECOND
 
 
 def late_order_boot_until(begun_at: int, ended_at: int) -> int:
@@ -209,7 +209,7 @@ def promise_expiry_until(renewed_until: int, granted_at: int, wait_ms: int) -> i
 
 
 def postponed_nodes(failover_delayed: Iterable[str], engine_awaited: Iterable[str]) -> tuple[str, ...]:
-    """Return the nodes for `Situation.postponed`, sorted: those in a failover delay, an engine restart or an engine
+    """Return the nodes for `ClusterSituation.postponed_nodes`, sorted: those in a failover delay, an engine restart or an engine
     change.
 
     Every member knows this list, not only the DC. So a member that is about to fence one of these nodes on the DC's
@@ -218,7 +218,9 @@ def postponed_nodes(failover_delayed: Iterable[str], engine_awaited: Iterable[st
     return tuple(sorted({*failover_delayed, *engine_awaited}))
 
 
-def is_held_back(presence: Presence, *, is_postponed: bool, awaits_never_seen: bool, has_regained_quorum: bool) -> bool:
+def is_fencing_held_back(
+    presence: Presence, *, is_postponed: bool, awaits_never_seen: bool, has_regained_quorum: bool
+) -> bool:
     """Return whether the DC must neither start fencing a node nor assume that it is off.
 
     The last two arguments say whether the "never seen" and "quorum regained" waits are running.

@@ -51,17 +51,17 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Qu
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import lost_node_waits as waits
-from .arbiter_state import POSITIVE_VERDICTS, ArbiterState, LoggedVerdict, PendingQuestion, carry_over_states
-from .continuity import Continuity
+from .arbiter_state import POSITIVE_VERDICTS, ArbiterState, LoggedVerdict, PendingArbiterRequest, carry_over_states
+from .continuity import QuorumContinuity
 from .lost_node_waits import NEVER
 
-TIMER = "arbitration-next"
+ARBITRATION_TIMER = "arbitration-next"
 IDLE_POLL_INTERVALS = 5  # An arbiter whose verdict is not needed now is polled once in this many intervals.
 # A partition that does not run most of the services waits this long before it asks for a grant, so that the other
 # partition wins. The delay covers how far apart two healthy nodes notice a split.
 PASSIVE_DELAY_NS = 500 * MILLISECOND
 RETRY_NS = 200 * MILLISECOND  # The delay before a retry, for example of an entry that the log lost.
-MARGIN_NS = SECOND  # An arbiter counts as silent when its driver has not answered this long after its timeout.
+ANSWER_MARGIN_NS = SECOND  # An arbiter counts as silent when its driver has not answered this long after its timeout.
 
 
 class LostNode(msgspec.Struct, frozen=True, kw_only=True):
@@ -70,10 +70,10 @@ class LostNode(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     boot_id: str
     decision: str = msgspec.field(default="", name="word")  # The operator's failover decision: "now", "no" or "".
-    loss: int = 0  # The sequence number of this loss of the node.
+    loss_number: int = msgspec.field(default=0, name="loss")  # The sequence number of this loss of the node.
 
     @property
-    def boot(self) -> tuple[str, str]:
+    def node_and_boot_id(self) -> tuple[str, str]:
         return (self.name, self.boot_id)
 
 
@@ -86,9 +86,9 @@ class ArbitrationFacts(msgspec.Struct, frozen=True, kw_only=True):
     max_member_votes: int = msgspec.field(name="largest")  # The most votes that any one member has.
     # Every voting node is present with its manager. A node whose manager is restarting does not count as present: it
     # may be lost next, with no grace period.
-    complete: bool
+    has_all_voters: bool = msgspec.field(name="complete")
     members: tuple[str, ...]
-    lost: tuple[LostNode, ...]
+    lost_nodes: tuple[LostNode, ...] = msgspec.field(name="lost")
     has_most_services: bool = msgspec.field(
         default=True, name="leads"
     )  # The services of the members outweigh those that the other nodes ran.
@@ -102,7 +102,9 @@ class ArbitrationFacts(msgspec.Struct, frozen=True, kw_only=True):
     )  # Absent nodes that left with services running.
 
 
-NO_FACTS = ArbitrationFacts(synced=False, is_dc=False, votes=0, max_member_votes=0, complete=False, members=(), lost=())
+NO_FACTS = ArbitrationFacts(
+    synced=False, is_dc=False, votes=0, max_member_votes=0, has_all_voters=False, members=(), lost_nodes=()
+)
 
 
 class Arbitration:
@@ -122,7 +124,7 @@ class Arbitration:
         electorate: Electorate,
         epoch_and_lineage: Callable[[], tuple[int, int]],
         is_active_member: Callable[[], bool],
-        all_have: Callable[[int], bool],
+        all_members_have_entry: Callable[[int], bool],
         wall_clock: Callable[[], int] = lambda: 0,
     ) -> None:
         """Set up arbitration with these callbacks:
@@ -130,7 +132,7 @@ class Arbitration:
         * `epoch_and_lineage` returns the version of this node's configuration.
         * `is_active_member` returns whether this is the member that runs the services. That is exactly one member, if
           all have the same state.
-        * `all_have` returns whether every member has received the entry at an index of the view's log.
+        * `all_members_have_entry` returns whether every member has received the entry at an index of the view's log.
         * `wall_clock` returns the time of day in seconds, for display only.
         """
         self.node = node
@@ -138,7 +140,7 @@ class Arbitration:
         self.arbiters = arbiters
         self.electorate = electorate
         # During a settings change: the arbiters that only the old settings count.
-        self.leaving: frozenset[str] = frozenset()
+        self.leaving_arbiters: frozenset[str] = frozenset()
         self.incoming_votes: dict[str, int] = {}  # During a settings change: name -> votes under the new settings.
         # Name -> a second name under which older members count the new settings' votes (see `_log_answer`).
         self._aliases: dict[str, str] = {}
@@ -148,7 +150,7 @@ class Arbitration:
         self.lost_at: dict[tuple[str, str], int] = {}
         # Since when this view has had a grant, in BOOTTIME ns. Another partition may have had it before.
         self.granted_at = 0
-        self.continuity = Continuity()
+        self.continuity = QuorumContinuity()
         # The longest allowed interval between renewals of a grant, if this node needs the renewals in order not to
         # self-fence; otherwise 0.
         self.renewal_interval_ns = 0
@@ -158,7 +160,7 @@ class Arbitration:
         self._token_ns = token_ms * MILLISECOND
         self._epoch_and_lineage = epoch_and_lineage
         self._is_active_member = is_active_member
-        self._all_have = all_have
+        self._all_members_have_entry = all_members_have_entry
         self._wall_clock = wall_clock
         self._initial_arbiters = {arbiter.name: arbiter for arbiter in arbiters}
         # Names that refer, or referred, to another arbiter than in the settings with which this manager started.
@@ -166,8 +168,8 @@ class Arbitration:
         self._states = {a.name: ArbiterState(arbiter=a) for a in arbiters if a.nature is not Nature.POSTPONE}
         self._postponing = tuple(a for a in arbiters if a.nature is Nature.POSTPONE)
         # The (node, boot id) of the delayed failovers to which operators have been alerted.
-        self._alerted: set[tuple[str, str]] = set()
-        self._key = 0  # The number of the latest request.
+        self._alerted_boots: set[tuple[str, str]] = set()
+        self._request_key = 0  # The number of the latest request.
         self._has_left = False
         self._is_new_view = False
         self._is_grace_available = (
@@ -175,7 +177,7 @@ class Arbitration:
         )
         self._grace_until = 0
         # When the next verdict, grace period or failover delay expires, in BOOTTIME ns.
-        self._next_change = 0
+        self._next_change_at = 0
         self._last_result: tuple[object, ...] = ()
         self._timer_at = 0
         self._effects: list[fx.Effect] = []
@@ -188,23 +190,29 @@ class Arbitration:
         arbiters: tuple[Arbiter, ...],
         electorate: Electorate,
         now: int,
-        leaving: frozenset[str] = frozenset(),
-        coming: tuple[Arbiter, ...] = (),
+        leaving_arbiters: frozenset[str] = frozenset(),
+        incoming_arbiters: tuple[Arbiter, ...] = (),
     ) -> None:
         """Apply newly agreed settings. The verdicts of an arbiter that stays remain valid, even if its timeouts change.
 
-        While the change is in progress, `leaving` names those of `arbiters` that count only under the old settings. The
-        arbiters in `coming` are asked too, and count only under the new settings. An arbiter that is in both changes
+        While the change is in progress, `leaving_arbiters` names those of `arbiters` that count only under the old settings. The
+        arbiters in `incoming_arbiters` are asked too, and count only under the new settings. An arbiter that is in both changes
         its votes; it is asked once, under its current name.
         """
-        self.arbiters, self.electorate, self.leaving = arbiters, electorate, leaving
+        self.arbiters, self.electorate, self.leaving_arbiters = arbiters, electorate, leaving_arbiters
         current_names = {
-            arbiter.name: next((other.name for other in arbiters if arbiter.is_same_party(other)), arbiter.name)
-            for arbiter in coming
+            arbiter.name: next(
+                (current_arbiter.name for current_arbiter in arbiters if arbiter.is_same_party(current_arbiter)),
+                arbiter.name,
+            )
+            for arbiter in incoming_arbiters
         }
-        self.incoming_votes = {current_names[arbiter.name]: arbiter.weight for arbiter in coming}
+        self.incoming_votes = {current_names[arbiter.name]: arbiter.quorum_votes for arbiter in incoming_arbiters}
         self._aliases = {name: alias for alias, name in current_names.items() if name != alias}
-        all_arbiters = (*arbiters, *(arbiter for arbiter in coming if current_names[arbiter.name] == arbiter.name))
+        all_arbiters = (
+            *arbiters,
+            *(arbiter for arbiter in incoming_arbiters if current_names[arbiter.name] == arbiter.name),
+        )
         self._reassigned_names |= {
             arbiter.name
             for arbiter in all_arbiters
@@ -231,13 +239,15 @@ class Arbitration:
     def states(self) -> tuple[ArbiterState, ...]:
         return tuple(self._states.values())
 
-    def status(self, now: int, leaving: frozenset[str] | None = None, lineage: int | None = None) -> ArbiterAnswers:
+    def status(
+        self, now: int, leaving_arbiters: frozenset[str] | None = None, lineage: int | None = None
+    ) -> ArbiterAnswers:
         """Return the arbiters' combined verdicts, from which the partition's permissions follow.
 
-        With `leaving`, compute them as if these arbiters were about to be removed. With `lineage`, count only grants
+        With `leaving_arbiters`, compute them as if these arbiters were about to be removed. With `lineage`, count only grants
         with which the arbiter has recorded that lineage.
         """
-        leaving = self.leaving if leaving is None else leaving
+        leaving_arbiters = self.leaving_arbiters if leaving_arbiters is None else leaving_arbiters
         in_grace = now < self._grace_until
         granted_votes = awaited_votes = leaving_votes = incoming_votes = 0
         objections: list[str] = []
@@ -245,10 +255,12 @@ class Arbitration:
         for name, state in self._states.items():
             effective_verdict = state.effective_verdict
             if state.is_voter:
-                old_votes = state.arbiter.weight if name in leaving else 0
+                old_votes = state.arbiter.quorum_votes if name in leaving_arbiters else 0
                 new_votes = self.incoming_votes.get(name, 0)
                 votes = (
-                    old_votes + new_votes if name in leaving or name in self.incoming_votes else state.arbiter.weight
+                    old_votes + new_votes
+                    if name in leaving_arbiters or name in self.incoming_votes
+                    else state.arbiter.quorum_votes
                 )
                 if (
                     effective_verdict is not None
@@ -271,24 +283,24 @@ class Arbitration:
                     f"{name}:{'objects' if effective_verdict is not None and effective_verdict.verdict is Verdict.OBJECTS else 'silent'}"
                 )
         return ArbiterAnswers(
-            granted=granted_votes,
-            leaving=leaving_votes,
-            coming=incoming_votes,
-            awaited=awaited_votes,
+            granted_votes=granted_votes,
+            leaving_votes=leaving_votes,
+            incoming_votes=incoming_votes,
+            awaited_votes=awaited_votes,
             objections=tuple(objections),
-            unheard=tuple(unanswered_arbiters),
-            grace=in_grace,
+            unanswered_vetoers=tuple(unanswered_arbiters),
+            is_in_grace_period=in_grace,
         )
 
     @property
-    def needed_token(self) -> int:
+    def needed_fencing_token(self) -> int:
         """The fencing token of the grant that this partition's quorum depends on, or 0 if it needs none."""
         tokens = (
             state.effective_verdict.token
             for state in self._states.values()
             if state.is_voter and state.effective_verdict is not None
         )
-        return max(tokens, default=0) if self.facts.votes < self.electorate.needed else 0
+        return max(tokens, default=0) if self.facts.votes < self.electorate.needed_votes else 0
 
     @property
     def recorded_epoch(self) -> int:
@@ -308,9 +320,9 @@ class Arbitration:
                 and state.effective_verdict is not None
                 and state.effective_verdict.verdict is Verdict.GRANTED
             ):
-                asked_at = state.effective_verdict.until - self._grant_validity_ns(state.arbiter)
-                old_grants.append((asked_at, self._votes_before(state), state.effective_verdict.holder))
-                new_grants.append((asked_at, self._votes_after(state), state.effective_verdict.holder))
+                asked_at = state.effective_verdict.expires_at - self._grant_validity_ns(state.arbiter)
+                old_grants.append((asked_at, self._votes_under_old_settings(state), state.effective_verdict.holder))
+                new_grants.append((asked_at, self._votes_under_new_settings(state), state.effective_verdict.holder))
         return old_grants, new_grants
 
     def may_have_had_rival_quorum(self, now: int) -> bool:
@@ -329,7 +341,7 @@ class Arbitration:
         """Adopt the `continuity_ms` of the member whose state this view uses. That member may have seen the view begin
         one token timeout earlier.
         """
-        self.continuity.adopt(continuity_ms * MILLISECOND - self._token_ns, self._shortest_lease_ns)
+        self.continuity.adopt_remaining_time(continuity_ms * MILLISECOND - self._token_ns, self._shortest_lease_ns)
 
     @property
     def _shortest_lease_ns(self) -> int:
@@ -338,11 +350,11 @@ class Arbitration:
         )
 
     def _grant_validity_ns(self, arbiter: Arbiter) -> int:
-        return msgspec.structs.replace(arbiter, lease_ms=self.lease_ms(arbiter)).valid_ms * MILLISECOND
+        return msgspec.structs.replace(arbiter, lease_ms=self.lease_ms(arbiter)).grant_validity_ms * MILLISECOND
 
     def postponed_nodes(self, now: int) -> tuple[str, ...]:
         """Return the lost nodes against which no action may be taken yet, sorted."""
-        return tuple(lost.name for lost in self.facts.lost if self.postponed_until(lost) > now)
+        return tuple(lost_node.name for lost_node in self.facts.lost_nodes if self.postponed_until(lost_node) > now)
 
     def self_fence_objection(self, status: ArbiterAnswers) -> str:
         """Return the objection that makes this node self-fence at once (arbiter option `reboot`), or "" if there is
@@ -356,7 +368,7 @@ class Arbitration:
 
     def expire(self, now: int) -> None:
         """Stop counting whatever has expired. Call this first for every event."""
-        if now >= self._next_change:
+        if now >= self._next_change_at:
             self._recount(now)
 
     def on_view_changed(self, now: int) -> list[fx.Effect]:
@@ -369,15 +381,15 @@ class Arbitration:
         for state in self._states.values():
             state.verdicts_by_holder.clear()
             state.effective_verdict = None
-            state.pending_question = None
-            state.next_at = now
-            state.until.clear()
+            state.pending_request = None
+            state.next_request_at = now
+            state.grant_expiry_by_request.clear()
             state.withdrawal_index = 0
-        self.granted_at, self.continuity.view_began = 0, now
+        self.granted_at, self.continuity.view_began_at = 0, now
         self.facts = NO_FACTS
         self._is_new_view = True
         self._recount(now)
-        return self._drain()
+        return self._take_effects()
 
     def update_facts(self, facts: ArbitrationFacts, now: int) -> list[fx.Effect]:
         """Take in the current facts, and send the requests that they call for."""
@@ -387,20 +399,20 @@ class Arbitration:
             # The members that are present have forgotten the grants of the previous view.
             for state in self._states.values():
                 if set(state.counting_members) - {*facts.members, *facts.joining}:
-                    state.lost_until = min(state.counted_until, now + 2 * self._token_ns)
+                    state.lost_member_counts_until = min(state.counted_until, now + 2 * self._token_ns)
                 state.counting_members = ()
         if facts.synced:
-            lost_boots = {lost.boot for lost in facts.lost}
+            lost_boots = {lost_node.node_and_boot_id for lost_node in facts.lost_nodes}
             self.lost_at = {boot: at for boot, at in self.lost_at.items() if boot in lost_boots}
-        for lost in facts.lost:
-            self.lost_at.setdefault(lost.boot, now)
+        for lost_node in facts.lost_nodes:
+            self.lost_at.setdefault(lost_node.node_and_boot_id, now)
         if not self._needs_arbiters(previous_facts) and self._needs_arbiters(facts):
             for state in self._states.values():
-                must_wait = state.is_voter and not state.arbiter.hold and not facts.has_most_services
-                state.next_at = now + (PASSIVE_DELAY_NS if must_wait else 0)
+                must_wait = state.is_voter and not state.arbiter.always_holds_grant and not facts.has_most_services
+                state.next_request_at = now + (PASSIVE_DELAY_NS if must_wait else 0)
         self._recount(now)
         self._advance(now)
-        return self._drain()
+        return self._take_effects()
 
     def note_quorum(self, now: int, *, quorate: bool) -> None:
         """Note whether the partition has quorum. One that had quorum gets a grace period at its next loss of a member."""
@@ -413,27 +425,27 @@ class Arbitration:
 
     def _note_continuity(self, now: int) -> None:
         expiries = [
-            state.effective_verdict.until
+            state.effective_verdict.expires_at
             for state in self._states.values()
             if state.is_voter and state.effective_verdict is not None and state.effective_verdict.is_in_force(now)
         ]
-        if self._is_quorate and self.facts.synced and expiries and self.facts.votes < self.electorate.needed:
+        if self._is_quorate and self.facts.synced and expiries and self.facts.votes < self.electorate.needed_votes:
             self.continuity.note_quorum(now, leases_until=min(expiries))
         else:
-            self.continuity.note_quorum(now, by_nodes=self._is_quorate and self.facts.synced)
+            self.continuity.note_quorum(now, has_node_quorum=self._is_quorate and self.facts.synced)
 
-    def set_lineages(self, trusted: int, durable: int, now: int) -> list[fx.Effect]:
-        """Set the lineages that are sent to arbiters: `trusted` to acquire a grant, and `durable` (0: unchanged) to
+    def set_lineages(self, trusted_lineage: int, durable_lineage: int, now: int) -> list[fx.Effect]:
+        """Set the lineages that are sent to arbiters: `trusted_lineage` to acquire a grant, and `durable_lineage` (0: unchanged) to
         renew it.
 
         This node's grant is renewed at once if there is a newer lineage to record.
         """
-        self._trusted_lineage = trusted
-        if durable > self._durable_lineage:
-            self._durable_lineage = durable
+        self._trusted_lineage = trusted_lineage
+        if durable_lineage > self._durable_lineage:
+            self._durable_lineage = durable_lineage
             self._renew_for_new_lineage(now)
             self._advance(now)
-        return self._drain()
+        return self._take_effects()
 
     def _renew_for_new_lineage(self, now: int) -> None:
         for state in self._states.values():
@@ -441,21 +453,23 @@ class Arbitration:
                 state.is_holder and state.effective_verdict is not None and state.effective_verdict.is_in_force(now)
             )
             if is_own and state.accepted_lineage < self._lineage_for(state, Operation.RENEW, now):
-                state.next_at = min(state.next_at, now)
+                state.next_request_at = min(state.next_request_at, now)
 
     def on_answer(self, answer: ArbiterAnswer, now: int) -> list[fx.Effect]:
         state = self._states.get(answer.arbiter)
-        if state is None or state.pending_question is None or state.pending_question.question.key != answer.key:
+        if state is None or state.pending_request is None or state.pending_request.request.key != answer.key:
             return []
-        pending_question, state.pending_question = state.pending_question, None
-        self._process_answer(state, pending_question, answer, now)
+        pending_request, state.pending_request = state.pending_request, None
+        self._process_answer(state, pending_request, answer, now)
         self._advance(now)
-        return self._drain()
+        return self._take_effects()
 
-    def on_entry_applied(self, entry: entries.ArbiterGrant, now: int, *, mine: bool, index: int) -> list[fx.Effect]:
+    def on_entry_applied(
+        self, entry: entries.ArbiterGrant, now: int, *, is_from_this_node: bool, index: int
+    ) -> list[fx.Effect]:
         """Handle an arbiter's answer that was delivered through the log.
 
-        `mine` is true if this node submitted the entry. `index` is its index in the view's log.
+        `is_from_this_node` is true if this node submitted the entry. `index` is its index in the view's log.
         """
         state = self._states.get(entry.arbiter)
         if state is None:
@@ -464,28 +478,28 @@ class Arbitration:
             verdict = Verdict(entry.verdict)
         except ValueError:
             return [fx.Report(severity="error", code="arbiter-word-unknown", fields={"arbiter": entry.arbiter})]
-        own_expiry = state.until.pop(entry.key, None) if mine else None
+        own_expiry = state.grant_expiry_by_request.pop(entry.key, None) if is_from_this_node else None
         until = own_expiry if own_expiry is not None else now + entry.counts_ms * MILLISECOND - self._token_ns
-        if mine:
+        if is_from_this_node:
             state.withdrawal_index = index if entry.is_withdrawal else 0
         previous_verdict = (
             state.verdicts_by_holder.get(entry.holder) if verdict is Verdict.OBJECTS else state.effective_verdict
         )
         if verdict is Verdict.GRANTED and not (previous_verdict is not None and previous_verdict.is_in_force(now)):
             self.granted_at = now
-        if verdict is Verdict.GRANTED and mine:
+        if verdict is Verdict.GRANTED and is_from_this_node:
             state.counted_token = entry.token
         if state.is_voter:
             state.verdicts_by_holder.clear()
         state.verdicts_by_holder[entry.holder] = LoggedVerdict(
             verdict=verdict,
-            until=until,
+            expires_at=until,
             token=entry.token,
             holder=entry.holder,
             detail=entry.detail,
             lineage=entry.lineage,
         )
-        state.effective_verdict = max(state.verdicts_by_holder.values(), key=lambda logged: logged.until)
+        state.effective_verdict = max(state.verdicts_by_holder.values(), key=lambda logged: logged.expires_at)
         if verdict is Verdict.GRANTED:
             self._note_continuity(now)
             self._renew_for_new_lineage(now)
@@ -500,66 +514,68 @@ class Arbitration:
             )
         self._recount(now)
         self._advance(now)
-        return self._drain()
+        return self._take_effects()
 
     def on_entry_lost(self, entry: entries.ArbiterGrant, now: int) -> list[fx.Effect]:
         """Ask the arbiter again soon, because the log entry that carried its answer was lost."""
         state = self._states.get(entry.arbiter)
         if state is not None:
-            state.until.pop(entry.key, None)
-            state.next_at = min(state.next_at, now + RETRY_NS)
+            state.grant_expiry_by_request.pop(entry.key, None)
+            state.next_request_at = min(state.next_request_at, now + RETRY_NS)
         self._advance(now)
-        return self._drain()
+        return self._take_effects()
 
     def on_timer(self, now: int) -> list[fx.Effect]:
         self._timer_at = 0
         self._recount(now)
         self._advance(now)
-        return self._drain()
+        return self._take_effects()
 
-    def leave(self, now: int, *, releases: bool = True) -> list[fx.Effect]:
+    def leave(self, now: int, *, release_grants: bool = True) -> list[fx.Effect]:
         """Release this node's leases on a clean shutdown, so that other nodes need not wait for them to expire. No
         further requests are sent.
         """
         self._has_left = True
         for state in self._states.values():
             if state.is_voter and state.is_holder:
-                if releases and now >= state.lost_until:  # Otherwise the lease is left to expire.
+                if release_grants and now >= state.lost_member_counts_until:  # Otherwise the lease is left to expire.
                     self._send_request(state, Operation.RELEASE, now)
                 state.is_holder = False
-        return self._drain()
+        return self._take_effects()
 
     def _needs_arbiters(self, facts: ArbitrationFacts) -> bool:
         """Return whether the arbiters' verdicts matter to the members now."""
-        return facts.synced and (bool(facts.lost) or not facts.complete)
+        return facts.synced and (bool(facts.lost_nodes) or not facts.has_all_voters)
 
     def _wants_grant(self, state: ArbiterState, now: int) -> bool:
         former = self.electorate.former
-        if self._wants_votes(state, self.electorate.needed, self._votes_after, now):
+        if self._wants_votes(state, self.electorate.needed_votes, self._votes_under_new_settings, now):
             return True
-        return former is not None and self._wants_votes(state, former.needed, self._votes_before, now)
+        return former is not None and self._wants_votes(state, former.needed_votes, self._votes_under_old_settings, now)
 
-    def _votes_before(self, state: ArbiterState) -> int:
+    def _votes_under_old_settings(self, state: ArbiterState) -> int:
         """Return an arbiter's votes under the old settings."""
         name = state.arbiter.name
-        return 0 if name in self.incoming_votes and name not in self.leaving else state.arbiter.weight
+        return 0 if name in self.incoming_votes and name not in self.leaving_arbiters else state.arbiter.quorum_votes
 
-    def _votes_after(self, state: ArbiterState) -> int:
+    def _votes_under_new_settings(self, state: ArbiterState) -> int:
         """Return an arbiter's votes under the new settings."""
         name = state.arbiter.name
-        return self.incoming_votes.get(name, 0 if name in self.leaving else state.arbiter.weight)
+        return self.incoming_votes.get(name, 0 if name in self.leaving_arbiters else state.arbiter.quorum_votes)
 
-    def _wants_votes(self, state: ArbiterState, needed: int, votes_of: Callable[[ArbiterState], int], now: int) -> bool:
+    def _wants_votes(
+        self, state: ArbiterState, needed_votes: int, votes_of: Callable[[ArbiterState], int], now: int
+    ) -> bool:
         """Return whether this partition wants an arbiter's votes under one set of settings. `votes_of` returns an
         arbiter's votes under them.
         """
         facts = self.facts
-        if not votes_of(state) or self._reachable_votes(state, votes_of, now) < needed:
+        if not votes_of(state) or self._reachable_votes(state, votes_of, now) < needed_votes:
             return False  # The votes would not be enough, so leave them to another partition.
         return (
-            state.arbiter.hold
-            or facts.votes < needed
-            or (not facts.complete and facts.votes - facts.max_member_votes < needed)
+            state.arbiter.always_holds_grant
+            or facts.votes < needed_votes
+            or (not facts.has_all_voters and facts.votes - facts.max_member_votes < needed_votes)
         )
 
     def _reachable_votes(self, state: ArbiterState, votes_of: Callable[[ArbiterState], int], now: int) -> int:
@@ -568,16 +584,16 @@ class Arbitration:
         Silent arbiters are left out, and so are arbiters that come earlier in the configuration and are held by another
         partition. So if two halves hold one of two arbiters each, one half yields.
         """
-        votes, is_before = self.facts.votes, True
-        for other in self._states.values():
-            effective_verdict, last_answer = other.effective_verdict, other.last
-            is_held = is_before and effective_verdict is not None and effective_verdict.verdict is Verdict.HELD
+        votes, is_earlier_arbiter = self.facts.votes, True
+        for other_state in self._states.values():
+            effective_verdict, last_answer = other_state.effective_verdict, other_state.last_answer
+            is_held = is_earlier_arbiter and effective_verdict is not None and effective_verdict.verdict is Verdict.HELD
             is_unavailable = is_held or (last_answer is not None and last_answer.verdict is Verdict.SILENT)
-            if other is state:
-                is_before = False
+            if other_state is state:
+                is_earlier_arbiter = False
             elif is_unavailable and not (effective_verdict is not None and effective_verdict.is_in_force(now)):
                 continue
-            votes += votes_of(other)
+            votes += votes_of(other_state)
         return votes
 
     def _should_hold(self, state: ArbiterState, now: int) -> bool:
@@ -589,9 +605,9 @@ class Arbitration:
         moves. If no member holds it, the DC asks.
         """
         facts = self.facts
-        if not state.arbiter.hold:
+        if not state.arbiter.always_holds_grant:
             return facts.is_dc
-        if facts.complete and facts.votes >= self.electorate.needed:
+        if facts.has_all_voters and facts.votes >= self.electorate.needed_votes:
             return self._is_active_member()  # The votes are not needed now, so the holder may change.
         return (facts.is_dc or state.is_holder) and not self._is_held_by_peer(state, now)
 
@@ -612,16 +628,16 @@ class Arbitration:
         """Time out overdue requests, send those that are due, and set the timer."""
         facts = self.facts
         for state in self._states.values():
-            if state.pending_question is not None and now >= state.pending_question.deadline:
-                pending_question, state.pending_question = state.pending_question, None
+            if state.pending_request is not None and now >= state.pending_request.deadline:
+                pending_request, state.pending_request = state.pending_request, None
                 silent_answer = ArbiterAnswer(
                     arbiter=state.arbiter.name,
-                    key=pending_question.question.key,
+                    key=pending_request.request.key,
                     verdict=Verdict.SILENT,
                     detail="no answer in time",
                 )
-                self._process_answer(state, pending_question, silent_answer, now)
-            if state.pending_question is None and now >= state.next_at and facts.synced and not self._has_left:
+                self._process_answer(state, pending_request, silent_answer, now)
+            if state.pending_request is None and now >= state.next_request_at and facts.synced and not self._has_left:
                 self._send_next_request(state, now)
         self._alert_operators(now)
         self._set_timer(now)
@@ -631,7 +647,7 @@ class Arbitration:
         interval = state.arbiter.interval_ms * MILLISECOND
         if not state.is_voter:
             self._send_request(state, Operation.LOOK, now)  # Only queries the arbiter.
-            state.next_at = now + interval * (1 if self._needs_arbiters(self.facts) else IDLE_POLL_INTERVALS)
+            state.next_request_at = now + interval * (1 if self._needs_arbiters(self.facts) else IDLE_POLL_INTERVALS)
             return
         epoch, _ = self._epoch_and_lineage()
         is_counted = (
@@ -645,57 +661,61 @@ class Arbitration:
             elif is_counted:
                 self._send_request(state, Operation.RENEW, now)
             elif self._awaits_old_arbiters(state, now):
-                state.next_at = now + RETRY_NS
+                state.next_request_at = now + RETRY_NS
                 return
             else:
                 self._send_request(state, Operation.ACQUIRE, now)
-            is_renewal = self.renewal_interval_ns > 0 and self.facts.votes < self.electorate.needed
-            state.next_at = now + (min(interval, self.renewal_interval_ns) if is_renewal else interval)
+            is_renewal = self.renewal_interval_ns > 0 and self.facts.votes < self.electorate.needed_votes
+            state.next_request_at = now + (min(interval, self.renewal_interval_ns) if is_renewal else interval)
         elif state.is_holder and is_counted:
             # A grant with an alias is left to expire: one of its two withdrawal entries might be lost.
             if state.arbiter.name not in self._aliases:
                 self._withdraw(state)  # The members must stop counting it before it is released.
-            state.next_at = now + RETRY_NS
+            state.next_request_at = now + RETRY_NS
         elif state.is_holder and not self._is_counted_elsewhere(state, now):
             self._send_request(state, Operation.RELEASE, now)
-            state.next_at = now + interval
+            state.next_request_at = now + interval
         elif state.is_holder:
-            state.next_at = now + RETRY_NS
+            state.next_request_at = now + RETRY_NS
         else:
             idle_interval = interval * IDLE_POLL_INTERVALS
             if self.facts.is_dc and (
-                not state.arbiter.hold or state.last is None or now >= state.last_at + idle_interval
+                not state.arbiter.always_holds_grant
+                or state.last_answer is None
+                or now >= state.last_answer_at + idle_interval
             ):
                 self._send_request(state, Operation.LOOK, now)  # Only queries the arbiter.
             # The services may move to this node in the meantime.
-            state.next_at = now + (interval if state.arbiter.hold else idle_interval)
+            state.next_request_at = now + (interval if state.arbiter.always_holds_grant else idle_interval)
 
     def _awaits_old_arbiters(self, state: ArbiterState, now: int) -> bool:
         """Return whether this arbiter is new, and an old one that the partition still needs has not accepted the
         lineage yet.
         """
         former = self.electorate.former
-        if former is None or self._votes_before(state) or self.facts.votes >= former.needed:
+        if former is None or self._votes_under_old_settings(state) or self.facts.votes >= former.needed_votes:
             return False
-        old_states = [other for other in self._states.values() if self._votes_before(other)]
+        old_states = [
+            other_state for other_state in self._states.values() if self._votes_under_old_settings(other_state)
+        ]
         lineage = self._lineage_for(state, Operation.ACQUIRE, now)
         accepting_states = (
-            other
-            for other in old_states
-            if other.effective_verdict is not None
-            and other.effective_verdict.is_in_force(now)
-            and other.effective_verdict.lineage >= lineage
+            other_state
+            for other_state in old_states
+            if other_state.effective_verdict is not None
+            and other_state.effective_verdict.is_in_force(now)
+            and other_state.effective_verdict.lineage >= lineage
         )
-        return self.facts.votes + sum(map(self._votes_before, accepting_states)) < former.needed
+        return self.facts.votes + sum(map(self._votes_under_old_settings, accepting_states)) < former.needed_votes
 
     def _send_request(self, state: ArbiterState, operation: Operation, now: int) -> None:
-        self._key += 1
+        self._request_key += 1
         epoch, lineage = self._epoch_and_lineage()[0], self._lineage_for(state, operation, now)
         arbiter = state.arbiter
         has_lease = state.is_holder and now < state.counted_until
-        question = Question(
+        request = Question(
             arbiter=arbiter.name,
-            key=self._key,
+            key=self._request_key,
             operation=operation,
             cluster=self.cluster,
             holder=self.node,
@@ -709,10 +729,12 @@ class Arbitration:
         if operation is Operation.ACQUIRE:
             state.is_holder = True  # Assume so from now on, because the answer may be lost.
         elif operation is Operation.RELEASE:
-            state.unreleased_epoch = question.epoch
+            state.unreleased_epoch = request.epoch
             self.continuity.on_release(now)
-        state.pending_question = PendingQuestion(question, now, now + arbiter.timeout_ms * MILLISECOND + MARGIN_NS)
-        self._effects.append(fx.AskArbiter(question=question))
+        state.pending_request = PendingArbiterRequest(
+            request, now, now + arbiter.timeout_ms * MILLISECOND + ANSWER_MARGIN_NS
+        )
+        self._effects.append(fx.AskArbiter(question=request))
 
     def _lineage_for(self, state: ArbiterState, operation: Operation, now: int) -> int:
         """Return the lineage to send in a request.
@@ -728,11 +750,13 @@ class Arbitration:
         if self._trusted_lineage is None or operation not in (Operation.ACQUIRE, Operation.RENEW):
             return lineage
         confirmed_lineage = max(self._trusted_lineage, state.accepted_lineage)
-        earlier_states = takewhile(lambda other: other is not state, self._states.values())
+        earlier_states = takewhile(lambda other_state: other_state is not state, self._states.values())
         verdicts = [
-            other.effective_verdict
-            for other in earlier_states
-            if other.is_voter and other.effective_verdict is not None and other.effective_verdict.is_in_force(now)
+            other_state.effective_verdict
+            for other_state in earlier_states
+            if other_state.is_voter
+            and other_state.effective_verdict is not None
+            and other_state.effective_verdict.is_in_force(now)
         ]
         may_raise = operation is Operation.RENEW and all(
             verdict.lineage >= self._durable_lineage for verdict in verdicts
@@ -750,36 +774,51 @@ class Arbitration:
         noticed the loss.
         """
         # All members have the withdrawal, and no other grant is on its way through the log.
-        is_withdrawn = bool(state.withdrawal_index) and not state.until and self._all_have(state.withdrawal_index)
-        return now < state.lost_until or bool(state.counting_members) and not is_withdrawn and now < state.counted_until
+        is_withdrawn = (
+            bool(state.withdrawal_index)
+            and not state.grant_expiry_by_request
+            and self._all_members_have_entry(state.withdrawal_index)
+        )
+        return (
+            now < state.lost_member_counts_until
+            or bool(state.counting_members)
+            and not is_withdrawn
+            and now < state.counted_until
+        )
 
     def _withdraw(self, state: ArbiterState) -> None:
         """Log that the members must no longer count this node's grant."""
         entry = entries.ArbiterGrant(arbiter=state.arbiter.name, key=0, verdict=Verdict.FREE.value, detail="not needed")
-        self._effects.append(fx.Log(entry=entry))
+        self._effects.append(fx.SubmitEntry(entry=entry))
 
-    def _process_answer(self, state: ArbiterState, pending: PendingQuestion, answer: ArbiterAnswer, now: int) -> None:
+    def _process_answer(
+        self, state: ArbiterState, pending: PendingArbiterRequest, answer: ArbiterAnswer, now: int
+    ) -> None:
         """Update the arbiter's state from an answer, and log what the other members need to know."""
         is_silent = answer.verdict is Verdict.SILENT
-        if state.last is None or (state.last.verdict is Verdict.SILENT) != is_silent:
+        if state.last_answer is None or (state.last_answer.verdict is Verdict.SILENT) != is_silent:
             code = "arbiter-silent" if is_silent else "arbiter-answers"
             severity = "warning" if is_silent else "info"
-            if is_silent or state.last is not None:
+            if is_silent or state.last_answer is not None:
                 self._report(severity, code, arbiter=state.arbiter.name, detail=answer.detail)
-        if state.is_voter and (state.last is None or state.last.verdict is not answer.verdict):
-            for other in self._states.values():
-                other.next_at = min(other.next_at, now) if other.is_voter and other is not state else other.next_at
-        state.last, state.last_at = answer, now
-        operation = pending.question.operation
+        if state.is_voter and (state.last_answer is None or state.last_answer.verdict is not answer.verdict):
+            for other_state in self._states.values():
+                other_state.next_request_at = (
+                    min(other_state.next_request_at, now)
+                    if other_state.is_voter and other_state is not state
+                    else other_state.next_request_at
+                )
+        state.last_answer, state.last_answer_at = answer, now
+        operation = pending.request.operation
         if state.is_voter:
             self._process_vote_answer(state, pending, answer, operation, now)
         elif self.facts.synced and not is_silent:
             self._log_answer(state, pending, answer, now)
         if is_silent and self._needs_arbiters(self.facts):
-            state.next_at = min(state.next_at, now + state.arbiter.interval_ms * MILLISECOND // 2)
+            state.next_request_at = min(state.next_request_at, now + state.arbiter.interval_ms * MILLISECOND // 2)
 
     def _process_vote_answer(
-        self, state: ArbiterState, pending: PendingQuestion, answer: ArbiterAnswer, operation: Operation, now: int
+        self, state: ArbiterState, pending: PendingArbiterRequest, answer: ArbiterAnswer, operation: Operation, now: int
     ) -> None:
         if answer.verdict is Verdict.SILENT:
             return
@@ -787,56 +826,58 @@ class Arbitration:
         if operation is Operation.RELEASE:
             state.unreleased_epoch = -1
             state.is_holder = False
-            state.next_at = now if self._should_hold(state, now) and self._wants_grant(state, now) else state.next_at
+            state.next_request_at = (
+                now if self._should_hold(state, now) and self._wants_grant(state, now) else state.next_request_at
+            )
             return
         if operation is Operation.LOOK:
             return
-        if answer.verdict is Verdict.STALE and self._is_own_record(pending.question, answer):
-            state.accepted_lineage, state.next_at = answer.lineage, now
+        if answer.verdict is Verdict.STALE and self._is_own_lineage(pending.request, answer):
+            state.accepted_lineage, state.next_request_at = answer.lineage, now
             return
         if answer.verdict is Verdict.STALE:
-            self._on_stale_answer(state, pending.question, answer, now)
+            self._on_stale_answer(state, pending.request, answer, now)
             if may_log:
                 self._log_answer(state, pending, answer, now)
             return
         is_own = answer.verdict is Verdict.HELD and answer.holder == self.node
-        if operation is Operation.RENEW and is_own and answer.token != pending.question.token:
+        if operation is Operation.RENEW and is_own and answer.token != pending.request.token:
             # An acquire request was executed late: continue with its token.
-            state.token, state.next_at = (
+            state.token, state.next_request_at = (
                 answer.token,
                 now,
             )
             return
         if answer.verdict is Verdict.GRANTED:
-            state.token, state.accepted_lineage = answer.token, max(state.accepted_lineage, pending.question.lineage)
+            state.token, state.accepted_lineage = answer.token, max(state.accepted_lineage, pending.request.lineage)
         elif operation is Operation.RENEW and answer.verdict is Verdict.FREE:
-            state.next_at = now  # The arbiter has forgotten the grant: acquire it again.
+            state.next_request_at = now  # The arbiter has forgotten the grant: acquire it again.
         if answer.verdict is Verdict.HELD:
             state.is_holder = False
             if operation is Operation.ACQUIRE and answer.holder in self._peers:
                 # This is no verdict against the partition: the member that holds the grant will log it or release it.
-                state.next_at = min(state.next_at, now + state.arbiter.interval_ms * MILLISECOND // 2)
+                state.next_request_at = min(state.next_request_at, now + state.arbiter.interval_ms * MILLISECOND // 2)
                 return
         if may_log:
             self._log_answer(state, pending, answer, now)
 
-    def _is_own_record(self, question: Question, answer: ArbiterAnswer) -> bool:
+    def _is_own_lineage(self, request: Question, answer: ArbiterAnswer) -> bool:
         """Return whether the lineage that made the arbiter reject this request is this partition's own.
 
         That happens if a member sent the lineage in a renewal, and the arbiter's answer was lost.
         """
-        return question.lineage < answer.lineage <= self._epoch_and_lineage()[1] and answer.holder in self.facts.members
+        return request.lineage < answer.lineage <= self._epoch_and_lineage()[1] and answer.holder in self.facts.members
 
-    def _on_stale_answer(self, state: ArbiterState, question: Question, answer: ArbiterAnswer, now: int) -> None:
+    def _on_stale_answer(self, state: ArbiterState, request: Question, answer: ArbiterAnswer, now: int) -> None:
         """Handle a request that the arbiter rejected as stale.
 
         Within the same lineage, an epoch that is too low is raised to the recorded one, which proves that the retry is
         not a delayed request. A newer lineage means that another partition has changed the configuration since, and
         only a node with that configuration may proceed.
         """
-        if answer.lineage == question.lineage and answer.epoch > question.epoch:
+        if answer.lineage == request.lineage and answer.epoch > request.epoch:
             state.min_epoch = answer.epoch
-            state.next_at = now
+            state.next_request_at = now
         state.is_holder = False
 
     def _may_log(self, state: ArbiterState, answer: ArbiterAnswer, now: int) -> bool:
@@ -854,33 +895,35 @@ class Arbitration:
         is_counted = state.effective_verdict is not None and state.effective_verdict.is_in_force(now)
         return is_counted or self._should_hold(state, now)
 
-    def _log_answer(self, state: ArbiterState, pending: PendingQuestion, answer: ArbiterAnswer, now: int) -> None:
+    def _log_answer(self, state: ArbiterState, pending: PendingArbiterRequest, answer: ArbiterAnswer, now: int) -> None:
         """Put an answer into the log if it is new, or if it renews a verdict that the members rely on."""
         effective_verdict = state.effective_verdict if state.is_voter else state.verdicts_by_holder.get(self.node)
         if effective_verdict is not None and effective_verdict.verdict is answer.verdict:
             if answer.verdict not in POSITIVE_VERDICTS or (not state.is_voter and not self._needs_arbiters(self.facts)):
                 return
-        lease_ms = pending.question.lease_ms
-        until = pending.asked_at + msgspec.structs.replace(state.arbiter, lease_ms=lease_ms).valid_ms * MILLISECOND
+        lease_ms = pending.request.lease_ms
+        until = (
+            pending.asked_at + msgspec.structs.replace(state.arbiter, lease_ms=lease_ms).grant_validity_ms * MILLISECOND
+        )
         if answer.verdict in POSITIVE_VERDICTS:
             if lease_ms < self.lease_ms(state.arbiter):
                 # The token timeout has grown since the request, so the members' previous grant outlasts this one.
-                state.next_at = now
+                state.next_request_at = now
                 return
             if until <= now:
                 return  # The answer took so long that it has already expired.
-            state.until[pending.question.key] = until
+            state.grant_expiry_by_request[pending.request.key] = until
             if state.is_voter:
                 state.counting_members, state.counted_until = self._peers, until
         entry = entries.ArbiterGrant(
             arbiter=state.arbiter.name,
-            key=pending.question.key,
+            key=pending.request.key,
             verdict=answer.verdict.value,
             counts_ms=max(0, until - now) // MILLISECOND if answer.verdict in POSITIVE_VERDICTS else 0,
             token=answer.token,
             holder=answer.holder or (self.node if answer.verdict is Verdict.GRANTED or not state.is_voter else ""),
             detail=answer.detail[:200],
-            lineage=pending.question.lineage if answer.verdict is Verdict.GRANTED else 0,
+            lineage=pending.request.lineage if answer.verdict is Verdict.GRANTED else 0,
             unsettles=self._possible_interim_holders(state, answer.token, now)
             if answer.verdict is Verdict.GRANTED
             else (),
@@ -888,8 +931,8 @@ class Arbitration:
         # Older versions of quorate (up to version 7 of the replicated log's rules) treat an arbiter whose votes change
         # as two arbiters. So the entry is logged under both names.
         if alias := self._aliases.get(entry.arbiter):
-            self._effects.append(fx.Log(entry=msgspec.structs.replace(entry, arbiter=alias)))
-        self._effects.append(fx.Log(entry=entry))
+            self._effects.append(fx.SubmitEntry(entry=msgspec.structs.replace(entry, arbiter=alias)))
+        self._effects.append(fx.SubmitEntry(entry=entry))
 
     def _possible_interim_holders(self, state: ArbiterState, token: int, now: int) -> tuple[str, ...]:
         """Return the absent nodes that may have held this grant since they were known to be stopped.
@@ -899,42 +942,55 @@ class Arbitration:
         After a restart of the whole cluster no previous token is known, and without this rule such a node would be
         fenced every time.
         """
-        is_only_voter = sum(other.is_voter for other in self._states.values()) == 1
+        is_only_voter = sum(other_state.is_voter for other_state in self._states.values()) == 1
         if not self.may_have_had_rival_quorum(now) or (
             is_only_voter and state.counted_token and 0 <= token - state.counted_token <= 1
         ):
             return ()
         return (*self.facts.known_stopped, *(self.facts.left_with_services if state.counted_token else ()))
 
-    def postponed_until(self, lost: LostNode) -> int:
+    def postponed_until(self, lost_node: LostNode) -> int:
         """Return when the failover delay for a lost node ends, in BOOTTIME ns. `lost_node_waits` defines its length."""
-        return waits.failover_delay_until(self.lost_at.get(lost.boot, 0), lost.decision, self._postponing)
+        return waits.failover_delay_until(
+            self.lost_at.get(lost_node.node_and_boot_id, 0), lost_node.decision, self._postponing
+        )
 
     def _alert_operators(self, now: int) -> None:
         """On the DC, alert operators once when a delayed failover reaches its alarm time, and again when it is decided."""
         if self.facts.synced and not self.facts.is_dc:
             # Another DC alerts now. If this node becomes DC again, its old alerts no longer apply.
-            self._alerted.clear()
+            self._alerted_boots.clear()
             return
-        is_delayed_by_boot = {lost.boot: self.postponed_until(lost) > now for lost in self.facts.lost}
-        for lost in self.facts.lost:
-            if lost.boot in self._alerted and not is_delayed_by_boot[lost.boot]:
-                by = "a person's word" if lost.decision else "time"
-                self._report("warning", "takeover-decided", target=lost.name, boot_id=lost.boot_id, by=by)
-        self._alerted = {boot for boot in sorted(self._alerted) if is_delayed_by_boot.get(boot, not self.facts.synced)}
-        for lost in self.facts.lost:
+        is_delayed_by_boot = {
+            lost_node.node_and_boot_id: self.postponed_until(lost_node) > now for lost_node in self.facts.lost_nodes
+        }
+        for lost_node in self.facts.lost_nodes:
+            if lost_node.node_and_boot_id in self._alerted_boots and not is_delayed_by_boot[lost_node.node_and_boot_id]:
+                decided_by = "a person's word" if lost_node.decision else "time"
+                self._report(
+                    "warning", "takeover-decided", target=lost_node.name, boot_id=lost_node.boot_id, by=decided_by
+                )
+        self._alerted_boots = {
+            boot for boot in sorted(self._alerted_boots) if is_delayed_by_boot.get(boot, not self.facts.synced)
+        }
+        for lost_node in self.facts.lost_nodes:
             for arbiter in self._postponing:
-                alarm_at = self.lost_at[lost.boot] + arbiter.int_option("alarm_ms") * MILLISECOND
-                if lost.boot in self._alerted or lost.decision or now < alarm_at or self.postponed_until(lost) <= now:
+                alarm_at = self.lost_at[lost_node.node_and_boot_id] + arbiter.int_option("alarm_ms") * MILLISECOND
+                if (
+                    lost_node.node_and_boot_id in self._alerted_boots
+                    or lost_node.decision
+                    or now < alarm_at
+                    or self.postponed_until(lost_node) <= now
+                ):
                     continue
-                self._alerted.add(lost.boot)
-                until = self.postponed_until(lost)
+                self._alerted_boots.add(lost_node.node_and_boot_id)
+                until = self.postponed_until(lost_node)
                 self._report(
                     "critical",
                     "takeover-postponed",
-                    target=lost.name,
-                    boot_id=lost.boot_id,
-                    loss=str(lost.loss),
+                    target=lost_node.name,
+                    boot_id=lost_node.boot_id,
+                    loss=str(lost_node.loss_number),
                     arbiter=arbiter.name,
                     until="" if until >= NEVER else str(self._wall_clock() + (until - now) // SECOND),
                 )
@@ -942,13 +998,13 @@ class Arbitration:
     def _upcoming_changes(self, now: int) -> list[int]:
         """Return the future times at which the partition's permissions may change."""
         times = [
-            state.effective_verdict.until
+            state.effective_verdict.expires_at
             for state in self._states.values()
             if state.effective_verdict is not None and state.effective_verdict.is_in_force(now)
         ]
         if self._grace_until > now:
             times.append(self._grace_until)
-        times += [at for lost in self.facts.lost if now < (at := self.postponed_until(lost)) < NEVER]
+        times += [at for lost_node in self.facts.lost_nodes if now < (at := self.postponed_until(lost_node)) < NEVER]
         return times
 
     def _recount(self, now: int) -> None:
@@ -957,31 +1013,33 @@ class Arbitration:
         if result != self._last_result:
             self._last_result = result
             self.version += 1
-        self._next_change = min(self._upcoming_changes(now), default=NEVER)
+        self._next_change_at = min(self._upcoming_changes(now), default=NEVER)
 
     def _set_timer(self, now: int) -> None:
-        self._next_change = min(self._upcoming_changes(now), default=NEVER)
-        deadlines = [self._next_change] if self._next_change < NEVER else []
+        self._next_change_at = min(self._upcoming_changes(now), default=NEVER)
+        deadlines = [self._next_change_at] if self._next_change_at < NEVER else []
         if self.facts.synced:
             for state in self._states.values():
                 deadlines.append(
-                    state.pending_question.deadline
-                    if state.pending_question is not None
-                    else max(state.next_at, now + MILLISECOND)
+                    state.pending_request.deadline
+                    if state.pending_request is not None
+                    else max(state.next_request_at, now + MILLISECOND)
                 )
             if self.facts.is_dc:
-                for lost in self.facts.lost:
+                for lost_node in self.facts.lost_nodes:
                     for arbiter in self._postponing:
-                        alarm_at = self.lost_at[lost.boot] + arbiter.int_option("alarm_ms") * MILLISECOND
+                        alarm_at = (
+                            self.lost_at[lost_node.node_and_boot_id] + arbiter.int_option("alarm_ms") * MILLISECOND
+                        )
                         deadlines += [alarm_at] if alarm_at > now else []
         earliest = min(deadlines, default=0)
         if earliest and earliest != self._timer_at:
             self._timer_at = earliest
-            self._effects.append(fx.SetTimer(name=TIMER, at=earliest))
+            self._effects.append(fx.SetTimer(name=ARBITRATION_TIMER, at=earliest))
 
     def _report(self, severity: str, code: str, **fields: str) -> None:
         self._effects.append(fx.Report(severity=severity, code=code, fields=fields))
 
-    def _drain(self) -> list[fx.Effect]:
+    def _take_effects(self) -> list[fx.Effect]:
         effects, self._effects = self._effects, []
         return effects

@@ -1,8 +1,8 @@
 """Generates the decision table that shows what a partition does after it has lost a node.
 
 This module makes no decisions itself. An *arbiter* is a third party that votes or may veto, and its answer is a
-*verdict*. `decisions` enumerates every combination of members and verdicts, and asks `core/quorum` which permissions
-(`Rights`) follow. The *electorate* is the set of voters with their votes. `quorate arbiters --table` prints the table
+*verdict*. `decision_table` enumerates every combination of members and verdicts, and asks `core/quorum` which permissions
+(`PartitionRights`) follow. The *electorate* is the set of voters with their votes. `quorate arbiters --table` prints the table
 (`cli/arbiters`), and tests check every row.
 """
 
@@ -13,9 +13,9 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from quorate.core.events import Rights
+from quorate.core.events import PartitionRights
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, rights
+from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, compute_rights
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.sentences import Sentence, say
 
@@ -25,23 +25,23 @@ VERDICTS = {
 }
 
 
-class Decision(msgspec.Struct, frozen=True, kw_only=True):
+class PartitionDecision(msgspec.Struct, frozen=True, kw_only=True):
     """One row of the table."""
 
     members: tuple[str, ...]  # The members of this partition. All other nodes are lost.
     verdicts: tuple[tuple[str, str], ...]  # (arbiter name, verdict) for each arbiter that votes or may veto.
     in_grace: bool  # Within the grace period after the loss, in which silence is not a verdict yet.
-    rights_while_lost: Rights  # The partition's permissions while the other nodes are lost.
-    rights_after_fencing: Rights  # Its permissions once they are fenced.
+    rights_while_lost: PartitionRights  # The partition's permissions while the other nodes are lost.
+    rights_after_fencing: PartitionRights  # Its permissions once they are fenced.
 
     @property
     def outcome(self) -> Sentence:
         """A message that says what this partition does."""
-        if self.rights_while_lost.deliberating:  # The partition still waits for an arbiter's decision.
+        if self.rights_while_lost.is_decision_pending:  # The partition still waits for an arbiter's decision.
             return say("decisions.deliberates")
-        if self.rights_while_lost.fence:
-            return say("decisions.takes-over" if self.rights_after_fencing.take_over else "decisions.fences")
-        return say("decisions.keeps" if self.rights_while_lost.keep else "decisions.stops")
+        if self.rights_while_lost.may_fence:
+            return say("decisions.takes-over" if self.rights_after_fencing.may_take_over else "decisions.fences")
+        return say("decisions.keeps" if self.rights_while_lost.may_keep_services else "decisions.stops")
 
 
 def arbiter_status(arbiters: Sequence[Arbiter], verdicts: Sequence[str], in_grace: bool) -> ArbiterAnswers:
@@ -51,18 +51,18 @@ def arbiter_status(arbiters: Sequence[Arbiter], verdicts: Sequence[str], in_grac
     unanswered_arbiters: list[str] = []
     for arbiter, verdict in zip(answering_arbiters(arbiters), verdicts, strict=True):
         if arbiter.nature is Nature.VOTE:
-            granted_votes += arbiter.weight if verdict == "granted" else 0
-            awaited_votes += arbiter.weight if verdict == "silent" else 0
+            granted_votes += arbiter.quorum_votes if verdict == "granted" else 0
+            awaited_votes += arbiter.quorum_votes if verdict == "silent" else 0
         elif verdict == "silent" and in_grace:
             unanswered_arbiters.append(arbiter.name)
         elif verdict != "clear":
             objections.append(f"{arbiter.name}:{verdict}")
     return ArbiterAnswers(
-        granted=granted_votes,
-        awaited=awaited_votes,
+        granted_votes=granted_votes,
+        awaited_votes=awaited_votes,
         objections=tuple(objections),
-        unheard=tuple(unanswered_arbiters),
-        grace=in_grace,
+        unanswered_vetoers=tuple(unanswered_arbiters),
+        is_in_grace_period=in_grace,
     )
 
 
@@ -71,7 +71,7 @@ def answering_arbiters(arbiters: Sequence[Arbiter]) -> tuple[Arbiter, ...]:
     return tuple(arbiter for arbiter in arbiters if arbiter.nature is not Nature.POSTPONE)
 
 
-def decide(
+def decide_for_partition(
     electorate: Electorate,
     arbiters: Sequence[Arbiter],
     members: Sequence[str],
@@ -79,28 +79,28 @@ def decide(
     *,
     policy: str = "stop",
     in_grace: bool = False,
-) -> Decision:
+) -> PartitionDecision:
     """Compute one row. The configuration counts as writable once the absent nodes are fenced, even in a partition
     without a majority of the nodes.
     """
     status = arbiter_status(arbiters, verdicts, in_grace)
 
-    def permissions_with(others: Presence) -> Rights:
-        presences = {name: Presence.ONLINE if name in members else others for name in electorate.votes}
+    def permissions_with(absent_presence: Presence) -> PartitionRights:
+        presences = {name: Presence.ONLINE if name in members else absent_presence for name in electorate.votes}
         facts = QuorumFacts(
             presences=presences,
-            seen_all=True,
+            has_seen_all_nodes=True,
             synced=True,
-            writable=others is Presence.DOWN or electorate.count(tuple(members)) >= electorate.majority,
+            writable=absent_presence is Presence.DOWN or electorate.count_votes(tuple(members)) >= electorate.majority,
             policy=policy,
             arbiter_answers=status,
         )
-        return rights(electorate, facts)
+        return compute_rights(electorate, facts)
 
     named_verdicts = tuple(
         (arbiter.name, verdict) for arbiter, verdict in zip(answering_arbiters(arbiters), verdicts, strict=True)
     )
-    return Decision(
+    return PartitionDecision(
         members=tuple(members),
         verdicts=named_verdicts,
         in_grace=in_grace,
@@ -109,7 +109,9 @@ def decide(
     )
 
 
-def decisions(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str = "stop") -> Iterator[Decision]:
+def decision_table(
+    electorate: Electorate, arbiters: Sequence[Arbiter], policy: str = "stop"
+) -> Iterator[PartitionDecision]:
     """Yield a row for every incomplete partition and every combination of verdicts.
 
     Of partitions with the same number of votes only the first is used, except that those with and without the
@@ -120,10 +122,12 @@ def decisions(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str =
     seen_kinds: set[tuple[int, bool]] = set()
     for size in range(1, len(names)):
         for members in itertools.combinations(names, size):
-            kind = (electorate.count(members), electorate.tie_breaker in members)
+            kind = (electorate.count_votes(members), electorate.tie_breaker in members)
             if kind in seen_kinds:
                 continue
             seen_kinds.add(kind)
             for verdicts in itertools.product(*choices):
                 for in_grace in (True, False) if "silent" in verdicts else (False,):
-                    yield decide(electorate, arbiters, members, verdicts, policy=policy, in_grace=in_grace)
+                    yield decide_for_partition(
+                        electorate, arbiters, members, verdicts, policy=policy, in_grace=in_grace
+                    )

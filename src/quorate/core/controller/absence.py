@@ -9,7 +9,7 @@ guarantee to self-fence within a known time) has expired. In a cluster without p
 justifies a lapse, and each such lapse is reported. A lost node is *unproven* if fencing is disabled and no wait can
 prove that it has stopped.
 
-`Situation` is an event with the current membership and the partition's permissions (`rights`).
+`ClusterSituation` is an event with the current membership and the partition's permissions (`rights`).
 """
 
 from __future__ import annotations
@@ -31,10 +31,10 @@ from .transition import is_fencing
 
 LAPSE_TIMER = "controller-lapse"
 DEADTIME_TIMER = "controller-patience"
-RETURN_TIMER = "controller-return"  # the end of the wait for other nodes after quorum is regained
+QUORUM_REGAINED_TIMER = "controller-return"  # the end of the wait for other nodes after quorum is regained
 
 
-class Absence:
+class AbsentNodeWaits:
     """The DC's waits for absent nodes, and its decision on when they count as stopped without fencing."""
 
     def __init__(self, token_ms: int, effects: fx.Effects) -> None:
@@ -42,33 +42,33 @@ class Absence:
         self._effects = effects
         self.started_at: int | None = None  # when this manager started, in ns
         self.awaits_lapse = False  # whether an absent node is still waited for before it counts as stopped
-        self._lapsing: set[tuple[str, str]] = set()  # (node, boot id) of each PeerLapsed entry
+        self._lapse_entries_in_flight: set[tuple[str, str]] = set()  # (node, boot id) of each PeerLapsed entry
         # The lost nodes that were last shown to the scheduler as possibly coming back.
         self._spared: frozenset[str] = frozenset()
         self._could_fence = True  # as of the last agreed membership
         self._fence_permitted_at: int | None = None  # when this partition got permission to fence, in ns
         self._deadtime_timer_at = 0
 
-    def on_situation(self, situation: ev.Situation, now: int) -> None:
+    def on_situation(self, situation: ev.ClusterSituation, now: int) -> None:
         if self.started_at is None:
             self.started_at = now
         # `deliberating` means that the permissions are not decided yet
-        if situation.synced and not situation.rights.deliberating:
-            if situation.rights.fence and not self._could_fence:
+        if situation.synced and not situation.rights.is_decision_pending:
+            if situation.rights.may_fence and not self._could_fence:
                 self._fence_permitted_at = now
-                self._effects.set_timer(RETURN_TIMER, waits.quorum_regained_until(now, self.token_ms))
-            self._could_fence = situation.rights.fence
+                self._effects.set_timer(QUORUM_REGAINED_TIMER, waits.quorum_regained_until(now, self.token_ms))
+            self._could_fence = situation.rights.may_fence
 
     def on_became_dc(self) -> None:
         """Reset the state, because this node has become DC."""
-        self._lapsing.clear()
+        self._lapse_entries_in_flight.clear()
         self._deadtime_timer_at = 0
 
     def on_dc_role_lost(self) -> None:
-        self._lapsing.clear()
+        self._lapse_entries_in_flight.clear()
 
     def is_within_deadtime(
-        self, situation: ev.Situation, options: ClusterOptions, now: int, state: ReplicatedState
+        self, situation: ev.ClusterSituation, options: ClusterOptions, now: int, state: ReplicatedState
     ) -> bool:
         """Return whether nodes never seen are still waited for. They get `dc-deadtime` from this manager's start to
         appear.
@@ -88,7 +88,7 @@ class Absence:
         return waits.never_seen_until(self.started_at or 0, options.dc_deadtime_ms)
 
     def is_held_back(
-        self, node: str, situation: ev.Situation, now: int, state: ReplicatedState, *, within_deadtime: bool
+        self, node: str, situation: ev.ClusterSituation, now: int, state: ReplicatedState, *, within_deadtime: bool
     ) -> bool:
         """Return whether it is too early to act against this absent node. `within_deadtime` is the result of
         `is_within_deadtime`.
@@ -96,61 +96,66 @@ class Absence:
         has_regained = self._fence_permitted_at is not None and now < waits.quorum_regained_until(
             self._fence_permitted_at, self.token_ms
         )
-        return not situation.rights.fence or waits.is_held_back(
+        return not situation.rights.may_fence or waits.is_fencing_held_back(
             state.presence(node),
-            is_postponed=node in situation.postponed,
+            is_postponed=node in situation.postponed_nodes,
             awaits_never_seen=within_deadtime,
             has_regained_quorum=has_regained,
         )
 
-    def update_spared(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
+    def update_spared(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> frozenset[str]:
         """Return the nodes that are spared now, and record that the scheduler is being shown them."""
         self._spared = self._spared_nodes(situation, now, state)
         return self._spared
 
-    def pop_no_longer_spared(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
+    def pop_no_longer_spared(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> frozenset[str]:
         """Remove and return the nodes that the scheduler saw as spared and that are no longer spared."""
         no_longer_spared = self._spared and self._spared - self._spared_nodes(situation, now, state)
         self._spared -= no_longer_spared
         return no_longer_spared
 
-    def _spared_nodes(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
+    def _spared_nodes(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> frozenset[str]:
         """Return the lost nodes whose fencing is held back and has not been requested otherwise.
 
         Actions that would only follow from that fencing are not started either.
         """
         lost_nodes = {name for name in situation.absent if state.presence(name) is Presence.LOST}
-        held_back = {
+        held_back_nodes = {
             name for name in lost_nodes if self.is_held_back(name, situation, now, state, within_deadtime=False)
         }
-        held_back |= lost_nodes & {*situation.unproven} if situation.rights.fence else set()
-        return frozenset(held_back - state.being_fenced)
+        held_back_nodes |= lost_nodes & {*situation.unproven_off_nodes} if situation.rights.may_fence else set()
+        return frozenset(held_back_nodes - state.nodes_being_fenced)
 
     @property
-    def is_lapsing(self) -> bool:
+    def has_lapse_in_flight(self) -> bool:
         """Whether an entry that declares a node stopped is in flight."""
-        return bool(self._lapsing)
+        return bool(self._lapse_entries_in_flight)
 
     def log_lapsed_nodes(
-        self, situation: ev.Situation, options: ClusterOptions, now: int, state: ReplicatedState, within_deadtime: bool
+        self,
+        situation: ev.ClusterSituation,
+        options: ClusterOptions,
+        now: int,
+        state: ReplicatedState,
+        within_deadtime: bool,
     ) -> None:
         """Log a `PeerLapsed` entry for each absent node that may now count as stopped without fencing."""
         self.awaits_lapse = False
-        if not situation.absent or not situation.rights.fence or options.stonith_enabled:
+        if not situation.absent or not situation.rights.may_fence or options.stonith_enabled:
             return
         for name in situation.absent:
             record = state.nodes.get(name)
             if record is None or record.presence not in (Presence.LOST, Presence.UNSEEN):
                 continue
-            if name in situation.unproven:
+            if name in situation.unproven_off_nodes:
                 continue  # it is spared, and the other nodes keep running what they have
             if self.is_held_back(name, situation, now, state, within_deadtime=within_deadtime):
                 self.awaits_lapse = True
                 continue
             node_boot = (name, record.boot_id)
-            if node_boot in self._lapsing:
+            if node_boot in self._lapse_entries_in_flight:
                 continue
-            lapsed_at = dict(situation.lapsed_at).get(name)  # when the node's promise expires
+            lapsed_at = dict(situation.self_fence_deadlines).get(name)  # when the node's promise expires
             if lapsed_at is not None and now < lapsed_at:
                 self.awaits_lapse = True
                 self._effects.set_timer(LAPSE_TIMER, lapsed_at)
@@ -158,7 +163,7 @@ class Absence:
             if lapsed_at is None and situation.presumed_off is not None and name not in situation.presumed_off:
                 self.awaits_lapse = True  # the next Situation event will say what this node has promised
                 continue
-            self._lapsing.add(node_boot)
+            self._lapse_entries_in_flight.add(node_boot)
             # the node self-fences in time, so this is proof and not a mere assumption
             if lapsed_at is not None:
                 self._effects.report("warning", "right-lapsed", node=name)
@@ -169,7 +174,7 @@ class Absence:
 
     def on_lapse_entry_done(self, entry: entries.PeerLapsed) -> None:
         """Stop tracking a `PeerLapsed` entry, because it was applied or lost."""
-        self._lapsing.discard((entry.node, entry.boot_id))
+        self._lapse_entries_in_flight.discard((entry.node, entry.boot_id))
 
 
 # When a node is up but its manager has exited, nothing is done about it for a grace period. Every node times this
@@ -187,16 +192,16 @@ class ManagerGrace:
         self._grace_ms = grace_ms
         self._effects = effects
         self._grace_started_at: dict[str, int] = {}
-        self._lapsed: set[tuple[str, int]] = set()  # (node, incarnation) of each ManagerLapsed entry
+        self._lapse_entries_in_flight: set[tuple[str, int]] = set()  # (node, incarnation) of each ManagerLapsed entry
 
-    def on_situation(self, situation: ev.Situation, now: int) -> None:
+    def on_situation(self, situation: ev.ClusterSituation, now: int) -> None:
         if not situation.synced:
             return
         # `graced` has the nodes that are up without a manager
-        for name in sorted(set(self._grace_started_at) - set(situation.graced)):
+        for name in sorted(set(self._grace_started_at) - set(situation.nodes_in_grace_period)):
             del self._grace_started_at[name]
             self._effects.cancel_timer(GRACE_TIMER + name)
-        for name in situation.graced:
+        for name in situation.nodes_in_grace_period:
             if name not in self._grace_started_at:
                 self._grace_started_at[name] = now
                 self._effects.set_timer(GRACE_TIMER + name, waits.manager_grace_until(now, self._grace_ms))
@@ -208,21 +213,25 @@ class ManagerGrace:
             if now < waits.manager_grace_until(started_at, self._grace_ms):
                 continue
             record = state.nodes.get(name)
-            if record is None or record.presence is not Presence.GRACED or (name, record.incarnation) in self._lapsed:
+            if (
+                record is None
+                or record.presence is not Presence.IN_GRACE_PERIOD
+                or (name, record.incarnation) in self._lapse_entries_in_flight
+            ):
                 continue
-            self._lapsed.add((name, record.incarnation))
+            self._lapse_entries_in_flight.add((name, record.incarnation))
             self._effects.report("error", "manager-lapsed", node=name, grace_ms=str(self._grace_ms))
             self._effects.log(entries.ManagerLapsed(node=name, incarnation=record.incarnation))
 
     def on_entry_lost(self, entry: entries.ManagerLapsed) -> None:
-        self._lapsed.discard((entry.node, entry.incarnation))
+        self._lapse_entries_in_flight.discard((entry.node, entry.incarnation))
 
     def on_became_dc(self) -> None:
         """Forget which lapses were logged, because this node has become DC."""
-        self._lapsed.clear()
+        self._lapse_entries_in_flight.clear()
 
 
-# The wait for a node that left the cluster with services still running on it (`Presence.HOLDING`). If those services
+# The wait for a node that left the cluster with services still running on it (`Presence.LEFT_WITH_SERVICES`). If those services
 # become managed again while the node is offline, the scheduler wants to fence it. The operator may be giving the node
 # up. But the node may also be starting after an upgrade, and the operator made the services managed a little early. So
 # the node gets `dc-deadtime` to come back before it is fenced. Nothing is urgent, because the services keep running.
@@ -244,7 +253,9 @@ class RejoinWait:
 
         If there are any, the graph must be computed again without fencing them.
         """
-        nodes_with_services = {name for name, presence in state.presences.items() if presence is Presence.HOLDING}
+        nodes_with_services = {
+            name for name, presence in state.presences.items() if presence is Presence.LEFT_WITH_SERVICES
+        }
         if not nodes_with_services:
             self._deadlines.clear()
             return ()
@@ -270,11 +281,11 @@ class RejoinWait:
     def next_deadline(self, now: int) -> int:
         return min(at for at in self._deadlines.values() if now < at)
 
-    def scheduler_input(self, cib: Cib, now: int, lost: Collection[str] = ()) -> Cib:
-        """Return the CIB for the scheduler, with the awaited nodes marked. `lost` has the lost nodes whose fencing is
+    def scheduler_input(self, cib: Cib, now: int, spared_nodes: Collection[str] = ()) -> Cib:
+        """Return the CIB for the scheduler, with the awaited nodes marked. `spared_nodes` has the lost nodes whose fencing is
         held back.
         """
-        awaited_nodes = {node for node, at in self._deadlines.items() if now < at} | {*lost}
+        awaited_nodes = {node for node, at in self._deadlines.items() if now < at} | {*spared_nodes}
         if not awaited_nodes:
             return cib
         marked_cib = cib.copy()

@@ -32,32 +32,32 @@ from quorate.model.sentences import Sentence, say
 
 from .transition import parse_int
 
-FREE_ATTEMPTS = 4  # attempts at full speed on one node; for a numbered instance, on all nodes together
-FREE_ATTEMPTS_ANYWHERE = 16  # for any other resource that runs on only one node, on all nodes together
-PAUSE_NS = SECOND  # each further attempt doubles the pause
+UNDELAYED_ATTEMPTS = 4  # attempts at full speed on one node; for a numbered instance, on all nodes together
+UNDELAYED_CLUSTER_ATTEMPTS = 16  # for any other resource that runs on only one node, on all nodes together
+FIRST_PAUSE_NS = SECOND  # each further attempt doubles the pause
 PAUSE_NS_MAX = 60 * SECOND
 QUIET_NS = 10 * SECOND  # the count restarts if an action is not requested for this long after its pause
 RECORDS_MAX = 10_000
 
 BackoffKey = tuple[str, str, str, int]  # node, resource, operation, interval in ms
-ANYWHERE = ""  # the node in a key that counts across all nodes
+ALL_NODES = ""  # the node in a key that counts across all nodes
 _NEVER_DELAYED_OPERATIONS = DEACTIVATING_OPERATIONS | {"notify", "cancel"}
 # these bring a resource to a node; probes, in contrast, run on all nodes at once
 _PLACING_OPERATIONS = ("start", "migrate_to")
 
 
-class Attempts(msgspec.Struct):
+class AttemptRecord(msgspec.Struct):
     """The record of an action that repeats, and of the pause before its next attempt."""
 
     count: int = msgspec.field(default=0, name="times")  # consecutive attempts
     first_at: int = msgspec.field(default=0, name="first")  # time of the first attempt, in ns
     last_at: int = msgspec.field(default=0, name="last")  # time of the last attempt, in ns
-    until: int = 0  # in ns
+    paused_until: int = msgspec.field(default=0, name="until")  # in ns
     is_reported: bool = msgspec.field(default=False, name="told")  # whether the repetition has been reported
     skips_pause: bool = msgspec.field(default=False, name="spared")  # whether the next attempt skips the pause
 
     def is_paused(self, now: int) -> bool:
-        return self.until > now and not self.skips_pause
+        return self.paused_until > now and not self.skips_pause
 
 
 def backoff_key(action: Action) -> BackoffKey:
@@ -65,35 +65,35 @@ def backoff_key(action: Action) -> BackoffKey:
     return action.node or "", action.resource or "", action.operation, interval
 
 
-class Backoff:
+class ActionBackoff:
     """The attempt counts and pauses of all actions. `report` is called once for each series of attempts that causes a
     pause.
     """
 
     def __init__(self, report: Callable[[Action, int], None]) -> None:
         self._report = report
-        self._attempts: dict[BackoffKey, Attempts] = {}
-        self._refused: dict[BackoffKey, Attempts] = {}
+        self._attempts: dict[BackoffKey, AttemptRecord] = {}
+        self._refused_attempts: dict[BackoffKey, AttemptRecord] = {}
 
-    def skip_next_pauses(self, excepted: Collection[str] = ()) -> None:
+    def skip_next_pauses(self, excluded_resources: Collection[str] = ()) -> None:
         """Let each action be tried once immediately, because the configuration has changed.
 
-        This does not apply to the resources in `excepted`, because their agents may have made the change themselves.
+        This does not apply to the resources in `excluded_resources`, because their agents may have made the change themselves.
         """
-        for records in (self._attempts, self._refused):
+        for records in (self._attempts, self._refused_attempts):
             for key, attempts in records.items():
-                attempts.skips_pause = attempts.skips_pause or key[1] not in excepted
+                attempts.skips_pause = attempts.skips_pause or key[1] not in excluded_resources
 
     def reset_counts(self, cleanup: HistoryCleared) -> None:
         """Reset the counts that a cleanup names, because the operator wants those actions tried again."""
-        for records in (self._attempts, self._refused):
+        for records in (self._attempts, self._refused_attempts):
             for key in list(records):
-                if cleanup.concerns(key[1]) and key[0] in (ANYWHERE, cleanup.node or key[0]):
+                if cleanup.concerns(key[1]) and key[0] in (ALL_NODES, cleanup.node or key[0]):
                     del records[key]
 
     def forget_refusals(self) -> None:
         """Forget the refused actions, because the membership or the partition's permissions have changed."""
-        self._refused.clear()
+        self._refused_attempts.clear()
 
     def paused_until(self, action: Action, now: int) -> int:
         """Return the time at which the action may start, or 0 if it may start now."""
@@ -104,21 +104,21 @@ class Backoff:
         ):
             return 0
         key = backoff_key(action)
-        refusal_record = self._refused.get(key)
+        refusal_record = self._refused_attempts.get(key)
         if refusal_record is not None and refusal_record.is_paused(now):
-            return refusal_record.until
+            return refusal_record.paused_until
         paused_records = [attempts for attempts in self._records_for(key) if attempts.is_paused(now)]
         if not paused_records:
             return 0
-        longest = max(paused_records, key=lambda attempts: attempts.until)
-        if not longest.is_reported:
-            longest.is_reported = True
-            self._report(action, longest.count)
-        return longest.until
+        longest_pause = max(paused_records, key=lambda attempts: attempts.paused_until)
+        if not longest_pause.is_reported:
+            longest_pause.is_reported = True
+            self._report(action, longest_pause.count)
+        return longest_pause.paused_until
 
-    def _records_for(self, key: BackoffKey) -> Iterator[Attempts]:
+    def _records_for(self, key: BackoffKey) -> Iterator[AttemptRecord]:
         """Yield the records that can delay the action with this key."""
-        node_record, cluster_record = self._attempts.get(key), self._attempts.get((ANYWHERE, *key[1:]))
+        node_record, cluster_record = self._attempts.get(key), self._attempts.get((ALL_NODES, *key[1:]))
         if node_record is not None:
             yield node_record
             if cluster_record is not None and node_record.last_at >= cluster_record.first_at:
@@ -127,32 +127,32 @@ class Backoff:
     def on_action_request(self, request: ActionRequest, now: int) -> None:
         key = (request.node, request.resource, request.operation, request.interval_ms)
         self.count_attempt(key, now)
-        if request.operation in _PLACING_OPERATIONS and _runs_once(request.meta):
-            self.count_attempt((ANYWHERE, *key[1:]), now)
+        if request.operation in _PLACING_OPERATIONS and _runs_on_one_node(request.meta):
+            self.count_attempt((ALL_NODES, *key[1:]), now)
 
     def count_attempt(self, key: BackoffKey, now: int) -> None:
         """Count an attempt, and set the pause before the next one."""
         attempts = self._attempts.get(key)
-        if attempts is None or now > max(attempts.last_at, attempts.until) + QUIET_NS:
+        if attempts is None or now > max(attempts.last_at, attempts.paused_until) + QUIET_NS:
             if len(self._attempts) >= RECORDS_MAX:
                 self._attempts.clear()
-            attempts = self._attempts[key] = Attempts(first_at=now)
+            attempts = self._attempts[key] = AttemptRecord(first_at=now)
         attempts.count += 1
         attempts.last_at = now
         attempts.skips_pause = False
-        if attempts.count >= _free_attempts(key):
-            attempts.until = now + _pause_ns(attempts.count - _free_attempts(key))
+        if attempts.count >= _undelayed_attempts(key):
+            attempts.paused_until = now + _pause_ns(attempts.count - _undelayed_attempts(key))
 
     def delay_messages(self, now: int) -> list[Sentence]:
         """Return a localized message for each delayed action, for the cluster status."""
         delayed_counts = {
             key: attempts.count
             for key, attempts in sorted(self._attempts.items())
-            if attempts.count > _free_attempts(key)
+            if attempts.count > _undelayed_attempts(key)
             and not attempts.skips_pause
-            and now <= max(attempts.last_at, attempts.until) + QUIET_NS
+            and now <= max(attempts.last_at, attempts.paused_until) + QUIET_NS
         }
-        delayed_on_a_node = {key[1:] for key in delayed_counts if key[0] != ANYWHERE}
+        delayed_on_a_node = {key[1:] for key in delayed_counts if key[0] != ALL_NODES}
         return [
             say(
                 "manager.slowed-down",
@@ -162,31 +162,31 @@ class Backoff:
                 times=times,
             )
             for key, times in delayed_counts.items()
-            if key[2] not in _NEVER_DELAYED_OPERATIONS and (key[0] != ANYWHERE or key[1:] not in delayed_on_a_node)
+            if key[2] not in _NEVER_DELAYED_OPERATIONS and (key[0] != ALL_NODES or key[1:] not in delayed_on_a_node)
         ]
 
     def on_refused(self, result: ActionResult, now: int) -> None:
         """Record that an action was refused, for a reason that may last. Even its second attempt is delayed."""
         key = (result.node, result.resource, result.operation, result.interval_ms)
         self._attempts.pop(key, None)
-        if (cluster_record := self._attempts.get((ANYWHERE, *key[1:]))) is not None:
-            cluster_record.count, cluster_record.until = cluster_record.count - 1, 0
-        attempts = self._refused.setdefault(key, Attempts())
+        if (cluster_record := self._attempts.get((ALL_NODES, *key[1:]))) is not None:
+            cluster_record.count, cluster_record.paused_until = cluster_record.count - 1, 0
+        attempts = self._refused_attempts.setdefault(key, AttemptRecord())
         attempts.count += 1
-        attempts.until = now + _pause_ns(attempts.count - 1)
+        attempts.paused_until = now + _pause_ns(attempts.count - 1)
         attempts.skips_pause = False
 
 
-def _runs_once(meta: Mapping[str, str]) -> bool:
+def _runs_on_one_node(meta: Mapping[str, str]) -> bool:
     """Return whether the resource runs on only one node. The instances of an anonymous clone run on many nodes under
     one name.
     """
     return "clone" not in meta or meta.get("globally_unique") == "true"
 
 
-def _free_attempts(key: BackoffKey) -> int:
-    return FREE_ATTEMPTS if key[0] != ANYWHERE or ":" in key[1] else FREE_ATTEMPTS_ANYWHERE
+def _undelayed_attempts(key: BackoffKey) -> int:
+    return UNDELAYED_ATTEMPTS if key[0] != ALL_NODES or ":" in key[1] else UNDELAYED_CLUSTER_ATTEMPTS
 
 
 def _pause_ns(doublings: int) -> int:
-    return min(PAUSE_NS_MAX, PAUSE_NS << min(doublings, 10))
+    return min(PAUSE_NS_MAX, FIRST_PAUSE_NS << min(doublings, 10))

@@ -4,7 +4,7 @@ the DC.
 Terms:
 - executor: the cluster node whose manager (main cluster process) runs an action. For a remote node, that is its
   connection host.
-- `Situation`: an event with the current membership and the partition's permissions. `rights.take_over` is the
+- `ClusterSituation`: an event with the current membership and the partition's permissions. `rights.take_over` is the
   permission to start resources that an absent node may have been running.
 - lapse: a node lapses when it comes to count as stopped without having been fenced.
 - adopted: an action that is already in flight is adopted. The transition waits for its result instead of requesting it
@@ -24,8 +24,8 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.plan import may_self_fence
-from quorate.core.quorum.conditions import Method, settled_by
-from quorate.core.replication.notices import Instance, Notice, is_post_notification_for
+from quorate.core.quorum.conditions import StopEvidence, stop_evidence
+from quorate.core.replication.notices import CloneInstanceKey, OwedNotice, is_post_notification_for
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib.holdings import connection_host
@@ -35,8 +35,8 @@ from quorate.model.graph import Action, ActionKind
 from quorate.model.values import parse_digits
 
 from . import requests
-from .absence import Absence
-from .backoff import Backoff, backoff_key
+from .absence import AbsentNodeWaits
+from .backoff import ActionBackoff, backoff_key
 from .requests import action_request, operation_identity
 from .transition import InFlightAction, Transition, executor_of, fence_action, is_fencing
 
@@ -45,12 +45,12 @@ from .transition import InFlightAction, Transition, executor_of, fence_action, i
 # instance then learns what has happened before it has to act.
 
 
-FIRST_ACTION = 1_000_000  # action number in the transition key; the numbers in graphs stay below it
+FIRST_OVERDUE_ACTION_NUMBER = 1_000_000  # action number in the transition key; the numbers in graphs stay below it
 
 
 def overdue_notifications(
     # by clone instance: the post-notification that is still to be sent about its last operation
-    due_notices: Mapping[Instance, Notice],
+    due_notices: Mapping[CloneInstanceKey, OwedNotice],
     pending: Mapping[str, ActionRequest],
     notified_by_graph: Collection[str],
     executor_for: Callable[[str], str],
@@ -62,7 +62,7 @@ def overdue_notifications(
     `executor_for` returns the node whose manager executes the actions for a node, or "" if that node is unreachable.
     `key_suffix` is the end of a transition key.
     """
-    number = FIRST_ACTION
+    number = FIRST_OVERDUE_ACTION_NUMBER
     for _, notice in sorted(due_notices.items()):
         original_request = notice.request
         if original_request.key in notified_by_graph:
@@ -100,10 +100,10 @@ def overdue_notifications(
 
 
 _MIGRATION_ENDS = ("migrate_source", "migrate_target")
-Identity = tuple[object, ...]
+RequestIdentity = tuple[object, ...]
 
 
-def identity(request: ActionRequest) -> Identity:
+def request_identity(request: ActionRequest) -> RequestIdentity:
     """Return what makes two requests the same operation. This includes a migration's source and target, and a
     notification's content.
     """
@@ -115,8 +115,8 @@ def identity(request: ActionRequest) -> Identity:
     return (*operation_identity(request), details)
 
 
-def requests_by_identity(pending: Mapping[str, ActionRequest]) -> dict[Identity, ActionRequest]:
-    return {identity(request): request for _, request in sorted(pending.items())}
+def requests_by_identity(pending: Mapping[str, ActionRequest]) -> dict[RequestIdentity, ActionRequest]:
+    return {request_identity(request): request for _, request in sorted(pending.items())}
 
 
 def adopt_in_flight(
@@ -128,15 +128,17 @@ def adopt_in_flight(
     whether the graph contains all of those completed operations.
     """
     graph_keys: set[str] = set()
-    for action in transition.in_flight():
+    for action in transition.inherited_actions():
         key = action.in_flight_key
         graph_keys.add(key)
         request = pending.get(key)
         if request is not None:
-            outdated = request.parameters != action_request(action, key).parameters
-            transition.adopt(InFlightAction(action=action, key=key, adopted=True, outdated=outdated))
+            has_outdated_parameters = request.parameters != action_request(action, key).parameters
+            transition.adopt(
+                InFlightAction(action=action, key=key, is_adopted=True, has_outdated_parameters=has_outdated_parameters)
+            )
             continue
-        transition.adopt(InFlightAction(action=action, key=key, adopted=True))
+        transition.adopt(InFlightAction(action=action, key=key, is_adopted=True))
         if key in completed_keys:
             transition.confirm(action)
         else:
@@ -150,46 +152,55 @@ def adopt_in_flight(
 PAUSE_TIMER = "controller-pause"
 
 
-class Firing:
+class ActionDispatcher:
     """The part of the controller that starts the actions of a transition as soon as they may start."""
 
-    def __init__(self, fencer: Fencer, absence: Absence, backoff: Backoff, effects: fx.Effects) -> None:
+    def __init__(self, fencer: Fencer, absence: AbsentNodeWaits, backoff: ActionBackoff, effects: fx.Effects) -> None:
         self._fencer = fencer
         self._absence = absence
         self._backoff = backoff
         self._effects = effects
         # keys of the actions that were submitted to the log and are not applied yet
-        self.in_transit: set[str] = set()
+        self.unapplied_request_keys: set[str] = set()
         self.pause_timer_at = 0  # when the pause timer fires, in ns; 0 if it is not set
-        self.cleared_at = -1  # configuration epoch at the last cleanup; -1 if unknown
-        self._adoptable: dict[Identity, entries.ActionRequest] = {}
+        self.last_cleanup_epoch = -1  # configuration epoch at the last cleanup; -1 if unknown
+        self._adoptable_requests: dict[RequestIdentity, entries.ActionRequest] = {}
 
     def forget(self) -> None:
-        self.in_transit.clear()
+        self.unapplied_request_keys.clear()
         self.pause_timer_at = 0
 
     def begin_transition(
-        self, transition: Transition, situation: ev.Situation, state: ReplicatedState, completed_keys: frozenset[str]
+        self,
+        transition: Transition,
+        situation: ev.ClusterSituation,
+        state: ReplicatedState,
+        completed_keys: frozenset[str],
     ) -> bool:
         """Adopt the operations in flight, and request the overdue notifications.
 
         `completed_keys` has the keys of the operations that finished as expected since the scheduler run began. Return
         whether the graph contains all of those completed operations.
         """
-        self._adoptable = requests_by_identity(state.pending)
-        is_graph_current = adopt_in_flight(transition, state.pending, completed_keys)
-        in_flight_keys = {action.in_flight_key for action in transition.in_flight()}
+        self._adoptable_requests = requests_by_identity(state.pending_actions)
+        is_graph_current = adopt_in_flight(transition, state.pending_actions, completed_keys)
+        in_flight_keys = {action.in_flight_key for action in transition.inherited_actions()}
         key_suffix = f"{transition.number}:0:{transition.uuid}"
         for request in overdue_notifications(
-            state.owed_notices, state.pending, in_flight_keys, executor_lookup(situation, state), key_suffix
+            state.owed_notices, state.pending_actions, in_flight_keys, executor_lookup(situation, state), key_suffix
         ):
-            self.in_transit.add(request.key)
+            self.unapplied_request_keys.add(request.key)
             self._effects.log(request)
-        self._effects += self._fencer.retain_only(transition.fencing_targets())
+        self._effects += self._fencer.retain_cluster_requests(transition.fencing_targets())
         return is_graph_current
 
-    def fire(
-        self, transition: Transition, situation: ev.Situation, now: int, state: ReplicatedState, within_deadtime: bool
+    def start_ready_actions(
+        self,
+        transition: Transition,
+        situation: ev.ClusterSituation,
+        now: int,
+        state: ReplicatedState,
+        within_deadtime: bool,
     ) -> None:
         """Start every action of the transition that may start now. `within_deadtime` says whether nodes never seen are
         still waited for.
@@ -205,26 +216,32 @@ class Firing:
                 return True
             # wait for the results of all the graph's actions on the node, including probes
             if action.operation == "do_shutdown":
-                return transition.is_done_on(action.node or "") and not _is_busy(action.node or "", state)
+                return transition.is_done_on(action.node or "") and not _has_operations_in_flight(
+                    action.node or "", state
+                )
             if is_fencing(action):
                 target = action.node or ""
                 return may_self_fence(situation, target) or not self._absence.is_held_back(
                     target, situation, now, state, within_deadtime=within_deadtime
                 )
             if action.kind is ActionKind.RESOURCE and not requests.is_delete(action):
-                if within_deadtime and not situation.rights.take_over and requests.needs_takeover(action):
+                if (
+                    within_deadtime
+                    and not situation.rights.may_take_over
+                    and requests.needs_failover_permission(action)
+                ):
                     return False
                 if (
                     requests.is_remote_connect(action)
-                    and not situation.rights.take_over
+                    and not situation.rights.may_take_over
                     and transition.fencing_targets()
                 ):
                     return False  # its former host may still be using it, so the executor would refuse
-                return executor_of(action) in situation.online and self._is_free(transition, action)
+                return executor_of(action) in situation.online and self._is_resource_idle(transition, action)
             return True
 
         for action in transition.fire(may_fire):
-            self._fire_one(transition, action, now, state)
+            self._start_action(transition, action, now, state)
 
     def _check_backoff(self, action: Action, now: int) -> bool:
         """Return whether the backoff delays the action, and if so set the timer for the end of the pause."""
@@ -234,15 +251,15 @@ class Firing:
             self._effects.set_timer(PAUSE_TIMER, until)
         return until > 0
 
-    def _is_free(self, transition: Transition, action: Action) -> bool:
+    def _is_resource_idle(self, transition: Transition, action: Action) -> bool:
         """Return whether nothing else is in flight for the action's resource on its node. The same operation does not
         count, because it is adopted.
         """
-        if not transition.is_occupied(action):
+        if not transition.has_external_operation(action):
             return True
-        return identity(requests.action_request(action, "")) in self._adoptable
+        return request_identity(requests.action_request(action, "")) in self._adoptable_requests
 
-    def _fire_one(self, transition: Transition, action: Action, now: int, state: ReplicatedState) -> None:
+    def _start_action(self, transition: Transition, action: Action, now: int, state: ReplicatedState) -> None:
         key = transition.key(action)
         if action.kind is ActionKind.PSEUDO and not self._declare_guest_stopped(transition, action, state):
             transition.confirm(action)
@@ -253,7 +270,7 @@ class Firing:
         elif requests.is_delete(action) or action.operation == "clear_failcount":
             transition.begin(InFlightAction(action=action, key=key))
             self._backoff.count_attempt(backoff_key(action), now)
-            self._effects.log(requests.history_request(action, key))
+            self._effects.log(requests.history_cleanup_entry(action, key))
         elif action.operation == "do_shutdown":
             transition.begin(InFlightAction(action=action, key=f"left:{action.node}"))
             self._effects.log(entries.ShutdownDone(node=action.node or ""))
@@ -273,10 +290,10 @@ class Firing:
         nothing runs on the guest.
         """
         node, record = action.node or "", state.nodes.get(action.node or "")
-        # `settled_by` returns how a node is known to be stopped, or None if it is not
-        if action.operation != "stonith" or record is None or settled_by(record.presence) is not None:
+        # `stop_evidence` returns how a node is known to be stopped, or None if it is not
+        if action.operation != "stonith" or record is None or stop_evidence(record.presence) is not None:
             return False
-        transition.begin(InFlightAction(action=action, key=lapse_key(node), blocking=False))
+        transition.begin(InFlightAction(action=action, key=lapse_key(node), blocks_abort=False))
         self._effects.log(entries.PeerLapsed(node=node, boot_id=record.boot_id, cause="its host was stopped"))
         return True
 
@@ -285,31 +302,42 @@ class Firing:
         if (
             request.operation == "monitor"
             and not request.interval_ms
-            and 0 <= self.cleared_at < state.cib.version.epoch
+            and 0 <= self.last_cleanup_epoch < state.cib.version.epoch
         ):
             # The configuration has changed since the last cleanup, so the probe must use the parameters with which the
             # resource was started.
             request = msgspec.structs.replace(request, meta={**request.meta, entries.AS_STARTED: "true"})
         # The first run of a recurring operation can be deferred by interval-origin, perhaps by a day.
         is_deferred = request.interval_ms > 0 and request.start_delay_ms > 0
-        pending_request = self._adoptable.pop(identity(request), None)
-        outdated = pending_request is not None and pending_request.parameters != request.parameters
-        if pending_request is not None and pending_request.key in state.pending and not (is_deferred and outdated):
+        pending_request = self._adoptable_requests.pop(request_identity(request), None)
+        has_outdated_parameters = pending_request is not None and pending_request.parameters != request.parameters
+        if (
+            pending_request is not None
+            and pending_request.key in state.pending_actions
+            and not (is_deferred and has_outdated_parameters)
+        ):
             transition.remove_external(pending_request.key)
-            transition.begin(InFlightAction(action=action, key=pending_request.key, adopted=True, outdated=outdated))
+            transition.begin(
+                InFlightAction(
+                    action=action,
+                    key=pending_request.key,
+                    is_adopted=True,
+                    has_outdated_parameters=has_outdated_parameters,
+                )
+            )
         else:
             transition.begin(InFlightAction(action=action, key=key))
-            self.in_transit.add(key)
+            self.unapplied_request_keys.add(key)
             self._effects.log(request)
         if is_deferred:
             transition.confirm(action)  # nothing waits for it; its result is handled as a new event
 
     def _fence(self, transition: Transition, action: Action, now: int, state: ReplicatedState) -> None:
         target, operation = action.node or "", fence_action(action)
-        if operation != "on" and settled_by(state.presence(target)) is Method.POWER:
+        if operation != "on" and stop_evidence(state.presence(target)) is StopEvidence.POWERED_OFF:
             transition.confirm(action)  # it was fenced since this was scheduled, so do not fence it twice
             return
-        transition.begin(InFlightAction(action=action, key=fence_key(target, operation), blocking=False))
+        transition.begin(InFlightAction(action=action, key=fence_key(target, operation), blocks_abort=False))
         delay = action.attributes.get("CRM_meta_priority_fencing_delay")
         self._effects += self._fencer.request_fencing(
             target,
@@ -322,7 +350,7 @@ class Firing:
         )
 
 
-def executor_lookup(situation: ev.Situation, state: ReplicatedState) -> Callable[[str], str]:
+def executor_lookup(situation: ev.ClusterSituation, state: ReplicatedState) -> Callable[[str], str]:
     """Return a function that maps a node to the node whose manager executes its actions.
 
     That is the node itself or, for a remote node, its connection host. The function returns "" for an unreachable node.
@@ -346,9 +374,9 @@ def _may_precede_lapse(action: Action) -> bool:
     return action.operation == "monitor" or requests.has_relaxed_requires(action)
 
 
-def _is_busy(node: str, state: ReplicatedState) -> bool:
+def _has_operations_in_flight(node: str, state: ReplicatedState) -> bool:
     """Return whether non-recurring operations are in flight on the node, regardless of who requested them."""
-    return any(request.executor == node and not request.interval_ms for request in state.pending.values())
+    return any(request.executor == node and not request.interval_ms for request in state.pending_actions.values())
 
 
 def lapse_key(node: str) -> str:

@@ -4,7 +4,7 @@ state.
 Terms:
 - manager: the node's main cluster process. The controller is one of its *parts* (components).
 - log: the replicated log, through which all nodes apply the same entries. `_effects.log` submits an entry to it.
-- `Situation`: an event with the current membership (*view*) and the partition's permissions (`rights`).
+- `ClusterSituation`: an event with the current membership (*view*) and the partition's permissions (`rights`).
 - graced: a node that is up, but whose manager has exited and still has time to come back.
 - lapse: an absent node lapses when it comes to count as stopped without fencing.
 - spared: a lost node whose fencing is held back for now.
@@ -38,8 +38,8 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing import Fencer
 from quorate.core.fencing.wall import WallTime
-from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.quorum.conditions import Presence, settled_by
+from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.replication.remotes import is_connect_result, is_disconnect_result
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
@@ -51,19 +51,19 @@ from quorate.model.cib.copies import (
     recording_updates,
 )
 from quorate.model.cib.private import is_private_on
-from quorate.model.cib.start_requirements import has_lower_requirement
-from quorate.model.cib.status_marks import RESOLVES_NEVER_SEEN
+from quorate.model.cib.start_requirements import has_relaxed_start_requirement
+from quorate.model.cib.status_marks import RESOLVES_NEVER_SEEN_META
 from quorate.model.graph import Action, Graph
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import Sentence
 
 from . import firing, requests, tickets
-from .absence import DEADTIME_TIMER, Absence, ManagerGrace, RejoinWait
-from .backoff import Backoff
-from .firing import PAUSE_TIMER, Firing, executor_lookup, fence_key, lapse_key
+from .absence import DEADTIME_TIMER, AbsentNodeWaits, ManagerGrace, RejoinWait
+from .backoff import ActionBackoff
+from .firing import PAUSE_TIMER, ActionDispatcher, executor_lookup, fence_key, lapse_key
 from .requests import ACTION_TIMEOUT_TIMER, ActionTimeouts
-from .scheduler_runs import Failing, Recheck
+from .scheduler_runs import RecheckSchedule, SchedulerFailures
 from .transition import INFINITY, Transition, node_action_limit
 
 DISCARDS_MAX = 5  # consecutive scheduler results discarded as stale; the next one is used anyway
@@ -82,42 +82,42 @@ ABORT_WAIT_TIMER = "controller-moment"
 REJOIN_TIMER = "controller-away"
 
 # Values for the `urgency` parameter of `_request_schedule`.
-AFTER_WAIT = "await"  # abort, and wait briefly for operations in flight
-AT_ONCE = "at-once"  # abort without waiting
+ABORT_AFTER_WAIT = "await"  # abort, and wait briefly for operations in flight
+ABORT_AT_ONCE = "at-once"  # abort without waiting
 
 
 class Controller(ManagerPart):
     """The manager part that runs the scheduler and executes its graphs while this node is the DC."""
 
-    EVENTS = (ev.Started, ev.WallClock, ev.Situation, ev.Applied, ev.EntryLost, ev.Scheduled)
+    EVENTS = (ev.ManagerStarted, ev.WallClock, ev.ClusterSituation, ev.EntryApplied, ev.EntryLost, ev.SchedulerFinished)
     TIMERS = ("controller-",)
 
     def __init__(self, node: str, *, grace_ms: int, token_ms: int = 1_000, fencer: Fencer) -> None:
         self.node = node
         self.fencer = fencer
-        self.situation: ev.Situation | None = None
+        self.situation: ev.ClusterSituation | None = None
         self.transition: Transition | None = None
         self._effects = fx.Effects()
         self._wall = WallTime()
-        self._recheck = Recheck()
+        self._recheck = RecheckSchedule()
         self._rejoin_wait = RejoinWait()
-        self._failing = Failing(node)
-        self._grace = ManagerGrace(grace_ms, self._effects)
+        self._scheduler_failures = SchedulerFailures(node)
+        self._manager_grace = ManagerGrace(grace_ms, self._effects)
         self._timeouts = ActionTimeouts(self._effects)
-        self._absence = Absence(token_ms, self._effects)
-        self._backoff = Backoff(self._report_repeating_action)
-        self._firing = Firing(fencer, self._absence, self._backoff, self._effects)
+        self._absent_node_waits = AbsentNodeWaits(token_ms, self._effects)
+        self._backoff = ActionBackoff(self._report_repeating_action)
+        self._dispatcher = ActionDispatcher(fencer, self._absent_node_waits, self._backoff, self._effects)
         self._incarnation = 0  # the random number that identifies this run of the manager
         self._is_dc = False
         self._schedule_reason = ""  # why a scheduler run is needed; "" if none is
-        self._not_before = 0  # in ns
+        self._next_run_not_before = 0  # in ns
         # times of the last runs that client writes caused, in ns
         self._write_run_times: deque[int] = deque(maxlen=WRITE_BURST_RUNS)
         self._is_batchable = False  # only client writes have requested the next run
         self._run_key = 0
         self._is_scheduler_running = False
         self._is_run_outdated = False  # the membership changed since the scheduler started, so its result is useless
-        self._discards = 0  # consecutive scheduler results that were discarded as stale
+        self._discarded_results = 0  # consecutive scheduler results that were discarded as stale
         self._last_warnings: tuple[str, ...] = ()  # the warnings of the last scheduler run
         self._transition_count = 0
         self._now = 0
@@ -130,11 +130,11 @@ class Controller(ManagerPart):
     @property
     def token_ms(self) -> int:
         """The time of silence after which a node counts as lost."""
-        return self._absence.token_ms
+        return self._absent_node_waits.token_ms
 
     @token_ms.setter
     def token_ms(self, token_ms: int) -> None:
-        self._absence.token_ms = token_ms
+        self._absent_node_waits.token_ms = token_ms
 
     @property
     def state_name(self) -> str:
@@ -148,7 +148,11 @@ class Controller(ManagerPart):
             return "S_POLICY_ENGINE"
         if self.transition is not None:
             return "S_TRANSITION_ENGINE"
-        if self._schedule_reason or self._absence.is_lapsing or self._rejoin_wait.is_waiting(self._now):
+        if (
+            self._schedule_reason
+            or self._absent_node_waits.has_lapse_in_flight
+            or self._rejoin_wait.is_waiting(self._now)
+        ):
             return "S_INTEGRATION"
         return "S_IDLE"
 
@@ -158,25 +162,25 @@ class Controller(ManagerPart):
         return self.state_name == "S_IDLE"
 
     def options(self, state: ReplicatedState) -> ClusterOptions:
-        return options_at(state.cib, self._wall.local)
+        return options_at(state.cib, self._wall.local_time)
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> list[fx.Effect]:
         now, state = moment.now, moment.state
         self._now = now
         match event:
-            case ev.Started():
-                self._absence.started_at, self._incarnation = now, event.incarnation
-                self._wall.set(event.wall, now, event.zone)
+            case ev.ManagerStarted():
+                self._absent_node_waits.started_at, self._incarnation = now, event.incarnation
+                self._wall.set(event.wall_time, now, event.zone)
             case ev.WallClock():
-                self._wall.set(event.wall, now, event.zone)
+                self._wall.set(event.wall_time, now, event.zone)
                 return []  # a new time of day alone triggers nothing; the event that it came with does
-            case ev.Situation():
+            case ev.ClusterSituation():
                 self._on_situation(event, now, state)
-            case ev.Applied():
+            case ev.EntryApplied():
                 self._on_applied(event, now, state)
             case ev.EntryLost():
                 self._on_entry_lost(event, now)
-            case ev.Scheduled():
+            case ev.SchedulerFinished():
                 self._on_scheduled(event, now, state)
             case ev.TimerFired():
                 self._on_timer(event.name, now, state)
@@ -186,11 +190,11 @@ class Controller(ManagerPart):
             self._advance(now, state)
         return self._effects.take()
 
-    def _on_situation(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
+    def _on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> None:
         previous, self.situation = self.situation, situation
-        self._absence.on_situation(situation, now)
+        self._absent_node_waits.on_situation(situation, now)
         self._incarnation = situation.incarnation
-        self._grace.on_situation(situation, now)
+        self._manager_grace.on_situation(situation, now)
         is_dc = situation.synced and situation.dc == self.node
         if not is_dc:
             if self._is_dc:
@@ -200,53 +204,55 @@ class Controller(ManagerPart):
             self._become_dc(situation, now, state)
             return
         if previous is None or previous.rights != situation.rights:
-            self._not_before = 0
+            self._next_run_not_before = 0
             self._backoff.forget_refusals()  # what was refused may be allowed now
         if previous is None or self._affects_scheduling(previous, situation):
-            self._not_before = 0
+            self._next_run_not_before = 0
             self._backoff.forget_refusals()
-            self._request_schedule("the members or their rights have changed", AT_ONCE)
+            self._request_schedule("the members or their rights have changed", ABORT_AT_ONCE)
 
     @staticmethod
-    def _affects_scheduling(before: ev.Situation, after: ev.Situation) -> bool:
+    def _affects_scheduling(before: ev.ClusterSituation, after: ev.ClusterSituation) -> bool:
         """Return whether the change can affect what should run.
 
         A new view with the same members does not affect it. Nor does gaining the permission to take over resources:
         fencing grants that permission in the middle of a transition, which is waiting for exactly that.
         """
 
-        def facts(situation: ev.Situation) -> tuple[object, ...]:
+        def scheduling_facts(situation: ev.ClusterSituation) -> tuple[object, ...]:
             rights = situation.rights
             return (
                 situation.online,
-                situation.graced,
+                situation.nodes_in_grace_period,
                 situation.absent,
                 situation.boot_ids,
                 situation.synced,
-                rights.keep,
-                rights.fence,
+                rights.may_keep_services,
+                rights.may_fence,
                 rights.quorate,
                 rights.policy,
-                rights.deliberating,
-                situation.postponed,
+                rights.is_decision_pending,
+                situation.postponed_nodes,
             )
 
-        return facts(before) != facts(after)
+        return scheduling_facts(before) != scheduling_facts(after)
 
-    def _become_dc(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
+    def _become_dc(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> None:
         self._is_dc = True
-        self._absence.on_became_dc()
+        self._absent_node_waits.on_became_dc()
         self._timeouts.forget()
-        self._firing.forget()
-        self._grace.on_became_dc()
-        self._discards = 0
+        self._dispatcher.forget()
+        self._manager_grace.on_became_dc()
+        self._discarded_results = 0
         self._last_warnings = ()
-        self._not_before = 0
+        self._next_run_not_before = 0
         self._backoff.forget_refusals()
-        for key in sorted(state.pending):
-            self._timeouts.watch(state.pending[key], now, self.options(state).cluster_delay_ms)
-        self._request_schedule("this node has become DC", AT_ONCE)
-        self._effects.report("notice", "dc-active", transition_uuid=self._uuid(), members=" ".join(situation.online))
+        for key in sorted(state.pending_actions):
+            self._timeouts.watch(state.pending_actions[key], now, self.options(state).cluster_delay_ms)
+        self._request_schedule("this node has become DC", ABORT_AT_ONCE)
+        self._effects.report(
+            "notice", "dc-active", transition_uuid=self._transition_uuid(), members=" ".join(situation.online)
+        )
 
     def _step_down(self) -> None:
         """Forget the work in progress, because this node is no longer DC. The new DC finds it in the replicated state."""
@@ -254,7 +260,7 @@ class Controller(ManagerPart):
         self.transition = None
         self._is_scheduler_running = False
         self._schedule_reason = ""
-        self._absence.on_dc_role_lost()
+        self._absent_node_waits.on_dc_role_lost()
         self._timeouts.forget()
         self._rejoin_wait.forget()
         self.fencer.drop_cluster_requests()
@@ -269,7 +275,7 @@ class Controller(ManagerPart):
         ):
             self._effects.cancel_timer(name)
 
-    def _on_applied(self, event: ev.Applied, now: int, state: ReplicatedState) -> None:
+    def _on_applied(self, event: ev.EntryApplied, now: int, state: ReplicatedState) -> None:
         entry = event.entry
         self._update_backoff(event, now, state)
         if not self._is_dc:
@@ -278,17 +284,19 @@ class Controller(ManagerPart):
             case entries.Change():
                 if event.rc == 0 and event.changed:  # agents write the same attribute at each monitor
                     self._request_schedule(
-                        f"{entry.kind} by {entry.client or entry.user or entry.origin}", AFTER_WAIT, batchable=True
+                        f"{entry.kind} by {entry.client or entry.user or entry.origin}",
+                        ABORT_AFTER_WAIT,
+                        batchable=True,
                     )
             case entries.AttributeUpdate():
                 if (
-                    not self._confirm_key(entry.request)
+                    not self._confirm_action_by_key(entry.request)
                     and event.changed
                     and not is_private_on(state.cib, entry.node, entry.name)
                 ):
-                    self._request_schedule(f"attribute {entry.name} of {entry.node}", AFTER_WAIT)
+                    self._request_schedule(f"attribute {entry.name} of {entry.node}", ABORT_AFTER_WAIT)
             case entries.ActionRequest():
-                self._firing.in_transit.discard(entry.key)
+                self._dispatcher.unapplied_request_keys.discard(entry.key)
                 self._timeouts.watch(entry, now, self.options(state).cluster_delay_ms)
             case entries.ActionResult():
                 self._on_action_result(entry, now)
@@ -296,30 +304,30 @@ class Controller(ManagerPart):
                 if requests.is_orphaned_probe(entry, state):
                     self._effects.log(requests.internal_cleanup(entry))
             case entries.ActionCancel():
-                self._confirm_key(entry.key)
+                self._confirm_action_by_key(entry.key)
             case entries.HistoryCleared():
                 # probe the cleared resources at once, whatever is in flight
-                if not self._confirm_key(entry.request):
-                    self._request_schedule("history was cleared", AT_ONCE)
+                if not self._confirm_action_by_key(entry.request):
+                    self._request_schedule("history was cleared", ABORT_AT_ONCE)
                     self._clear_multiple_active(entry, state)
             case entries.ShutdownDone():
-                self._confirm_key(f"left:{entry.node}")
+                self._confirm_action_by_key(f"left:{entry.node}")
             case entries.FenceRequest():
                 pass
             case entries.FenceResult():
                 if event.rc == 0:
                     self._on_fence_result(entry, state)
             case entries.ManagerLapsed() | entries.ShutdownAsked():
-                self._request_schedule(f"{type(entry).__name__} of {entry.node}", AFTER_WAIT)
-            case entries.PeerLapsed() if self._confirm_key(lapse_key(entry.node)):
+                self._request_schedule(f"{type(entry).__name__} of {entry.node}", ABORT_AFTER_WAIT)
+            case entries.PeerLapsed() if self._confirm_action_by_key(lapse_key(entry.node)):
                 pass  # a guest node, as the graph expects
             case entries.PeerLapsed():
-                self._absence.on_lapse_entry_done(entry)
-                self._request_schedule(f"{entry.node} is taken for off ({entry.cause})", AT_ONCE)
+                self._absent_node_waits.on_lapse_entry_done(entry)
+                self._request_schedule(f"{entry.node} is taken for off ({entry.cause})", ABORT_AT_ONCE)
             # These absent nodes may have held the arbiter's grant in the meantime, so they count as lost again.
             case entries.ArbiterGrant() if entry.unsettles:
                 self._request_schedule(
-                    f"{' '.join(entry.unsettles)} may have had the grant of {entry.arbiter}", AT_ONCE
+                    f"{' '.join(entry.unsettles)} may have had the grant of {entry.arbiter}", ABORT_AT_ONCE
                 )
             case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
                 pass  # bookkeeping for self-fencing and arbiters, which does not affect the schedule
@@ -328,7 +336,7 @@ class Controller(ManagerPart):
             case _:
                 assert_never(entry)
 
-    def _update_backoff(self, event: ev.Applied, now: int, state: ReplicatedState) -> None:
+    def _update_backoff(self, event: ev.EntryApplied, now: int, state: ReplicatedState) -> None:
         """Update the backoff from a log entry. Every node does this, because any node may become DC."""
         match event.entry:
             case entries.ActionRequest():
@@ -336,15 +344,19 @@ class Controller(ManagerPart):
             case entries.ActionResult(rc=status.RC_REFUSED):
                 self._backoff.on_refused(event.entry, now)
             case entries.Change() if event.rc == 0 and event.changed:
-                writers = {
-                    request.resource for request in state.pending.values() if request.executor == event.entry.origin
+                possible_writers = {
+                    request.resource
+                    for request in state.pending_actions.values()
+                    if request.executor == event.entry.origin
                 }
-                self._backoff.skip_next_pauses(excepted=writers)  # the change may have fixed the problem
+                self._backoff.skip_next_pauses(
+                    excluded_resources=possible_writers
+                )  # the change may have fixed the problem
             case entries.HistoryCleared(failcounts=True, history=True, fences=False) if (
                 not requests.is_internal_cleanup(event.entry)
             ):
                 self._backoff.reset_counts(event.entry)  # the operator wants it tried again
-                self._firing.cleared_at = state.cib.version.epoch
+                self._dispatcher.last_cleanup_epoch = state.cib.version.epoch
             case _:
                 pass
 
@@ -354,10 +366,10 @@ class Controller(ManagerPart):
 
     def _on_action_result(self, entry: entries.ActionResult, now: int) -> None:
         self._timeouts.unwatch(entry.key)
-        expected_rc = status.transition_target(entry.key) or 0
+        expected_rc = status.expected_rc_of(entry.key) or 0
         is_expected = entry.status == status.COMPLETE and status.effective_rc(entry.rc) == expected_rc
-        flight = self.transition.flight_of(entry.key) if self.transition is not None else None
-        if flight is None or self.transition is None:
+        in_flight_action = self.transition.in_flight_action_for(entry.key) if self.transition is not None else None
+        if in_flight_action is None or self.transition is None:
             if self.transition is not None:
                 self.transition.remove_external(entry.key)
             if entry.operation == "notify":
@@ -366,16 +378,20 @@ class Controller(ManagerPart):
                 self._completed_keys.add(entry.key)  # the graph being computed has it as in flight
                 self._check_remote_connection(entry)
             elif entry.status != status.CANCELLED:
-                self._request_schedule(f"{entry.resource} {entry.operation} on {entry.node}: {entry.rc}", AFTER_WAIT)
+                self._request_schedule(
+                    f"{entry.resource} {entry.operation} on {entry.node}: {entry.rc}", ABORT_AFTER_WAIT
+                )
             return
         if is_expected or entry.status == status.CANCELLED:
-            self.transition.confirm(flight.action)
+            self.transition.confirm(in_flight_action.action)
             self._check_remote_connection(entry)
             # This stop or probe has settled whether the resource runs on that node.
-            if f"{requests.META_PREFIX}{RESOLVES_NEVER_SEEN}" in flight.action.attributes:
-                self._request_schedule(f"{entry.node} is no longer in doubt about {entry.resource}", AFTER_WAIT)
-            if flight.outdated:
-                self._request_schedule(f"{entry.resource} {entry.operation} ran with former parameters", AFTER_WAIT)
+            if f"{requests.META_PREFIX}{RESOLVES_NEVER_SEEN_META}" in in_flight_action.action.attributes:
+                self._request_schedule(f"{entry.node} is no longer in doubt about {entry.resource}", ABORT_AFTER_WAIT)
+            if in_flight_action.has_outdated_parameters:
+                self._request_schedule(
+                    f"{entry.resource} {entry.operation} ran with former parameters", ABORT_AFTER_WAIT
+                )
             return
         is_probe = entry.operation == "monitor" and not entry.interval_ms
         self._effects.report(
@@ -391,7 +407,7 @@ class Controller(ManagerPart):
             key=entry.key,
         )
         reason = f"{entry.resource} {entry.operation} on {entry.node}: {entry.rc} instead of {expected_rc}"
-        self.transition.fail(flight.action, reason)
+        self.transition.fail(in_flight_action.action, reason)
         self._schedule_reason = self._schedule_reason or reason
 
     def _report_multiple_active(self, entry: entries.ActionResult, state: ReplicatedState) -> None:
@@ -426,33 +442,37 @@ class Controller(ManagerPart):
         may have to be started again.
         """
         if is_connect_result(entry) and entry.operation != "migrate_from":
-            self._request_schedule(f"{entry.resource} is connected, and what runs there is looked for", AFTER_WAIT)
+            self._request_schedule(
+                f"{entry.resource} is connected, and what runs there is looked for", ABORT_AFTER_WAIT
+            )
         elif is_disconnect_result(entry):
             # Do not abort, because the current graph may start it again.
             self._schedule_reason = self._schedule_reason or f"the connection to {entry.resource} was stopped"
 
     def _on_fence_result(self, entry: entries.FenceResult, state: ReplicatedState) -> None:
-        flight = self.transition.flight_of(fence_key(entry.target, entry.action)) if self.transition else None
-        if flight is None or self.transition is None:
+        in_flight_action = (
+            self.transition.in_flight_action_for(fence_key(entry.target, entry.action)) if self.transition else None
+        )
+        if in_flight_action is None or self.transition is None:
             if entry.confirmed:
-                self._request_schedule(f"{entry.target} is fenced", AFTER_WAIT)
+                self._request_schedule(f"{entry.target} is fenced", ABORT_AFTER_WAIT)
             return
-        # `settled_by` is not None if the node is known to be stopped
-        if entry.confirmed and (entry.action == "on" or settled_by(state.presence(entry.target)) is not None):
+        # `stop_evidence` is not None if the node is known to be stopped
+        if entry.confirmed and (entry.action == "on" or stop_evidence(state.presence(entry.target)) is not None):
             if entry.action == "on":
-                self._mark_unfenced(flight.action)
+                self._mark_unfenced(in_flight_action.action)
             # Resources that were left alone on the fenced node (as in maintenance) can only now start elsewhere. This
             # graph does not start them, so another run is needed.
             else:
                 self._schedule_reason = self._schedule_reason or f"{entry.target} is fenced"
-            self.transition.confirm(flight.action)
+            self.transition.confirm(in_flight_action.action)
             return
         # there is no known outcome; `void` means that the request became obsolete
         if entry.void or entry.unknown:
             reason = f"fencing of {entry.target} has no known outcome: {entry.reason}"
         else:
             reason = f"fencing of {entry.target} failed: {entry.reason}"
-        self.transition.fail(flight.action, reason)
+        self.transition.fail(in_flight_action.action, reason)
         self._schedule_reason = self._schedule_reason or reason
 
     def _mark_unfenced(self, action: Action) -> None:
@@ -464,28 +484,28 @@ class Controller(ManagerPart):
             if (value := action.attributes.get(f"CRM_meta_{meta}")) is not None:
                 values[attribute] = value
         for name, value in values.items():
-            request = f"unfence:{action.node}:{name}:{self._transition_count}:{self._uuid()}"
+            request = f"unfence:{action.node}:{name}:{self._transition_count}:{self._transition_uuid()}"
             self._effects.log(entries.AttributeUpdate(request=request, node=action.node or "", name=name, value=value))
 
-    def _confirm_key(self, key: str) -> bool:
+    def _confirm_action_by_key(self, key: str) -> bool:
         """Confirm the action whose log entry has been applied. Return whether the transition had an action with this
         key.
         """
-        flight = self.transition.flight_of(key) if self.transition is not None else None
-        if flight is None or self.transition is None:
+        in_flight_action = self.transition.in_flight_action_for(key) if self.transition is not None else None
+        if in_flight_action is None or self.transition is None:
             return False
-        self.transition.confirm(flight.action)
+        self.transition.confirm(in_flight_action.action)
         return True
 
     def _on_entry_lost(self, event: ev.EntryLost, now: int) -> None:
         entry = event.entry
         match entry:
             case entries.PeerLapsed():
-                self._absence.on_lapse_entry_done(entry)
+                self._absent_node_waits.on_lapse_entry_done(entry)
             case entries.ManagerLapsed():
-                self._grace.on_entry_lost(entry)
+                self._manager_grace.on_entry_lost(entry)
             case entries.ActionRequest():
-                self._firing.in_transit.discard(entry.key)
+                self._dispatcher.unapplied_request_keys.discard(entry.key)
             case _:
                 pass
         if not self._is_dc:
@@ -499,20 +519,20 @@ class Controller(ManagerPart):
             entries.ManagerLapsed,
         )
         if isinstance(entry, controller_entry_types):
-            self._not_before = now + RETRY_NS
-            self._request_schedule(f"an entry was lost: {event.cause}", AT_ONCE)
-            self._effects.set_timer(RETRY_TIMER, self._not_before)
+            self._next_run_not_before = now + RETRY_NS
+            self._request_schedule(f"an entry was lost: {event.cause}", ABORT_AT_ONCE)
+            self._effects.set_timer(RETRY_TIMER, self._next_run_not_before)
 
     def _on_timer(self, name: str, now: int, state: ReplicatedState) -> None:
         if not self._is_dc:
             return
         if name == RECHECK_TIMER:
             if self._recheck.is_due(now, self._wall.seconds(now)):
-                self._request_schedule("time has passed", AFTER_WAIT)
+                self._request_schedule("time has passed", ABORT_AFTER_WAIT)
             else:
                 self._set_recheck_timer(now)
         elif name == PAUSE_TIMER:
-            self._firing.pause_timer_at = 0
+            self._dispatcher.pause_timer_at = 0
         elif name == ACTION_TIMEOUT_TIMER:
             online = self.situation.online if self.situation is not None else ()
             self._timeouts.check_deadlines(
@@ -520,7 +540,7 @@ class Controller(ManagerPart):
             )
         elif name == REJOIN_TIMER:
             if self._rejoin_wait.is_due(now):
-                self._request_schedule("a node that left with services has had its time to come back", AFTER_WAIT)
+                self._request_schedule("a node that left with services has had its time to come back", ABORT_AFTER_WAIT)
             self._set_rejoin_timer(now)
         # The other timers only cause `_advance` to run again.
 
@@ -531,60 +551,62 @@ class Controller(ManagerPart):
         """
         self._is_batchable = batchable and (self._is_batchable or not self._schedule_reason)
         self._schedule_reason = self._schedule_reason or reason
-        if self._is_scheduler_running and urgency == AT_ONCE:
+        if self._is_scheduler_running and urgency == ABORT_AT_ONCE:
             self._is_run_outdated = True
         if self.transition is None:
             return
         self.transition.abort(INFINITY, reason)
-        if urgency == AT_ONCE:
+        if urgency == ABORT_AT_ONCE:
             self._end_transition()
 
     def _advance(self, now: int, state: ReplicatedState) -> None:
         """Do what is possible now: log expired waits for absent nodes, execute the transition, or run the scheduler."""
         situation = self.situation
         assert situation is not None
-        within_deadtime = self._absence.is_within_deadtime(situation, self.options(state), now, state)
+        within_deadtime = self._absent_node_waits.is_within_deadtime(situation, self.options(state), now, state)
         if within_deadtime:
-            self._absence.set_deadtime_timer(self.options(state))
-        self._grace.log_lapsed_managers(now, state)
-        self._absence.log_lapsed_nodes(situation, self.options(state), now, state, within_deadtime)
+            self._absent_node_waits.set_deadtime_timer(self.options(state))
+        self._manager_grace.log_lapsed_managers(now, state)
+        self._absent_node_waits.log_lapsed_nodes(situation, self.options(state), now, state, within_deadtime)
         may_act = self._may_act(situation, state)
         if self.transition is not None:
-            for key in [key for key in self.transition.external if key not in state.pending]:
+            for key in [key for key in self.transition.external_operations if key not in state.pending_actions]:
                 self.transition.remove_external(key)  # its node is down, so no result will come
             if may_act:
-                self._firing.fire(self.transition, situation, now, state, within_deadtime)
+                self._dispatcher.start_ready_actions(self.transition, situation, now, state, within_deadtime)
         # This comes after firing, so that fencing that may start does not wait for a new graph.
-        if no_longer_spared := self._absence.pop_no_longer_spared(situation, now, state):
-            self._request_schedule(f"{' '.join(sorted(no_longer_spared))} is not waited for any longer", AFTER_WAIT)
+        if no_longer_spared := self._absent_node_waits.pop_no_longer_spared(situation, now, state):
+            self._request_schedule(
+                f"{' '.join(sorted(no_longer_spared))} is not waited for any longer", ABORT_AFTER_WAIT
+            )
         if self.transition is not None:
             if self.transition.is_aborted and not self._wait_for_in_flight(self.transition, now):
                 self._end_transition()
             elif self.transition.is_over:
-                leaves_unmonitored = self.transition.leaves_unmonitored
+                leaves_unmonitored = self.transition.leaves_resource_unmonitored
                 self._end_transition()
                 # a demotion has ended the earlier monitors, but Pacemaker's graphs assume that they still run
                 if leaves_unmonitored:
-                    self._request_schedule("a resource in a new role has no monitor yet", AFTER_WAIT)
-                elif not self._firing.in_transit and any(
+                    self._request_schedule("a resource in a new role has no monitor yet", ABORT_AFTER_WAIT)
+                elif not self._dispatcher.unapplied_request_keys and any(
                     firing.overdue_notifications(
-                        state.owed_notices, state.pending, (), executor_lookup(situation, state), ""
+                        state.owed_notices, state.pending_actions, (), executor_lookup(situation, state), ""
                     )
                 ):
-                    self._request_schedule("instances are to be told what has become of others", AFTER_WAIT)
+                    self._request_schedule("instances are to be told what has become of others", ABORT_AFTER_WAIT)
         if (
             not self._schedule_reason
             or self._is_scheduler_running
             or self.transition is not None
             or not may_act
-            or now < self._not_before
+            or now < self._next_run_not_before
         ):
             return
-        if self._firing.in_transit:
+        if self._dispatcher.unapplied_request_keys:
             return  # requested actions must be in the status section before the next run
-        if self._absence.is_lapsing or (within_deadtime and not self.options(state).stonith_enabled):
+        if self._absent_node_waits.has_lapse_in_flight or (within_deadtime and not self.options(state).stonith_enabled):
             return  # it must first be known what the absent nodes are running
-        if self._absence.awaits_lapse and not has_lower_requirement(state.cib):
+        if self._absent_node_waits.awaits_lapse and not has_relaxed_start_requirement(state.cib):
             return  # no action could start yet
         if self._restore_tickets(situation, now, state) or self._wait_transition_delay(now, state):
             return
@@ -598,24 +620,24 @@ class Controller(ManagerPart):
         self._completed_keys.clear()
         self._effects.report("debug", "scheduling", reason=self._schedule_reason, run=str(self._run_key))
         self._schedule_reason = ""
-        spared = self._absence.update_spared(situation, now, state)
+        spared = self._absent_node_waits.update_spared(situation, now, state)
         self._effects.append(
             fx.RunScheduler(key=self._run_key, cib=self._rejoin_wait.scheduler_input(state.cib, now, spared))
         )
 
-    def _restore_tickets(self, situation: ev.Situation, now: int, state: ReplicatedState) -> bool:
+    def _restore_tickets(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> bool:
         """Submit the entries that restore held tickets before the next scheduler run, and return whether there are any.
 
         If they are lost, they are submitted again after a moment.
         """
-        restore_entries = tickets.restoring_entries(
-            state.cib, situation, self._wall.seconds(now), f"{self._uuid()}:{now}"
+        restore_entries = tickets.ticket_restore_entries(
+            state.cib, situation, self._wall.seconds(now), f"{self._transition_uuid()}:{now}"
         )
         for entry in restore_entries:
             self._effects.log(entry)
         if restore_entries:
-            self._not_before = now + RETRY_NS
-            self._effects.set_timer(RETRY_TIMER, self._not_before)
+            self._next_run_not_before = now + RETRY_NS
+            self._effects.set_timer(RETRY_TIMER, self._next_run_not_before)
         return bool(restore_entries)
 
     def _wait_transition_delay(self, now: int, state: ReplicatedState) -> bool:
@@ -637,7 +659,7 @@ class Controller(ManagerPart):
         Probes get longer, because a graph that does not know their results yet would stop the services that depend on
         the probed ones.
         """
-        if not transition.is_blocked:
+        if not transition.has_abort_blocker:
             return False
         self._aborted_at = self._aborted_at or now
         until = self._aborted_at + (ABORT_WAIT_PROBES_NS if transition.has_probes else ABORT_WAIT_NS)
@@ -646,20 +668,20 @@ class Controller(ManagerPart):
             self._effects.set_timer(ABORT_WAIT_TIMER, until)
         return now < until
 
-    def _may_act(self, situation: ev.Situation, state: ReplicatedState) -> bool:
+    def _may_act(self, situation: ev.ClusterSituation, state: ReplicatedState) -> bool:
         """Return whether the controller may start actions.
 
         It may not while the partition's permissions are undecided (`deliberating`), for example because an arbiter's
         answer is awaited. It may not during a manager's grace period either, unless another node is lost and must be
         dealt with.
         """
-        if situation.rights.deliberating:
+        if situation.rights.is_decision_pending:
             return False
-        if not situation.graced:
+        if not situation.nodes_in_grace_period:
             return True
         return any(state.presence(name) is Presence.LOST for name in situation.absent)
 
-    def _on_scheduled(self, event: ev.Scheduled, now: int, state: ReplicatedState) -> None:
+    def _on_scheduled(self, event: ev.SchedulerFinished, now: int, state: ReplicatedState) -> None:
         if not self._is_dc or not self._is_scheduler_running or event.key != self._run_key:
             return
         self._is_scheduler_running = False
@@ -668,28 +690,28 @@ class Controller(ManagerPart):
                 self._effects.report("warning", "scheduler", text=message)
         self._last_warnings = event.messages
         failure_update = (
-            self._failing.on_success(state)
+            self._scheduler_failures.on_success(state)
             if event.graph is not None
-            else self._failing.on_failure(state, event.error, event.input_name)
+            else self._scheduler_failures.on_failure(state, event.error, event.input_name)
         )
         if failure_update is not None:
             self._effects.log(failure_update)
         if event.graph is None:
             self._effects.report("error", "scheduling-failed", error=event.error, input=event.input_name)
             self._schedule_reason = self._schedule_reason or "the scheduler failed"
-            self._not_before = now + ERROR_RETRY_NS
-            self._effects.set_timer(RETRY_TIMER, self._not_before)
+            self._next_run_not_before = now + ERROR_RETRY_NS
+            self._effects.set_timer(RETRY_TIMER, self._next_run_not_before)
             return
-        if self._schedule_reason and (self._is_run_outdated or self._discards < DISCARDS_MAX):
-            self._discards += 1
+        if self._schedule_reason and (self._is_run_outdated or self._discarded_results < DISCARDS_MAX):
+            self._discarded_results += 1
             return
-        self._discards = 0
+        self._discarded_results = 0
         deadtime_ms = self.options(state).dc_deadtime_ms
         if awaited_nodes := self._rejoin_wait.start_waits(event.graph, now, state, deadtime_ms):
             for name in awaited_nodes:
                 self._effects.report("notice", "return-awaited", node=name, patience_ms=str(deadtime_ms))
             self._set_rejoin_timer(now)
-            self._request_schedule(f"{' '.join(awaited_nodes)} may be on the way back", AT_ONCE)
+            self._request_schedule(f"{' '.join(awaited_nodes)} may be on the way back", ABORT_AT_ONCE)
             return
         self._begin_transition(event.graph, event.input_name, now, state)
 
@@ -702,9 +724,9 @@ class Controller(ManagerPart):
         assert situation is not None
         self._transition_count += 1
         self.transition = Transition(
-            graph, self._transition_count, self._uuid(), node_action_limit(self.options(state))
+            graph, self._transition_count, self._transition_uuid(), node_action_limit(self.options(state))
         )
-        is_graph_current = self._firing.begin_transition(
+        is_graph_current = self._dispatcher.begin_transition(
             self.transition, situation, state, frozenset(self._completed_keys)
         )
         if not is_graph_current:
@@ -723,8 +745,8 @@ class Controller(ManagerPart):
             # They are not started if an operation has finished that the graph does not know of, because they might undo
             # it.
             if is_graph_current and self._may_act(situation, state):
-                within_deadtime = self._absence.is_within_deadtime(situation, self.options(state), now, state)
-                self._firing.fire(self.transition, situation, now, state, within_deadtime)
+                within_deadtime = self._absent_node_waits.is_within_deadtime(situation, self.options(state), now, state)
+                self._dispatcher.start_ready_actions(self.transition, situation, now, state, within_deadtime)
             self.transition.abort(INFINITY, self._schedule_reason)
 
     def _set_recheck(self, graph: Graph, now: int, state: ReplicatedState) -> None:
@@ -761,7 +783,7 @@ class Controller(ManagerPart):
             times=str(times),
         )
 
-    def _uuid(self) -> str:
+    def _transition_uuid(self) -> str:
         """Return the transition UUID of this manager process, so that the transition keys of two processes never
         collide.
         """

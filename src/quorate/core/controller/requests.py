@@ -15,12 +15,12 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.failures import describe_failure, failed_resource
-from quorate.model.cib.holdings import possibly_active
+from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.cib.remotes import CONNECTION_AGENT, remote_names
-from quorate.model.cib.start_requirements import START_REQUIRES
+from quorate.model.cib.start_requirements import START_REQUIRES_META
 from quorate.model.graph import Action
 from quorate.model.ids import MILLISECOND
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
 from .transition import executor_of, parse_int, target_rc
@@ -35,7 +35,7 @@ def operation_identity(request: entries.ActionRequest) -> tuple[str, str, str, s
     return (request.executor, request.node, request.resource, request.operation, request.interval_ms)
 
 
-def needs_takeover(action: Action) -> bool:
+def needs_failover_permission(action: Action) -> bool:
     """Return whether the action activates a resource that an absent node may still be running.
 
     Fence devices are exempt, and so are resources with a lower `requires`.
@@ -49,13 +49,13 @@ def needs_takeover(action: Action) -> bool:
 
 def has_relaxed_requires(action: Action) -> bool:
     """Return whether the resource's `requires` lets the action start before lost nodes are known to be stopped."""
-    return f"{META_PREFIX}{START_REQUIRES}" in action.attributes
+    return f"{META_PREFIX}{START_REQUIRES_META}" in action.attributes
 
 
 def is_remote_connect(action: Action) -> bool:
     """Return whether the action starts the connection to a remote node."""
     agent = (action.resource_class, action.resource_provider, action.resource_type)
-    return needs_takeover(action) and agent == CONNECTION_AGENT
+    return needs_failover_permission(action) and agent == CONNECTION_AGENT
 
 
 def is_cancel(action: Action) -> bool:
@@ -102,7 +102,7 @@ def cancel_request(action: Action, key: str) -> entries.ActionCancel:
     )
 
 
-def history_request(action: Action, key: str) -> entries.HistoryCleared:
+def history_cleanup_entry(action: Action, key: str) -> entries.HistoryCleared:
     """Return the log entry for a `delete` or a `clear_failcount` action.
 
     A `delete` forgets a resource that is no longer configured here. A `clear_failcount` forgets only its fail counts.
@@ -143,7 +143,7 @@ def is_internal_cleanup(cleanup: entries.HistoryCleared) -> bool:
     return cleanup.request.startswith(_INTERNAL_CLEANUP_PREFIX)
 
 
-def lost_result(request: entries.ActionRequest, wall: int) -> entries.ActionResult:
+def unanswered_action_result(request: entries.ActionRequest, wall: int) -> entries.ActionResult:
     """Return the result that the DC logs for an action whose executor never answered.
 
     It is a timeout, so that the scheduler recovers from it. A notification never fails.
@@ -172,11 +172,11 @@ def lost_result(request: entries.ActionRequest, wall: int) -> entries.ActionResu
     )
 
 
-def fence_cause(action: Action, state: ReplicatedState) -> Said:
+def fence_cause(action: Action, state: ReplicatedState) -> LocalizedText:
     """Return the reason why the graph fences this node, as a message for the fencing history."""
     node = action.node or ""
-    if state.presence(node) is Presence.HOLDING:  # the node left the cluster with resources still running
-        held_resources = ", ".join(possibly_active(state.cib, node))
+    if state.presence(node) is Presence.LEFT_WITH_SERVICES:  # the node left the cluster with resources still running
+        held_resources = ", ".join(possibly_active_resources(state.cib, node))
         return say("reasons.came-back", node=node, why=held_resources)
     stated_reason = action.attributes.get("CRM_meta_reason") or action.attributes.get("reason")
     if stated_reason:
@@ -215,10 +215,10 @@ class ActionTimeouts:
         self._deadlines: dict[str, int] = {}  # key of a pending action -> deadline for its result, in ns
         self._timer_at = 0  # when the timer fires, in ns; 0 if it is not set
 
-    def watch(self, request: entries.ActionRequest, now: int, delay_ms: int) -> None:
+    def watch(self, request: entries.ActionRequest, now: int, cluster_delay_ms: int) -> None:
         """Set the deadline for an action's result. The executor enforces the action's own timeout."""
         deadline = self._deadlines[request.key] = (
-            now + (request.timeout_ms + request.start_delay_ms + delay_ms) * MILLISECOND
+            now + (request.timeout_ms + request.start_delay_ms + cluster_delay_ms) * MILLISECOND
         )
         if not self._timer_at or deadline < self._timer_at:
             self._timer_at = deadline
@@ -232,15 +232,15 @@ class ActionTimeouts:
         self._timer_at = 0
 
     def check_deadlines(
-        self, now: int, state: ReplicatedState, online: Collection[str], delay_ms: int, wall: int
+        self, now: int, state: ReplicatedState, online: Collection[str], cluster_delay_ms: int, wall: int
     ) -> None:
         """Log a timeout for each overdue action whose executor is online, and set the timer for the next deadline."""
         for key in [key for key, deadline in self._deadlines.items() if deadline <= now]:
-            request = state.pending.get(key)
+            request = state.pending_actions.get(key)
             if request is None:
                 del self._deadlines[key]
                 continue
-            self._deadlines[key] = now + delay_ms * MILLISECOND  # try again if this entry is lost
+            self._deadlines[key] = now + cluster_delay_ms * MILLISECOND  # try again if this entry is lost
             if request.executor in online:
                 self._effects.report(
                     "error",
@@ -251,7 +251,7 @@ class ActionTimeouts:
                     node=request.node,
                     executor=request.executor,
                 )
-                self._effects.log(lost_result(request, wall))
+                self._effects.log(unanswered_action_result(request, wall))
         self._timer_at = min(self._deadlines.values(), default=0)
         if self._timer_at:
             self._effects.set_timer(ACTION_TIMEOUT_TIMER, self._timer_at)

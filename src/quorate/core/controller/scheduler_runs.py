@@ -19,27 +19,33 @@ from quorate.model.sentences import Sentence, say
 WALL_CLOCK_POLL_NS = 30 * SECOND
 
 
-class Recheck(msgspec.Struct):
+class RecheckSchedule(msgspec.Struct):
     """The time of the DC's next recheck."""
 
-    date: int | None = None  # wall-clock second, or None if no date is awaited
-    end: int = 0  # end of the recheck interval on the monotonic clock, or 0 if there is no interval
+    recheck_date: int | None = msgspec.field(
+        default=None, name="date"
+    )  # wall-clock second, or None if no date is awaited
+    interval_end: int = msgspec.field(
+        default=0, name="end"
+    )  # end of the recheck interval on the monotonic clock, or 0 if there is no interval
 
     def begin(self, interval_ms: int, date: int | None, now: int) -> None:
-        self.date = date
-        self.end = now + interval_ms * MILLISECOND if interval_ms else 0
+        self.recheck_date = date
+        self.interval_end = now + interval_ms * MILLISECOND if interval_ms else 0
 
     def is_due(self, now: int, wall: int) -> bool:
-        return (self.date is not None and wall >= self.date) or bool(self.end and now >= self.end)
+        return (self.recheck_date is not None and wall >= self.recheck_date) or bool(
+            self.interval_end and now >= self.interval_end
+        )
 
     def next_check_at(self, now: int, wall: int) -> int | None:
         """Return the time for which to set the timer, or None if nothing is awaited.
 
         A date that has already passed is checked after one second, to avoid a busy loop.
         """
-        times = [self.end] if self.end else []
-        if self.date is not None:
-            times.append(now + min(max(1, self.date - wall) * SECOND, WALL_CLOCK_POLL_NS))
+        times = [self.interval_end] if self.interval_end else []
+        if self.recheck_date is not None:
+            times.append(now + min(max(1, self.recheck_date - wall) * SECOND, WALL_CLOCK_POLL_NS))
         return min(times, default=None)
 
 
@@ -48,12 +54,12 @@ class Recheck(msgspec.Struct):
 # run. The next successful run deletes the attribute.
 
 
-ATTRIBUTE = "#scheduler-fails"
+SCHEDULER_FAILURE_ATTRIBUTE = "#scheduler-fails"
 FAILURES_TO_REPORT = 2  # consecutive failures; a single one may be transient
-ERROR_MAX = 300
+ERROR_CHARACTERS_MAX = 300
 
 
-class Failing(msgspec.Struct):
+class SchedulerFailures(msgspec.Struct):
     """The count of scheduler failures, which are published to all nodes when they repeat."""
 
     node: str
@@ -69,7 +75,8 @@ class Failing(msgspec.Struct):
         if self.count < FAILURES_TO_REPORT:
             return None
         return self._attribute_update(
-            state, f"{error[:ERROR_MAX].rstrip('.')}. {_format_input(input_name)}{self._format_changes(state.cib)}"
+            state,
+            f"{error[:ERROR_CHARACTERS_MAX].rstrip('.')}. {_format_input(input_name)}{self._format_changes(state.cib)}",
         )
 
     def on_success(self, state: ReplicatedState) -> entries.Entry | None:
@@ -78,11 +85,13 @@ class Failing(msgspec.Struct):
         return self._attribute_update(state, None)
 
     def _attribute_update(self, state: ReplicatedState, text: str | None) -> entries.Entry | None:
-        if get_any_attribute(state.cib, self.node, ATTRIBUTE) == text:
+        if get_any_attribute(state.cib, self.node, SCHEDULER_FAILURE_ATTRIBUTE) == text:
             return None
         self.request_counter += 1
         request = f"scheduler:{self.node}:{state.record(self.node).incarnation}:{self.request_counter}"
-        return entries.AttributeUpdate(request=request, node=self.node, name=ATTRIBUTE, value=text, private=True)
+        return entries.AttributeUpdate(
+            request=request, node=self.node, name=SCHEDULER_FAILURE_ATTRIBUTE, value=text, private=True
+        )
 
     def _format_changes(self, cib: Cib) -> str:
         if cib.version.epoch == self.last_good_epoch:
@@ -111,9 +120,9 @@ def _format_input(name: str) -> str:
     return f"The input is {name}. " if name else ""
 
 
-def failure_message(cib: Cib, dc: str | None) -> Sentence | None:
+def scheduler_failure_message(cib: Cib, dc: str | None) -> Sentence | None:
     """Return the localized message that the DC's scheduler is failing, or None. Any node can show it in the cluster
     status.
     """
-    error = get_any_attribute(cib, dc, ATTRIBUTE) if dc is not None else None
+    error = get_any_attribute(cib, dc, SCHEDULER_FAILURE_ATTRIBUTE) if dc is not None else None
     return None if dc is None or error is None else say("manager.scheduler-fails", node=dc, error=error)

@@ -11,28 +11,28 @@ from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.held_tickets import HELD_TICKETS_ATTRIBUTE, unexpired_tickets
 
-CLIENT = "quorate-controller"
+CONTROLLER_CLIENT_NAME = "quorate-controller"
 
 
-def restoring_entries(cib: Cib, situation: ev.Situation, wall: int, run: str) -> list[entries.Entry]:
+def ticket_restore_entries(cib: Cib, situation: ev.ClusterSituation, wall: int, run_id: str) -> list[entries.Entry]:
     """Return the log entries that restore the held tickets and delete the attribute that saved them.
 
-    `run` makes the request ids unique. A partition without quorum grants nothing.
+    `run_id` makes the request ids unique. A partition without quorum grants nothing.
 
     The entry creates the tickets section instead of modifying it. If any ticket command has been applied since the
     cluster started, the log refuses that creation. So a revocation always wins.
     """
     log_entries: list[entries.Entry] = []
-    for node in situation.online if situation.rights.fence else ():
+    for node in situation.online if situation.rights.may_fence else ():
         text = status.get_attribute(cib, node, HELD_TICKETS_ATTRIBUTE)
         if text is None:
             continue
-        request, xml = f"held-tickets:{node}:{run}", unexpired_tickets(text, wall)
+        request, xml = f"held-tickets:{node}:{run_id}", unexpired_tickets(text, wall)
         if xml is not None and cib.status.find("tickets") is None:
             change = entries.Change(
                 request=f"{request}:grant",
                 origin=situation.node,
-                client=CLIENT,
+                client=CONTROLLER_CLIENT_NAME,
                 user="",
                 kind="create",
                 section="status",

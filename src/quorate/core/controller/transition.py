@@ -19,13 +19,13 @@ from collections.abc import Callable, Iterator, Mapping
 import msgspec
 
 from quorate.core.executor.activity import DEACTIVATING_OPERATIONS
-from quorate.core.executor.machine import PARALLEL_MAX
+from quorate.core.executor.machine import PARALLEL_AGENTS_MAX
 from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, ActionKind, Graph
 from quorate.model.options import ClusterOptions
 
 INFINITY = 1_000_000
-MIGRATIONS = ("migrate_to", "migrate_from")
+MIGRATION_OPERATIONS = ("migrate_to", "migrate_from")
 
 
 _HeapEntry = tuple[int, int, int, Action]  # -priority, synapse, action id, action
@@ -38,9 +38,13 @@ class InFlightAction(msgspec.Struct, frozen=True, kw_only=True):
     key: str  # identifies the action's result
     # Whether an abort waits for it. Fencing does not block, because the new graph requests it again and joins the same
     # request.
-    blocking: bool = True
-    adopted: bool = False  # It was already in flight when the graph was computed.
-    outdated: bool = False  # adopted with parameters that differ from the graph's
+    blocks_abort: bool = msgspec.field(default=True, name="blocking")
+    is_adopted: bool = msgspec.field(
+        default=False, name="adopted"
+    )  # It was already in flight when the graph was computed.
+    has_outdated_parameters: bool = msgspec.field(
+        default=False, name="outdated"
+    )  # adopted with parameters that differ from the graph's
 
 
 class Transition:
@@ -49,45 +53,49 @@ class Transition:
     `fire` yields the actions one by one. The caller executes them, and closes each with `confirm` or `fail`.
     """
 
-    def __init__(self, graph: Graph, number: int, uuid: str, node_limit: int = PARALLEL_MAX) -> None:
+    def __init__(self, graph: Graph, action_id: int, uuid: str, node_limit: int = PARALLEL_AGENTS_MAX) -> None:
         self.graph = graph
-        self.number = number
+        self.number = action_id
         self.uuid = uuid
         self.abort_priority = 0
         self.abort_reason = ""
-        self.flights: dict[int, InFlightAction] = {}  # by action id
-        self.external: dict[str, ActionRequest] = {}  # operations in flight that are not in the graph, by key
+        self.in_flight_actions: dict[int, InFlightAction] = {}  # by action id
+        self.external_operations: dict[
+            str, ActionRequest
+        ] = {}  # operations in flight that are not in the graph, by key
         # the external operations by (node, resource), without notifications
-        self._occupied: dict[tuple[str, str], ActionRequest] = {}
+        self._external_by_resource: dict[tuple[str, str], ActionRequest] = {}
         self.failed_count = 0
         self.confirmed_count = 0
-        self._adopted: set[int] = set()
-        self._changed_role: set[tuple[str | None, str | None]] = set()  # node, resource
-        self._by_key: dict[str, int] = {}  # action id, by the key of its result
+        self._adopted_action_ids: set[int] = set()
+        self._role_changes: set[tuple[str | None, str | None]] = set()  # node, resource
+        self._action_id_by_key: dict[str, int] = {}  # action id, by the key of its result
         self._synapse_of = {
             action.id: index for index, synapse in enumerate(graph.synapses) for action in synapse.actions
         }
-        self._open_on: dict[str, int] = {}  # the number of unconfirmed operations
+        self._unconfirmed_by_executor: dict[str, int] = {}  # the number of unconfirmed operations
         for synapse in graph.synapses:
             for action in synapse.actions:
                 if action.kind is ActionKind.RESOURCE:
-                    self._open_on[executor_of(action)] = self._open_on.get(executor_of(action), 0) + 1
+                    self._unconfirmed_by_executor[executor_of(action)] = (
+                        self._unconfirmed_by_executor.get(executor_of(action), 0) + 1
+                    )
         self._node_limit = node_limit
         # number in flight, by (executor, whether the operation stops something)
         self._load: dict[tuple[str, bool], int] = {}
         # heaps of actions that wait for a free slot, by the same key
-        self._parked: dict[tuple[str, bool], list[_HeapEntry]] = {}
+        self._waiting_for_slot: dict[tuple[str, bool], list[_HeapEntry]] = {}
         self._missing_inputs: list[int] = []  # unconfirmed inputs, by synapse
         self._dependents: dict[int, list[int]] = {}
         self._ready: list[_HeapEntry] = []  # heap: highest priority, then the graph's order
         # a second such heap for pseudo-actions, to which no limit applies
         self._ready_pseudo: list[_HeapEntry] = []
-        self._unfired = sum(len(synapse.actions) for synapse in graph.synapses)
+        self._unfired_count = sum(len(synapse.actions) for synapse in graph.synapses)
         for index, synapse in enumerate(graph.synapses):
-            inputs = sorted({number for number in synapse.inputs if number in self._synapse_of})
+            inputs = sorted({action_id for action_id in synapse.inputs if action_id in self._synapse_of})
             self._missing_inputs.append(len(inputs))
-            for number in inputs:
-                self._dependents.setdefault(number, []).append(index)
+            for action_id in inputs:
+                self._dependents.setdefault(action_id, []).append(index)
             if not inputs:
                 self._make_ready(index)
 
@@ -95,14 +103,14 @@ class Transition:
         """Return Pacemaker's transition key: ACTION:TRANSITION:TARGETRC:UUID."""
         return f"{action.id}:{self.number}:{target_rc(action)}:{self.uuid}"
 
-    def flight_of(self, key: str) -> InFlightAction | None:
-        number = self._by_key.get(key)
-        return None if number is None else self.flights.get(number)
+    def in_flight_action_for(self, key: str) -> InFlightAction | None:
+        action_id = self._action_id_by_key.get(key)
+        return None if action_id is None else self.in_flight_actions.get(action_id)
 
     @property
-    def is_blocked(self) -> bool:
+    def has_abort_blocker(self) -> bool:
         """Whether an action is in flight that an abort must wait for."""
-        return any(flight.blocking for flight in self.flights.values())
+        return any(in_flight_action.blocks_abort for in_flight_action in self.in_flight_actions.values())
 
     @property
     def has_probes(self) -> bool:
@@ -110,19 +118,22 @@ class Transition:
 
         A probe that is repeated because its agent has returned nothing but errors since the node booted does not count.
         """
-        return any(flight.blocking and _is_probe(flight.action) for flight in self.flights.values())
+        return any(
+            in_flight_action.blocks_abort and _is_probe(in_flight_action.action)
+            for in_flight_action in self.in_flight_actions.values()
+        )
 
     @property
     def is_over(self) -> bool:
         """Whether nothing is in flight and nothing more can start: all actions are done, or the rest depend on one that
         failed.
         """
-        return not self.flights and not self.external and not self._has_fireable()
+        return not self.in_flight_actions and not self.external_operations and not self._has_fireable()
 
     @property
     def unfired_count(self) -> int:
         """The number of actions that have not started."""
-        return self._unfired
+        return self._unfired_count
 
     @property
     def is_aborted(self) -> bool:
@@ -130,10 +141,10 @@ class Transition:
 
     def is_done_on(self, node: str) -> bool:
         """Return whether all the graph's operations on this node have had their expected result."""
-        return self._open_on.get(node, 0) == 0
+        return self._unconfirmed_by_executor.get(node, 0) == 0
 
     @property
-    def leaves_unmonitored(self) -> bool:
+    def leaves_resource_unmonitored(self) -> bool:
         """Whether a resource has changed its role, which ended its monitors, and this graph starts no new monitor for
         it.
         """
@@ -143,7 +154,7 @@ class Transition:
             for action in synapse.actions
             if action.operation == "monitor" and parse_int(action.attributes.get("CRM_meta_interval"), 0)
         }
-        return not self._changed_role <= monitored
+        return not self._role_changes <= monitored
 
     def fencing_targets(self) -> tuple[tuple[str, str], ...]:
         """Return (node, action) for every fencing action in the graph."""
@@ -155,46 +166,46 @@ class Transition:
         }
         return tuple(sorted(targets))
 
-    def in_flight(self) -> Iterator[Action]:
+    def inherited_actions(self) -> Iterator[Action]:
         """Yield the graph's actions that were already in flight when it was computed."""
         for synapse in self.graph.synapses:
             for action in synapse.actions:
                 if action.in_flight_key:
                     yield action
 
-    def is_occupied(self, action: Action) -> bool:
+    def has_external_operation(self, action: Action) -> bool:
         """Return whether an external operation is in flight for the action's resource on its node.
 
         An operation that is still waiting for its start-delay does not prevent stopping the resource.
         """
-        external_request = self._occupied.get((action.node or "", action.resource or ""))
+        external_request = self._external_by_resource.get((action.node or "", action.resource or ""))
         return external_request is not None and not (
             external_request.start_delay_ms and action.operation in DEACTIVATING_OPERATIONS
         )
 
-    def adopt(self, flight: InFlightAction) -> None:
+    def adopt(self, in_flight_action: InFlightAction) -> None:
         """Track an action that is already in flight, without waiting for its inputs. Call this before the first `fire`."""
-        self._adopted.add(flight.action.id)
-        self._ready = [entry for entry in self._ready if entry[3].id != flight.action.id]
+        self._adopted_action_ids.add(in_flight_action.action.id)
+        self._ready = [entry for entry in self._ready if entry[3].id != in_flight_action.action.id]
         heapq.heapify(self._ready)
-        self._unfired -= 1
-        self.begin(flight)
+        self._unfired_count -= 1
+        self.begin(in_flight_action)
 
     def add_external(self, requests: Mapping[str, ActionRequest]) -> None:
         """Track operations that are in flight but not in the graph. They count towards the limits."""
         for key, request in requests.items():
-            self.external[key] = request
+            self.external_operations[key] = request
             if request.operation != "notify":
-                self._occupied[request.node, request.resource] = request
+                self._external_by_resource[request.node, request.resource] = request
             load_key = request.executor, request.operation in DEACTIVATING_OPERATIONS
             self._load[load_key] = self._load.get(load_key, 0) + 1
 
     def remove_external(self, key: str) -> ActionRequest | None:
         """Stop tracking an external operation and return its request, or None if there is none with this key."""
-        request = self.external.pop(key, None)
+        request = self.external_operations.pop(key, None)
         if request is not None:
-            if self._occupied.get((request.node, request.resource)) is request:
-                del self._occupied[request.node, request.resource]
+            if self._external_by_resource.get((request.node, request.resource)) is request:
+                del self._external_by_resource[request.node, request.resource]
             self._release_slot((request.executor, request.operation in DEACTIVATING_OPERATIONS))
         return request
 
@@ -214,7 +225,7 @@ class Transition:
         while self._ready_pseudo or self._ready:
             if self._ready_pseudo and (not self._ready or self._ready_pseudo[0] < self._ready[0]):
                 heap = self._ready_pseudo
-            elif self._ready and not self._is_full():
+            elif self._ready and not self._is_at_batch_limit():
                 heap = self._ready
             elif self._ready_pseudo:
                 heap = self._ready_pseudo
@@ -226,26 +237,26 @@ class Transition:
                 refused_entries.append(entry)
                 continue
             if action.kind is ActionKind.RESOURCE and self._load.get(_load_key(action), 0) >= self._node_limit:
-                heapq.heappush(self._parked.setdefault(_load_key(action), []), entry)
+                heapq.heappush(self._waiting_for_slot.setdefault(_load_key(action), []), entry)
                 continue
-            self._unfired -= 1
+            self._unfired_count -= 1
             yield action
         for entry in refused_entries:
             self._push(entry)
 
-    def begin(self, flight: InFlightAction) -> None:
-        self.flights[flight.action.id] = flight
-        self._by_key[flight.key] = flight.action.id
-        self._load[_load_key(flight.action)] = self._load.get(_load_key(flight.action), 0) + 1
+    def begin(self, in_flight_action: InFlightAction) -> None:
+        self.in_flight_actions[in_flight_action.action.id] = in_flight_action
+        self._action_id_by_key[in_flight_action.key] = in_flight_action.action.id
+        self._load[_load_key(in_flight_action.action)] = self._load.get(_load_key(in_flight_action.action), 0) + 1
 
     def confirm(self, action: Action) -> None:
         """Record that the action had its expected result, so that the actions that depend on it may start."""
         self._close(action)
         self.confirmed_count += 1
         if action.kind is ActionKind.RESOURCE:
-            self._open_on[executor_of(action)] -= 1
+            self._unconfirmed_by_executor[executor_of(action)] -= 1
             if action.operation in ("promote", "demote"):
-                self._changed_role.add((action.node, action.resource))
+                self._role_changes.add((action.node, action.resource))
         for index in self._dependents.get(action.id, ()):
             self._missing_inputs[index] -= 1
             if self._missing_inputs[index] == 0:
@@ -260,19 +271,19 @@ class Transition:
         self.abort(self.graph.synapses[self._synapse_of[action.id]].priority + 1, reason)
 
     def _close(self, action: Action) -> None:
-        flight = self.flights.pop(action.id, None)
-        if flight is not None:
-            self._by_key.pop(flight.key, None)
+        in_flight_action = self.in_flight_actions.pop(action.id, None)
+        if in_flight_action is not None:
+            self._action_id_by_key.pop(in_flight_action.key, None)
             self._release_slot(_load_key(action))
 
     def _release_slot(self, load_key: tuple[str, bool]) -> None:
         self._load[load_key] -= 1
-        if parked := self._parked.get(load_key):
+        if parked := self._waiting_for_slot.get(load_key):
             self._push(heapq.heappop(parked))
 
     def _make_ready(self, index: int) -> None:
         synapse = self.graph.synapses[index]
-        for action in [action for action in synapse.actions if action.id not in self._adopted]:
+        for action in [action for action in synapse.actions if action.id not in self._adopted_action_ids]:
             self._push((-synapse.priority, index, action.id, action))
 
     def _has_fireable(self) -> bool:
@@ -281,27 +292,32 @@ class Transition:
     def _push(self, entry: _HeapEntry) -> None:
         heapq.heappush(self._ready_pseudo if entry[3].kind is ActionKind.PSEUDO else self._ready, entry)
 
-    def _is_full(self) -> bool:
+    def _is_at_batch_limit(self) -> bool:
         limit = self.graph.batch_limit
-        return limit > 0 and len(self.flights) + len(self.external) >= limit
+        return limit > 0 and len(self.in_flight_actions) + len(self.external_operations) >= limit
 
     def _may_migrate(self, action: Action) -> bool:
-        if self.graph.migration_limit < 0 or action.operation not in MIGRATIONS or action.kind is ActionKind.PSEUDO:
+        if (
+            self.graph.migration_limit < 0
+            or action.operation not in MIGRATION_OPERATIONS
+            or action.kind is ActionKind.PSEUDO
+        ):
             return True
         migration_count = sum(
-            flight.action.operation in MIGRATIONS and flight.action.node == action.node
-            for flight in self.flights.values()
+            in_flight_action.action.operation in MIGRATION_OPERATIONS and in_flight_action.action.node == action.node
+            for in_flight_action in self.in_flight_actions.values()
         )
         migration_count += sum(
-            request.operation in MIGRATIONS and request.node == action.node for request in self.external.values()
+            request.operation in MIGRATION_OPERATIONS and request.node == action.node
+            for request in self.external_operations.values()
         )
         return migration_count < self.graph.migration_limit
 
 
 def _is_probe(action: Action) -> bool:
-    is_once = action.operation == "monitor" and not parse_int(action.attributes.get("CRM_meta_interval"), 0)
+    is_one_shot_monitor = action.operation == "monitor" and not parse_int(action.attributes.get("CRM_meta_interval"), 0)
     # a probe that is repeated after errors does not count
-    return is_once and "CRM_meta_asked_again" not in action.attributes
+    return is_one_shot_monitor and "CRM_meta_asked_again" not in action.attributes
 
 
 def _load_key(action: Action) -> tuple[str, bool]:
@@ -310,7 +326,7 @@ def _load_key(action: Action) -> tuple[str, bool]:
 
 def executor_of(action: Action) -> str:
     """Return the cluster node whose manager runs the action."""
-    return action.router or action.node or ""
+    return action.router_node or action.node or ""
 
 
 def target_rc(action: Action) -> int:
@@ -335,4 +351,4 @@ def parse_int(text: str | None, default: int) -> int:
 
 def node_action_limit(options: ClusterOptions) -> int:
     """Return how many actions may run at once on one node: node-action-limit, capped at the executor's own limit."""
-    return min(max(0, options.node_action_limit), PARALLEL_MAX) or PARALLEL_MAX
+    return min(max(0, options.node_action_limit), PARALLEL_AGENTS_MAX) or PARALLEL_AGENTS_MAX

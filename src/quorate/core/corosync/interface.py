@@ -2,10 +2,10 @@
 
 The driver, which connects the machine to Corosync, must do the following:
 
-* Deliver the events of the process group (`TotemChanged`, `MembersChanged`, `Received`) in Corosync's order, and then
-  `Drained` when no more are waiting.
+* Deliver the events of the process group (`TotemChanged`, `MembersChanged`, `GroupMessageReceived`) in Corosync's order, and then
+  `GroupStreamDrained` when no more are waiting.
 * Deliver quorum events as they arrive.
-* Answer each `Multicast` immediately with `Sent`.
+* Answer each `SendMulticast` immediately with `MulticastResult`.
 * Open a new handle on `JoinGroup`, retrying until it succeeds, and close it on `LeaveGroup`. No event of a closed
   handle may be delivered.
 * Deliver `CorosyncLost` when Corosync dies, then nothing until it is back, and then `CorosyncFound`.
@@ -19,15 +19,15 @@ import msgspec
 
 from quorate.core.engine import CancelTimer as CancelTimer
 from quorate.core.engine import EngineReport as EngineReport
-from quorate.core.engine import ManagerBack as ManagerBack
 from quorate.core.engine import ManagerGone as ManagerGone
 from quorate.core.engine import ManagerRequest as ManagerRequest
+from quorate.core.engine import ManagerRevived as ManagerRevived
 from quorate.core.engine import SetTimer as SetTimer
 from quorate.core.engine import TimerFired as TimerFired
 from quorate.core.engine import ToManager as ToManager
 
 
-class Ring(msgspec.Struct, frozen=True, order=True):
+class RingId(msgspec.Struct, frozen=True, order=True):
     """Corosync's ring id, which identifies one node membership. The sequence number increases."""
 
     sequence: int
@@ -49,7 +49,7 @@ class TotemChanged(msgspec.Struct, frozen=True, kw_only=True):
     this ring.
     """
 
-    ring: Ring
+    ring: RingId
     nodes: tuple[int, ...]
 
 
@@ -65,14 +65,14 @@ class MembersChanged(msgspec.Struct, frozen=True, kw_only=True):
     joined: tuple[int, ...] = ()
 
 
-class Received(msgspec.Struct, frozen=True, kw_only=True):
+class GroupMessageReceived(msgspec.Struct, frozen=True, kw_only=True):
     """The event that a message has arrived in the group's stream. This node's own messages arrive too."""
 
     node: int
     data: bytes
 
 
-class Drained(msgspec.Struct, frozen=True):
+class GroupStreamDrained(msgspec.Struct, frozen=True):
     """The event that no more events of the group's stream are waiting."""
 
 
@@ -82,20 +82,20 @@ class QuorumChanged(msgspec.Struct, frozen=True, kw_only=True):
     It arrives on a separate stream, so it may come before or after the `TotemChanged` for the same ring.
     """
 
-    ring: Ring
+    ring: RingId
     nodes: tuple[int, ...]
     quorate: bool
 
 
-class Sent(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to `Multicast`. If `accepted`, Corosync has queued the message but not delivered it yet; otherwise it
+class MulticastResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The answer to `SendMulticast`. If `accepted`, Corosync has queued the message but not delivered it yet; otherwise it
     said "try again".
     """
 
     accepted: bool
 
 
-class Paused(msgspec.Struct, frozen=True, kw_only=True):
+class ProcessPaused(msgspec.Struct, frozen=True, kw_only=True):
     """The event that this process, or Corosync under it, did not run for longer than the token timeout."""
 
     gap_ms: int
@@ -106,14 +106,14 @@ Event = Union[
     CorosyncLost,
     TotemChanged,
     MembersChanged,
-    Received,
-    Drained,
+    GroupMessageReceived,
+    GroupStreamDrained,
     QuorumChanged,
-    Sent,
+    MulticastResult,
     ManagerRequest,
     ManagerGone,
-    ManagerBack,
-    Paused,
+    ManagerRevived,
+    ProcessPaused,
     TimerFired,
 ]
 
@@ -130,10 +130,10 @@ class LeaveGroup(msgspec.Struct, frozen=True):
     pass
 
 
-class Multicast(msgspec.Struct, frozen=True, kw_only=True):
-    """The effect that sends a message to the process group. `Sent` answers it."""
+class SendMulticast(msgspec.Struct, frozen=True, kw_only=True):
+    """The effect that sends a message to the process group. `MulticastResult` answers it."""
 
     data: bytes
 
 
-Effect = Union[JoinGroup, LeaveGroup, Multicast, ToManager, SetTimer, CancelTimer, EngineReport]
+Effect = Union[JoinGroup, LeaveGroup, SendMulticast, ToManager, SetTimer, CancelTimer, EngineReport]

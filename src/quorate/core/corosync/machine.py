@@ -50,22 +50,22 @@ from quorate.core.corosync.interface import (
     CancelTimer,
     CorosyncFound,
     CorosyncLost,
-    Drained,
     Effect,
     EngineReport,
     Event,
+    GroupMessageReceived,
+    GroupStreamDrained,
     JoinGroup,
     LeaveGroup,
-    ManagerBack,
     ManagerGone,
     ManagerRequest,
+    ManagerRevived,
     MembersChanged,
-    Multicast,
-    Paused,
+    MulticastResult,
+    ProcessPaused,
     QuorumChanged,
-    Received,
-    Ring,
-    Sent,
+    RingId,
+    SendMulticast,
     SetTimer,
     TimerFired,
     ToManager,
@@ -83,7 +83,7 @@ _AGREEMENT_RETRY_NS = 500 * MILLISECOND
 _CONTROL_MAX = 64  # the most control packets that may be queued
 
 
-class _Assembly(msgspec.Struct):
+class _PartialMessage(msgspec.Struct):
     """A long message whose last piece has not arrived yet."""
 
     number: int
@@ -105,15 +105,15 @@ class CorosyncGroup:
         self._now = 0
         self._effects: list[Effect] = []
         # after this process was paused, it waits until this time before it announces a ring that has lost nodes
-        self._hold_until = 0
+        self._pause_hold_until = 0
         self._startup_until = 0  # until then, the peers of a newly found Corosync may still join
         self._is_corosync_reachable = False
-        self._quorum_ring: Ring | None = None
+        self._quorum_ring: RingId | None = None
         self._quorate = False
         self._incarnation = 0  # the incarnation of the manager that asked to join; 0 if there is none
-        self._stalled = False  # the manager was removed from the group because it stopped responding
-        self._agreement_requests = 0
-        self._refusals = 0  # consecutive multicasts that Corosync did not accept
+        self._is_manager_stalled = False  # the manager was removed from the group because it stopped responding
+        self._agreement_request_count = 0
+        self._refused_multicasts = 0  # consecutive multicasts that Corosync did not accept
         self.counters = dict.fromkeys(
             ("views", "delivered", "sent", "try_again", "dropped_other_view", "agreements_again", "refused"), 0
         )
@@ -121,22 +121,22 @@ class CorosyncGroup:
         self._forget_manager()
 
     def _set_timeouts(self, token_ms: int) -> None:
-        self._hold_ns = 3 * token_ms * MILLISECOND  # how long that wait lasts after a pause
+        self._pause_hold_ns = 3 * token_ms * MILLISECOND  # how long that wait lasts after a pause
         self._silence_limit_ns = max(2 * token_ms, 1000) * MILLISECOND
 
     def _forget_group(self) -> None:
         """Reset the group state for a new handle. Nothing from the previous stream is valid."""
-        self._ring: Ring | None = None
+        self._ring: RingId | None = None
         self._ring_nodes: tuple[int, ...] = ()
         self._members: tuple[int, ...] = ()  # engines in the group
-        self._excluded: tuple[int, ...] = ()  # the members that do not answer
+        self._excluded_members: tuple[int, ...] = ()  # the members that do not answer
         self._change_id = 0  # identifies the last change; the same on all nodes that saw it
         self._member_states: dict[int, messages.EngineState] = {}
         self._latest_view_id = NO_VIEW
-        self._frozen = True
+        self._is_frozen = True
         self._frozen_since = 0
         self._must_announce = False  # whether this node still has to announce its state
-        self._assemblies: dict[int, _Assembly] = {}
+        self._assemblies: dict[int, _PartialMessage] = {}
         self._serials: dict[int, int] = {}  # serial of each sender's last message in this view
         self._sent_serial = 0
         self._control_queue: list[bytes] = []
@@ -179,11 +179,11 @@ class CorosyncGroup:
 
     def _dispatch(self, event: Event, now: int) -> None:
         match event:
-            case Received(node=node, data=data):
+            case GroupMessageReceived(node=node, data=data):
                 self._on_received(node, data)
-            case Drained():  # no more events of the group's stream are waiting
-                self._announce(now)
-            case Sent(accepted=accepted):
+            case GroupStreamDrained():  # no more events of the group's stream are waiting
+                self._announce_state(now)
+            case MulticastResult(accepted=accepted):
                 self._on_sent(accepted, now)
             case ManagerRequest(request=request):
                 self._on_request(request)
@@ -195,49 +195,49 @@ class CorosyncGroup:
                 self._on_quorum(event, now)
             case TimerFired(name=name):
                 self._on_timer(name, now)
-            case Paused(gap_ms=gap_ms):
+            case ProcessPaused(gap_ms=gap_ms):
                 self._report("paused", gap_ms=str(gap_ms))
                 self._notify_manager(
                     group.Diagnosis(code="paused", peer=None, link=None, fields={"gap_ms": str(gap_ms)})
                 )
-                self._hold_until = now + self._hold_ns
+                self._pause_hold_until = now + self._pause_hold_ns
             case CorosyncFound():
                 self._is_corosync_reachable = True
                 self._startup_until = now + self._silence_limit_ns
                 self._forget_group()
                 self._effects.append(JoinGroup())
             case CorosyncLost(cause=cause):
-                self._on_lost(cause)
+                self._on_corosync_lost(cause)
             case ManagerGone(cause=cause):
                 self._report("manager-gone", cause=cause)
                 self._leave(report_lost=False)
-                self._stalled = True
-            case ManagerBack():
-                if self._stalled:
-                    self._notify_manager(group.EngineGone(cause="the manager stalled and was taken out; join again"))
-                self._stalled = False
+                self._is_manager_stalled = True
+            case ManagerRevived():
+                if self._is_manager_stalled:
+                    self._notify_manager(group.EngineDied(cause="the manager stalled and was taken out; join again"))
+                self._is_manager_stalled = False
             case _:
                 assert_never(event)
 
     def _on_request(self, request: group.EngineRequest) -> None:
         match request:
-            case group.Join(incarnation=incarnation):
+            case group.JoinRequest(incarnation=incarnation):
                 self._leave(report_lost=False)
-                self._stalled = False
+                self._is_manager_stalled = False
                 self._incarnation = incarnation or 1
                 self._send_flow_control()
                 self._request_agreement()
-            case group.Leave():
+            case group.LeaveRequest():
                 self._leave(report_lost=True)
-            case group.Submit(token=token, payload=payload):
+            case group.SubmitRequest(token=token, payload=payload):
                 self._submit(token, payload)
-            case group.StatusAsked():
+            case group.EngineStatusRequest():
                 pass  # the driver knows the links and answers
-            case group.Reconfigure(agreed=agreed):
+            case group.ReconfigureRequest(settings=agreed):
                 if agreed.epoch >= self.epoch:  # the driver has changed Corosync
                     self.epoch = agreed.epoch
                     self._set_timeouts(agreed.token_ms)
-                self._notify_manager(group.Reconfigured(epoch=self.epoch, problem=""))
+                self._notify_manager(group.ReconfigureReply(epoch=self.epoch, problem=""))
             case _:
                 assert_never(request)
 
@@ -270,7 +270,7 @@ class CorosyncGroup:
         self._forget_manager()
         self._request_agreement()
 
-    def _on_lost(self, cause: str) -> None:
+    def _on_corosync_lost(self, cause: str) -> None:
         """Discard all state that came from Corosync. The manager joins again when it is notified."""
         self._is_corosync_reachable = False
         self._quorum_ring = None
@@ -283,7 +283,7 @@ class CorosyncGroup:
         self._effects += (CancelTimer(name="again"), LeaveGroup())
         if self._incarnation:
             self._leave(report_lost=True, cause="view-change")
-            self._notify_manager(group.EngineGone(cause=cause))
+            self._notify_manager(group.EngineDied(cause=cause))
         if self._is_corosync_reachable:
             self._effects.append(JoinGroup())
 
@@ -293,12 +293,12 @@ class CorosyncGroup:
             return
         self._members = tuple(sorted(event.members))
         changed_nodes = {*event.left, *event.joined}
-        self._excluded = tuple(node for node in self._excluded if node not in changed_nodes)
+        self._excluded_members = tuple(node for node in self._excluded_members if node not in changed_nodes)
         for node in event.left:
             self._member_states.pop(node, None)
         self._freeze(f"members {self._members} {sorted(event.left)} {sorted(event.joined)}")
 
-    def _on_ring(self, ring: Ring, nodes: tuple[int, ...]) -> None:
+    def _on_ring(self, ring: RingId, nodes: tuple[int, ...]) -> None:
         if ring == self._ring:
             return
         # After this node joins, Corosync reports its first ring. The other nodes saw only the join, so the ring must
@@ -307,7 +307,7 @@ class CorosyncGroup:
         self._ring = ring
         self._ring_nodes = tuple(sorted(nodes))
         self._member_states = {}
-        self._excluded = ()
+        self._excluded_members = ()
         self._freeze("" if is_first else f"ring {ring.sequence} {ring.node}")
 
     def _on_quorum(self, event: QuorumChanged, now: int) -> None:
@@ -318,7 +318,7 @@ class CorosyncGroup:
             self._report("votequorum", quorate=str(event.quorate).lower())
         self._quorum_ring = event.ring
         self._quorate = event.quorate
-        self._announce(now)
+        self._announce_state(now)
 
     def _freeze(self, change: str) -> None:
         """Stop delivering in this view, and start agreeing on the next. `change` is the same text on all nodes that see
@@ -326,21 +326,26 @@ class CorosyncGroup:
         """
         if change:
             self._change_id = zlib.crc32(change.encode()) | 1 << 32
-        if not self._frozen or not self._frozen_since:
+        if not self._is_frozen or not self._frozen_since:
             self._frozen_since = self._now
-        self._frozen = True
+        self._is_frozen = True
         self._must_announce = True
 
-    def _announce(self, now: int) -> None:
+    def _announce_state(self, now: int) -> None:
         """Multicast this node's state, once the quorum service has reported the same ring."""
         ring = self._ring
         if not self._must_announce or ring is None or self._quorum_ring != ring or self._node not in self._members:
             return
         former_nodes = self._engine_view.nodes if self._engine_view is not None else ()
-        if now < self._hold_until and not set(former_nodes) <= set(self._ring_nodes):
-            self._effects.append(SetTimer(name="hold", at=self._hold_until))
+        if now < self._pause_hold_until and not set(former_nodes) <= set(self._ring_nodes):
+            self._effects.append(SetTimer(name="hold", at=self._pause_hold_until))
             return  # this node was paused, so the others are probably still there
-        if self._engine_view is None and now < self._startup_until and not self._quorate and not self._is_awaited:
+        if (
+            self._engine_view is None
+            and now < self._startup_until
+            and not self._quorate
+            and not self._is_peer_waiting_for_view
+        ):
             self._effects.append(SetTimer(name="hold", at=self._startup_until))
             return
         self._must_announce = False
@@ -351,10 +356,10 @@ class CorosyncGroup:
                 ring_node=ring.node,
                 change_id=self._change_id,
                 members=self._participants,
-                previous=self._previous_view_id,
-                delivered=self._delivered_count,
+                previous_view=self._previous_view_id,
+                delivered_count=self._delivered_count,
                 digest=self._digest,
-                latest=self._latest_view_id,
+                latest_view=self._latest_view_id,
                 first_number=self._first_number,
                 quorate=self._quorate,
                 incarnation=self._incarnation,
@@ -363,26 +368,28 @@ class CorosyncGroup:
         self._effects.append(SetTimer(name="again", at=now + _AGREEMENT_RETRY_NS))
 
     @property
-    def _is_awaited(self) -> bool:
+    def _is_peer_waiting_for_view(self) -> bool:
         """Whether another engine in the ring had a view, so that its manager is waiting for the next."""
         return any(
-            member_state.previous != NO_VIEW for node, member_state in self._member_states.items() if node != self._node
+            member_state.previous_view != NO_VIEW
+            for node, member_state in self._member_states.items()
+            if node != self._node
         )
 
     def _request_agreement(self, excluded: tuple[int, ...] = ()) -> None:
         """Ask all engines to agree on a view again, leaving out the nodes in `excluded`."""
         if self._ring is not None:
-            self._agreement_requests += 1
+            self._agreement_request_count += 1
             self._send_control(
-                messages.AgreementRequest(self._ring.sequence, self._ring.node, self._agreement_requests, excluded)
+                messages.AgreementRequest(self._ring.sequence, self._ring.node, self._agreement_request_count, excluded)
             )
 
     def _on_timer(self, name: str, now: int) -> None:
         if name == "send":  # retry a multicast that Corosync did not accept
             self._waiting_to_send = False
         elif name == "hold":  # the announcement of this node's state was put off
-            self._announce(now)
-        elif name == "again" and self._frozen:
+            self._announce_state(now)
+        elif name == "again" and self._is_frozen:
             # A message was missed, or a member does not answer. Try again.
             self.counters["agreements_again"] += 1
             silent_members: tuple[int, ...] = ()
@@ -392,29 +399,29 @@ class CorosyncGroup:
             self._effects.append(SetTimer(name="again", at=now + _AGREEMENT_RETRY_NS))
 
     def _on_agreement_request(self, node: int, request: messages.AgreementRequest) -> None:
-        if self._ring != Ring(request.ring_sequence, request.ring_node) or not self._members:
+        if self._ring != RingId(request.ring_sequence, request.ring_node) or not self._members:
             return
-        self._excluded = tuple(sorted({*request.without} & {*self._members} - {node}))
-        if not request.without:
+        self._excluded_members = tuple(sorted({*request.excluded_nodes} & {*self._members} - {node}))
+        if not request.excluded_nodes:
             # a member that has not answered by the next agreement request counts as silent
             self._member_states = {}
         self._freeze(f"nudge {node} {request.serial}")
-        if self._node in self._excluded:
+        if self._node in self._excluded_members:
             self._request_agreement()  # this node is late but alive
 
     @property
     def _participants(self) -> tuple[int, ...]:
         """The engines in the group that take part in the agreement: all but the excluded ones."""
-        return tuple(member for member in self._members if member not in self._excluded)
+        return tuple(member for member in self._members if member not in self._excluded_members)
 
     def _on_member_state(self, node: int, member_state: messages.EngineState) -> None:
-        if self._ring is None or Ring(member_state.ring_sequence, member_state.ring_node) != self._ring:
+        if self._ring is None or RingId(member_state.ring_sequence, member_state.ring_node) != self._ring:
             return
         if member_state.format != messages.FORMAT:
             self._report("version", peer=str(node), format=str(member_state.format))
             return
         self._member_states[node] = member_state
-        if self._frozen:
+        if self._is_frozen:
             self._install_view()
 
     def _install_view(self) -> None:
@@ -429,7 +436,7 @@ class CorosyncGroup:
         if len(matching_states) < len(participants) or self._ring is None or self._node not in participants:
             return
         own_state = self._member_states[self._node]
-        view_id = self._next_id(self._ring, matching_states)
+        view_id = self._next_view_id(self._ring, matching_states)
         if view_id <= self._latest_view_id or view_id <= self._previous_view_id:
             self._end_session(
                 f"Corosync's ring went back from {max(self._latest_view_id, self._previous_view_id)} to {view_id}"
@@ -438,7 +445,7 @@ class CorosyncGroup:
         state_of = dict(zip(participants, matching_states, strict=True))
         members = tuple(member for member in participants if state_of[member].incarnation)
         self._latest_view_id = view_id
-        self._frozen = False
+        self._is_frozen = False
         self._frozen_since = 0
         self._assemblies = {}
         self._serials = {}
@@ -450,21 +457,21 @@ class CorosyncGroup:
             transitional=tuple(
                 NodeId(node) for node in members if node == self._node or _is_transitional(state_of[node], own_state)
             ),
-            vetoed=not all(member_state.quorate for member_state in matching_states),
+            is_quorum_vetoed=not all(member_state.quorate for member_state in matching_states),
         )
         self.counters["views"] += 1
         self._effects.append(CancelTimer(name="again"))
         if own_state.incarnation and own_state.incarnation == self._incarnation:
             self._begin_view(self._engine_view)
 
-    def _next_id(self, ring: Ring, member_states: list[messages.EngineState]) -> ViewId:
+    def _next_view_id(self, ring: RingId, member_states: list[messages.EngineState]) -> ViewId:
         """Return the next view id. Numbering within a ring continues from the highest that any member knows."""
         # A `ViewId` is (`counter`, `coordinator`, `minor`): the ring's sequence, its representative, and the number
         # within the ring.
         known_numbers = [
-            member_state.latest.minor
+            member_state.latest_view.minor
             for member_state in member_states
-            if (member_state.latest.counter, member_state.latest.coordinator) == (ring.sequence, ring.node)
+            if (member_state.latest_view.counter, member_state.latest_view.coordinator) == (ring.sequence, ring.node)
         ]
         number = (
             max(known_numbers) + 1
@@ -498,11 +505,13 @@ class CorosyncGroup:
         except msgspec.DecodeError:
             self._report("garbage", peer=str(node))
             return
-        if node in self._excluded:  # it is answering again
-            self._excluded = tuple(other for other in self._excluded if other != node)
+        if node in self._excluded_members:  # it is answering again
+            self._excluded_members = tuple(
+                excluded_node for excluded_node in self._excluded_members if excluded_node != node
+            )
             self._freeze(f"heard {node} {zlib.crc32(data)}")
         match packet:
-            case messages.Data(view=view, serial=serial, pieces=pieces):
+            case messages.SubmissionPacket(view=view, serial=serial, pieces=pieces):
                 self._on_data(node, view, serial, pieces)
             case messages.EngineState():
                 self._on_member_state(node, packet)
@@ -514,7 +523,7 @@ class CorosyncGroup:
     def _on_data(self, node: int, view: ViewId, serial: int, pieces: tuple[messages.SubmissionPiece, ...]) -> None:
         if self.view is None:
             return  # there is no manager to deliver to
-        if self._frozen or view != self.view.id or node not in self.view.members:
+        if self._is_frozen or view != self.view.id or node not in self.view.members:
             self.counters["dropped_other_view"] += 1
             return
         if serial != self._serials.get(node, 0) + 1:
@@ -533,7 +542,7 @@ class CorosyncGroup:
             self._delivered_count += 1
             self._digest = zlib.crc32(b"%d %d %d" % (node, piece.number, len(payload)), self._digest)
             self.counters["delivered"] += 1
-            self._notify_manager(group.Delivered(view=view, sender=NodeId(node), payload=payload, token=token))
+            self._notify_manager(group.MessageDelivered(view=view, sender=NodeId(node), payload=payload, token=token))
         if node == self._node:
             self._send_flow_control()
 
@@ -544,7 +553,7 @@ class CorosyncGroup:
             if piece.is_last:
                 self._assemblies.pop(node, None)
                 return piece.payload
-            assembly = self._assemblies[node] = _Assembly(piece.number, [], 0)
+            assembly = self._assemblies[node] = _PartialMessage(piece.number, [], 0)
         assembly.parts.append(piece.payload)
         assembly.size += len(piece.payload)
         if assembly.size > group.MESSAGE_BYTES_MAX:
@@ -561,7 +570,7 @@ class CorosyncGroup:
             self._control_queue.append(messages.encode(packet))
 
     def _send_next(self, now: int) -> None:
-        """Start the next multicast. Only one is pending at a time, and its `Sent` event triggers the next."""
+        """Start the next multicast. Only one is pending at a time, and its `MulticastResult` event triggers the next."""
         if self._waiting_to_send or not self._members:
             return
         if self._pending_multicast is not None:
@@ -569,26 +578,26 @@ class CorosyncGroup:
         elif self._control_queue:
             self._pending_multicast = self._control_queue.pop(0)
             self._pending_is_control = True
-        elif not self._frozen and self.view is not None and self._outgoing.may_send:
+        elif not self._is_frozen and self.view is not None and self._outgoing.may_send:
             self._sent_serial += 1
-            data = messages.Data(self.view.id, self._sent_serial, self._outgoing.next_pieces())
+            data = messages.SubmissionPacket(self.view.id, self._sent_serial, self._outgoing.next_pieces())
             self._pending_multicast = messages.encode(data)
             self._pending_is_control = False
         if self._pending_multicast is not None:
-            self._effects.append(Multicast(data=self._pending_multicast))
+            self._effects.append(SendMulticast(data=self._pending_multicast))
 
     def _on_sent(self, accepted: bool, now: int) -> None:
         if self._pending_multicast is None:
             return
         if accepted:
             self.counters["sent"] += 1
-            self._refusals = 0
+            self._refused_multicasts = 0
             self._pending_multicast = None
             return
         self.counters["try_again"] += 1
         self._waiting_to_send = True
-        pause = _BACK_OFF_NS[min(self._refusals, len(_BACK_OFF_NS) - 1)]
-        self._refusals += 1
+        pause = _BACK_OFF_NS[min(self._refused_multicasts, len(_BACK_OFF_NS) - 1)]
+        self._refused_multicasts += 1
         self._effects.append(SetTimer(name="send", at=now + pause))
 
     def _send_flow_control(self) -> None:
@@ -612,11 +621,11 @@ class CorosyncGroup:
         self._effects.append(EngineReport(code=code, fields=tuple(sorted(fields.items()))))
 
 
-def _is_transitional(other: messages.EngineState, own_state: messages.EngineState) -> bool:
+def _is_transitional(peer_state: messages.EngineState, own_state: messages.EngineState) -> bool:
     """Return whether the other node was in the same previous view and delivered the same messages."""
     return (
-        own_state.previous != NO_VIEW
-        and other.previous == own_state.previous
-        and other.delivered == own_state.delivered
-        and other.digest == own_state.digest
+        own_state.previous_view != NO_VIEW
+        and peer_state.previous_view == own_state.previous_view
+        and peer_state.delivered_count == own_state.delivered_count
+        and peer_state.digest == own_state.digest
     )

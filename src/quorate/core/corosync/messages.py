@@ -27,10 +27,12 @@ class EngineState(msgspec.Struct, frozen=True, array_like=True, tag="s"):
     ring_node: int
     change_id: int = msgspec.field(name="mark")  # identifies the membership change that this message answers
     members: tuple[int, ...]
-    previous: ViewId  # the last view that the sender's manager was in; NO_VIEW if it has just joined
-    delivered: int  # number of messages delivered in `previous`
+    previous_view: ViewId = msgspec.field(
+        name="previous"
+    )  # the last view that the sender's manager was in; NO_VIEW if it has just joined
+    delivered_count: int = msgspec.field(name="delivered")  # number of messages delivered in `previous_view`
     digest: int  # checksum of those messages
-    latest: ViewId  # the newest view that the sender's engine knows
+    latest_view: ViewId = msgspec.field(name="latest")  # the newest view that the sender's engine knows
     first_number: int  # first view number to use in a ring without a known view
     quorate: bool
     incarnation: int  # the incarnation of the sender's manager; 0 if it has none
@@ -44,7 +46,9 @@ class AgreementRequest(msgspec.Struct, frozen=True, array_like=True, tag="n"):
     ring_sequence: int
     ring_node: int
     serial: int
-    without: tuple[int, ...] = ()  # nodes that do not answer; they are excluded until they are heard again
+    excluded_nodes: tuple[int, ...] = msgspec.field(
+        default=(), name="without"
+    )  # nodes that do not answer; they are excluded until they are heard again
 
 
 class SubmissionPiece(msgspec.Struct, frozen=True, array_like=True):
@@ -55,7 +59,7 @@ class SubmissionPiece(msgspec.Struct, frozen=True, array_like=True):
     payload: bytes
 
 
-class Data(msgspec.Struct, frozen=True, array_like=True, tag="d"):
+class SubmissionPacket(msgspec.Struct, frozen=True, array_like=True, tag="d"):
     """A message that carries pieces of submissions."""
 
     view: ViewId
@@ -63,7 +67,7 @@ class Data(msgspec.Struct, frozen=True, array_like=True, tag="d"):
     pieces: tuple[SubmissionPiece, ...]
 
 
-Packet = Union[EngineState, AgreementRequest, Data]
+Packet = Union[EngineState, AgreementRequest, SubmissionPacket]
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Packet] = msgspec.msgpack.Decoder(Packet)

@@ -27,19 +27,19 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 
 # The observations of one round of probes from outside the cluster. Unknown is a separate value, because a failed probe
 # proves nothing.
 
 
-class Truth(enum.Enum):
+class ProbeAnswer(enum.Enum):
     YES = "yes"
     NO = "no"
     UNKNOWN = "unknown"
 
 
-class Role(enum.Enum):
+class ExpectedNodeRole(enum.Enum):
     PRIMARY = "primary"
     STANDBY = "standby"
     ANY = "any"  # no node is preferred: two holders are an error, but either node may be the holder
@@ -49,19 +49,19 @@ class NodeObservation(msgspec.Struct, frozen=True, kw_only=True):
     """What the probes observed of one node."""
 
     name: str
-    role: Role = Role.ANY
-    alive: Truth = Truth.UNKNOWN
+    role: ExpectedNodeRole = ExpectedNodeRole.ANY
+    alive: ProbeAnswer = ProbeAnswer.UNKNOWN
     macs: frozenset[str] = frozenset()
-    services: Mapping[str, Truth] = msgspec.field(default_factory=dict)  # whether each service answers, by name
+    services: Mapping[str, ProbeAnswer] = msgspec.field(default_factory=dict)  # whether each service answers, by name
     has_virtual_ip_service: bool = msgspec.field(
         default=False, name="has_shared"
     )  # a service was probed at a virtual IP, where another node may have answered
     # whether the node holds each address, by address, as reported by a command on the node
-    holds: Mapping[str, Truth] = msgspec.field(default_factory=dict)
+    held_addresses: Mapping[str, ProbeAnswer] = msgspec.field(name="holds", default_factory=dict)
     # the node that it names as DC; "" for none, None if it was not asked or did not answer
     dc: str | None = None
     # whether it reports that it holds each lock, by name
-    locks: Mapping[str, Truth] = msgspec.field(default_factory=dict)
+    locks: Mapping[str, ProbeAnswer] = msgspec.field(default_factory=dict)
 
 
 class AddressObservation(msgspec.Struct, frozen=True, kw_only=True):
@@ -82,7 +82,7 @@ class ProbeFailure(msgspec.Struct, frozen=True, kw_only=True):
     problem: str
 
 
-class Observation(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterObservation(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[NodeObservation, ...]
     addresses: tuple[AddressObservation, ...]
     failures: tuple[ProbeFailure, ...] = ()
@@ -108,8 +108,8 @@ class DetectorFinding(msgspec.Struct, frozen=True, kw_only=True):
     state: PluginState
     code: str
     subject: str  # an address, a lock or a node
-    problem: Said  # the description of the problem
-    remedy: Said = ""
+    problem: LocalizedText  # the description of the problem
+    remedy: LocalizedText = ""
     nodes: tuple[str, ...] = ()
 
     @property
@@ -121,7 +121,7 @@ def worst_state(findings: Sequence[DetectorFinding]) -> PluginState:
     return max((finding.state for finding in findings), key=_SEVERITY_RANK.__getitem__, default=PluginState.OK)
 
 
-def check_observation(observation: Observation) -> tuple[DetectorFinding, ...]:
+def check_observation(observation: ClusterObservation) -> tuple[DetectorFinding, ...]:
     """Return the findings for an observation: the worst first, then in the order of nodes and addresses."""
     findings: list[DetectorFinding] = []
     for address in observation.addresses:
@@ -146,22 +146,24 @@ def _worst_first(findings: Iterable[DetectorFinding]) -> tuple[DetectorFinding, 
     return tuple(sorted(findings, key=lambda finding: -_SEVERITY_RANK[finding.state]))
 
 
-def holders(address: AddressObservation, nodes: Sequence[NodeObservation]) -> tuple[str, ...]:
+def address_holders(address: AddressObservation, nodes: Sequence[NodeObservation]) -> tuple[str, ...]:
     """Return the nodes that certainly hold the address, because they report it or their NIC answers for it."""
     return tuple(
-        node.name for node in nodes if node.holds.get(address.address) is Truth.YES or (node.macs & address.macs)
+        node.name
+        for node in nodes
+        if node.held_addresses.get(address.address) is ProbeAnswer.YES or (node.macs & address.macs)
     )
 
 
 def _check_address(address: AddressObservation, nodes: Sequence[NodeObservation]) -> Iterator[DetectorFinding]:
-    holder_names = holders(address, nodes)
+    holder_names = address_holders(address, nodes)
     holder_nodes = [node for node in nodes if node.name in holder_names]
     unknown_macs = address.macs - {mac for node in nodes for mac in node.macs}
     virtual_macs = {mac for mac in unknown_macs if mac.startswith(_VIRTUAL_MACS)}
-    answers = {node.holds.get(address.address, Truth.UNKNOWN) for node in nodes}
-    if virtual_macs and answers != {Truth.NO}:
+    answers = {node.held_addresses.get(address.address, ProbeAnswer.UNKNOWN) for node in nodes}
+    if virtual_macs and answers != {ProbeAnswer.NO}:
         unknown_macs -= virtual_macs
-        if Truth.UNKNOWN in answers:
+        if ProbeAnswer.UNKNOWN in answers:
             yield DetectorFinding(
                 state=PluginState.UNKNOWN,
                 code="look-failed",
@@ -183,7 +185,7 @@ def _check_address(address: AddressObservation, nodes: Sequence[NodeObservation]
             problem=say("detector.stranger-holds", address=address.address, macs=tuple(sorted(unknown_macs))),
             remedy=say("detector.find-stranger"),
         )
-    non_holders = [node for node in nodes if node.holds.get(address.address) is Truth.NO]
+    non_holders = [node for node in nodes if node.held_addresses.get(address.address) is ProbeAnswer.NO]
     nobody_answers = address.was_probed and not address.macs
     if not holder_names and not address.macs and (nobody_answers or (nodes and len(non_holders) == len(nodes))):
         yield DetectorFinding(
@@ -196,7 +198,7 @@ def _check_address(address: AddressObservation, nodes: Sequence[NodeObservation]
 
 
 def _is_primary(node: NodeObservation, address: AddressObservation) -> bool:
-    return node.name == address.primary if address.primary else node.role is Role.PRIMARY
+    return node.name == address.primary if address.primary else node.role is ExpectedNodeRole.PRIMARY
 
 
 def _check_duplicates(
@@ -254,7 +256,11 @@ def _standby_finding(
 def _is_serving(node: NodeObservation) -> bool:
     """Return whether the node and each of its services are certainly alive."""
     has_own_answers = not node.has_virtual_ip_service
-    return node.alive is Truth.YES and has_own_answers and all(truth is Truth.YES for truth in node.services.values())
+    return (
+        node.alive is ProbeAnswer.YES
+        and has_own_answers
+        and all(truth is ProbeAnswer.YES for truth in node.services.values())
+    )
 
 
 def _check_dcs(nodes: Sequence[NodeObservation]) -> Iterator[DetectorFinding]:
@@ -282,7 +288,7 @@ def _check_dcs(nodes: Sequence[NodeObservation]) -> Iterator[DetectorFinding]:
 
 def _check_locks(nodes: Sequence[NodeObservation]) -> Iterator[DetectorFinding]:
     for lock in dict.fromkeys(name for node in nodes for name in node.locks):
-        holder_names = tuple(node.name for node in nodes if node.locks.get(lock) is Truth.YES)
+        holder_names = tuple(node.name for node in nodes if node.locks.get(lock) is ProbeAnswer.YES)
         if len(holder_names) > 1:
             yield DetectorFinding(
                 state=PluginState.SPLIT_BRAIN,
@@ -296,7 +302,7 @@ def _check_locks(nodes: Sequence[NodeObservation]) -> Iterator[DetectorFinding]:
 
 def _check_liveness(nodes: Sequence[NodeObservation]) -> Iterator[DetectorFinding]:
     for node in nodes:
-        if node.alive is Truth.NO:
+        if node.alive is ProbeAnswer.NO:
             yield DetectorFinding(
                 state=PluginState.WARNING,
                 code="node-silent",
@@ -307,7 +313,7 @@ def _check_liveness(nodes: Sequence[NodeObservation]) -> Iterator[DetectorFindin
             )
             continue
         for service, truth in node.services.items():
-            if truth is Truth.NO and node.role is not Role.STANDBY:
+            if truth is ProbeAnswer.NO and node.role is not ExpectedNodeRole.STANDBY:
                 yield DetectorFinding(
                     state=PluginState.WARNING,
                     code="service-silent",
@@ -320,8 +326,8 @@ def _check_liveness(nodes: Sequence[NodeObservation]) -> Iterator[DetectorFindin
 
 class _TrackedFinding(msgspec.Struct):
     finding: DetectorFinding
-    seen: int = 0  # number of rounds that saw it
-    missed: int = 0  # consecutive rounds that did not see it
+    seen_rounds: int = 0  # number of rounds that saw it
+    missed_rounds: int = 0  # consecutive rounds that did not see it
 
 
 class FindingDebouncer:
@@ -338,21 +344,23 @@ class FindingDebouncer:
     def add_round(self, findings: Sequence[DetectorFinding]) -> None:
         """Add the findings of one more round of probes."""
         for tracked in self._tracked.values():
-            tracked.missed += 1
+            tracked.missed_rounds += 1
         for key, finding in {finding.key: finding for finding in findings}.items():
             tracked = self._tracked.setdefault(key, _TrackedFinding(finding))
-            tracked.finding, tracked.seen, tracked.missed = finding, tracked.seen + 1, 0
-        self._tracked = {key: tracked for key, tracked in self._tracked.items() if tracked.missed < self._rounds}
+            tracked.finding, tracked.seen_rounds, tracked.missed_rounds = finding, tracked.seen_rounds + 1, 0
+        self._tracked = {key: tracked for key, tracked in self._tracked.items() if tracked.missed_rounds < self._rounds}
 
     @property
     def confirmed_findings(self) -> tuple[DetectorFinding, ...]:
-        return _worst_first(tracked.finding for tracked in self._tracked.values() if tracked.seen >= self._rounds)
+        return _worst_first(
+            tracked.finding for tracked in self._tracked.values() if tracked.seen_rounds >= self._rounds
+        )
 
     @property
     def unconfirmed_findings(self) -> tuple[DetectorFinding, ...]:
-        return _worst_first(tracked.finding for tracked in self._tracked.values() if tracked.seen < self._rounds)
+        return _worst_first(tracked.finding for tracked in self._tracked.values() if tracked.seen_rounds < self._rounds)
 
     @property
-    def is_waiting(self) -> bool:
+    def needs_another_round(self) -> bool:
         """Whether another round may change the confirmed findings."""
-        return any(tracked.seen < self._rounds or tracked.missed for tracked in self._tracked.values())
+        return any(tracked.seen_rounds < self._rounds or tracked.missed_rounds for tracked in self._tracked.values())

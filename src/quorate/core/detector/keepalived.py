@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from quorate.core.detector import DetectorFinding, PluginState
-from quorate.model.files.keepalived import Instance, KeepalivedConf
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.files.keepalived import KeepalivedConf, VrrpInstance
+from quorate.model.sentences import LocalizedText, Sentence, say
 
 
 def check_configurations(configurations: Mapping[str, KeepalivedConf]) -> tuple[DetectorFinding, ...]:
@@ -29,7 +29,7 @@ def check_configurations(configurations: Mapping[str, KeepalivedConf]) -> tuple[
     return tuple(findings)
 
 
-def primaries(configurations: Mapping[str, KeepalivedConf]) -> dict[str, str]:
+def primary_nodes_by_address(configurations: Mapping[str, KeepalivedConf]) -> dict[str, str]:
     """Map each virtual IP to the node that should hold it, which is the one with the highest priority.
 
     The value is "" if several nodes have that priority, or if that node does not preempt the current holder.
@@ -52,7 +52,7 @@ def _check_node(node: str, configuration: KeepalivedConf) -> Iterator[DetectorFi
         location = say("vrrp.file-of", file=problem.file or "keepalived.conf", node=node)
         if problem.line:
             location = say("flaws.line-of", element=location, line=problem.line)
-        description = say("flaws.at", place=location, problem=problem.what)
+        description = say("flaws.at", place=location, problem=problem.message)
         yield _finding("keepalived-unreadable", node, description, say("vrrp.correct-it"), (node,))
     if not configuration.instances:
         description = say("vrrp.no-instance", node=node)
@@ -82,7 +82,7 @@ def _check_node(node: str, configuration: KeepalivedConf) -> Iterator[DetectorFi
 
 
 def _check_node_pair(
-    first_node: str, first_instances: Sequence[Instance], second_node: str, second_instances: Sequence[Instance]
+    first_node: str, first_instances: Sequence[VrrpInstance], second_node: str, second_instances: Sequence[VrrpInstance]
 ) -> Iterator[DetectorFinding]:
     paired_names: set[str] = set()
     for instance in first_instances:
@@ -119,7 +119,7 @@ def _check_node_pair(
 
 
 def _check_instance_pair(
-    first_node: str, instance: Instance, second_node: str, partner: Instance
+    first_node: str, instance: VrrpInstance, second_node: str, partner: VrrpInstance
 ) -> Iterator[DetectorFinding]:
     """Yield the findings for two instances that belong together."""
     for code, description, remedy in (
@@ -130,7 +130,7 @@ def _check_instance_pair(
 
 
 def _differences(
-    first_node: str, instance: Instance, second_node: str, partner: Instance
+    first_node: str, instance: VrrpInstance, second_node: str, partner: VrrpInstance
 ) -> Iterator[tuple[str, Sentence, Sentence]]:
     """Yield (code, description, remedy) for each setting that must be equal and is not."""
     name = instance.name
@@ -171,7 +171,7 @@ def _differences(
 
 
 def _conflicts(
-    first_node: str, instance: Instance, second_node: str, partner: Instance
+    first_node: str, instance: VrrpInstance, second_node: str, partner: VrrpInstance
 ) -> Iterator[tuple[str, Sentence, Sentence]]:
     """Yield (code, description, remedy) for settings that are valid on each node alone but conflict with each other."""
     if instance.state == partner.state == "MASTER" and instance.priority == partner.priority:
@@ -195,5 +195,5 @@ def _finding(
     )
 
 
-def _format_router_id(router_id: int | None) -> Said:
+def _format_router_id(router_id: int | None) -> LocalizedText:
     return say("vrrp.not-given") if router_id is None else str(router_id)

@@ -1,10 +1,10 @@
 """The doctor: the health checks of a cluster, behind `quorate doctor`. It does no I/O; callers gather the facts.
 
-`verdict` summarizes the cluster's current state as a list of points (single statements, each with a severity).
-`examine` runs all rules and reports what the cluster lacks to be safe. It returns outages first and then the other
+`summarize_health` summarizes the cluster's current state as a list of points (single statements, each with a severity).
+`examine_cluster` runs all rules and reports what the cluster lacks to be safe. It returns outages first and then the other
 findings by severity, and sets aside those that the operator has accepted.
 
-Every finding code is listed in `CODES`. Its explanation is in `quorate.model.words`, and docs/doctor.md is checked
+Every finding code is listed in `FINDING_CODES`. Its explanation is in `quorate.model.words`, and docs/doctor.md is checked
 against it.
 """
 
@@ -14,39 +14,46 @@ import msgspec
 
 from quorate.model.sentences import Sentence, say
 
-from . import dependencies as bonds
-from . import fencing, live, operation_timeouts, outages, promises, quorum, services, storage, timing
+from . import dependencies, fencing, live, operation_timeouts, outages, promises, quorum, services, storage, timing
 from .cluster_states import NodeState, pending_fencings, state_of_node, state_of_remote_node
 from .departure import impact_of_leaving, objection_to_reload, services_lost_by_standby
 from .dependencies import databases_with_local_data
-from .facts import Facts, MachineFacts, MachineProblem, NetworkInterface, Peer, Running, protection_of
-from .findings import Finding, Point, Rank, Severity, format_point, format_point_with_command
+from .facts import (
+    DoctorFacts,
+    MachineFacts,
+    MachineProblem,
+    NetworkInterface,
+    PeerFacts,
+    RunningClusterFacts,
+    split_brain_protection,
+)
+from .findings import Finding, Severity, VerdictPoint, VerdictRank, format_point, format_point_with_command
 from .live import disk_space_problem, run_directory_problem
 from .next_loss import MemoryShortage, memory_shortages, peak_memory_by_service
-from .resource_state import TRANSITIONAL_STATES, State, failed_resource_ids, is_serving, state_of
+from .resource_state import TRANSITIONAL_STATES, OverallState, failed_resource_ids, is_serving, state_of
 from .services import unmonitored_ids
-from .summary import verdict
+from .summary import summarize_health
 
 __all__ = [
-    "CODES",
+    "FINDING_CODES",
     "TRANSITIONAL_STATES",
-    "Diagnosis",
-    "Facts",
+    "DoctorDiagnosis",
+    "DoctorFacts",
     "Finding",
     "MachineFacts",
     "MachineProblem",
     "MemoryShortage",
     "NetworkInterface",
     "NodeState",
-    "Peer",
-    "Point",
-    "Rank",
-    "Running",
+    "PeerFacts",
+    "VerdictPoint",
+    "VerdictRank",
+    "RunningClusterFacts",
     "Severity",
-    "State",
+    "OverallState",
     "databases_with_local_data",
     "disk_space_problem",
-    "examine",
+    "examine_cluster",
     "explanation_of",
     "failed_resource_ids",
     "format_point",
@@ -63,15 +70,15 @@ __all__ = [
     "state_of_node",
     "state_of_remote_node",
     "unmonitored_ids",
-    "verdict",
+    "summarize_health",
 ]
 
-CODES = (
+FINDING_CODES = (
     *outages.CODES,
     *outages.DRILL_CODES,
     "cannot-run",  # `quorate check` finds an error
     "machine",  # `quorate check` has a warning about a machine
-    live.DISK_FULL,
+    live.DISK_FULL_CODE,
     "no-service-groups",  # a node cannot create control groups
     "port-closed",
     "unconfined",  # a process is not confined by SELinux or AppArmor
@@ -115,8 +122,8 @@ CODES = (
     *operation_timeouts.CODES,
     "address-twice",
     "needs-dlm",
-    *bonds.CODES,  # `bonds` is the module `dependencies`
-    bonds.DATA_STAYS,
+    *dependencies.CODES,  # `bonds` is the module `dependencies`
+    dependencies.LOCAL_DATA_CODE,
     "lock-guards-nothing",
     "lock-lease-short",
     "move-left",
@@ -125,7 +132,7 @@ CODES = (
     "waiting",
     "node-absent",
     "last-start",
-    live.UNHEALTHY,
+    live.NODE_UNHEALTHY_CODE,
     "changes-lost",
     "left-running",
     "path-down",
@@ -134,7 +141,7 @@ CODES = (
     "clocks-differ",
     "zones-differ",
     *storage.CODES,
-    storage.NFS_CLIENTS,
+    storage.NFS_CLIENTS_CODE,
     "accepted-unknown",  # the list of accepted findings has an unknown code
 )
 NETWORK_CODE_PREFIXES = ("wire-", "cause-")  # network problems keep the codes that they have in the log
@@ -142,67 +149,69 @@ NETWORK_CODE_PREFIXES = ("wire-", "cause-")  # network problems keep the codes t
 
 def explanation_of(code: str) -> Sentence:
     """Return the localized explanation of a finding code."""
-    return say(f"findings.{code}", days=fencing.TEST_DAYS_MAX)
+    return say(f"findings.{code}", days=fencing.FENCING_TEST_AGE_DAYS_MAX)
 
 
-class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
+class DoctorDiagnosis(msgspec.Struct, frozen=True, kw_only=True):
     """All findings of one examination."""
 
     findings: tuple[Finding, ...]
     # the findings that the operator has accepted, each with the reason
-    accepted: tuple[tuple[Finding, str], ...] = ()
+    accepted_findings: tuple[tuple[Finding, str], ...] = ()
 
     @property
     def worst_severity(self) -> Severity | None:
         return max((finding.severity for finding in self.findings), default=None)
 
 
-def examine(facts: Facts) -> Diagnosis:
+def examine_cluster(facts: DoctorFacts) -> DoctorDiagnosis:
     """Run all rules, and return their findings: outages first, then by severity."""
     facts = storage.without_irrelevant_problems(facts)
-    protection, points = protection_of(facts), outages.points(facts)
+    protection, points = split_brain_protection(facts), outages.verdict_points(facts)
     all_findings = [
         *live.waiting_findings(facts, points),
-        *outages.findings(facts, points),
+        *outages.outage_findings(facts, points),
         *outages.multiple_active_findings(facts, points),
-        *live.node_findings(facts, points),
-        *live.unhealthy_nodes(facts),
+        *live.absent_node_findings(facts, points),
+        *live.unhealthy_node_findings(facts),
         *live.machine_findings(facts, points),
-        *fencing.findings(facts, protection),
+        *fencing.fencing_findings(facts, protection),
         *quorum.findings(facts, protection),
-        *quorum.shared_paths(facts),
+        *quorum.shared_path_findings(facts),
         *quorum.store_findings(facts, protection),
         *timing.findings(facts, protection),
         *services.findings(facts),
         *operation_timeouts.timeout_findings(facts),
-        *bonds.findings(facts),
-        *bonds.data_left_behind(facts),
+        *dependencies.dependency_findings(facts),
+        *dependencies.local_data_findings(facts),
         *services.placement_findings(facts),
         *outages.drill_findings(facts),
         *storage.findings(facts),
-        *storage.nfs_exports(facts),
-        *live.findings(facts),
-        *live.time_zones(facts),
+        *storage.nfs_export_findings(facts),
+        *live.running_cluster_findings(facts),
+        *live.time_zone_findings(facts),
         *promises.findings(facts, protection),
     ]
-    reasons = facts.settings.accepted
+    acceptance_reasons = facts.settings.accepted_findings
     accepted_findings = [
-        finding for finding in all_findings if finding.code in reasons and finding.severity < Severity.BROKEN
+        finding for finding in all_findings if finding.code in acceptance_reasons and finding.severity < Severity.BROKEN
     ]
     open_findings = [finding for finding in all_findings if finding not in accepted_findings]
-    unknown_codes = [code for code in reasons if code not in CODES and not code.startswith(NETWORK_CODE_PREFIXES)]
+    unknown_codes = [
+        code for code in acceptance_reasons if code not in FINDING_CODES and not code.startswith(NETWORK_CODE_PREFIXES)
+    ]
     open_findings += [
         Finding(
             code="accepted-unknown",
             severity=Severity.ADVICE,
             problem=say("doctor.accepted-unknown", name=code),
-            where=facts.settings.source,
+            location=facts.settings.source,
             remedy=say("doctor.correct-accepted"),
         )
         for code in unknown_codes
     ]
-    return Diagnosis(
+    return DoctorDiagnosis(
         # The sort is stable, so equal findings keep the order of the rules.
         findings=tuple(sorted(open_findings, key=lambda finding: (not finding.is_down, -finding.severity))),
-        accepted=tuple((finding, reasons[finding.code]) for finding in accepted_findings),
+        accepted_findings=tuple((finding, acceptance_reasons[finding.code]) for finding in accepted_findings),
     )

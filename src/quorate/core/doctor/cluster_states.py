@@ -1,7 +1,7 @@
 """The states of the nodes and services of a running cluster, and the causes that the CIB status shows.
 
-`summary.verdict` builds its summary of the cluster from these. A `Point` is one statement of that summary, and its
-`step` is what the operator should do next. `Said` and `Sentence` are localized messages, and `say` builds one from its
+`summary.summarize_health` builds its summary of the cluster from these. A `VerdictPoint` is one statement of that summary, and its
+`step` is what the operator should do next. `LocalizedText` and `Sentence` are localized messages, and `say` builds one from its
 code. `reply` is the status reply of the manager (a node's main cluster process), and `ws` is the scheduler's working
 set.
 """
@@ -15,9 +15,9 @@ from typing import Literal
 from msgspec.structs import replace
 
 from quorate.core.scheduler import WorkingSet, schedule
-from quorate.core.scheduler.facts.unseen import UnseenResource, all_unseen
+from quorate.core.scheduler.facts.unseen import UnseenResource, unseen_resources_of
 from quorate.core.scheduler.outcome import will_run
-from quorate.core.scheduler.placement.colocations import node_available
+from quorate.core.scheduler.placement.colocations import is_node_available
 from quorate.core.scheduler.placement.promotable import promotion_score_on
 from quorate.core.scheduler.working_set import Node, Operation, Resource, Role
 from quorate.core.scheduler.working_set.reasons import Cause
@@ -25,12 +25,19 @@ from quorate.core.scheduler.working_set.terms import MultipleActive
 from quorate.model.cib import Cib
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.messages.protocol import FenceRecord, NodeInfo, StatusReply
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import INFINITY
 
-from .findings import Point, make_point
-from .next_loss import Unfenceable, constrained_working_set, find_unfenceable
-from .resource_state import State, failed_resource_ids, is_disabled, lacks_promoted, parts_of, state_of
+from .findings import VerdictPoint, make_point
+from .next_loss import UnfenceableServiceNode, constrained_working_set, find_unfenceable_service_nodes
+from .resource_state import (
+    OverallState,
+    direct_children_of,
+    failed_resource_ids,
+    is_disabled,
+    lacks_promoted_instance,
+    state_of,
+)
 
 NodeState = Literal["online", "joining", "absent", "fencing", "off"]
 # By the node's `Presence`, as the manager reports it. Any other presence gives "absent".
@@ -53,7 +60,7 @@ def state_of_node(node: NodeInfo, fence_targets: dict[str, FenceRecord]) -> Node
     if node.name in fence_targets:
         return "fencing"
     if not node.presence and node.in_view:  # from a manager that does not report presence yet
-        return "online" if node.manager and node.synced else "joining"
+        return "online" if node.has_manager and node.synced else "joining"
     return _STATE_BY_PRESENCE.get(node.presence, "absent")
 
 
@@ -79,10 +86,12 @@ class ClusterStates:
         failures = failed_resource_ids(self.ws)
         configured_services = [rsc for rsc in self.ws.resources if _is_service(rsc) and not rsc.removed]
         # services that are not started because they lack a ticket
-        self.without_ticket = tuple(rsc for rsc in configured_services if not is_disabled(rsc) and not _has_ticket(rsc))
-        self.disabled = tuple(rsc.id for rsc in configured_services if is_disabled(rsc))
+        self.services_without_ticket = tuple(
+            rsc for rsc in configured_services if not is_disabled(rsc) and not _has_ticket(rsc)
+        )
+        self.disabled_service_ids = tuple(rsc.id for rsc in configured_services if is_disabled(rsc))
         states = {rsc.id: state_of(rsc, failures) for rsc in configured_services}
-        self.services: list[tuple[Resource, State]] = [
+        self.services: list[tuple[Resource, OverallState]] = [
             (rsc, states[rsc.id])
             for rsc in configured_services
             if states[rsc.id] != "disabled" and not is_disabled(rsc) and _has_ticket(rsc)
@@ -98,37 +107,37 @@ class ClusterStates:
         return working_set
 
     @cached_property
-    def unfenceable(self) -> tuple[Unfenceable, ...]:
+    def unfenceable_nodes(self) -> tuple[UnfenceableServiceNode, ...]:
         """The nodes that run services and cannot be fenced."""
-        return tuple(find_unfenceable(self.cib, self.ws, self.reply))
+        return tuple(find_unfenceable_service_nodes(self.cib, self.ws, self.reply))
 
     @property
     def lost_since(self) -> int | None:
         """When the first of the currently lost nodes was lost, in wall-clock seconds; None if unknown."""
-        lost_nodes = self.nodes_in("absent", "fencing")
+        lost_nodes = self.nodes_in_states("absent", "fencing")
         return min(
             (node.lost_at for node in self.reply.nodes if node.lost_at and node.name in lost_nodes), default=None
         )
 
     @property
-    def standby_or_maintenance(self) -> tuple[str, ...]:
+    def standby_or_maintenance_nodes(self) -> tuple[str, ...]:
         """The online nodes that accept no services, because they are in standby or maintenance."""
         return tuple(node.name for node in self.ws.ordered_nodes if node.online and (node.standby or node.maintenance))
 
     def resume_commands(self) -> tuple[str, ...]:
         """Return the commands that let the nodes in standby or maintenance accept services again."""
-        nodes = [self.ws.node_by_name[name] for name in self.standby_or_maintenance]
+        nodes = [self.ws.node_by_name[name] for name in self.standby_or_maintenance_nodes]
         standby = " ".join(node.name for node in nodes if node.standby and not node.is_drained_for_update)
         commands = [f"crm node online {standby}"] if standby else []
         commands += ["quorate update abandon"] if any(node.is_drained_for_update for node in nodes) else []
         return (*commands, *(f"crm node ready {node.name}" for node in nodes if node.maintenance))
 
-    def nodes_in(self, *states: NodeState) -> tuple[str, ...]:
+    def nodes_in_states(self, *states: NodeState) -> tuple[str, ...]:
         return tuple(name for name, state in self.nodes.items() if state in states)
 
 
 def _is_service(rsc: Resource) -> bool:
-    parts = list(parts_of(rsc))
+    parts = list(direct_children_of(rsc))
     if parts:
         return any(map(_is_service, parts))
     return not rsc.is_fencing_device and not rsc.is_remote_connection
@@ -143,7 +152,7 @@ def _has_ticket(rsc: Resource) -> bool:
 
 
 def primitives_of(rsc: Resource) -> Iterator[Resource]:
-    parts = list(parts_of(rsc))
+    parts = list(direct_children_of(rsc))
     for part in parts:
         yield from primitives_of(part)
     if not parts:
@@ -154,7 +163,7 @@ def primitives_of(rsc: Resource) -> Iterator[Resource]:
 
 INCIDENT_GAP_S = 120  # failures and stops this close together count as one incident
 NO_NODE_REASONS = ("cluster.no-node", "cluster.all-standby")  # a service is down because no node accepts services
-_TIMED_OUT = "2"
+_OP_STATUS_TIMED_OUT = "2"
 _EXIT_CODE_MESSAGES = {
     "2": say("cluster.bad-parameter"),
     "4": say("cluster.no-privileges"),
@@ -164,27 +173,27 @@ _EXIT_CODE_MESSAGES = {
 }
 
 
-def down_reason(cluster: ClusterStates, rsc: Resource) -> Said:
+def down_reason(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
     """Return why a service is down, or "" if only the scheduler's reasons can explain it."""
     failures = [
         operation for primitive in primitives_of(rsc) for operation in primitive.failures if operation.node.online
     ]
     if failures:
         return _failure_message(failures)
-    if not any(node_available(node) for node in cluster.ws.nodes):
+    if not any(is_node_available(node) for node in cluster.ws.nodes):
         all_standby = all(node.online and node.standby for node in cluster.ws.nodes)
         return say("cluster.all-standby") if all_standby else say("cluster.no-node")
-    if lacks_promoted(rsc) and any(primitive.running_on for primitive in primitives_of(rsc)):
+    if lacks_promoted_instance(rsc) and any(primitive.running_on for primitive in primitives_of(rsc)):
         return _unpromoted_reason(cluster, rsc)
     can_run = [
-        any(node_available(node, primitive.allowed.get(node.index, -1)) for node in cluster.ws.nodes)
+        any(is_node_available(node, primitive.allowed_node_scores.get(node.index, -1)) for node in cluster.ws.nodes)
         for primitive in primitives_of(rsc)
     ]
     if any(can_run):
         return _pending_start_message(cluster, rsc)
     reasons = [reason for primitive in primitives_of(rsc) for reason in primitive.reasons]
     bans = [reason for reason in reasons if reason.cause is Cause.LOCATION and reason.score <= -INFINITY]
-    if {node.index for node in cluster.ws.nodes if node_available(node)} <= {reason.node for reason in bans}:
+    if {node.index for node in cluster.ws.nodes if is_node_available(node)} <= {reason.node for reason in bans}:
         return say("cluster.kept-away", constraints=tuple(dict.fromkeys(str(reason.subject) for reason in bans)))
     return say("cluster.forbidden")
 
@@ -199,30 +208,30 @@ def _failure_message(failures: Collection[Operation]) -> Sentence:
         key=lambda operation: operation.node.index,
     )
     nodes = tuple(dict.fromkeys(operation.node.name for operation in same_task_failures))
-    reason = reason_of(last_failure)
-    is_everywhere = all(reason_of(operation) == reason for operation in same_task_failures)
+    reason = failure_reason(last_failure)
+    is_same_reason_everywhere = all(failure_reason(operation) == reason for operation in same_task_failures)
     return say(
         "cluster.failed-there",
         operation=last_failure.task,
         node=last_failure.node.name,
         nodes=nodes,
         reason=reason,
-        last="" if is_everywhere else say("cluster.last-there", node=last_failure.node.name),
+        last="" if is_same_reason_everywhere else say("cluster.last-there", node=last_failure.node.name),
     )
 
 
-def reason_of(failed_operation: Operation) -> Said:
+def failure_reason(failed_operation: Operation) -> LocalizedText:
     """Return the agent's exit reason, or else the meaning of its exit code."""
     reason = exit_reason(failed_operation.xml)
     reason = reason.rstrip(" .") if isinstance(reason, str) else reason  # more text follows it
     if reason:
         return reason
     rc = failed_operation.xml.get("rc-code") or "?"
-    timed_out = failed_operation.xml.get("op-status") == _TIMED_OUT
+    timed_out = failed_operation.xml.get("op-status") == _OP_STATUS_TIMED_OUT
     return say("cluster.timed-out") if timed_out else _EXIT_CODE_MESSAGES.get(rc) or say("cluster.exit-code", rc=rc)
 
 
-def _unpromoted_reason(cluster: ClusterStates, rsc: Resource) -> Said:
+def _unpromoted_reason(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
     """Return why no instance is promoted, according to the agent's promotion scores, or "" if they allow a promotion."""
     scores = [
         promotion_score_on(cluster.ws, child, node)
@@ -239,7 +248,7 @@ def _unpromoted_reason(cluster: ClusterStates, rsc: Resource) -> Said:
     )
 
 
-def _pending_start_message(cluster: ClusterStates, rsc: Resource) -> Said:
+def _pending_start_message(cluster: ClusterStates, rsc: Resource) -> LocalizedText:
     """Return a message if the cluster is about to start this service, or else "". The caller has checked that some node
     may run it.
     """
@@ -247,16 +256,21 @@ def _pending_start_message(cluster: ClusterStates, rsc: Resource) -> Said:
         cluster.planned_working_set.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on
     ]
     node = next(
-        (part.assigned.name for part in parts if part is not None and part.assigned is not None and will_run(part)), ""
+        (
+            part.assigned_node.name
+            for part in parts
+            if part is not None and part.assigned_node is not None and will_run(part)
+        ),
+        "",
     )
     return say("cluster.starts-soon", node=node, dc=cluster.reply.dc or cluster.reply.node) if node else ""
 
 
-def timeout_advice(rsc: Resource) -> Said:
+def timeout_advice(rsc: Resource) -> LocalizedText:
     """Return the advice for a service whose starts have all timed out, or else ""."""
     failures = [operation for part in primitives_of(rsc) for operation in part.failures if operation.node.online]
     is_slow = bool(failures) and all(
-        operation.task == "start" and operation.xml.get("op-status") == _TIMED_OUT for operation in failures
+        operation.task == "start" and operation.xml.get("op-status") == _OP_STATUS_TIMED_OUT for operation in failures
     )
     return say("cluster.more-time") if is_slow else ""
 
@@ -268,11 +282,13 @@ def untried_nodes(cluster: ClusterStates, rsc: Resource) -> tuple[str, ...]:
     failed_nodes = {operation.node.name for part in primitives_of(rsc) for operation in part.failures}
     off_nodes = [
         cluster.ws.node_by_name[name]
-        for name in cluster.nodes_in("off")
+        for name in cluster.nodes_in_states("off")
         if name in cluster.ws.node_by_name and name not in failed_nodes
     ]
     allowed_nodes = [
-        node.name for node in off_nodes if all(part.allowed.get(node.index, -1) >= 0 for part in primitives_of(rsc))
+        node.name
+        for node in off_nodes
+        if all(part.allowed_node_scores.get(node.index, -1) >= 0 for part in primitives_of(rsc))
     ]
     return tuple(allowed_nodes) if failed_nodes else ()
 
@@ -294,10 +310,10 @@ def incident_start(rsc: Resource) -> int | None:
     ]
     times = sorted((operation.last_change for operation in stops_and_failures if operation.last_change), reverse=True)
     start = times[0] if times else None
-    for earlier in times[1:]:
-        if start is None or start - earlier > INCIDENT_GAP_S:
+    for earlier_time in times[1:]:
+        if start is None or start - earlier_time > INCIDENT_GAP_S:
             break
-        start = earlier
+        start = earlier_time
     return start
 
 
@@ -311,20 +327,20 @@ def _is_retried(rsc: Resource) -> bool:
 # Services that run, or may be running, on two nodes at once. A service that must run only once then damages its data.
 
 
-def multiple_active_points(cluster: ClusterStates) -> Iterator[Point]:
+def multiple_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for each primitive or clone instance that runs on more than one node, except during a live
     migration.
     """
     for rsc, _ in cluster.services:
         for primitive in primitives_of(rsc):
             nodes = tuple(node.name for node in primitive.running_on if node.online)
-            if len(nodes) > 1 and primitive.partial_source is None and primitive.pending_task != "Migrating":
+            if len(nodes) > 1 and primitive.partial_migration_source is None and primitive.pending_task != "Migrating":
                 # The resource is active on more than one node.
                 point = make_point("error", "found-twice", name=primitive.id, nodes=nodes)
                 yield replace(
                     point,
                     services=(rsc.id,),
-                    step=_multiple_active_step(rsc, primitive),
+                    next_step=_multiple_active_step(rsc, primitive),
                     commands=(f"quorate explain {primitive.id}",),
                 )
 
@@ -344,7 +360,7 @@ def _multiple_active_step(rsc: Resource, primitive: Resource) -> Sentence:
     return say("cluster.ended-twice", name=rsc.id, ends=say("cluster.ends-others" if keeps_one else "cluster.ends-all"))
 
 
-def possibly_active_points(cluster: ClusterStates) -> Iterator[Point]:
+def possibly_active_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for services that run on one node and may also be running on a second.
 
     On the second node, the agent has returned nothing but errors since the boot, so no probe has shown the service's
@@ -352,7 +368,7 @@ def possibly_active_points(cluster: ClusterStates) -> Iterator[Point]:
     """
     suspects = [
         suspect
-        for suspect in all_unseen(cluster.ws)
+        for suspect in unseen_resources_of(cluster.ws)
         if suspect.is_active_elsewhere and suspect.has_failed_reprobe and suspect.node.online
     ]
     if not suspects:
@@ -364,12 +380,16 @@ def possibly_active_points(cluster: ClusterStates) -> Iterator[Point]:
     active_nodes = tuple(
         dict.fromkeys(node.name for suspect in suspects for node in suspect.rsc.running_on if node.name not in nodes)
     )
-    active_nodes_note: Said = say("cluster.but-not-on", nodes=active_nodes) if active_nodes else ""
+    active_nodes_note: LocalizedText = say("cluster.but-not-on", nodes=active_nodes) if active_nodes else ""
     step = say("cluster.look-for-second", names=names, nodes=nodes, here=active_nodes_note, name=names[0])
     point = make_point("warning", "perhaps-twice", names=names, nodes=nodes, why=_last_agent_reason(suspects[0]))
-    yield replace(point, services=names, step=step, commands=(f"quorate explain {names[0]}",))
+    yield replace(point, services=names, next_step=step, commands=(f"quorate explain {names[0]}",))
 
 
-def _last_agent_reason(suspect: UnseenResource) -> Said:
+def _last_agent_reason(suspect: UnseenResource) -> LocalizedText:
     """Return the agent's last exit reason, or "" while an operation is in flight."""
-    return "" if suspect.has_pending_operation else say("cluster.as-answered", reason=reason_of(suspect.operations[-1]))
+    return (
+        ""
+        if suspect.has_pending_operation
+        else say("cluster.as-answered", reason=failure_reason(suspect.operations[-1]))
+    )

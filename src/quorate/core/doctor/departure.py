@@ -17,17 +17,17 @@ from lxml import etree
 
 from quorate.core.quorum import last_man
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.rights import ArbiterAnswers, QuorumFacts, rights
+from quorate.core.quorum.rights import ArbiterAnswers, QuorumFacts, compute_rights
 from quorate.core.scheduler import WorkingSet, schedule, unpack
 from quorate.core.scheduler.facts.resource_options import target_role
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.working_set import Resource, Role
-from quorate.model.arbiters import NATURES, Nature, Verdict
+from quorate.model.arbiters import POWER_BY_KIND, Nature, Verdict
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.remotes import remote_names
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import agreed_settings
 
@@ -37,43 +37,49 @@ NAMED_SERVICES_MAX = 8  # services named in one message
 class DepartureImpact(msgspec.Struct, frozen=True, kw_only=True):
     """The impact of some nodes leaving the cluster."""
 
-    members: int
-    nodes: int
+    remaining_members: int
+    total_nodes: int
     loses_quorum: bool = False  # whether quorum is lost
     # quorum is kept only with these arbiters' votes, which the remaining nodes will request
-    arbiters: tuple[str, ...] = ()
-    services: tuple[str, ...] = ()  # services that run now and would run nowhere
+    needed_arbiters: tuple[str, ...] = ()
+    lost_services: tuple[str, ...] = ()  # services that run now and would run nowhere
     # Nodes whose programs would lose the keys that they hold in quorate's two-node key-value store, such as a database
     # primary's leader key.
-    primaries: tuple[str, ...] = ()
+    demoted_primaries: tuple[str, ...] = ()
 
     @property
     def is_harmless(self) -> bool:
-        return not self.loses_quorum and not self.services and not self.primaries
+        return not self.loses_quorum and not self.lost_services and not self.demoted_primaries
 
     @property
     def message(self) -> Sentence:
         """The impact as a localized message, such as "after this 2 of 4 nodes are left: no quorum; web and db stop"."""
         members_message = (
-            say("doctor.members-left", members=self.members, nodes=self.nodes)
-            if self.members
+            say("doctor.members-left", members=self.remaining_members, nodes=self.total_nodes)
+            if self.remaining_members
             else say("doctor.nobody-left")
         )
-        if self.arbiters:
-            members_message = say("effects.kept-by-arbiters", left=members_message, arbiters=self.arbiters)
-        return members_message if self.is_harmless else say("doctor.cost", left=members_message, losses=self.losses)
+        if self.needed_arbiters:
+            members_message = say("effects.kept-by-arbiters", left=members_message, arbiters=self.needed_arbiters)
+        return (
+            members_message
+            if self.is_harmless
+            else say("doctor.cost", left=members_message, losses=self.losses_message)
+        )
 
     @property
-    def losses(self) -> Said:
+    def losses_message(self) -> LocalizedText:
         """A localized message that lists what is lost; "" if nothing is."""
         quorum_message = say("doctor.quorum-lost") if self.loses_quorum else ""
-        stop_message = say("doctor.services-stop", services=_abbreviate_names(self.services)) if self.services else ""
+        stop_message = (
+            say("doctor.services-stop", services=_abbreviate_names(self.lost_services)) if self.lost_services else ""
+        )
         losses = [
             loss
             for loss in (
                 quorum_message,
                 stop_message,
-                *(say("store.primary-is-demoted", node=name) for name in self.primaries),
+                *(say("store.primary-is-demoted", node=name) for name in self.demoted_primaries),
             )
             if loss
         ]
@@ -97,19 +103,24 @@ def impact_of_leaving(
     If `settings` is None, they could not be read and a simple majority is assumed. `silent_arbiters` has the arbiters
     that the caller has found to be unavailable. In maintenance mode nothing depends on quorum.
     """
-    remaining = [node.name for node in status.nodes if node.manager and node.name not in leaving]
+    remaining_nodes = [node.name for node in status.nodes if node.has_manager and node.name not in leaving]
     quorate, arbiters = quorum_without(cib, status, settings, leaving, now, silent_arbiters)
     future_cib = deepcopy(cib.root)
     future_cib.set("have-quorum", "1" if quorate else "0")
     for name in leaving:
         set_transient_attribute(future_cib, name, "shutdown", str(int(now)))
     return DepartureImpact(
-        members=len(remaining),
-        nodes=len(status.nodes),
-        loses_quorum=status.quorate and not quorate and bool(remaining) and not options_at(cib, now).maintenance_mode,
-        arbiters=arbiters,
-        services=_lost_services(cib.root, future_cib, now, all_stop=not remaining),
-        primaries=tuple(name for name, won in status.won if name in leaving and won.keys),
+        remaining_members=len(remaining_nodes),
+        total_nodes=len(status.nodes),
+        loses_quorum=status.quorate
+        and not quorate
+        and bool(remaining_nodes)
+        and not options_at(cib, now).maintenance_mode,
+        needed_arbiters=arbiters,
+        lost_services=_lost_services(cib.root, future_cib, now, all_stop=not remaining_nodes),
+        demoted_primaries=tuple(
+            name for name, store_holdings in status.leader_keys_by_node if name in leaving and store_holdings.won_keys
+        ),
     )
 
 
@@ -134,16 +145,16 @@ def quorum_without(
     silent_arbiters: Collection[str] = (),
 ) -> tuple[bool, tuple[str, ...]]:
     """Return whether the remaining nodes have quorum, and the arbiters whose votes they need for it."""
-    remaining = [node.name for node in status.nodes if node.manager and node.name not in leaving]
-    if not status.quorate or not remaining:
+    remaining_nodes = [node.name for node in status.nodes if node.has_manager and node.name not in leaving]
+    if not status.quorate or not remaining_nodes:
         return False, ()
-    if _keeps_quorum(cib, status, settings, remaining, now):
+    if _keeps_quorum(cib, status, settings, remaining_nodes, now):
         return True, ()
     arbiter_votes = _available_arbiter_votes(status, settings, silent_arbiters)
-    with_arbiters = msgspec.structs.replace(status, votes=status.votes + sum(arbiter_votes.values()))
+    status_with_arbiters = msgspec.structs.replace(status, votes=status.votes + sum(arbiter_votes.values()))
     return (
         (True, tuple(arbiter_votes))
-        if arbiter_votes and _keeps_quorum(cib, with_arbiters, settings, remaining, now)
+        if arbiter_votes and _keeps_quorum(cib, status_with_arbiters, settings, remaining_nodes, now)
         else (False, ())
     )
 
@@ -154,42 +165,42 @@ def _available_arbiter_votes(
     """Return the votes, by name, of the voting arbiters that have granted nothing yet and did not refuse the last
     request.
     """
-    weights = {arbiter.name: arbiter.weight for arbiter in settings.arbiters} if settings is not None else {}
+    weights = {arbiter.name: arbiter.quorum_votes for arbiter in settings.arbiters} if settings is not None else {}
     return {
         arbiter.name: weights.get(arbiter.name, 1)
         for arbiter in status.arbiters
-        if NATURES.get(arbiter.kind) is Nature.VOTE
+        if POWER_BY_KIND.get(arbiter.kind) is Nature.VOTE
         and not arbiter.granted
-        and arbiter.last not in _REFUSAL_VERDICTS
+        and arbiter.last_verdict not in _REFUSAL_VERDICTS
         and arbiter.name not in silent_arbiters
     }
 
 
 def _keeps_quorum(
-    cib: Cib, status: protocol.StatusReply, settings: Settings | None, remaining: Collection[str], now: int
+    cib: Cib, status: protocol.StatusReply, settings: Settings | None, remaining_nodes: Collection[str], now: int
 ) -> bool:
-    """Return whether the `remaining` nodes have quorum after the others have left."""
+    """Return whether the `remaining_nodes` nodes have quorum after the others have left."""
     votes = {node.name: node.votes for node in status.nodes}
-    arbiter_votes = max(0, status.votes - sum(votes[node.name] for node in status.nodes if node.manager))
+    arbiter_votes = max(0, status.votes - sum(votes[node.name] for node in status.nodes if node.has_manager))
     cluster_settings = agreed_settings(cib)
     if settings is None:
         is_pair = cluster_settings is not None and cluster_settings.quorum.two_node
-        return is_pair or 2 * (sum(votes[name] for name in remaining) + arbiter_votes) > status.expected_votes
+        return is_pair or 2 * (sum(votes[name] for name in remaining_nodes) + arbiter_votes) > status.expected_votes
     # imports the whole manager, which is needed only here
     from quorate.core.manager.configuration import ManagerConfiguration
 
     effective_settings = settings if cluster_settings is None else cluster_settings.apply_to(settings)
     electorate = last_man.current_electorate(ManagerConfiguration.from_settings(effective_settings, "").electorate, cib)
-    presences = {name: Presence.ONLINE if name in remaining else Presence.LEFT for name in votes}
+    presences = {name: Presence.ONLINE if name in remaining_nodes else Presence.LEFT for name in votes}
     quorum_facts = QuorumFacts(
         presences=presences,
-        seen_all=True,
+        has_seen_all_nodes=True,
         synced=True,
         writable=True,
-        policy=options_at(cib, now).policy,
-        arbiter_answers=ArbiterAnswers(granted=arbiter_votes),
+        policy=options_at(cib, now).effective_no_quorum_policy,
+        arbiter_answers=ArbiterAnswers(granted_votes=arbiter_votes),
     )
-    return rights(electorate, quorum_facts).quorate
+    return compute_rights(electorate, quorum_facts).quorate
 
 
 def _lost_services(before: etree._Element, after: etree._Element, now: int, all_stop: bool = False) -> tuple[str, ...]:
@@ -197,32 +208,38 @@ def _lost_services(before: etree._Element, after: etree._Element, now: int, all_
     entirely is named once.
     """
     current_ws = unpack(before, now)
-    running = {
-        plain_name(part)
+    running_services = {
+        id_without_instance(part)
         for part in _all_primitives(current_ws)
         if part.running_on and part.managed and not part.is_fencing_device
     }
     # Leave out the services that the operator has just stopped.
-    running -= {plain_name(part) for part in _all_primitives(current_ws) if target_role(part) is Role.STOPPED}
-    continuing: set[str] = set()
+    running_services -= {
+        id_without_instance(part) for part in _all_primitives(current_ws) if target_role(part) is Role.STOPPED
+    }
+    continuing_services: set[str] = set()
     if not all_stop:
         future_ws = schedule(after, now).working_set
         assert future_ws is not None
-        continuing = {plain_name(part) for part in _all_primitives(future_ws) if will_run(part)}
-    stopped = running - continuing
+        continuing_services = {id_without_instance(part) for part in _all_primitives(future_ws) if will_run(part)}
+    stopped_services = running_services - continuing_services
     names: list[str] = []
     for resource in current_ws.resources:
-        running_members = {plain_name(part) for part in primitives(resource)} & running
-        names += [resource.id] if running_members and running_members <= stopped else sorted(running_members & stopped)
+        running_members = {id_without_instance(part) for part in primitives(resource)} & running_services
+        names += (
+            [resource.id]
+            if running_members and running_members <= stopped_services
+            else sorted(running_members & stopped_services)
+        )
     return tuple(names)
 
 
 def _all_primitives(ws: WorkingSet) -> Iterator[Resource]:
-    for top in ws.resources:
-        yield from primitives(top)
+    for top_resource in ws.resources:
+        yield from primitives(top_resource)
 
 
-def plain_name(primitive: Resource) -> str:
+def id_without_instance(primitive: Resource) -> str:
     """Return the resource's id without an instance number, because all instances of a clone are one service."""
     return primitive.id.partition(":")[0]
 
@@ -245,7 +262,7 @@ def set_transient_attribute(root: etree._Element, node: str, name: str, value: s
                 etree.SubElement(block, "nvpair", {"id": f"departure-{node}-{name}", "name": name, "value": value})
 
 
-def _abbreviate_names(names: tuple[str, ...]) -> tuple[Said, ...]:
+def _abbreviate_names(names: tuple[str, ...]) -> tuple[LocalizedText, ...]:
     return (
         names
         if len(names) <= NAMED_SERVICES_MAX
@@ -258,7 +275,7 @@ def _abbreviate_names(names: tuple[str, ...]) -> tuple[Said, ...]:
 # transition is running, and the nodes agree through the replicated log on which of them reloads first.
 
 
-def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settings | None, now: int) -> Said:
+def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settings | None, now: int) -> LocalizedText:
     """Return a localized message that says why this node may not be reloaded now, or "" if it may."""
     excluded = (
         {node.name for node in status.nodes if not node.supports_remotes and not node.synced}
@@ -266,17 +283,21 @@ def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settin
         else ()
     )
     nodes = [node for node in status.nodes if node.name not in excluded]
-    joining = [node.name for node in nodes if node.in_view and not (node.manager and node.synced)]
-    if joining:
-        return say("doctor.just-coming", nodes=tuple(joining))
-    if status.waiting:
-        return status.waiting[0].said or status.waiting[0].text
-    members = [node for node in nodes if node.manager]
-    remaining = [node.name for node in members if node.name != status.node]
-    arbiter_votes = 0 if settings is None else sum(arbiter.weight for arbiter in settings.arbiters)
+    joining_nodes = [node.name for node in nodes if node.in_view and not (node.has_manager and node.synced)]
+    if joining_nodes:
+        return say("doctor.just-coming", nodes=tuple(joining_nodes))
+    if status.wait_reasons:
+        return status.wait_reasons[0].said or status.wait_reasons[0].text
+    members = [node for node in nodes if node.has_manager]
+    remaining_nodes = [node.name for node in members if node.name != status.node]
+    arbiter_votes = 0 if settings is None else sum(arbiter.quorum_votes for arbiter in settings.arbiters)
     # The remaining nodes request the arbiters' votes immediately.
-    with_arbiters = msgspec.structs.replace(status, votes=sum(node.votes for node in members) + arbiter_votes)
-    if status.quorate and remaining and not _keeps_quorum(cib, with_arbiters, settings, remaining, now):
+    status_with_arbiters = msgspec.structs.replace(status, votes=sum(node.votes for node in members) + arbiter_votes)
+    if (
+        status.quorate
+        and remaining_nodes
+        and not _keeps_quorum(cib, status_with_arbiters, settings, remaining_nodes, now)
+    ):
         return say("doctor.reload-costs-quorum", node=status.node)
     return ""
 
@@ -291,12 +312,12 @@ def objection_to_leaving(
     settings: Settings | None,
     node: str,
     now: int,
-    may_stop: Collection[str],
+    stoppable_primitives: Collection[str],
     silent_arbiters: Collection[str] = (),
-) -> Said:
+) -> LocalizedText:
     """Return a localized message that says why the cluster cannot do without the node, or "" if it can.
 
-    `may_stop` has the primitives that need not run elsewhere. `silent_arbiters` has the arbiters that do not answer.
+    `stoppable_primitives` has the primitives that need not run elsewhere. `silent_arbiters` has the arbiters that do not answer.
     """
     ws = unpack(cib.root, now)
     primitives_by_resource = {
@@ -308,23 +329,23 @@ def objection_to_leaving(
         for part in members
         if any(host.name == node for host in part.running_on)
     ]
-    if unmanaged := tuple(dict.fromkeys(part.history_id for part in local_primitives if not part.managed)):
-        return say("update.unmanaged", services=unmanaged, node=node)
+    if unmanaged_services := tuple(dict.fromkeys(part.history_id for part in local_primitives if not part.managed)):
+        return say("update.unmanaged", services=unmanaged_services, node=node)
     has_quorum = True
     if any(member.name == node for member in status.nodes):
         impact = impact_of_leaving(cib, status, settings, (node,), now, silent_arbiters)
-        lost_services, has_quorum = impact.services, not impact.loses_quorum
+        lost_services, has_quorum = impact.lost_services, not impact.loses_quorum
     else:
         lost_services = services_lost_by_standby(cib, (node,), now)
-    exempt = {
-        *may_stop,
+    exempt_services = {
+        *stoppable_primitives,
         *(
             top
             for top, members in primitives_by_resource.items()
-            if all(part.history_id in may_stop for part in members)
+            if all(part.history_id in stoppable_primitives for part in members)
         ),
     }
-    if lost_services := tuple(name for name in lost_services if name not in exempt):
+    if lost_services := tuple(name for name in lost_services if name not in exempt_services):
         return say(
             # the services can run only on this node, or quorum would be lost
             "update.only-place" if has_quorum else "update.no-quorum",
@@ -332,9 +353,11 @@ def objection_to_leaving(
             node=node,
             first=lost_services[0],
         )
-    promoted = {part.top_with_bundle.id for part in local_primitives if part.role is Role.PROMOTED} - exempt
-    if unpromoted := _unpromotable_clones(cib, node, now, promoted):
-        return say("update.no-successor", services=unpromoted, node=node, first=unpromoted[0])
+    promoted_clones = {
+        part.top_with_bundle.id for part in local_primitives if part.role is Role.PROMOTED
+    } - exempt_services
+    if unpromotable_clones := _unpromotable_clones(cib, node, now, promoted_clones):
+        return say("update.no-successor", services=unpromotable_clones, node=node, first=unpromotable_clones[0])
     return ""
 
 
@@ -345,7 +368,11 @@ def _unpromotable_clones(cib: Cib, node: str, now: int, clones: Collection[str])
     future_cib = deepcopy(cib.root)
     set_transient_attribute(future_cib, node, "standby", "on")
     ws = schedule(future_cib, now).working_set
-    clone_resources = [top for top in ws.resources if top.id in clones] if ws is not None else []
+    clone_resources = (
+        [top_resource for top_resource in ws.resources if top_resource.id in clones] if ws is not None else []
+    )
     return tuple(
-        top.id for top in clone_resources if not any(part.next_role is Role.PROMOTED for part in primitives(top))
+        top_resource.id
+        for top_resource in clone_resources
+        if not any(part.next_role is Role.PROMOTED for part in primitives(top_resource))
     )

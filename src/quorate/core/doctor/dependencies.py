@@ -16,9 +16,9 @@ from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.sentences import say
 
-from .facts import Facts
-from .findings import Finding, Severity, in_configuration
-from .primitives import all_primitives, kind_of, parameters_of, primitives_in, start_successors, top_of
+from .facts import DoctorFacts
+from .findings import Finding, Severity, location_in_configuration
+from .primitives import agent_spec_of, all_primitives, parameters_of, primitives_in, start_successors, top_level_id_of
 
 CODES = ("bound-to-device", "starts-before-disk")
 _MOUNT_AGENT = "Filesystem"
@@ -32,17 +32,17 @@ class DeviceDependency(msgspec.Struct, frozen=True, kw_only=True):
     device: str
 
 
-class EarlyStart(msgspec.Struct, frozen=True, kw_only=True):
-    """A service that uses a `path` on the file system that the resource `disk` mounts, but is not ordered after that
+class StartBeforeMount(msgspec.Struct, frozen=True, kw_only=True):
+    """A service that uses a `path` on the file system that the resource `mount_resource` mounts, but is not ordered after that
     resource.
     """
 
     service: str
-    disk: str
+    mount_resource: str
     path: str
 
 
-def findings(facts: Facts) -> Iterator[Finding]:
+def dependency_findings(facts: DoctorFacts) -> Iterator[Finding]:
     if facts.cib is None:
         return
     for dependency in device_dependencies(facts.cib):
@@ -50,24 +50,30 @@ def findings(facts: Facts) -> Iterator[Finding]:
             code="bound-to-device",
             severity=Severity.WARNING,
             problem=say("advice.bound-to-device", service=dependency.service, device=dependency.device),
-            where=in_configuration(dependency.source_id),
+            location=location_in_configuration(dependency.source_id),
             remedy=say("advice.unbind"),
-            lines=(f"crm configure delete {dependency.source_id}",)
+            remedy_lines=(f"crm configure delete {dependency.source_id}",)
             if _is_constraint(facts.cib, dependency.source_id)
             else ("crm configure edit",),
         )
     for early_start in find_early_starts(facts.cib):
-        first, then = top_of(facts.cib, early_start.disk), top_of(facts.cib, early_start.service)
-        order = f"crm configure order {first}-then-{then} Mandatory: {first} {then}"
+        first_resource, then_resource = (
+            top_level_id_of(facts.cib, early_start.mount_resource),
+            top_level_id_of(facts.cib, early_start.service),
+        )
+        order = f"crm configure order {first_resource}-then-{then_resource} Mandatory: {first_resource} {then_resource}"
         yield Finding(
             code="starts-before-disk",
             severity=Severity.WARNING,
             problem=say(
-                "advice.starts-before-disk", service=early_start.service, path=early_start.path, disk=early_start.disk
+                "advice.starts-before-disk",
+                service=early_start.service,
+                path=early_start.path,
+                disk=early_start.mount_resource,
             ),
-            where=in_configuration(early_start.service),
+            location=location_in_configuration(early_start.service),
             remedy=say("advice.start-disk-first"),
-            lines=(order,) if first != then else (f"crm configure edit {first}",),
+            remedy_lines=(order,) if first_resource != then_resource else (f"crm configure edit {first_resource}",),
         )
 
 
@@ -75,8 +81,10 @@ def device_dependencies(cib: Cib) -> tuple[DeviceDependency, ...]:
     """Return each constraint or group that makes a service depend on a fence device, with the first such service and
     device.
     """
-    # `kind_of` returns (class, provider, type)
-    devices = {primitive.get("id", "") for primitive in all_primitives(cib) if kind_of(cib, primitive)[0] == "stonith"}
+    # `agent_spec_of` returns (class, provider, type)
+    devices = {
+        primitive.get("id", "") for primitive in all_primitives(cib) if agent_spec_of(cib, primitive)[0] == "stonith"
+    }
     if not devices:
         return ()
     dependencies = []
@@ -116,16 +124,16 @@ def _is_constraint(cib: Cib, name: str) -> bool:
     return element is not None and element.tag != "group"
 
 
-def find_early_starts(cib: Cib) -> tuple[EarlyStart, ...]:
+def find_early_starts(cib: Cib) -> tuple[StartBeforeMount, ...]:
     """Return the services that may start before the file system with their data.
 
     For each service, the first such path is reported. A path belongs to the nearest cluster-managed mount point above
     it.
     """
-    services = [primitive for primitive in all_primitives(cib) if kind_of(cib, primitive)[0] != "stonith"]
+    services = [primitive for primitive in all_primitives(cib) if agent_spec_of(cib, primitive)[0] != "stonith"]
     mounts: dict[str, list[str]] = {}
     for primitive in services:
-        if kind_of(cib, primitive)[2] == _MOUNT_AGENT and (
+        if agent_spec_of(cib, primitive)[2] == _MOUNT_AGENT and (
             directory := parameters_of(cib, primitive).get("directory", "")
         ).startswith("/"):
             mounts.setdefault(normpath(directory), []).append(primitive.get("id", ""))
@@ -137,7 +145,7 @@ def find_early_starts(cib: Cib) -> tuple[EarlyStart, ...]:
         for path in _paths(cib, primitive):
             disks = _mounting_resources(mounts, path, name)
             if disks and not any(name in _successors(successors_by_resource, disk) for disk in disks):
-                early_starts.append(EarlyStart(service=name, disk=disks[0], path=path))
+                early_starts.append(StartBeforeMount(service=name, mount_resource=disks[0], path=path))
                 break
     return tuple(early_starts)
 
@@ -176,7 +184,7 @@ def _successors(successors_by_resource: Mapping[str, set[str]], first: str) -> s
 # The finding for a database whose data stays behind: each node has its own files, so different data is served after a
 # failover.
 
-DATA_STAYS = "data-stays"
+LOCAL_DATA_CODE = "data-stays"
 _DATABASE_AGENTS = frozenset({"pgsql", "mysql", "mariadb", "redis", "oracle", "db2", "sybaseASE"})
 _REPLICATING_AGENTS = frozenset({"galera", "pgsqlms", "SAPHana", "SAPHanaController", "SAPDatabase"})
 _DATABASE_UNITS = (
@@ -199,22 +207,22 @@ _STORAGE_AGENTS = frozenset(
 
 def is_database(cib: Cib, primitive: Element) -> bool:
     """Return whether the resource is a database, by the name of its agent or unit."""
-    agent = kind_of(cib, primitive)[2]
+    agent = agent_spec_of(cib, primitive)[2]
     return (
         agent in _DATABASE_AGENTS | _REPLICATING_AGENTS
         or agent.removesuffix(".service").partition("@")[0] in _DATABASE_UNITS
     )
 
 
-def data_left_behind(facts: Facts) -> Iterator[Finding]:
+def local_data_findings(facts: DoctorFacts) -> Iterator[Finding]:
     if facts.cib is None or len(facts.settings.nodes) < 2:
         return
     for name in databases_with_local_data(facts.cib, all_primitives(facts.cib)):
         yield Finding(
-            code=DATA_STAYS,
+            code=LOCAL_DATA_CODE,
             severity=Severity.WARNING,
             problem=say("advice.data-stays", service=name),
-            where=in_configuration(name),
+            location=location_in_configuration(name),
             remedy=say("advice.take-data-along"),
         )
 
@@ -235,13 +243,15 @@ def databases_with_local_data(cib: Cib, primitives: Iterable[Element]) -> tuple[
     if not databases:
         return ()
     disks = {
-        primitive.get("id", "") for primitive in all_primitives(cib) if kind_of(cib, primitive)[2] in _STORAGE_AGENTS
+        primitive.get("id", "")
+        for primitive in all_primitives(cib)
+        if agent_spec_of(cib, primitive)[2] in _STORAGE_AGENTS
     }
     return tuple(name for name in databases if disks.isdisjoint(_prerequisites(cib, name)))
 
 
 def _is_non_replicating_database(cib: Cib, primitive: Element) -> bool:
-    standard, _, kind = kind_of(cib, primitive)
+    standard, _, kind = agent_spec_of(cib, primitive)
     if standard == "ocf":
         return kind in _DATABASE_AGENTS
     return (
@@ -251,19 +261,22 @@ def _is_non_replicating_database(cib: Cib, primitive: Element) -> bool:
 
 def _prerequisites(cib: Cib, name: str) -> set[str]:
     """Return all resources that this one must run with or after, directly or indirectly, and the members of its group."""
-    prerequisites = {name, *primitives_in(cib, top_of(cib, name))}
+    prerequisites = {name, *primitives_in(cib, top_level_id_of(cib, name))}
     pending = list(prerequisites)
     dependencies = [
         (
             {primitive for top in dependents for primitive in primitives_in(cib, top)},
-            {primitive for top in needed for primitive in primitives_in(cib, top)},
+            {primitive for top in required_resources for primitive in primitives_in(cib, top)},
         )
-        for _, dependents, needed in _dependencies(cib)
+        for _, dependents, required_resources in _dependencies(cib)
     ]
     while pending:
         current = pending.pop()
         new_prerequisites = {
-            primitive for dependents, needed in dependencies if current in dependents for primitive in needed
+            primitive
+            for dependents, required_resources in dependencies
+            if current in dependents
+            for primitive in required_resources
         } - prerequisites
         prerequisites |= new_prerequisites
         pending += new_prerequisites

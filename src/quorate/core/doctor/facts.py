@@ -11,17 +11,17 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.core.promises.choice import Timing, assumed_promise, desired_promise, no_promise_reason
+from quorate.core.promises.choice import PromiseTiming, assumed_promise, desired_promise, no_promise_reason
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, options_at
-from quorate.model.fencing.devices import Device, read_devices
+from quorate.model.fencing.devices import FenceDevice, read_devices
 from quorate.model.messages import protocol
 from quorate.model.messages.peer_requests import MachineProblem as MachineProblem
-from quorate.model.options import DEFAULTS, ClusterOptions
+from quorate.model.options import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
 from quorate.model.promises import COMPATIBLE, failover_ms, has_feeder
 from quorate.model.settings import Settings
 from quorate.model.state.drills import DrillRecord
-from quorate.model.state.durations import Durations
+from quorate.model.state.durations import DurationsByAction
 from quorate.model.state.fencings import FencingAttempts
 
 
@@ -30,7 +30,7 @@ class NetworkInterface(msgspec.Struct, frozen=True, kw_only=True):
 
     interface: str
     network: str
-    carrier: str  # the NIC that carries it; for a VLAN, the underlying one
+    underlying_nic: str = msgspec.field(name="carrier")  # the NIC that carries it; for a VLAN, the underlying one
 
 
 class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,21 +40,23 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
     # network interfaces, by the node's own addresses
     interfaces: Mapping[str, NetworkInterface] = msgspec.field(name="cards", default_factory=dict)
     zone: str = ""
-    offsets: tuple[int, ...] = ()  # the time zone's offsets from UTC over the coming year
+    utc_offsets: tuple[int, ...] = msgspec.field(
+        default=(), name="offsets"
+    )  # the time zone's offsets from UTC over the coming year
     is_virtual: bool = False
     watchdog_identity: str = ""  # the name that the watchdog's driver reports
 
 
-class Peer(msgspec.Struct, frozen=True, kw_only=True):
+class PeerFacts(msgspec.Struct, frozen=True, kw_only=True):
     """What another node reports about itself."""
 
     version: str = ""
-    digest: str = ""
-    ahead_ms: int = 0  # how far its clock is ahead of this node's
-    within_ms: int = 0  # the possible error of that measurement
+    settings_digest: str = ""
+    clock_ahead_ms: int = 0  # how far its clock is ahead of this node's
+    clock_error_ms: int = 0  # the possible error of that measurement
     problems: tuple[MachineProblem, ...] = ()
     zone: str = ""
-    offsets: tuple[int, ...] = ()
+    utc_offsets: tuple[int, ...] = ()
     is_virtual: bool = False
     watchdog_identity: str = ""
     # The longest time for which that node, while running services, got no confirmation from a majority of the votes.
@@ -62,38 +64,38 @@ class Peer(msgspec.Struct, frozen=True, kw_only=True):
     renewal_gap_ms: int = 0
 
 
-class Running(msgspec.Struct, frozen=True, kw_only=True):
+class RunningClusterFacts(msgspec.Struct, frozen=True, kw_only=True):
     """What the doctor knows about a running cluster."""
 
     status: protocol.StatusReply
     # recent network problems that the manager saw and that are not known to be over
     network_problems: tuple[protocol.NetworkProblem, ...] = ()
-    peers: Mapping[str, Peer] = msgspec.field(default_factory=dict)
+    peers: Mapping[str, PeerFacts] = msgspec.field(default_factory=dict)
 
 
-class Facts(msgspec.Struct, frozen=True, kw_only=True):
+class DoctorFacts(msgspec.Struct, frozen=True, kw_only=True):
     """Everything that the doctor examines."""
 
     settings: Settings
     cib: Cib | None = None  # None if nothing is configured yet, or if it could not be read
-    is_cib_seen: bool = True  # False if the CIB could not be read
+    is_cib_readable: bool = True  # False if the CIB could not be read
     now: int = 0  # wall-clock seconds
     machine: MachineFacts = msgspec.field(default_factory=MachineFacts)
-    running: Running | None = None  # None if no manager answers on this node
+    running_cluster: RunningClusterFacts | None = None  # None if no manager answers on this node
     is_planned: bool = False  # the configuration is a proposed one, not the running one
     fencing_attempts: Mapping[str, FencingAttempts] | None = None  # the last fencing attempts, by node; None if unknown
     # results of failover checks and drills (trial failovers); None if unknown
     drills: DrillRecord | None = None
-    durations: Durations = {}  # how long agent operations have taken
+    durations: DurationsByAction = {}  # how long agent operations have taken
 
     @property
     def options(self) -> ClusterOptions:
-        return DEFAULTS if self.cib is None else options_at(self.cib, self.now)
+        return DEFAULT_CLUSTER_OPTIONS if self.cib is None else options_at(self.cib, self.now)
 
 
-def timing_of(settings: Settings) -> Timing:
+def timing_of(settings: Settings) -> PromiseTiming:
     """Return the settings from which the nodes' promises follow."""
-    return Timing(
+    return PromiseTiming(
         token_ms=settings.token_ms,
         watchdog_ms=settings.watchdog.timeout_ms if settings.watchdog.device else 0,
         arbiters=settings.arbiters,
@@ -112,8 +114,8 @@ def planned_promises(settings: Settings, cib: Cib, options: ClusterOptions) -> t
         return ()
     # with `failover-time=compatible`, the nodes state no promises, and those of earlier versions of quorate are assumed
     is_assumed = options.failover_time_ms == COMPATIBLE
-    choose = assumed_promise if is_assumed else desired_promise
-    promises = ((node.name, choose(cib, options, timing, node.name)) for node in settings.nodes)
+    promise_for = assumed_promise if is_assumed else desired_promise
+    promises = ((node.name, promise_for(cib, options, timing, node.name)) for node in settings.nodes)
     return tuple(
         protocol.NodePromise(
             node=name,
@@ -131,31 +133,33 @@ def planned_promises(settings: Settings, cib: Cib, options: ClusterOptions) -> t
 class SplitBrainProtection(msgspec.Struct, frozen=True, kw_only=True):
     """The configured protection against split brain."""
 
-    fencing: bool  # stonith-enabled is true
-    devices: tuple[Device, ...]
+    is_fencing_enabled: bool  # stonith-enabled is true
+    devices: tuple[FenceDevice, ...]
     # the time after which a lost node's watchdog is assumed to have fired; 0 if the cluster does not rely on it
     watchdog_wait_ms: int
-    policy: str
+    no_quorum_policy: str
     has_voting_arbiter: bool  # a voting arbiter decides between the partitions
     has_promises: bool  # the nodes promise to self-fence, so a failover needs no fence device
     both_may_continue: bool  # each partition may have quorum, or continues without it
 
     @property
     def can_fence(self) -> bool:
-        return self.fencing and bool(self.devices or self.watchdog_wait_ms)
+        return self.is_fencing_enabled and bool(self.devices or self.watchdog_wait_ms)
 
 
-def protection_of(facts: Facts) -> SplitBrainProtection:
+def split_brain_protection(facts: DoctorFacts) -> SplitBrainProtection:
     settings, cib, options = facts.settings, facts.cib, facts.options
     timing = timing_of(settings)
     has_voting_arbiter = any(arbiter.nature is Nature.VOTE for arbiter in settings.arbiters)
-    both_may_continue = timing.shares_quorum or (options.policy == "ignore" and not has_voting_arbiter)
+    both_may_continue = timing.shares_quorum or (
+        options.effective_no_quorum_policy == "ignore" and not has_voting_arbiter
+    )
     obstacle = no_promise_reason(cib if cib is not None else Cib.empty(), options, timing, settings.node)
     return SplitBrainProtection(
-        fencing=options.stonith_enabled,
+        is_fencing_enabled=options.stonith_enabled,
         devices=read_devices(cib) if cib is not None else (),
         watchdog_wait_ms=0 if both_may_continue or not timing.watchdog_ms else options.watchdog_wait_ms,
-        policy=options.policy,
+        no_quorum_policy=options.effective_no_quorum_policy,
         has_voting_arbiter=has_voting_arbiter,
         has_promises=obstacle in ("", "maintenance"),  # maintenance is temporary
         both_may_continue=both_may_continue,

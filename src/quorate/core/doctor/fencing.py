@@ -13,44 +13,44 @@ from itertools import combinations
 
 from quorate.core.fencing.last_owners import resource_priority
 from quorate.core.fencing.race import fencing_delay_ms
-from quorate.core.fencing.watchdog_fencing import WATCHDOG
+from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.state import ReplicatedState
-from quorate.core.scheduler.constraints.defence import ACCEPTED, OPTION, REFUSED
-from quorate.model.cib import Cib, option_name
+from quorate.core.scheduler.constraints.defence import ACCEPTED, REFUSED, TWO_NODE_DEFENCE_OPTION
+from quorate.model.cib import Cib, effective_option_name
 from quorate.model.fencing.advice import UnfenceableNode, option_findings, unfenceable_nodes, ways_to_fence
 from quorate.model.fencing.agents import can_stop_node
 from quorate.model.fencing.devices import (
     DELAY_OPTIONS,
-    Device,
-    is_starting,
+    FenceDevice,
+    is_device_starting,
     node_attributes,
     nodes_running_device,
     read_devices,
 )
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import Settings
 from quorate.model.state.fencings import MANUAL_DEVICE, FencingAttempts, merge_attempts
 from quorate.model.values import is_true
 
-from .facts import Facts, SplitBrainProtection
-from .findings import CONFIGURATION, Finding, Severity, as_sentence, in_configuration
-from .quorum import LOCK_SERVICE_LINES, POLICY_STOP
+from .facts import DoctorFacts, SplitBrainProtection
+from .findings import CONFIGURATION_LOCATION, Finding, Severity, as_sentence, location_in_configuration
+from .quorum import LOCK_ARBITER_EXAMPLE_LINES, SET_POLICY_STOP_COMMAND
 
-TEST_DAYS_MAX = 180
+FENCING_TEST_AGE_DAYS_MAX = 180
 _PSEUDO_DEVICES = (
     MANUAL_DEVICE,
-    WATCHDOG,
+    WATCHDOG_DEVICE,
     SELF_FENCING_DEVICE,
 )  # Names in the fencing history that stand for no real fence device.
 # tolerance between the times in the file of fencing attempts and in the cluster's history, which come from different
 # clocks
 _SAME_EVENT_S = 60
-WATCHDOG_LINES = ("[watchdog]", 'device = "/dev/watchdog"')
+WATCHDOG_SETTINGS_LINES = ("[watchdog]", 'device = "/dev/watchdog"')
 ASSUMED_POWER_OFF_S = 5  # the time that a BMC is assumed to need to power off, if it was never measured
 _DAY_S = 86_400
 _SHOW_FAILURES_COMMAND = "crm_mon -1"
-_SHOWN_MAX = 4  # commands are shown for this many nodes; those for the others are similar
+_SHOWN_NODES_MAX = 4  # commands are shown for this many nodes; those for the others are similar
 
 # Agents for BMCs. Each BMC belongs to one machine and depends on that machine's power supply.
 SINGLE_HOST_BMC_AGENTS = frozenset(
@@ -86,10 +86,10 @@ _BMC_AGENTS = SINGLE_HOST_BMC_AGENTS | {
 }  # some of the added agents take a plug parameter
 
 
-def findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
-    if len(facts.settings.nodes) < 2 or not facts.is_cib_seen:
+def fencing_findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
+    if len(facts.settings.nodes) < 2 or not facts.is_cib_readable:
         return
-    if not protection.fencing:
+    if not protection.is_fencing_enabled:
         yield from _check_disabled(facts, protection)
         return
     if not protection.devices:
@@ -104,9 +104,9 @@ def findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding
             code="fencing-options",
             severity=Severity.WARNING,
             problem=as_sentence(text),
-            where=CONFIGURATION,
+            location=CONFIGURATION_LOCATION,
             remedy=say("doctor.correct"),
-            lines=("crm configure edit",),
+            remedy_lines=("crm configure edit",),
         )
     yield from _stopped_devices(facts, protection)
     yield from _check_fence_history(
@@ -117,32 +117,32 @@ def findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding
     yield from _check_fencing_delay(facts, protection)
 
 
-def _check_no_device(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def _check_no_device(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     if facts.options.watchdog_wait_ms and not protection.both_may_continue:
         return  # the watchdogs are the fence device; the module `promises` reports nodes that have none
-    alternative: Said = say("doctor.or-without-device") if protection.has_promises else ""
+    alternative: LocalizedText = say("doctor.or-without-device") if protection.has_promises else ""
     remedy = say(
-        "doctor.configure-devices" if facts.running is not None else "doctor.configure-devices-later",
+        "doctor.configure-devices" if facts.running_cluster is not None else "doctor.configure-devices-later",
         instead=alternative,
     )
-    lines = device_commands(facts.settings)
+    lines = example_device_commands(facts.settings)
     if facts.cib is not None and facts.options.stonith_watchdog_timeout_ms > 0 and not protection.both_may_continue:
         remedy = say("doctor.say-have-watchdog")
         lines = ("crm configure property have-watchdog=true",)
         if not facts.settings.watchdog.device:
             remedy = say("doctor.name-and-say-have-watchdog")
-            lines = (*WATCHDOG_LINES, *lines)
+            lines = (*WATCHDOG_SETTINGS_LINES, *lines)
     yield Finding(
         code="no-fencing",
         severity=Severity.UNSAFE,
         problem=say("doctor.no-fencing"),
-        where=CONFIGURATION,
+        location=CONFIGURATION_LOCATION,
         remedy=remedy,
-        lines=lines,
+        remedy_lines=lines,
     )
 
 
-def _check_disabled(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def _check_disabled(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     watchdog = facts.settings.watchdog.device
     if protection.has_promises and watchdog:
         return
@@ -151,19 +151,19 @@ def _check_disabled(facts: Facts, protection: SplitBrainProtection) -> Iterator[
             code="no-watchdog",
             severity=Severity.WARNING,
             problem=say("doctor.no-watchdog"),
-            where="quorate.toml",
+            location="quorate.toml",
             remedy=say("doctor.give-watchdogs"),
-            lines=WATCHDOG_LINES,
+            remedy_lines=WATCHDOG_SETTINGS_LINES,
         )
         return
-    enable_command = f"crm configure property {option_name(facts.cib, 'stonith-enabled')}=true"
+    enable_command = f"crm configure property {effective_option_name(facts.cib, 'stonith-enabled')}=true"
     lines: tuple[str, ...]
     description = say("doctor.fencing-disabled")
-    accept_hint: Said = ""
+    accept_hint: LocalizedText = ""
     if facts.options.two_nodes_without_defence == REFUSED:
         description = say("doctor.fencing-disabled-refused")
         # the cluster option by which an operator accepts two nodes without split-brain protection
-        accept_hint = say("doctor.or-accept", option=OPTION, value=ACCEPTED)
+        accept_hint = say("doctor.or-accept", option=TWO_NODE_DEFENCE_OPTION, value=ACCEPTED)
     cib = facts.cib
     if cib is not None and any(can_stop_node(protection.devices, cib, node.name) for node in facts.settings.nodes):
         remedy, lines = say("doctor.switch-on", accept=accept_hint), (enable_command,)
@@ -175,15 +175,15 @@ def _check_disabled(facts: Facts, protection: SplitBrainProtection) -> Iterator[
     else:
         remedy, lines = (
             say("doctor.configure-and-switch-on", accept=accept_hint),
-            (*device_commands(facts.settings), enable_command),
+            (*example_device_commands(facts.settings), enable_command),
         )
     yield Finding(
         code="fencing-disabled",
         severity=Severity.UNSAFE,
         problem=description,
-        where=CONFIGURATION,
+        location=CONFIGURATION_LOCATION,
         remedy=remedy,
-        lines=lines,
+        remedy_lines=lines,
     )
 
 
@@ -193,7 +193,7 @@ def _has_failed_stop(cib: Cib) -> bool:
     return any(record.get("rc-code") not in ("0", "7", "193") for record in stops)
 
 
-def device_commands(settings: Settings) -> tuple[str, ...]:
+def example_device_commands(settings: Settings) -> tuple[str, ...]:
     """Return example commands that configure fence devices.
 
     They have placeholders for the user to fill in, unless an arbiter (a shared disk or a witness server) can fence;
@@ -210,7 +210,7 @@ def device_commands(settings: Settings) -> tuple[str, ...]:
         return (
             f"crm configure primitive fence-witness stonith:fence_quorate_witness params {parameters} op monitor interval=60s",
         )
-    shown_nodes = settings.nodes[:_SHOWN_MAX]
+    shown_nodes = settings.nodes[:_SHOWN_NODES_MAX]
     lines = [
         f"crm configure primitive fence-{node.name} stonith:fence_ipmilan params ip=ITS-BMC username=USER password=SECRET "
         f"lanplus=1 pcmk_host_list={node.name} op monitor interval=60s"
@@ -231,13 +231,13 @@ def _nodes_without_device(
                 node=unfenceable_node.node,
                 why=unfenceable_node.reason,
             ),
-            where=CONFIGURATION,
+            location=CONFIGURATION_LOCATION,
             remedy=as_sentence(unfenceable_node.remedy),
-            lines=unfenceable_node.commands,
+            remedy_lines=unfenceable_node.commands,
         )
 
 
-def _check_bmcs(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def _check_bmcs(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield the findings about devices that control only one machine, and about nodes that have only such devices.
 
     If such a device is configured for several nodes, fencing any of them powers off that one machine. The intended
@@ -245,22 +245,24 @@ def _check_bmcs(facts: Facts, protection: SplitBrainProtection) -> Iterator[Find
     """
     names = [node.name for node in facts.settings.nodes]
     for device in protection.devices:
-        targets = [name for name in names if name in device.hosts]
+        targets = [command_prefix for command_prefix in names if command_prefix in device.hosts]
         if len(targets) > 1 and is_single_target(device):
             description, remedy = "doctor.device-for-several", "doctor.name-its-node-and-others"
         elif device.agent in SINGLE_HOST_BMC_AGENTS and not device.hosts and "pcmk_host_check" not in device.options:
             description, remedy = "doctor.device-for-anybody", "doctor.name-its-node"
         else:
             continue
-        name = f"crm_resource --resource {device.id}"
-        unmap_commands = (f"{name} --delete-parameter pcmk_host_map",) if "pcmk_host_map" in device.options else ()
+        command_prefix = f"crm_resource --resource {device.id}"
+        unmap_commands = (
+            (f"{command_prefix} --delete-parameter pcmk_host_map",) if "pcmk_host_map" in device.options else ()
+        )
         yield Finding(
             code="device-for-anybody",
             severity=Severity.UNSAFE,
             problem=say(description, device=device.id, agent=device.agent, nodes=tuple(targets)),
-            where=in_configuration(device.id),
+            location=location_in_configuration(device.id),
             remedy=say(remedy),
-            lines=(*unmap_commands, f"{name} --set-parameter pcmk_host_list --parameter-value NODE"),
+            remedy_lines=(*unmap_commands, f"{command_prefix} --set-parameter pcmk_host_list --parameter-value NODE"),
         )
     if (bmc_only_nodes := nodes_with_only_bmcs(facts, protection)) and not protection.has_promises:
         needs_arbiter = len(names) == 2 and not protection.has_voting_arbiter
@@ -268,25 +270,25 @@ def _check_bmcs(facts: Facts, protection: SplitBrainProtection) -> Iterator[Find
             code="shared-power",
             severity=Severity.ADVICE,
             problem=say("doctor.shared-power", nodes=bmc_only_nodes),
-            where=CONFIGURATION,
+            location=CONFIGURATION_LOCATION,
             remedy=say(
                 "doctor.add-watchdog-and-arbiter" if needs_arbiter else "doctor.add-watchdog",
                 other=say("doctor.add-second-way"),
             ),
-            lines=(
-                *(() if facts.settings.watchdog.device else WATCHDOG_LINES),
-                *(LOCK_SERVICE_LINES if needs_arbiter else ()),
-                *(() if protection.policy in ("stop", "suicide") else (POLICY_STOP,)),
+            remedy_lines=(
+                *(() if facts.settings.watchdog.device else WATCHDOG_SETTINGS_LINES),
+                *(LOCK_ARBITER_EXAMPLE_LINES if needs_arbiter else ()),
+                *(() if protection.no_quorum_policy in ("stop", "suicide") else (SET_POLICY_STOP_COMMAND,)),
             ),
         )
 
 
-def nodes_with_only_bmcs(facts: Facts, protection: SplitBrainProtection) -> tuple[str, ...]:
+def nodes_with_only_bmcs(facts: DoctorFacts, protection: SplitBrainProtection) -> tuple[str, ...]:
     """Return the nodes that cannot be fenced once they have lost their power."""
     return tuple(node.name for node in facts.settings.nodes if _has_only_bmcs(facts, node.name, protection.devices))
 
 
-def is_single_target(device: Device) -> bool:
+def is_single_target(device: FenceDevice) -> bool:
     """Return whether a device controls the same machine whatever the target is, because its agent knows only one or the
     outlet is fixed.
     """
@@ -297,28 +299,37 @@ def is_single_target(device: Device) -> bool:
     return device.agent.startswith("fence_") and not {"port", "plug"}.isdisjoint(device.parameters)
 
 
-def _has_only_bmcs(facts: Facts, node: str, devices: Sequence[Device]) -> bool:
+def _has_only_bmcs(facts: DoctorFacts, node: str, devices: Sequence[FenceDevice]) -> bool:
     assert facts.cib is not None
     levels = ways_to_fence(facts.cib, node, devices)
     return bool(levels) and all(any(device.agent in _BMC_AGENTS for device in level) for level in levels)
 
 
-def _stopped_devices(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def _stopped_devices(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield the findings for fence devices that are not started anywhere in a running cluster. Such a device fails its
     monitor.
 
     A node cannot be fenced if each of its fencing levels includes a stopped device. The devices of such a node are
     critical.
     """
-    if facts.running is None or not facts.running.status.quorate or facts.cib is None or facts.is_planned:
+    if (
+        facts.running_cluster is None
+        or not facts.running_cluster.status.quorate
+        or facts.cib is None
+        or facts.is_planned
+    ):
         return
     cib, devices, has_watchdogs = facts.cib, protection.devices, protection.watchdog_wait_ms > 0
     if all(
-        is_true(node_attributes(cib, node.name).get("standby")) for node in facts.running.status.nodes if node.in_view
+        is_true(node_attributes(cib, node.name).get("standby"))
+        for node in facts.running_cluster.status.nodes
+        if node.in_view
     ):
         return  # all nodes are in standby, so nothing is started; that is reported separately
     stopped_ids = {
-        device.id for device in devices if not nodes_running_device(cib, device.id) and not is_starting(cib, device.id)
+        device.id
+        for device in devices
+        if not nodes_running_device(cib, device.id) and not is_device_starting(cib, device.id)
     }
     levels_by_node = [
         ways_to_fence(cib, node.name, devices, has_watchdogs=has_watchdogs) for node in facts.settings.nodes
@@ -338,13 +349,15 @@ def _stopped_devices(facts: Facts, protection: SplitBrainProtection) -> Iterator
                 if device.id in critical_ids and not protection.has_promises
                 else Severity.WARNING,
                 problem=say("doctor.device-stopped", device=device.id),
-                where=in_configuration(device.id),
+                location=location_in_configuration(device.id),
                 remedy=say("doctor.see-why-stopped"),
-                lines=(f"quorate explain {device.id}", f"crm resource cleanup {device.id}"),
+                remedy_lines=(f"quorate explain {device.id}", f"crm resource cleanup {device.id}"),
             )
 
 
-def _check_fence_history(facts: Facts, unfenceable: Collection[str], *, both_may_continue: bool) -> Iterator[Finding]:
+def _check_fence_history(
+    facts: DoctorFacts, unfenceable: Collection[str], *, both_may_continue: bool
+) -> Iterator[Finding]:
     """Yield the findings for nodes whose fencing failed, last worked long ago, or was never tested although a device
     could fence them.
     """
@@ -352,25 +365,25 @@ def _check_fence_history(facts: Facts, unfenceable: Collection[str], *, both_may
         return
     untested_nodes, stale_tests, failed_fencings = [], [], []
     history = _merge_cluster_history(facts, facts.fencing_attempts)
-    nodes = facts.running.status.nodes if facts.running is not None else ()
+    nodes = facts.running_cluster.status.nodes if facts.running_cluster is not None else ()
     # In a degraded cluster no test is suggested, because too few nodes are left to take over.
     is_degraded = not all(node.in_view for node in nodes)
     for node in (node.name for node in facts.settings.nodes):
         attempts = history.get(node, FencingAttempts())
         if attempts.failed_at > attempts.succeeded_at:
-            failed_fencings.append((node, attempts.reason))
+            failed_fencings.append((node, attempts.failure_reason))
         elif not attempts.succeeded_at:
             untested_nodes += [node] if node not in unfenceable else []
-        elif facts.now - attempts.succeeded_at > TEST_DAYS_MAX * _DAY_S:
+        elif facts.now - attempts.succeeded_at > FENCING_TEST_AGE_DAYS_MAX * _DAY_S:
             stale_tests.append((node, (facts.now - attempts.succeeded_at) // _DAY_S))
     for node, reason in failed_fencings:
         yield Finding(
             code="fencing-failed",
             severity=Severity.WARNING if _has_booted_since(facts, node) else Severity.UNSAFE,
             problem=say("doctor.fencing-failed-why" if reason else "doctor.fencing-failed", node=node, why=reason),
-            where=node,
+            location=node,
             remedy=say("doctor.mend-device-later" if is_degraded else "doctor.mend-device", node=node),
-            lines=_query_commands(facts, node),
+            remedy_lines=_query_commands(facts, node),
         )
     if untested_nodes:
         yield Finding(
@@ -380,9 +393,9 @@ def _check_fence_history(facts: Facts, unfenceable: Collection[str], *, both_may
                 "doctor.fencing-untested-race" if both_may_continue else "doctor.fencing-untested",
                 nodes=tuple(untested_nodes),
             ),
-            where=say("doctor.nodes", nodes=tuple(untested_nodes)),
+            location=say("doctor.nodes", nodes=tuple(untested_nodes)),
             remedy=say("doctor.try-fencing-later" if is_degraded else "doctor.try-fencing"),
-            lines=() if is_degraded else _test_commands(untested_nodes),
+            remedy_lines=() if is_degraded else _test_commands(untested_nodes),
         )
     if stale_tests:
         days = max(days for _, days in stale_tests)
@@ -391,21 +404,21 @@ def _check_fence_history(facts: Facts, unfenceable: Collection[str], *, both_may
             code="fencing-test-old",
             severity=Severity.ADVICE,
             problem=say("doctor.fencing-test-old", nodes=tuple(names), days=days),
-            where=say("doctor.nodes", nodes=tuple(names)),
+            location=say("doctor.nodes", nodes=tuple(names)),
             remedy=say("doctor.try-fencing-later" if is_degraded else "doctor.try-fencing-again"),
-            lines=() if is_degraded else _test_commands(names),
+            remedy_lines=() if is_degraded else _test_commands(names),
         )
 
 
 def _merge_cluster_history(
-    facts: Facts, attempts_by_node: Mapping[str, FencingAttempts]
+    facts: DoctorFacts, attempts_by_node: Mapping[str, FencingAttempts]
 ) -> Mapping[str, FencingAttempts]:
     """Add the cluster's fencing history to `attempts_by_node`.
 
     `attempts_by_node` comes from a file on each node that has executed a fencing. It lacks the attempts of nodes that
     are offline.
     """
-    for fence in facts.running.status.fences if facts.running is not None else ():
+    for fence in facts.running_cluster.status.fences if facts.running_cluster is not None else ():
         recorded_attempts = attempts_by_node.get(fence.target, FencingAttempts())
         if not fence.device or fence.device in _PSEUDO_DEVICES or fence.action not in ("off", "reboot"):
             continue
@@ -415,16 +428,16 @@ def _merge_cluster_history(
             )
         elif fence.state == "failed" and fence.ended_at > recorded_attempts.failed_at + _SAME_EVENT_S:
             attempts_by_node = merge_attempts(
-                attempts_by_node, fence.target, FencingAttempts(failed_at=fence.ended_at, reason=fence.reason)
+                attempts_by_node, fence.target, FencingAttempts(failed_at=fence.ended_at, failure_reason=fence.reason)
             )
     return attempts_by_node
 
 
-def _has_booted_since(facts: Facts, node: str) -> bool:
+def _has_booted_since(facts: DoctorFacts, node: str) -> bool:
     """Return whether a node has booted since its last failed fencing, by the same test as `verdict`. If so, the fencing
     may have worked after all.
     """
-    reply = facts.running.status if facts.running is not None else None
+    reply = facts.running_cluster.status if facts.running_cluster is not None else None
     failed_fencings = (
         [fence for fence in reply.fences if fence.target == node and fence.state == "failed"]
         if reply is not None
@@ -434,7 +447,7 @@ def _has_booted_since(facts: Facts, node: str) -> bool:
     return bool(failed_fencings) and failed_fencings[-1].boot_id != boot_ids.get(node)
 
 
-def _query_commands(facts: Facts, node: str) -> tuple[str, ...]:
+def _query_commands(facts: DoctorFacts, node: str) -> tuple[str, ...]:
     """Return commands that check whether the node's fence devices answer, without fencing anything."""
     levels = ways_to_fence(facts.cib, node, read_devices(facts.cib)) if facts.cib is not None else ()
     return tuple(dict.fromkeys(f"stonith_admin --query {device.id}" for level in levels for device in level))
@@ -444,7 +457,7 @@ def _test_commands(nodes: Sequence[str]) -> tuple[str, ...]:
     return tuple(f"stonith_admin --reboot {node}" for node in nodes)
 
 
-def _check_fencing_delay(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def _check_fencing_delay(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield a finding if the fencing delay is too short to decide a fence race.
 
     If both nodes may fence each other, the one that should survive needs a lead that is longer than the device takes to
@@ -453,9 +466,9 @@ def _check_fencing_delay(facts: Facts, protection: SplitBrainProtection) -> Iter
     if not protection.both_may_continue or facts.cib is None:
         return
     names = [node.name for node in facts.settings.nodes]
-    if _is_measured(facts, protection.devices):
+    if _is_delay_from_measurements(facts, protection.devices):
         return
-    lead_ms = _lead_ms(facts, protection.devices, names)
+    lead_ms = _fence_race_lead_ms(facts, protection.devices, names)
     attempts = (
         [facts.fencing_attempts[name] for name in names if name in facts.fencing_attempts]
         if facts.fencing_attempts
@@ -473,24 +486,24 @@ def _check_fencing_delay(facts: Facts, protection: SplitBrainProtection) -> Iter
         problem=say(
             "doctor.head-start-short" if needed_s else "doctor.head-start-unknown", lead_ms=lead_ms, needed_s=needed_s
         ),
-        where=CONFIGURATION,
+        location=CONFIGURATION_LOCATION,
         remedy=say("doctor.lengthen-lead-not-delays" if delays else "doctor.lengthen-lead"),
-        lines=(
+        remedy_lines=(
             *(f"crm_resource --resource {device} --delete-parameter {name}" for device, name in delays),
             f"crm configure property priority-fencing-delay={(needed_s or ASSUMED_POWER_OFF_S) + 1}s",
         ),
     )
 
 
-def _is_measured(facts: Facts, devices: Sequence[Device]) -> bool:
+def _is_delay_from_measurements(facts: DoctorFacts, devices: Sequence[FenceDevice]) -> bool:
     """Return whether the fencing delay is derived from the durations in the running cluster's fencing history. A
     configured delay overrides that.
     """
     if facts.options.priority_fencing_delay_ms is not None or any(device.has_delay for device in devices):
         return False
     successful_devices = (
-        {fence.device for fence in facts.running.status.fences if fence.state == "success"}
-        if facts.running is not None
+        {fence.device for fence in facts.running_cluster.status.fences if fence.state == "success"}
+        if facts.running_cluster is not None
         else set()
     )
     return {device.agent for device in devices} <= {
@@ -498,7 +511,7 @@ def _is_measured(facts: Facts, devices: Sequence[Device]) -> bool:
     }
 
 
-def _lead_ms(facts: Facts, devices: Sequence[Device], names: Sequence[str]) -> int:
+def _fence_race_lead_ms(facts: DoctorFacts, devices: Sequence[FenceDevice], names: Sequence[str]) -> int:
     """Return the time by which one of two nodes is certain to fence before the other.
 
     If no device has a delay of its own, this is the automatic fencing delay. Otherwise it follows from the devices'
@@ -516,6 +529,6 @@ def _lead_ms(facts: Facts, devices: Sequence[Device], names: Sequence[str]) -> i
     resources = cib.section("resources")
     services = resources.iterfind(".//primitive") if resources is not None else ()
     if any(service.get("class") != "stonith" and resource_priority(cib, service.get("id", "")) for service in services):
-        spread = max(max_ms for _, max_ms in bounds) - min(min_ms for min_ms, _ in bounds)
-        gap_ms = max(gap_ms, (options.priority_fencing_delay_ms or 0) - spread)
+        spread_ms = max(max_ms for _, max_ms in bounds) - min(min_ms for min_ms, _ in bounds)
+        gap_ms = max(gap_ms, (options.priority_fencing_delay_ms or 0) - spread_ms)
     return max(0, gap_ms)

@@ -1,7 +1,7 @@
 """The output of the doctor, which checks the health of a cluster: findings with their remedies, and the points of the
 verdict.
 
-The "verdict" is the summary of the cluster's current state, and a `Point` is one statement in it. `Said` and `Sentence`
+The "verdict" is the summary of the cluster's current state, and a `VerdictPoint` is one statement in it. `LocalizedText` and `Sentence`
 are localized messages.
 """
 
@@ -13,7 +13,7 @@ from typing import Literal
 
 import msgspec
 
-from quorate.model.sentences import Field, Said, Sentence, say
+from quorate.model.sentences import Field, LocalizedText, Sentence, say
 
 
 class Severity(enum.IntEnum):
@@ -30,24 +30,24 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
 
     code: str  # names the rule, as used by `accepted` in quorate.toml
     severity: Severity
-    problem: Said  # the description of the problem
-    where: Said  # a file, a node, or an object in the configuration
-    remedy: Said
-    lines: tuple[str, ...] = ()  # the literal commands to run or lines to write
+    problem: LocalizedText  # the description of the problem
+    location: LocalizedText  # a file, a node, or an object in the configuration
+    remedy: LocalizedText
+    remedy_lines: tuple[str, ...] = ()  # the literal commands to run or lines to write
     is_down: bool = False  # a service is down now
     is_transient: bool = False  # it will clear soon without intervention
     is_intended: bool = False  # it is intended, and reported only to avoid confusion
 
 
-CONFIGURATION = say("doctor.configuration")  # a value for `Finding.where`
-NAMED_MAX = 6  # commands are shown for at most this many names
+CONFIGURATION_LOCATION = say("doctor.configuration")  # a value for `Finding.location`
+SHOWN_NAMES_MAX = 6  # commands are shown for at most this many names
 
 
-def in_configuration(id: str) -> Sentence:
-    return say("flaws.at", place=CONFIGURATION, problem=id)
+def location_in_configuration(id: str) -> Sentence:
+    return say("flaws.at", place=CONFIGURATION_LOCATION, problem=id)
 
 
-def as_sentence(message: Said) -> Sentence:
+def as_sentence(message: LocalizedText) -> Sentence:
     """Wrap a message from another part of the program so that it is shown as a sentence of its own."""
     return say("doctor.as-told", text=message)
 
@@ -75,25 +75,27 @@ _CONDITIONAL_STEP_CODES = ("cluster.if-over", "cluster.if-unwanted", "cluster.on
 Level = Literal["ok", "notice", "warning", "error"]
 
 
-class Rank(enum.IntEnum):
+class VerdictRank(enum.IntEnum):
     """The group of a point in the verdict: current outages, risks, and everything else."""
 
-    DOWN = 1
-    NEXT = 2  # the next node failure causes an outage
-    REST = 3
+    OUTAGE = 1
+    RISK = 2  # the next node failure causes an outage
+    OTHER = 3
 
 
-class Point(msgspec.Struct, frozen=True, kw_only=True):
+class VerdictPoint(msgspec.Struct, frozen=True, kw_only=True):
     """One statement of the verdict."""
 
     level: Level
     message: Sentence = msgspec.field(name="said")  # the statement itself
-    rank: Rank = Rank.DOWN
+    rank: VerdictRank = VerdictRank.OUTAGE
     services: tuple[str, ...] = ()
-    reason: Said = msgspec.field(default="", name="why")  # the reason, for the first of `services`
+    reason: LocalizedText = msgspec.field(default="", name="why")  # the reason, for the first of `services`
     since: int | None = None  # wall-clock seconds, or None if unknown
     commands: tuple[str, ...] = ()  # commands that fix the problem or show more
-    step: Said = ""  # the action to take, in cases where a command alone could do harm
+    next_step: LocalizedText = msgspec.field(
+        default="", name="step"
+    )  # the action to take, in cases where a command alone could do harm
 
     @property
     def command_line(self) -> str:
@@ -102,8 +104,8 @@ class Point(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def has_condition(self) -> bool:
-        """Whether `step` says when or where to run `commands`. It then ends with a colon."""
-        return isinstance(self.step, Sentence) and self.step.code in _CONDITIONAL_STEP_CODES
+        """Whether `next_step` says when or where to run `commands`. It then ends with a colon."""
+        return isinstance(self.next_step, Sentence) and self.next_step.code in _CONDITIONAL_STEP_CODES
 
     @property
     def code(self) -> str:
@@ -111,20 +113,20 @@ class Point(msgspec.Struct, frozen=True, kw_only=True):
         return self.message.code.partition(".")[2]
 
 
-def make_point(level: Level, name: str, /, **fields: Field) -> Point:
+def make_point(level: Level, name: str, /, **fields: Field) -> VerdictPoint:
     """Return a point with the message `name` of `quorate.model.words.english.cluster`."""
-    return Point(level=level, message=say(f"cluster.{name}", **fields))
+    return VerdictPoint(level=level, message=say(f"cluster.{name}", **fields))
 
 
-def format_point(point: Point, now: int) -> Sentence:
+def format_point(point: VerdictPoint, now: int) -> Sentence:
     """Return a point as a message with its reason, its age and the step to take."""
     message = _with_age(
         say("cluster.because", problem=point.message, why=point.reason) if point.reason else point.message, point, now
     )
-    return say("cluster.because", problem=message, why=point.step) if point.step else message
+    return say("cluster.because", problem=message, why=point.next_step) if point.next_step else message
 
 
-def _with_age(message: Sentence, point: Point, now: int) -> Sentence:
+def _with_age(message: Sentence, point: VerdictPoint, now: int) -> Sentence:
     minutes = (now - point.since) // 60 if point.since else 0
     if minutes >= 2 * 24 * 60:
         return say("cluster.since-days", problem=message, days=minutes // (24 * 60))
@@ -133,7 +135,7 @@ def _with_age(message: Sentence, point: Point, now: int) -> Sentence:
     return say("cluster.since-minutes", problem=message, minutes=minutes) if minutes > 0 else message
 
 
-def format_point_with_command(point: Point, now: int) -> Sentence:
+def format_point_with_command(point: VerdictPoint, now: int) -> Sentence:
     """Return the message of `format_point`, followed by the point's command."""
     message = format_point(point, now)
     if not point.commands:

@@ -4,10 +4,10 @@ This module reports missing nodes and network paths with their causes, nodes tha
 unhealthy, and problems of each machine.
 
 Terms:
-- points: the statements (`findings.Point`) of the verdict, which is the summary of the cluster's current state.
+- points: the statements (`running_cluster_findings.VerdictPoint`) of the verdict, which is the summary of the cluster's current state.
 - wait: something that the manager (a node's main cluster process) is waiting for, as its status reports it. If
-  `stops_all` is true, no resource is started meanwhile.
-- `Said`: a localized message or a plain string. Fields named `said` hold one, and `say` builds one from its code.
+  `blocks_all_starts` is true, no resource is started meanwhile.
+- `LocalizedText`: a localized message or a plain string. Fields named `said` hold one, and `say` builds one from its code.
 - network problem: a problem that this node has logged. Codes that begin with "wire-" are symptoms, and those with
   "cause-" are their diagnosed causes.
 """
@@ -19,23 +19,23 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from quorate.model.cib import Cib
-from quorate.model.cib.bundles import nodes_in
+from quorate.model.cib.bundles import all_guest_nodes
 from quorate.model.cib.remotes import remote_names
 from quorate.model.cib.status import get_attribute
 from quorate.model.messages import protocol
-from quorate.model.sentences import Said, say, unpack_remedy, with_remedy
+from quorate.model.sentences import LocalizedText, say, unpack_remedy, with_remedy
 from quorate.model.state import left_running
 from quorate.model.state.history import LOST_FORKS_ATTRIBUTE
 from quorate.model.state.run_directory import is_nearly_full
 from quorate.model.words import LANGUAGES, can_localize, in_words, problem_and_remedy
 
 from .cluster_states import pending_fencings
-from .facts import Facts, MachineProblem, Running
-from .findings import Finding, Point, Severity, as_sentence, split_remedy
+from .facts import DoctorFacts, MachineProblem, RunningClusterFacts
+from .findings import Finding, Severity, VerdictPoint, as_sentence, split_remedy
 
 # the tolerated clock difference between nodes, in addition to the error of the measurement
-CLOCK_MS_MAX = 2_000
-FATAL = "cannot-run"  # the finding code of a problem that keeps a node from running
+CLOCK_SKEW_MS_MAX = 2_000
+CANNOT_RUN_CODE = "cannot-run"  # the finding code of a problem that keeps a node from running
 _UNSAFE_CODES = frozenset({"watchdog-missing", "watchdog-unfit"})  # the other nodes rely on the watchdog
 _ADVICE_CODES = frozenset({"no-service-groups", "unconfined"})
 _DUPLICATE_ADDRESS_CODES = ("cause-own-address-twice", "cause-peer-address-twice")
@@ -47,23 +47,23 @@ _REMEDIES = {  # by finding code, or by the problem's reason
 }
 # Error texts as the operating system words them.
 _FILE_ERRORS = ("No such file or directory", "Permission denied", "Is a directory")
-_SEND_ERROR = "wire-send-error"
-_ONE_WAY = "wire-one-way"  # reported repeatedly while it lasts; the link is up on this node
+_SEND_ERROR_CODE = "wire-send-error"
+_ONE_WAY_CODE = "wire-one-way"  # reported repeatedly while it lasts; the link is up on this node
 _ONE_WAY_CAUSES = ("cause-one-way-blocked", "cause-one-way-loss")
-_NOT_OPEN = "wire-not-open"  # this link could not be opened
-_LARGE_LOST = "wire-large-lost"  # large packets are lost on a link
+_LINK_NOT_OPEN_CODE = "wire-not-open"  # this link could not be opened
+_LARGE_PACKETS_LOST_CODE = "wire-large-lost"  # large packets are lost on a link
 _LINK_FAULT_CODES = {
-    "manager.small-mtu": _LARGE_LOST,
-    "manager.large-lost": _LARGE_LOST,
-    "manager.link-not-open": _NOT_OPEN,
+    "manager.small-mtu": _LARGE_PACKETS_LOST_CODE,
+    "manager.large-lost": _LARGE_PACKETS_LOST_CODE,
+    "manager.link-not-open": _LINK_NOT_OPEN_CODE,
 }  # message code -> finding code
-_NEEDS_OPERATOR = ("fencing", "takeover")  # these waits last until an operator steps in
+_OPERATOR_WAIT_CODES = ("fencing", "takeover")  # these waits last until an operator steps in
 # `Presence` values of a node that left cleanly, without or with running services. Its machine is presumably still on.
 _LEFT_PRESENCES = ("left", "holding")
 _NO_ANSWER_CODES = ("cause-peer-missing", "cause-no-answer")  # no answer, which is expected from a node that is off
 
 
-def machine_findings(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
+def machine_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) -> Iterator[Finding]:
     """Yield the problems that `quorate check` finds on this node and on the others.
 
     If an arbiter (tie-breaker) does not answer, the risk that `points` states for it is added to the finding.
@@ -78,14 +78,14 @@ def machine_findings(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Fin
         finding = _problem_finding(problem, "")
         risk = next((risk for location, risk in risks.items() if in_words(problem.place).endswith(location)), "")
         yield replace(finding, problem=say("doctor.with-risk", what=finding.problem, risk=risk)) if risk else finding
-    for name, peer in sorted(facts.running.peers.items()) if facts.running is not None else ():
+    for name, peer in sorted(facts.running_cluster.peers.items()) if facts.running_cluster is not None else ():
         for problem in peer.problems:
             yield _problem_finding(problem, name)
 
 
 def _problem_finding(problem: MachineProblem, node: str) -> Finding:
-    description: Said
-    remedy: Said
+    description: LocalizedText
+    remedy: LocalizedText
     if isinstance(problem.said, str) and problem.said:  # a driver's own message ends with the remedy
         description, remedy = split_remedy(problem.said, separators=";")
     elif problem.said:
@@ -102,64 +102,68 @@ def _problem_finding(problem: MachineProblem, node: str) -> Finding:
         if problem.code in _UNSAFE_CODES
         else Severity.WARNING
     )
-    severity = Severity.BROKEN if problem.fatal else severity
+    severity = Severity.BROKEN if problem.is_fatal else severity
     return Finding(
-        code=FATAL if problem.fatal else problem.code,
+        code=CANNOT_RUN_CODE if problem.is_fatal else problem.code,
         severity=min(severity, Severity.UNSAFE) if node else severity,
         problem=description,
-        where=say("doctor.place-on-node", node=node, place=problem.place) if node else problem.place,
-        remedy=remedy or say(_REMEDIES.get(problem.reason) or _REMEDIES.get(problem.code) or "doctor.correct"),
-        lines=problem.lines,
+        location=say("doctor.place-on-node", node=node, place=problem.place) if node else problem.place,
+        remedy=remedy or say(_REMEDIES.get(problem.message_code) or _REMEDIES.get(problem.code) or "doctor.correct"),
+        remedy_lines=problem.lines,
     )
 
 
-def node_findings(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
+def absent_node_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) -> Iterator[Finding]:
     """Yield the findings about absent nodes in a running cluster."""
-    if facts.running is not None:
-        yield from _absent_nodes(facts.running.status, points, is_cut=bool(_cut_links(facts.running)))
+    if facts.running_cluster is not None:
+        yield from _absent_nodes(
+            facts.running_cluster.status, points, is_cut_off=bool(_cut_links(facts.running_cluster))
+        )
 
 
-def findings(facts: Facts) -> Iterator[Finding]:
-    if facts.running is None:
+def running_cluster_findings(facts: DoctorFacts) -> Iterator[Finding]:
+    if facts.running_cluster is None:
         return
-    yield from _lost_changes(facts)
-    yield from _left_running(facts.running.status)
-    yield from _link_faults(facts.running.status)
-    yield from _network_problems(facts.running, [node.name for node in facts.settings.nodes])
-    yield from _node_differences(facts, facts.running)
+    yield from _lost_change_findings(facts)
+    yield from _left_running_findings(facts.running_cluster.status)
+    yield from _link_faults(facts.running_cluster.status)
+    yield from _network_problems(facts.running_cluster, [node.name for node in facts.settings.nodes])
+    yield from _node_differences(facts, facts.running_cluster)
 
 
-def waiting_findings(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
+def waiting_findings(facts: DoctorFacts, points: Sequence[VerdictPoint] = ()) -> Iterator[Finding]:
     """Yield a finding for each wait that keeps services from starting or failing over. These explain the current
     outages.
     """
-    if facts.running is None:
+    if facts.running_cluster is None:
         return
-    status, cut_links = facts.running.status, _cut_links(facts.running)
+    status, cut_links = facts.running_cluster.status, _cut_links(facts.running_cluster)
     if cut_links:
         yield Finding(
-            code=_SEND_ERROR,
+            code=_SEND_ERROR_CODE,
             severity=Severity.UNSAFE,
             is_down=True,
             problem=say("doctor.own-cables", node=status.node, links=cut_links),
-            where=status.node,
+            location=status.node,
             remedy=say("doctor.mend-own-cables"),
-            lines=("quorate links",),
+            remedy_lines=("quorate links",),
         )
-    for wait in status.waiting:
+    for wait in status.wait_reasons:
         description, remedy = _split_message(wait)
         # While the scheduler fails, everything keeps running.
-        is_down = (wait.stops_all and wait.code != "scheduler") or _blocks_services(wait, points)
+        is_down = (wait.blocks_all_starts and wait.code != "scheduler") or _blocks_services(wait, points)
         yield Finding(
             code="waiting",
-            severity=Severity.UNSAFE if is_down or wait.stops_all or wait.code in _NEEDS_OPERATOR else Severity.WARNING,
+            severity=Severity.UNSAFE
+            if is_down or wait.blocks_all_starts or wait.code in _OPERATOR_WAIT_CODES
+            else Severity.WARNING,
             is_down=is_down,
             problem=description,
-            where=status.node if wait.stops_all else _awaited_node(wait) or status.node,
+            location=status.node if wait.blocks_all_starts else _awaited_node(wait) or status.node,
             remedy=say("doctor.cables-first")
             if cut_links
             else remedy or say("doctor.decide" if wait.command else "doctor.wait"),
-            lines=(wait.command,) if wait.command and not cut_links else (),
+            remedy_lines=(wait.command,) if wait.command and not cut_links else (),
         )
 
 
@@ -169,7 +173,7 @@ def _awaited_node(wait: protocol.WaitReason) -> str:
     return node if isinstance(node, str) else ""
 
 
-def _cut_links(running: Running) -> tuple[str, ...]:
+def _cut_links(running: RunningClusterFacts) -> tuple[str, ...]:
     """Return the links on which this node cannot send, if it hears no peer at all.
 
     The other nodes may then be running services, and nothing can safely be said about them.
@@ -178,15 +182,15 @@ def _cut_links(running: Running) -> tuple[str, ...]:
         return ()
     return tuple(
         dict.fromkeys(
-            problem.link for problem in running.network_problems if problem.code == _SEND_ERROR and problem.link
+            problem.link for problem in running.network_problems if problem.code == _SEND_ERROR_CODE and problem.link
         )
     )
 
 
-def _blocks_services(wait: protocol.WaitReason, points: Sequence[Point]) -> bool:
+def _blocks_services(wait: protocol.WaitReason, points: Sequence[VerdictPoint]) -> bool:
     """Return whether a service stays down until this wait is over."""
     if wait.said is None:  # from a manager that sends no message codes
-        return wait.code in _NEEDS_OPERATOR
+        return wait.code in _OPERATOR_WAIT_CODES
     node = wait.said.fields.get("node")
     lost_node_groups = [
         point.message.fields["nodes"]
@@ -196,7 +200,7 @@ def _blocks_services(wait: protocol.WaitReason, points: Sequence[Point]) -> bool
     return wait.said.code == "manager.unfenced-member" or any(node in nodes for nodes in lost_node_groups)  # type: ignore[operator]  # names
 
 
-def _split_message(wait: protocol.WaitReason) -> tuple[Said, Said]:
+def _split_message(wait: protocol.WaitReason) -> tuple[LocalizedText, LocalizedText]:
     """Split the message of a wait into problem and remedy.
 
     A manager that runs another version of quorate may send no message code, or a code that this version has no text
@@ -208,7 +212,7 @@ def _split_message(wait: protocol.WaitReason) -> tuple[Said, Said]:
     return description, remedy
 
 
-def _lost_changes(facts: Facts) -> Iterator[Finding]:
+def _lost_change_findings(facts: DoctorFacts) -> Iterator[Finding]:
     """Yield a finding for each fork that no operator has reviewed. A fork is a saved configuration with changes that
     the cluster did not adopt.
     """
@@ -223,25 +227,27 @@ def _lost_changes(facts: Facts) -> Iterator[Finding]:
                 code="changes-lost",
                 severity=Severity.WARNING,
                 problem=say("doctor.changes-lost", node=node),
-                where=node,
+                location=node,
                 remedy=say("doctor.look-at-changes", fork=fork),
-                lines=(f"quorate history show {fork}", f"quorate history restore {fork}"),
+                remedy_lines=(f"quorate history show {fork}", f"quorate history restore {fork}"),
             )
 
 
-def _left_running(status: protocol.StatusReply) -> Iterator[Finding]:
+def _left_running_findings(status: protocol.StatusReply) -> Iterator[Finding]:
     """Yield a finding for each status warning about something that was left running on a node."""
     for message in left_running.select_messages(status.banner_messages):
         node = str(message.fields["node"])
         remedy = say("services.check-left-running", node=node)
-        yield Finding(code="left-running", severity=Severity.WARNING, problem=message, where=node, remedy=remedy)
+        yield Finding(code="left-running", severity=Severity.WARNING, problem=message, location=node, remedy=remedy)
 
 
-def _absent_nodes(status: protocol.StatusReply, points: Sequence[Point], *, is_cut: bool) -> Iterator[Finding]:
+def _absent_nodes(
+    status: protocol.StatusReply, points: Sequence[VerdictPoint], *, is_cut_off: bool
+) -> Iterator[Finding]:
     """Yield the finding about absent nodes. A node without quorum may itself be the one that is cut off, while the
     others run the services.
     """
-    absent_nodes = tuple(node.name for node in status.nodes if not (node.in_view and node.manager))
+    absent_nodes = tuple(node.name for node in status.nodes if not (node.in_view and node.has_manager))
     if not absent_nodes:
         return
     is_outvoted = any(point.code == "no-quorum" for point in points) and any(
@@ -250,7 +256,7 @@ def _absent_nodes(status: protocol.StatusReply, points: Sequence[Point], *, is_c
     description, remedy = say("doctor.node-absent", nodes=absent_nodes), say("doctor.power-node", nodes=absent_nodes)
     if is_outvoted:
         names = tuple(str(name) for point in points if point.code == "down-unseen" for name in point.services)
-        services_note: Said = say("doctor.perhaps-held", names=names) if names else ""
+        services_note: LocalizedText = say("doctor.perhaps-held", names=names) if names else ""
         description, remedy = (
             say("doctor.nodes-unseen", node=status.node, nodes=absent_nodes, held=services_note),
             say("doctor.look-there", node=status.node),
@@ -265,9 +271,9 @@ def _absent_nodes(status: protocol.StatusReply, points: Sequence[Point], *, is_c
         code="node-absent",
         severity=Severity.WARNING,
         problem=description,
-        where=say("doctor.nodes", nodes=absent_nodes),
-        remedy=say("doctor.cables-first") if is_cut else remedy,
-        lines=() if is_cut else ("quorate links",) if is_outvoted else ("systemctl enable --now quorate",),
+        location=say("doctor.nodes", nodes=absent_nodes),
+        remedy=say("doctor.cables-first") if is_cut_off else remedy,
+        remedy_lines=() if is_cut_off else ("quorate links",) if is_outvoted else ("systemctl enable --now quorate",),
     )
 
 
@@ -281,24 +287,30 @@ def _link_faults(status: protocol.StatusReply) -> Iterator[Finding]:
                 code=_LINK_FAULT_CODES[message.code],
                 severity=Severity.WARNING,
                 problem=description,
-                where=location,
+                location=location,
                 remedy=remedy,
             )
 
 
-def _is_published(problem: protocol.NetworkProblem, status: protocol.StatusReply) -> bool:
+def _is_reported_as_link_fault(problem: protocol.NetworkProblem, status: protocol.StatusReply) -> bool:
     """Return whether `_link_faults` reports this problem of the local node, or its cause."""
     for message in status.banner_messages:
         if message.code not in _LINK_FAULT_CODES or message.fields["link"] != problem.link:
             continue
-        if _LINK_FAULT_CODES[message.code] == _LARGE_LOST and problem.code in (_LARGE_LOST, "wire-small-mtu"):
+        if _LINK_FAULT_CODES[message.code] == _LARGE_PACKETS_LOST_CODE and problem.code in (
+            _LARGE_PACKETS_LOST_CODE,
+            "wire-small-mtu",
+        ):
             return True
-        if _LINK_FAULT_CODES[message.code] == _NOT_OPEN and message.fields["node"] in (status.node, problem.peer):
+        if _LINK_FAULT_CODES[message.code] == _LINK_NOT_OPEN_CODE and message.fields["node"] in (
+            status.node,
+            problem.peer,
+        ):
             return True
     return False
 
 
-def _network_problems(running: Running, names: list[str]) -> Iterator[Finding]:
+def _network_problems(running: RunningClusterFacts, names: list[str]) -> Iterator[Finding]:
     """Yield the known causes of silent network paths, and a plain finding for each path that is down without a known
     cause.
     """
@@ -308,7 +320,9 @@ def _network_problems(running: Running, names: list[str]) -> Iterator[Finding]:
     explained_paths: set[tuple[str, str]] = set()
     reported_problems: set[tuple[str, str]] = set()
     down_links = {link.link for link in status.links if not link.up}
-    one_way_paths = {(problem.peer, problem.link) for problem in running.network_problems if problem.code == _ONE_WAY}
+    one_way_paths = {
+        (problem.peer, problem.link) for problem in running.network_problems if problem.code == _ONE_WAY_CODE
+    }
     one_way_with_cause = {
         (problem.peer, problem.link) for problem in running.network_problems if problem.code in _ONE_WAY_CAUSES
     }
@@ -318,17 +332,17 @@ def _network_problems(running: Running, names: list[str]) -> Iterator[Finding]:
         if problem.code.startswith("cause-") and problem.code not in _DUPLICATE_ADDRESS_CODES and has_ended:
             continue
         if (
-            problem.code == _SEND_ERROR
+            problem.code == _SEND_ERROR_CODE
             and problem.link not in down_links
             and any(link == problem.link for _, link in up_paths)
         ):
             continue  # an unplugged cable is back in
-        if problem.code == _ONE_WAY and path in one_way_with_cause:
+        if problem.code == _ONE_WAY_CODE and path in one_way_with_cause:
             continue  # the finding for its cause says more
         if problem.code in _NO_ANSWER_CODES and problem.peer not in members:
             continue
         explained_paths.add(path)
-        if _is_published(problem, status):
+        if _is_reported_as_link_fault(problem, status):
             continue
         if (problem.code, problem.text) in reported_problems:
             continue  # the same problem with another peer
@@ -338,7 +352,7 @@ def _network_problems(running: Running, names: list[str]) -> Iterator[Finding]:
             code=problem.code,
             severity=Severity.WARNING,
             problem=description,
-            where=say("doctor.link", link=problem.link) if problem.link else say("doctor.network"),
+            location=say("doctor.link", link=problem.link) if problem.link else say("doctor.network"),
             remedy=remedy or say("doctor.look-at-path"),
         )
     for link in status.links:
@@ -347,13 +361,13 @@ def _network_problems(running: Running, names: list[str]) -> Iterator[Finding]:
                 code="path-down",
                 severity=Severity.WARNING,
                 problem=say("doctor.path-down", peer=link.peer, link=link.link),
-                where=say("doctor.link", link=link.link),
+                location=say("doctor.link", link=link.link),
                 remedy=say("doctor.look-at-cable"),
-                lines=("quorate links",),
+                remedy_lines=("quorate links",),
             )
 
 
-def _node_differences(facts: Facts, running: Running) -> Iterator[Finding]:
+def _node_differences(facts: DoctorFacts, running: RunningClusterFacts) -> Iterator[Finding]:
     remotes = remote_names(facts.cib) if facts.cib is not None else ()
     for node in running.status.nodes if remotes else ():
         if node.supports_remotes or facts.cib is None:
@@ -363,9 +377,9 @@ def _node_differences(facts: Facts, running: Running) -> Iterator[Finding]:
         yield Finding(
             code="versions-differ",
             severity=Severity.UNSAFE,
-            where=say("doctor.all-nodes"),
+            location=say("doctor.all-nodes"),
             remedy=say("doctor.finish-upgrade"),
-            problem=say(code, node=node.name, remote=min(nodes_in(facts.cib.configuration) or remotes)),
+            problem=say(code, node=node.name, remote=min(all_guest_nodes(facts.cib.configuration) or remotes)),
         )
     versions = {running.status.node: running.status.version}
     versions |= {name: peer.version for name, peer in running.peers.items() if peer.version}
@@ -375,30 +389,30 @@ def _node_differences(facts: Facts, running: Running) -> Iterator[Finding]:
             code="versions-differ",
             severity=Severity.ADVICE,
             problem=say("doctor.versions-differ", versions=version_list),
-            where=say("doctor.all-nodes"),
+            location=say("doctor.all-nodes"),
             remedy=say("doctor.finish-upgrade"),
         )
     for name, peer in sorted(running.peers.items()):
-        if abs(peer.ahead_ms) > CLOCK_MS_MAX + peer.within_ms:
+        if abs(peer.clock_ahead_ms) > CLOCK_SKEW_MS_MAX + peer.clock_error_ms:
             yield Finding(
                 code="clocks-differ",
                 severity=Severity.WARNING,
                 problem=say(
-                    "doctor.clock-ahead" if peer.ahead_ms > 0 else "doctor.clock-behind",
+                    "doctor.clock-ahead" if peer.clock_ahead_ms > 0 else "doctor.clock-behind",
                     peer=name,
                     node=running.status.node,
-                    seconds=abs(peer.ahead_ms) / 1000,
+                    seconds=abs(peer.clock_ahead_ms) / 1000,
                 ),
-                where=name,
+                location=name,
                 remedy=say("doctor.set-clocks"),
-                lines=("timedatectl set-ntp true",),
+                remedy_lines=("timedatectl set-ntp true",),
             )
-        if peer.digest and peer.digest != facts.settings.digest():
+        if peer.settings_digest and peer.settings_digest != facts.settings.digest():
             yield Finding(
                 code="settings-differ",
                 severity=Severity.WARNING,
                 problem=say("doctor.settings-differ", peer=name, node=running.status.node),
-                where=say("doctor.place-on-node", node=name, place="quorate.toml"),
+                location=say("doctor.place-on-node", node=name, place="quorate.toml"),
                 remedy=say("doctor.compare-settings"),
             )
 
@@ -406,28 +420,28 @@ def _node_differences(facts: Facts, running: Running) -> Iterator[Finding]:
 # The finding for unhealthy nodes: what a health agent or the node itself has noticed, and whether the cluster acts on
 # it.
 
-UNHEALTHY = "node-unhealthy"
+NODE_UNHEALTHY_CODE = "node-unhealthy"
 HEALTH_PREFIX = "#health"
 HEALTH_STRATEGY_COMMAND = "crm configure property node-health-strategy=migrate-on-red"
 
 
-def unhealthy_nodes(facts: Facts) -> Iterator[Finding]:
-    if facts.cib is None or facts.running is None or facts.is_planned:
+def unhealthy_node_findings(facts: DoctorFacts) -> Iterator[Finding]:
+    if facts.cib is None or facts.running_cluster is None or facts.is_planned:
         return
     strategy = facts.options.node_health_strategy
-    for node in facts.running.status.nodes:
+    for node in facts.running_cluster.status.nodes:
         if (names := red_health_attributes(facts.cib, node.name)) and node.in_view:
             yield Finding(
-                code=UNHEALTHY,
+                code=NODE_UNHEALTHY_CODE,
                 severity=Severity.WARNING,
                 problem=say(
                     "doctor.node-unhealthy" if strategy == "none" else "doctor.node-unhealthy-left",
                     node=node.name,
                     names=names,
                 ),
-                where=node.name,
+                location=node.name,
                 remedy=say("doctor.mend-or-leave" if strategy == "none" else "doctor.mend-node"),
-                lines=(HEALTH_STRATEGY_COMMAND,) if strategy == "none" else (),
+                remedy_lines=(HEALTH_STRATEGY_COMMAND,) if strategy == "none" else (),
             )
 
 
@@ -442,12 +456,12 @@ def red_health_attributes(cib: Cib, node: str) -> tuple[str, ...]:
 # Time zones matter because date rules use the local time of the node that runs the scheduler.
 
 
-def time_zones(facts: Facts) -> Iterator[Finding]:
-    running = facts.running
+def time_zone_findings(facts: DoctorFacts) -> Iterator[Finding]:
+    running = facts.running_cluster
     if running is None:
         return
-    zone_by_node = {running.status.node: (facts.machine.zone, facts.machine.offsets)}
-    zone_by_node |= {name: (peer.zone, peer.offsets) for name, peer in running.peers.items()}
+    zone_by_node = {running.status.node: (facts.machine.zone, facts.machine.utc_offsets)}
+    zone_by_node |= {name: (peer.zone, peer.utc_offsets) for name, peer in running.peers.items()}
     known_zones = {name: zone_info for name, zone_info in zone_by_node.items() if zone_info[1]}
     if len({offsets for _, offsets in known_zones.values()}) < 2:
         return
@@ -457,39 +471,41 @@ def time_zones(facts: Facts) -> Iterator[Finding]:
         code="zones-differ",
         severity=Severity.WARNING if has_date_rules else Severity.ADVICE,
         problem=say("doctor.zones-differ", zones=zones),
-        where=say("doctor.all-nodes"),
+        location=say("doctor.all-nodes"),
         remedy=say("doctor.one-zone"),
-        lines=("timedatectl set-timezone ZONE",),
+        remedy_lines=("timedatectl set-timezone ZONE",),
     )
 
 
 # Low space on the disk that holds a node's state is reported before it is full, while services and changes still work.
 
-LOW_BYTES = 200_000_000
+LOW_DISK_SPACE_BYTES = 200_000_000
 FULL_PERCENT = 95
-DISK_FULL = "disk-full"
+DISK_FULL_CODE = "disk-full"
 
 
 def run_directory_problem(
-    directory: str, free: int, total: int, free_inodes: int, total_inodes: int
+    directory: str, free_bytes: int, total_bytes: int, free_inodes: int, total_inodes: int
 ) -> MachineProblem | None:
     """Return the problem that the run directory is nearly out of bytes or inodes, or None if it has enough of both."""
-    if not is_nearly_full(free, total, free_inodes, total_inodes):
+    if not is_nearly_full(free_bytes, total_bytes, free_inodes, total_inodes):
         return None
-    description = say("doctor.run-directory-full", directory=directory, kilobytes=free // 1024, inodes=free_inodes)
+    description = say(
+        "doctor.run-directory-full", directory=directory, kilobytes=free_bytes // 1024, inodes=free_inodes
+    )
     return MachineProblem(
-        fatal=False, place=directory, said=with_remedy(description, say("doctor.free-room")), code=DISK_FULL
+        is_fatal=False, place=directory, said=with_remedy(description, say("doctor.free-room")), code=DISK_FULL_CODE
     )
 
 
-def disk_space_problem(directory: str, free: int, total: int) -> MachineProblem | None:
-    """Return the problem that a disk is nearly full, or None if it has enough space. `free` is the number of bytes
+def disk_space_problem(directory: str, free_bytes: int, total_bytes: int) -> MachineProblem | None:
+    """Return the problem that a disk is nearly full, or None if it has enough space. `free_bytes` is the number of bytes
     available to root.
     """
-    percent = 100 - 100 * free // total if total else 0
-    if free >= LOW_BYTES and percent < FULL_PERCENT:
+    percent = 100 - 100 * free_bytes // total_bytes if total_bytes else 0
+    if free_bytes >= LOW_DISK_SPACE_BYTES and percent < FULL_PERCENT:
         return None
-    description = say("doctor.disk-full", directory=directory, percent=percent, megabytes=free // 1_000_000)
+    description = say("doctor.disk-full", directory=directory, percent=percent, megabytes=free_bytes // 1_000_000)
     return MachineProblem(
-        fatal=False, place=directory, said=with_remedy(description, say("doctor.free-room")), code=DISK_FULL
+        is_fatal=False, place=directory, said=with_remedy(description, say("doctor.free-room")), code=DISK_FULL_CODE
     )

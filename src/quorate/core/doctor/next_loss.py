@@ -17,21 +17,21 @@ import msgspec
 
 from quorate.core.scheduler import WorkingSet, schedule, unpack
 from quorate.core.scheduler.outcome import primitives, will_run
-from quorate.core.scheduler.placement.colocations import node_available
+from quorate.core.scheduler.placement.colocations import is_node_available
 from quorate.core.scheduler.placement.promotable import promotion_score_on
 from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Role
 from quorate.core.scheduler.working_set.parts import current_role, is_colocated
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.advice import ways_to_fence
-from quorate.model.fencing.devices import is_starting, nodes_running_device, read_devices
+from quorate.model.fencing.devices import is_device_starting, nodes_running_device, read_devices
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.usage import NodeUsage
 from quorate.model.values import INFINITY
 
-from .departure import plain_name, set_transient_attribute
-from .resource_state import enabled_members, parts_of
+from .departure import id_without_instance, set_transient_attribute
+from .resource_state import direct_children_of, enabled_members
 
 PinReason = Literal["failed", "banned", "unhealthy", "unready", "alone", "apart", "configured"]
 _FAILURE_CAUSES = (Cause.FAIL_COUNT, Cause.FAILURE, Cause.START_FAILURE)
@@ -45,43 +45,43 @@ class PinnedService(msgspec.Struct, frozen=True, kw_only=True):
     `reason` is one of:
 
     * "alone": there are no other nodes.
-    * "failed", "banned": it has failed on the nodes in `others`, or the operator has banned it from them.
-    * "unready": it may not be promoted on the nodes in `others`.
-    * "unhealthy": the nodes in `others` are unhealthy.
-    * "apart": every other node runs a service that it must not run with. `others` names those services.
-    * "configured": the configuration excludes the nodes in `others`.
+    * "failed", "banned": it has failed on the nodes in `obstacles`, or the operator has banned it from them.
+    * "unready": it may not be promoted on the nodes in `obstacles`.
+    * "unhealthy": the nodes in `obstacles` are unhealthy.
+    * "apart": every other node runs a service that it must not run with. `obstacles` names those services.
+    * "configured": the configuration excludes the nodes in `obstacles`.
     """
 
     service: str
     node: str
     reason: PinReason
-    others: tuple[str, ...] = ()
+    obstacles: tuple[str, ...] = ()
     needed_by: tuple[str, ...] = ()  # services that must run with it
 
 
-class Unfenceable(msgspec.Struct, frozen=True, kw_only=True):
+class UnfenceableServiceNode(msgspec.Struct, frozen=True, kw_only=True):
     """A node that runs services and cannot be fenced."""
 
     node: str
     # devices that could fence it but are not started; empty if its last fencing failed
-    devices: tuple[str, ...] = ()
+    stopped_devices: tuple[str, ...] = ()
     has_booted: bool = False  # whether it has booted since that failure
 
 
 def constrained_working_set(cib: Cib, now: int) -> WorkingSet:
     """Return the working set with all constraints and node scores applied, before any resource is placed."""
-    from quorate.core.scheduler.constraints.locations import apply_health
+    from quorate.core.scheduler.constraints.locations import apply_node_health
     from quorate.core.scheduler.pipeline import apply_node_criteria, unpack_constraints
 
     ws = unpack(cib.root, now)
     ws.can_create_actions = True
-    apply_health(ws)
+    apply_node_health(ws)
     unpack_constraints(ws)
     apply_node_criteria(ws)
     return ws
 
 
-def find_pinned(ws: WorkingSet, rsc: Resource) -> PinnedService | None:
+def find_pinned_service(ws: WorkingSet, rsc: Resource) -> PinnedService | None:
     """Return why a serving resource can run on no other node, or None if it can. `ws` comes from
     `constrained_working_set`.
     """
@@ -94,24 +94,26 @@ def find_pinned(ws: WorkingSet, rsc: Resource) -> PinnedService | None:
     if _allowed_nodes(ws, rsc, None) - {node.index}:
         return None  # this is reported for the resource that it must run with
     other_nodes = [
-        other
-        for other in ws.ordered_nodes
-        if other is not node and node_available(other) and not other.is_remote_or_guest
+        other_node
+        for other_node in ws.ordered_nodes
+        if other_node is not node and is_node_available(other_node) and not other_node.is_remote_or_guest
     ]
     if not other_nodes:
         return PinnedService(service=rsc.id, node=node.name, reason="alone")
     reasons = [reason for part in _with_descendants(rsc) for reason in part.reasons if reason.score <= -INFINITY]
-    failed_indexes = {ws.node_by_name[name].index for name in barred_by_failures(ws, rsc)}
+    failed_indexes = {ws.node_by_name[name].index for name in nodes_barred_by_failures(ws, rsc)}
     banned_indexes = {
         reason.node
         for reason in reasons
         if reason.cause is Cause.LOCATION and str(reason.subject).startswith(_CLI_PREFIX)
     }
-    unhealthy_indexes = {other.index for other in other_nodes if other.health <= -INFINITY}
+    unhealthy_indexes = {other_node.index for other_node in other_nodes if other_node.health <= -INFINITY}
     for pin_reason, nodes in (("failed", failed_indexes), ("banned", banned_indexes), ("unhealthy", unhealthy_indexes)):
-        if names := tuple(other.name for other in other_nodes if other.index in nodes):
+        if names := tuple(other_node.name for other_node in other_nodes if other_node.index in nodes):
             needed_by = _running_dependents(rsc)
-            return PinnedService(service=rsc.id, node=node.name, reason=pin_reason, others=names, needed_by=needed_by)  # type: ignore[arg-type]  # its words
+            return PinnedService(
+                service=rsc.id, node=node.name, reason=pin_reason, obstacles=names, needed_by=needed_by
+            )  # type: ignore[arg-type]  # its words
     anti_colocated = [
         colocation.primary
         for colocation in rsc.this_with  # `this_with` has the colocations in which `rsc` is the dependent
@@ -122,14 +124,17 @@ def find_pinned(ws: WorkingSet, rsc: Resource) -> PinnedService | None:
             service=rsc.id,
             node=node.name,
             reason="apart",
-            others=tuple(dict.fromkeys(rival.id for rival in anti_colocated)),
+            obstacles=tuple(dict.fromkeys(rival.id for rival in anti_colocated)),
         )
     return PinnedService(
-        service=rsc.id, node=node.name, reason="configured", others=tuple(other.name for other in other_nodes)
+        service=rsc.id,
+        node=node.name,
+        reason="configured",
+        obstacles=tuple(other_node.name for other_node in other_nodes),
     )
 
 
-def barred_by_failures(ws: WorkingSet, rsc: Resource) -> tuple[str, ...]:
+def nodes_barred_by_failures(ws: WorkingSet, rsc: Resource) -> tuple[str, ...]:
     """Return the nodes on which the resource may not run until its failures are cleaned up."""
     reasons = (reason for part in _with_descendants(rsc) for reason in part.reasons)
     barred_indexes = {
@@ -146,7 +151,9 @@ def _running_dependents(rsc: Resource) -> tuple[str, ...]:
         if colocation.score >= INFINITY and colocation.node_attribute == "#uname"
     )
     return tuple(
-        dict.fromkeys(other.top.id for other in dependents if other.top is not rsc.top and _running_nodes(other))
+        dict.fromkeys(
+            dependent.top.id for dependent in dependents if dependent.top is not rsc.top and _running_nodes(dependent)
+        )
     )
 
 
@@ -162,7 +169,7 @@ def _serving_nodes(rsc: Resource) -> set[Node]:
 def _running_nodes(rsc: Resource) -> set[Node]:
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return {node for node in rsc.running_on if node.online}
-    return {node for part in parts_of(rsc) for node in _running_nodes(part)}
+    return {node for part in direct_children_of(rsc) for node in _running_nodes(part)}
 
 
 def _all_node_indexes(ws: WorkingSet) -> set[int]:
@@ -177,11 +184,13 @@ def _allowed_nodes(ws: WorkingSet, rsc: Resource, cache: dict[int, set[int]] | N
     resources are assumed to move with this one, and set no limit.
     """
     if rsc.kind is ResourceVariant.PRIMITIVE:
-        allowed = {index for index, score in rsc.allowed.items() if node_available(ws.nodes[index], score)}
+        allowed = {
+            index for index, score in rsc.allowed_node_scores.items() if is_node_available(ws.nodes[index], score)
+        }
     else:
         parts = [
             _allowed_nodes(ws, part, cache)
-            for part in (enabled_members(rsc) if rsc.kind is ResourceVariant.GROUP else parts_of(rsc))
+            for part in (enabled_members(rsc) if rsc.kind is ResourceVariant.GROUP else direct_children_of(rsc))
         ]
         is_colocated_group = rsc.kind is ResourceVariant.GROUP and is_colocated(rsc)
         allowed = (set.intersection(*parts) if is_colocated_group else set.union(*parts)) if parts else set()
@@ -208,20 +217,20 @@ def _pinned_by_promotion(ws: WorkingSet, rsc: Resource, node: Node) -> PinnedSer
     scores = {
         host.name: promotion_score_on(ws, child, host) for child in rsc.children for host in _running_nodes(child)
     }
-    others = tuple(name for name in scores if name != node.name)
+    other_node_names = tuple(name for name in scores if name != node.name)
     promotable_nodes = [name for name, score in scores.items() if score is not None and score >= 0]
-    if promotable_nodes != [node.name] or not others:
+    if promotable_nodes != [node.name] or not other_node_names:
         return None
-    return PinnedService(service=rsc.id, node=node.name, reason="unready", others=others)
+    return PinnedService(service=rsc.id, node=node.name, reason="unready", obstacles=other_node_names)
 
 
 def _with_descendants(rsc: Resource) -> Iterator[Resource]:
     yield rsc
-    for part in parts_of(rsc):
+    for part in direct_children_of(rsc):
         yield from _with_descendants(part)
 
 
-def find_unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenceable]:
+def find_unfenceable_service_nodes(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[UnfenceableServiceNode]:
     """Yield the nodes that would have to be fenced before their services fail over, but cannot be.
 
     A configuration that has no device for a node is reported by the doctor's fencing rules instead.
@@ -231,14 +240,14 @@ def find_unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[U
     if not options.stonith_enabled or not devices:
         return
     working_devices = {
-        device.id for device in devices if nodes_running_device(cib, device.id) or is_starting(cib, device.id)
+        device.id for device in devices if nodes_running_device(cib, device.id) or is_device_starting(cib, device.id)
     }
     # the nodes that guarantee to self-fence within `off_ms`, enforced by a watchdog
     self_fencing = {entry.node for entry in reply.promises if entry.promise.off_ms and entry.promise.has_watchdog}
-    boot_ids = {facts.name: facts.boot_id for facts in reply.nodes}
+    boot_ids = {node_info.name: node_info.boot_id for node_info in reply.nodes}
     last_fencings = {fence.target: fence for fence in reply.fences if fence.action != "on"}  # in the order of the log
     for node in ws.ordered_nodes:
-        if not node.online or node.is_remote_or_guest or all(rsc.is_fencing_device for rsc in node.running):
+        if not node.online or node.is_remote_or_guest or all(rsc.is_fencing_device for rsc in node.running_resources):
             continue
         if node.name in self_fencing:
             continue  # its services fail over once its self-fencing time has passed
@@ -247,9 +256,9 @@ def find_unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[U
             stopped_ids = dict.fromkeys(
                 device.id for level in levels for device in level if device.id not in working_devices
             )
-            yield Unfenceable(node=node.name, devices=tuple(stopped_ids))
+            yield UnfenceableServiceNode(node=node.name, stopped_devices=tuple(stopped_ids))
         elif (fence := last_fencings.get(node.name)) is not None and fence.state == "failed":
-            yield Unfenceable(
+            yield UnfenceableServiceNode(
                 node=node.name, has_booted=fence.boot_id != boot_ids.get(node.name)
             )  # if it has booted since, the fencing may have worked
 
@@ -259,38 +268,38 @@ def find_unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[U
 # never measured counts as zero, so the result is a lower bound.
 
 SIMULATED_LOSSES_MAX = 8  # node failures that are simulated, starting with those that move the most memory
-SMALL_GIB = 10  # smaller sizes are shown with one decimal
+ONE_DECIMAL_BELOW_GIB = 10  # smaller sizes are shown with one decimal
 
 Placement = Mapping[str, frozenset[str]]
 """node -> services that run there."""
 
 
 class MemoryShortage(msgspec.Struct, frozen=True, kw_only=True):
-    """A node that would run out of memory after the loss of another. If `lost` fails, `node` gets these `services` and
+    """A node that would run out of memory after the loss of another. If `lost_node` fails, `node` gets these `services` and
     then needs more memory than it has.
     """
 
-    lost: str
+    lost_node: str = msgspec.field(name="lost")
     node: str
-    needs_mib: int
-    has_mib: int
+    needed_mib: int = msgspec.field(name="needs_mib")
+    total_mib: int = msgspec.field(name="has_mib")
     services: tuple[str, ...]
 
     @property
     def needed_gib(self) -> str:
         """The memory that the node needs, in GiB, rounded up."""
-        return _format_gib(self.needs_mib, math.ceil)
+        return _format_gib(self.needed_mib, math.ceil)
 
     @property
     def available_gib(self) -> str:
         """The memory that the node has, in GiB, rounded down."""
-        return _format_gib(self.has_mib, math.floor)
+        return _format_gib(self.total_mib, math.floor)
 
     @property
     def message(self) -> Sentence:
         return say(
             "cluster.next-crowded",
-            lost=self.lost,
+            lost=self.lost_node,
             node=self.node,
             needs=self.needed_gib,
             has=self.available_gib,
@@ -300,10 +309,10 @@ class MemoryShortage(msgspec.Struct, frozen=True, kw_only=True):
     def to_dict(self) -> dict[str, Any]:
         """Return the fields as plain values, for JSON."""
         return {
-            "lost": self.lost,
+            "lost": self.lost_node,
             "node": self.node,
-            "needs_mib": self.needs_mib,
-            "has_mib": self.has_mib,
+            "needs_mib": self.needed_mib,
+            "has_mib": self.total_mib,
             "services": [*self.services],
         }
 
@@ -314,27 +323,29 @@ def memory_shortages(cib: Cib, now: int, usage: Sequence[NodeUsage]) -> Iterator
     if not sizes:
         return
     current_placement = _current_placement(unpack(cib.root, now))
-    weights = {name: sum(sizes.get(service, 0) for service in services) for name, services in current_placement.items()}
-    for lost_node in sorted(current_placement, key=lambda name: (-weights[name], name))[:SIMULATED_LOSSES_MAX]:
-        others = [node for node in usage if node.node != lost_node and node.node in current_placement]
+    memory_by_node = {
+        name: sum(sizes.get(service, 0) for service in services) for name, services in current_placement.items()
+    }
+    for lost_node in sorted(current_placement, key=lambda name: (-memory_by_node[name], name))[:SIMULATED_LOSSES_MAX]:
+        remaining_nodes = [node for node in usage if node.node != lost_node and node.node in current_placement]
         if not any(
             _needed_mib(node, current_placement[node.node] | current_placement[lost_node], sizes) > node.total_mib
-            for node in others
+            for node in remaining_nodes
         ):
             continue  # there is enough memory wherever they go
         future_placement = _placement_without(cib, lost_node, now)
         shortages = [
             shortage
-            for node in others
+            for node in remaining_nodes
             if (shortage := _shortage_on(node, lost_node, current_placement, future_placement, sizes)) is not None
         ]
         if shortages:
-            yield max(shortages, key=lambda shortage: shortage.needs_mib / shortage.has_mib)
+            yield max(shortages, key=lambda shortage: shortage.needed_mib / shortage.total_mib)
 
 
 def _format_gib(mib: int, rounding: Callable[[float], int]) -> str:
     gib = mib / 1024
-    return str(rounding(gib)) if gib >= SMALL_GIB else f"{rounding(gib * 10) / 10:g}"
+    return str(rounding(gib)) if gib >= ONE_DECIMAL_BELOW_GIB else f"{rounding(gib * 10) / 10:g}"
 
 
 def peak_memory_by_service(usage: Sequence[NodeUsage]) -> dict[str, int]:
@@ -360,31 +371,31 @@ def _shortage_on(
     if not moved_services or needed_mib <= node.total_mib:
         return None
     return MemoryShortage(
-        lost=lost_node, node=node.node, needs_mib=needed_mib, has_mib=node.total_mib, services=moved_services
+        lost_node=lost_node, node=node.node, needed_mib=needed_mib, total_mib=node.total_mib, services=moved_services
     )
 
 
 def _needed_mib(node: NodeUsage, services: frozenset[str], sizes: Mapping[str, int]) -> int:
-    return node.others_mib + sum(sizes.get(name, 0) for name in services)
+    return node.non_service_mib + sum(sizes.get(name, 0) for name in services)
 
 
 def _current_placement(ws: WorkingSet) -> dict[str, frozenset[str]]:
     return {
-        node.name: frozenset(plain_name(part) for part in node.running if not part.is_fencing_device)
+        node.name: frozenset(id_without_instance(part) for part in node.running_resources if not part.is_fencing_device)
         for node in ws.ordered_nodes
         if node.online and not node.is_remote_or_guest
     }
 
 
-def _placement_without(cib: Cib, lost: str, now: int) -> dict[str, frozenset[str]]:
-    """Return where all services would run without the node `lost`."""
+def _placement_without(cib: Cib, lost_node: str, now: int) -> dict[str, frozenset[str]]:
+    """Return where all services would run without the node `lost_node`."""
     future_cib = deepcopy(cib.root)
-    set_transient_attribute(future_cib, lost, "standby", "on")
+    set_transient_attribute(future_cib, lost_node, "standby", "on")
     ws = schedule(future_cib, now).working_set
     assert ws is not None
     placement: dict[str, set[str]] = {}
     for top in ws.resources:
         for part in primitives(top):
-            if part.assigned is not None and will_run(part):
-                placement.setdefault(part.assigned.name, set()).add(plain_name(part))
+            if part.assigned_node is not None and will_run(part):
+                placement.setdefault(part.assigned_node.name, set()).add(id_without_instance(part))
     return {name: frozenset(services) for name, services in placement.items()}

@@ -20,27 +20,27 @@ from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.sentences import Sentence, say
-from quorate.model.state.durations import ActionStats, Durations, action_key
+from quorate.model.state.durations import ActionStats, DurationsByAction, action_key
 from quorate.model.time import parse_interval_ms
 
-from .facts import Facts
-from .findings import CONFIGURATION, Finding, Severity
-from .primitives import all_primitives, kind_of
+from .facts import DoctorFacts
+from .findings import CONFIGURATION_LOCATION, Finding, Severity
+from .primitives import agent_spec_of, all_primitives
 
 TOO_SHORT_CODE, TOO_LONG_CODE = "timeout-short", "timeout-long"
 CODES = (TOO_SHORT_CODE, TOO_LONG_CODE)
-NON_RECURRING = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
+NON_RECURRING_OPERATIONS = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
 MIN_FACTOR = 2  # a timeout must be at least this multiple of the longest run
 ADVISED_FACTOR = 3  # the advised timeout, as a multiple of the longest run
 EXCESSIVE_FACTOR = 100  # a timeout above this multiple of the longest run can be too long
 RUNS_MIN = 5  # runs needed before a timeout is called too long; one run shows little
 # By operation: a timeout up to this value is never called too long.
-_LONG_MS = {"monitor": 10 * 60_000, "stop": 30 * 60_000, "demote": 30 * 60_000}
-_LONG_MS_OTHERS = 2 * 3600_000
+_ALWAYS_ACCEPTED_MS = {"monitor": 10 * 60_000, "stop": 30 * 60_000, "demote": 30 * 60_000}
+_ALWAYS_ACCEPTED_MS_DEFAULT = 2 * 3600_000
 # Customary timeout values, to which the advice is rounded up.
-_STEPS_S = (10, 20, 30, 40, 60, 90, 120, 180, 240, 300, 450, 600, 900, 1200, 1800, 2700, 3600)
+_CUSTOMARY_TIMEOUTS_S = (10, 20, 30, 40, 60, 90, 120, 180, 240, 300, 450, 600, 900, 1200, 1800, 2700, 3600)
 SHORTENED_S_MIN = 60  # the lowest value to which a timeout is advised to be shortened
-NAMED_MAX = 6
+SHOWN_COMMANDS_MAX = 6
 
 
 class TimeoutMismatch(msgspec.Struct, frozen=True, kw_only=True):
@@ -52,7 +52,7 @@ class TimeoutMismatch(msgspec.Struct, frozen=True, kw_only=True):
     interval: str  # as written; "" for a non-recurring action
     timeout_ms: int  # the configured timeout
     stats: ActionStats  # the measured durations
-    is_short: bool
+    is_too_short: bool
     advised_s: int  # a timeout that would fit
 
     @property
@@ -65,7 +65,7 @@ class TimeoutMismatch(msgspec.Struct, frozen=True, kw_only=True):
         return f"crm configure set {self.operation_path}.timeout {self.advised_s}s"
 
 
-def timeout_mismatches(cib: Cib, durations: Durations) -> list[TimeoutMismatch]:
+def timeout_mismatches(cib: Cib, durations: DurationsByAction) -> list[TimeoutMismatch]:
     """Return the timeouts that do not fit, in the order of the configuration.
 
     Resources of one template share its timeouts, and the one that needs the longest decides.
@@ -76,21 +76,25 @@ def timeout_mismatches(cib: Cib, durations: Durations) -> list[TimeoutMismatch]:
         actions_by_path.setdefault(mismatch.operation_path, []).append(mismatch)
     return [
         msgspec.structs.replace(
-            mismatch, advised_s=max(other.advised_s for other in actions_by_path[mismatch.operation_path])
+            mismatch,
+            advised_s=max(shared_action.advised_s for shared_action in actions_by_path[mismatch.operation_path]),
         )
         for mismatch in measured_actions
-        if mismatch.is_short
+        if mismatch.is_too_short
         or (
             mismatch.advised_s
-            and not any(other.is_short or not other.advised_s for other in actions_by_path[mismatch.operation_path])
+            and not any(
+                shared_action.is_too_short or not shared_action.advised_s
+                for shared_action in actions_by_path[mismatch.operation_path]
+            )
         )
     ]
 
 
-def _measured_actions(cib: Cib, durations: Durations) -> Iterator[TimeoutMismatch]:
+def _measured_actions(cib: Cib, durations: DurationsByAction) -> Iterator[TimeoutMismatch]:
     """Yield an entry for every action that was measured. `advised_s` is 0 if the timeout fits."""
     for primitive in all_primitives(cib) if durations else ():
-        if kind_of(cib, primitive)[0] == "stonith":
+        if agent_spec_of(cib, primitive)[0] == "stonith":
             continue  # fence devices have their own options
         for owner_id, operation, interval, timeout_ms in _actions(cib, primitive):
             resource = primitive.get("id", "")
@@ -106,18 +110,18 @@ def _measured_actions(cib: Cib, durations: Durations) -> Iterator[TimeoutMismatc
                     interval=interval,
                     timeout_ms=timeout_ms,
                     stats=stats,
-                    is_short=advised_s * 1000 > timeout_ms,
+                    is_too_short=advised_s * 1000 > timeout_ms,
                     advised_s=advised_s,
                 )
 
 
-def timeout_findings(facts: Facts) -> Iterator[Finding]:
+def timeout_findings(facts: DoctorFacts) -> Iterator[Finding]:
     if facts.cib is None:
         return
     mismatches = list(timeout_mismatches(facts.cib, facts.durations))
-    if too_short := [mismatch for mismatch in mismatches if mismatch.is_short]:
+    if too_short := [mismatch for mismatch in mismatches if mismatch.is_too_short]:
         yield _finding(too_short, TOO_SHORT_CODE, Severity.WARNING)
-    if too_long := [mismatch for mismatch in mismatches if not mismatch.is_short]:
+    if too_long := [mismatch for mismatch in mismatches if not mismatch.is_too_short]:
         yield _finding(too_long, TOO_LONG_CODE, Severity.ADVICE)
 
 
@@ -126,9 +130,9 @@ def _finding(mismatches: list[TimeoutMismatch], code: str, severity: Severity) -
         code=code,
         severity=severity,
         problem=_mismatch_message(mismatches),
-        where=CONFIGURATION,
+        location=CONFIGURATION_LOCATION,
         remedy=say("doctor.fit-timeout"),
-        lines=tuple(dict.fromkeys(mismatch.fix_command for mismatch in mismatches))[:NAMED_MAX],
+        remedy_lines=tuple(dict.fromkeys(mismatch.fix_command for mismatch in mismatches))[:SHOWN_COMMANDS_MAX],
     )
 
 
@@ -138,11 +142,11 @@ def _mismatch_message(mismatches: list[TimeoutMismatch]) -> Sentence:
     worst = max(
         mismatches,
         key=lambda mismatch: (
-            mismatch.stats.longest_ms / mismatch.timeout_ms if mismatch.is_short else mismatch.timeout_ms
+            mismatch.stats.longest_ms / mismatch.timeout_ms if mismatch.is_too_short else mismatch.timeout_ms
         ),
     )
     operation, resource, timeout_ms, took_ms = worst.operation, worst.resource, worst.timeout_ms, worst.stats.longest_ms
-    if not worst.is_short:
+    if not worst.is_too_short:
         return say(
             "doctor.timeout-long",
             names=names,
@@ -164,20 +168,20 @@ def _advised_timeout_s(operation: str, timeout_ms: int, stats: ActionStats) -> i
         return _round_up_s(stats.longest_ms * ADVISED_FACTOR)
     if not stats.runs and stats.timeouts and stats.longest_timeout_ms >= timeout_ms:
         return _round_up_s(timeout_ms * ADVISED_FACTOR)
-    floor = _LONG_MS.get(operation, _LONG_MS_OTHERS)
+    always_accepted_ms = _ALWAYS_ACCEPTED_MS.get(operation, _ALWAYS_ACCEPTED_MS_DEFAULT)
     if (
         stats.runs >= RUNS_MIN
         and not stats.timeouts
-        and timeout_ms > floor
+        and timeout_ms > always_accepted_ms
         and timeout_ms > stats.longest_ms * EXCESSIVE_FACTOR
     ):
-        return max(SHORTENED_S_MIN, _round_up_s(min(floor, stats.longest_ms * EXCESSIVE_FACTOR)))
+        return max(SHORTENED_S_MIN, _round_up_s(min(always_accepted_ms, stats.longest_ms * EXCESSIVE_FACTOR)))
     return 0
 
 
 def _round_up_s(ms: int) -> int:
     """Return the time in seconds, rounded up to a customary timeout value."""
-    return next((seconds for seconds in _STEPS_S if seconds * 1000 >= ms), -(-ms // 3600_000) * 3600)
+    return next((seconds for seconds in _CUSTOMARY_TIMEOUTS_S if seconds * 1000 >= ms), -(-ms // 3600_000) * 3600)
 
 
 def _actions(cib: Cib, primitive: Element) -> Iterator[tuple[str, str, str, int]]:
@@ -186,7 +190,7 @@ def _actions(cib: Cib, primitive: Element) -> Iterator[tuple[str, str, str, int]
     """
     default_ms = default_timeout_ms(cib)
     operations = [operation for operation in operations_of(cib, primitive) if operation.get("name")]
-    for name in NON_RECURRING:
+    for name in NON_RECURRING_OPERATIONS:
         definition = next((operation for operation in operations if operation.get("name") == name), None)
         yield _owner_id(definition, primitive), name, "", timeout_of(definition, default_ms)
     seen_intervals: set[int] = set()  # the primitive's own operation comes first and overrides its template's

@@ -1,7 +1,7 @@
 """The doctor's findings about the services of a running cluster: what is down, what the next node failure would take
 down, and what drills (trial failovers, `quorate drill`) have found.
 
-The findings about current and possible outages are converted from the points of `verdict`, the summary of the cluster's
+The findings about current and possible outages are converted from the points of `summarize_health`, the summary of the cluster's
 current state. A *point* is one statement of that summary. Its code names a message in
 `quorate.model.words.english.cluster`.
 """
@@ -14,17 +14,17 @@ from datetime import UTC, datetime
 from msgspec.structs import replace
 
 from quorate.model.cib.copies import multiple_active_findings as copies_of
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.time import clamp_to_calendar
 
 from .cluster_states import NO_NODE_REASONS, pending_fencings
-from .facts import Facts
-from .findings import Finding, Point, Rank, Severity, format_point
-from .summary import verdict
+from .facts import DoctorFacts
+from .findings import Finding, Severity, VerdictPoint, VerdictRank, format_point
+from .summary import summarize_health
 
 # Finding codes, by the code of the verdict's point. Codes that begin with "next-" say what the next node failure would
 # take down. The other points have their own findings: nodes, links, arbiters, fencing, moves, and the manager's waits.
-_FINDING_CODES: Mapping[str, str] = {
+_FINDING_CODE_BY_POINT: Mapping[str, str] = {
     "down": "service-down",
     "down-part": "service-down",  # a member of a group is down
     "down-lost": "service-down",  # down while a node is lost
@@ -53,7 +53,7 @@ _FINDING_CODES: Mapping[str, str] = {
     "at-work": "not-settled",  # services are being started, stopped or probed
     "not-joined": "not-joined",
 }
-_REMEDIES: Mapping[str, str] = {  # The message code of the remedy, by finding code.
+_REMEDIES_BY_FINDING: Mapping[str, str] = {  # The message code of the remedy, by finding code.
     "service-down": "doctor.mend-service",
     "service-blocked": "doctor.mend-blocked",
     "instance-failed": "doctor.mend-service",
@@ -65,7 +65,7 @@ _REMEDIES: Mapping[str, str] = {  # The message code of the remedy, by finding c
     "failure-left": "doctor.clean-up-later",
     "not-settled": "doctor.look-again",
 }
-# The message code of the remedy, by the point's code. It takes precedence over `_REMEDIES`.
+# The message code of the remedy, by the point's code. It takes precedence over `_REMEDIES_BY_FINDING`.
 _REMEDIES_BY_POINT: Mapping[str, str] = {
     "next-banned": "doctor.take-out",
     "next-unready": "doctor.see-replicas",
@@ -75,41 +75,43 @@ _REMEDIES_BY_POINT: Mapping[str, str] = {
     "next-resting": "doctor.bring-nodes-back",
 }
 _INCIDENT_COMMAND = "quorate explain --incident"
-CODES = tuple(dict.fromkeys(_FINDING_CODES.values()))
+CODES = tuple(dict.fromkeys(_FINDING_CODE_BY_POINT.values()))
 _SEVERITIES: Mapping[str, Severity] = {"notice": Severity.ADVICE, "warning": Severity.WARNING, "error": Severity.UNSAFE}
 
 
-def points(facts: Facts) -> tuple[Point, ...]:
+def verdict_points(facts: DoctorFacts) -> tuple[VerdictPoint, ...]:
     """Return the verdict for a running cluster, or nothing for any other."""
-    if facts.running is None or facts.cib is None or facts.is_planned:
+    if facts.running_cluster is None or facts.cib is None or facts.is_planned:
         return ()
-    return verdict(facts.cib, facts.now, facts.running.status)
+    return summarize_health(facts.cib, facts.now, facts.running_cluster.status)
 
 
-def findings(facts: Facts, points: Sequence[Point]) -> Iterator[Finding]:
-    fence_targets = pending_fencings(facts.running.status) if facts.running is not None else {}
+def outage_findings(facts: DoctorFacts, points: Sequence[VerdictPoint]) -> Iterator[Finding]:
+    fence_targets = pending_fencings(facts.running_cluster.status) if facts.running_cluster is not None else {}
     for point in points:
-        if (code := _FINDING_CODES.get(point.code)) is not None:
+        if (code := _FINDING_CODE_BY_POINT.get(point.code)) is not None:
             yield Finding(
                 code=code,
                 severity=_SEVERITIES[point.level],
-                is_down=point.rank is Rank.DOWN and point.level != "notice" and code != "not-joined",
+                is_down=point.rank is VerdictRank.OUTAGE and point.level != "notice" and code != "not-joined",
                 is_transient=code == "not-settled",
                 is_intended=code == "ticket-elsewhere",
-                problem=format_point(point if _is_step_informational(point) else replace(point, step=""), facts.now),
-                where=say("doctor.services", names=point.services) if point.services else say("doctor.all-nodes"),
+                problem=format_point(
+                    point if _is_step_informational(point) else replace(point, next_step=""), facts.now
+                ),
+                location=say("doctor.services", names=point.services) if point.services else say("doctor.all-nodes"),
                 remedy=say("doctor.after-fencing") if _awaits_fencing(point, fence_targets) else _remedy(code, point),
-                lines=_commands(code, point),
+                remedy_lines=_commands(code, point),
             )
 
 
-def multiple_active_findings(facts: Facts, points: Sequence[Point]) -> Iterator[Finding]:
+def multiple_active_findings(facts: DoctorFacts, points: Sequence[VerdictPoint]) -> Iterator[Finding]:
     """Yield a finding for each resource that was active on several nodes and no longer is.
 
     The cluster has resolved that, but no operator has checked the data yet.
     """
     still_duplicated = {point.message.fields["name"] for point in points if point.code == "found-twice"}
-    if facts.running is None or facts.cib is None:
+    if facts.running_cluster is None or facts.cib is None:
         return
     # the cluster's records of resources that it found active on several nodes
     for duplicate in copies_of(facts.cib.root):
@@ -120,25 +122,25 @@ def multiple_active_findings(facts: Facts, points: Sequence[Point]) -> Iterator[
                 code="service-twice",
                 severity=Severity.WARNING,
                 problem=say("cluster.was-twice", name=duplicate.resource, nodes=duplicate.nodes),
-                where=say("doctor.services", names=(duplicate.resource,)),
+                location=say("doctor.services", names=(duplicate.resource,)),
                 remedy=say("doctor.look-at-data", command=_INCIDENT_COMMAND),
-                lines=(_INCIDENT_COMMAND, f"crm resource cleanup {duplicate.resource}"),
+                remedy_lines=(_INCIDENT_COMMAND, f"crm resource cleanup {duplicate.resource}"),
             )
 
 
-def _is_step_informational(point: Point) -> bool:
+def _is_step_informational(point: VerdictPoint) -> bool:
     """Return whether a point's step only states a fact. The remedy then says what to do."""
-    return isinstance(point.step, Sentence) and point.step.code == "cluster.not-tried"
+    return isinstance(point.next_step, Sentence) and point.next_step.code == "cluster.not-tried"
 
 
-def _awaits_fencing(point: Point, fence_targets: Collection[str]) -> bool:
+def _awaits_fencing(point: VerdictPoint, fence_targets: Collection[str]) -> bool:
     """Return whether the point is about a quorum risk from a node that is being fenced right now."""
     return point.code == "next-quorum" and any(name in fence_targets for name in point.message.fields["nodes"])  # type: ignore[union-attr]  # names
 
 
-def _remedy(code: str, point: Point) -> Said:
+def _remedy(code: str, point: VerdictPoint) -> LocalizedText:
     if code == "service-twice":
-        return point.step
+        return point.next_step
     if point.code == "next-failed":
         return say("doctor.mend-there", command=point.command_line)
     return (
@@ -148,21 +150,21 @@ def _remedy(code: str, point: Point) -> Said:
     )
 
 
-def _remedy_code(code: str, point: Point) -> str:
+def _remedy_code(code: str, point: VerdictPoint) -> str:
     if code != "service-down" or _has_failed(point):
-        return _REMEDIES_BY_POINT.get(point.code) or _REMEDIES[code]
+        return _REMEDIES_BY_POINT.get(point.code) or _REMEDIES_BY_FINDING[code]
     if point.code == "down-here":
         return "doctor.starts-with-quorum"
-    if _reason(point) == "cluster.starts-soon":
+    if _reason_code(point) == "cluster.starts-soon":
         return "doctor.wait-for-start"
-    return "doctor.bring-nodes-back" if _reason(point) in NO_NODE_REASONS else "doctor.see-reasons"
+    return "doctor.bring-nodes-back" if _reason_code(point) in NO_NODE_REASONS else "doctor.see-reasons"
 
 
-def _has_failed(point: Point) -> bool:
-    return _reason(point) == "cluster.failed-there"
+def _has_failed(point: VerdictPoint) -> bool:
+    return _reason_code(point) == "cluster.failed-there"
 
 
-def _reason(point: Point) -> str:
+def _reason_code(point: VerdictPoint) -> str:
     """Return the code of a point's reason; with several services, that of the first."""
     reason = point.reason
     # this message wraps the reason of one service among several
@@ -171,7 +173,7 @@ def _reason(point: Point) -> str:
     return reason.code if isinstance(reason, Sentence) else ""
 
 
-def _commands(code: str, point: Point) -> tuple[str, ...]:
+def _commands(code: str, point: VerdictPoint) -> tuple[str, ...]:
     """Return the commands to show with a finding.
 
     The explain command comes first, and a cleanup is offered only after a failure. A command that appears in the
@@ -181,7 +183,7 @@ def _commands(code: str, point: Point) -> tuple[str, ...]:
         return (f"crm resource cleanup {point.services[0]}",)
     if point.code == "found-twice":
         # the cluster itself stops the duplicate instances
-        is_resolved = isinstance(point.step, Sentence) and point.step.code == "cluster.ended-twice"
+        is_resolved = isinstance(point.next_step, Sentence) and point.next_step.code == "cluster.ended-twice"
         return (f"crm resource stop {point.services[0]}",) if is_resolved else point.commands
     if code == "service-blocked":
         return (f"crm resource cleanup {point.services[0]}",)
@@ -194,20 +196,20 @@ def _commands(code: str, point: Point) -> tuple[str, ...]:
 # Findings about failovers: what the last `quorate drill --check` found, and how long ago a failover was really tested.
 
 DRILL_CODES = ("cannot-take-over", "drill-old")
-DRILL_DAYS_MAX = 400  # once a year, plus some weeks to schedule it
-CHECK_DAYS_MAX = 30  # an older check may no longer be true
+DRILL_AGE_DAYS_MAX = 400  # once a year, plus some weeks to schedule it
+CHECK_AGE_DAYS_MAX = 30  # an older check may no longer be true
 _DAY_S = 86_400
 
 
-def drill_findings(facts: Facts) -> Iterator[Finding]:
+def drill_findings(facts: DoctorFacts) -> Iterator[Finding]:
     """Yield the findings from checks and drills, for services that still exist. There are none if drills were never
     used.
     """
     if facts.cib is None or facts.drills is None or facts.is_planned:
         return
     for check in facts.drills.checks:
-        is_known = facts.cib.find_id(check.service) is not None
-        if not is_known or facts.now - check.at > CHECK_DAYS_MAX * _DAY_S:
+        is_configured = facts.cib.find_id(check.service) is not None
+        if not is_configured or facts.now - check.checked_at > CHECK_AGE_DAYS_MAX * _DAY_S:
             continue
         for node in dict.fromkeys(
             shortcoming.node for shortcoming in check.problems if shortcoming.severity == "error"
@@ -225,25 +227,25 @@ def drill_findings(facts: Facts) -> Iterator[Finding]:
                     service=check.service,
                     node=node,
                     lack=shortcomings[0],
-                    day=_format_day(check.at),
+                    day=_format_day(check.checked_at),
                 ),
-                where=say("doctor.services", names=(check.service,)),
+                location=say("doctor.services", names=(check.service,)),
                 remedy=say("doctor.check-again"),
-                lines=(f"quorate drill --check {check.service}",),
+                remedy_lines=(f"quorate drill --check {check.service}",),
             )
     last_drill_at: dict[str, int] = {}
     for drill in facts.drills.drills:
         if drill.is_done and facts.cib.find_id(drill.service) is not None:
             last_drill_at[drill.service] = max(drill.at, last_drill_at.get(drill.service, 0))
     for service, at in sorted(last_drill_at.items()):
-        if facts.now - at > DRILL_DAYS_MAX * _DAY_S:
+        if facts.now - at > DRILL_AGE_DAYS_MAX * _DAY_S:
             yield Finding(
                 code="drill-old",
                 severity=Severity.ADVICE,
                 problem=say("doctor.drill-old", service=service, day=_format_day(at)),
-                where=say("doctor.services", names=(service,)),
+                location=say("doctor.services", names=(service,)),
                 remedy=say("doctor.drill-again"),
-                lines=(f"quorate drill {service}",),
+                remedy_lines=(f"quorate drill {service}",),
             )
 
 

@@ -13,7 +13,7 @@ def _template(cib: Cib, primitive: Element) -> Element | None:
     return cib.find_id(name) if name else None
 
 
-def kind_of(cib: Cib, primitive: Element) -> tuple[str, str, str]:
+def agent_spec_of(cib: Cib, primitive: Element) -> tuple[str, str, str]:
     """Return the primitive's class, provider and type."""
     template = _template(cib, primitive)
     source = primitive if template is None else template
@@ -30,7 +30,7 @@ def parameters_of(cib: Cib, primitive: Element) -> dict[str, str]:
     return parameters
 
 
-def top_of(cib: Cib, name: str) -> str:
+def top_level_id_of(cib: Cib, name: str) -> str:
     """Return the id of the outermost group or clone that contains the resource, or its own id."""
     element = cib.find_id(name)
     while (

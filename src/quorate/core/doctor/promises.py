@@ -15,9 +15,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.core.promises.choice import WATCHDOG_AGENT
-from quorate.core.promises.feeding import WATCHDOG_MS
-from quorate.model.cib import Cib, option_name
-from quorate.model.cib.options import option_texts
+from quorate.core.promises.feeding import DEFAULT_PROMISE_WATCHDOG_MS
+from quorate.model.cib import Cib, effective_option_name
+from quorate.model.cib.options import literal_option_values
 from quorate.model.messages.protocol import NodePromise
 from quorate.model.promise_summary import summarize_promises
 from quorate.model.promises import CLEAN_STOP, FAILOVER_TIME, GRANT_MS, failover_ms, off_ms_within, wait_ms
@@ -25,9 +25,9 @@ from quorate.model.sentences import say
 from quorate.model.watchdog_driver import SOFTDOG, whole_seconds
 
 from .dependencies import is_database
-from .facts import Facts, SplitBrainProtection, planned_promises, timing_of
-from .fencing import WATCHDOG_LINES, nodes_with_only_bmcs
-from .findings import CONFIGURATION, Finding, Severity
+from .facts import DoctorFacts, SplitBrainProtection, planned_promises, timing_of
+from .fencing import WATCHDOG_SETTINGS_LINES, nodes_with_only_bmcs
+from .findings import CONFIGURATION_LOCATION, Finding, Severity
 from .primitives import all_primitives
 
 CODES = (
@@ -51,21 +51,23 @@ _HYPERVISOR_AGENTS = (
 )  # fmt: skip
 
 
-def findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     if len(facts.settings.nodes) < 2 or facts.cib is None:
         return
-    stated_promises = facts.running.status.promises if facts.running is not None and not facts.is_planned else ()
+    stated_promises = (
+        facts.running_cluster.status.promises if facts.running_cluster is not None and not facts.is_planned else ()
+    )
     promises = stated_promises or planned_promises(facts.settings, facts.cib, facts.options)
-    if protection.fencing:
-        yield from _unused_watchdog_wait(facts, protection)
-    yield from _check_too_short(facts, facts.cib, promises)
+    if protection.is_fencing_enabled:
+        yield from _check_unused_watchdog_wait(facts, protection)
+    yield from _check_minimum_failover_time(facts, facts.cib, promises)
     yield from _check_watchdogs(facts, promises)
     if not any(entry.promise.off_ms for entry in promises):
         return
     yield from _check_older_releases(facts)
     yield from _check_late_renewals(facts, promises)
     yield from _check_databases(facts.cib, promises)
-    yield from _slow_failover(facts, facts.cib, protection, promises)
+    yield from _check_slow_failover(facts, facts.cib, protection, promises)
     yield from _check_vm_pauses(facts, protection)
     yield Finding(
         code="self-fencing",
@@ -76,7 +78,7 @@ def findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding
             promises=summarize_promises(promises),
             seconds=_failover_s(facts, _longest_ms(promises)),
         ),
-        where=CONFIGURATION,
+        location=CONFIGURATION_LOCATION,
         remedy=say("doctor.mind-resets"),
     )
 
@@ -85,7 +87,7 @@ def _longest_ms(promises: Sequence[NodePromise]) -> int:
     return max(entry.promise.off_ms for entry in promises)
 
 
-def _failover_s(facts: Facts, off_ms: int) -> int:
+def _failover_s(facts: DoctorFacts, off_ms: int) -> int:
     """Return the failover time for a promise, in whole seconds.
 
     An arbiter is a tie-breaker outside the cluster that leases its votes. With the arbiter option `hold`, the active
@@ -95,12 +97,12 @@ def _failover_s(facts: Facts, off_ms: int) -> int:
     leases = [
         arbiter.lease_for_cluster(len(settings.nodes), settings.token_ms)
         for arbiter in settings.arbiters
-        if arbiter.hold
+        if arbiter.always_holds_grant
     ]
     return whole_seconds(failover_ms(off_ms, timing.token_ms, timing.drift_ppm) + max(leases, default=0))
 
 
-def _unused_watchdog_wait(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def _check_unused_watchdog_wait(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield a finding if `stonith-watchdog-timeout` or `have-watchdog` is set but cannot take effect."""
     options, location = facts.options, "configuration (CIB): stonith-watchdog-timeout"
     if options.watchdog_wait_ms and protection.both_may_continue:
@@ -108,7 +110,7 @@ def _unused_watchdog_wait(facts: Facts, protection: SplitBrainProtection) -> Ite
             code="watchdog-wait-unused",
             severity=Severity.WARNING,
             problem=say("doctor.watchdog-wait-unused"),
-            where=location,
+            location=location,
             remedy=say("doctor.add-device-or-arbiter"),
         )
     elif options.have_watchdog and not facts.settings.watchdog.device:
@@ -116,13 +118,13 @@ def _unused_watchdog_wait(facts: Facts, protection: SplitBrainProtection) -> Ite
             code="watchdog-wait-unused",
             severity=Severity.WARNING if protection.devices else Severity.UNSAFE,
             problem=say("doctor.watchdog-wait-unnamed"),
-            where=location,
+            location=location,
             remedy=say("doctor.write-watchdog"),
-            lines=WATCHDOG_LINES,
+            remedy_lines=WATCHDOG_SETTINGS_LINES,
         )
 
 
-def _check_too_short(facts: Facts, cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+def _check_minimum_failover_time(facts: DoctorFacts, cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Finding]:
     """Yield a finding if the configured failover time or watchdog timeout is too short for a node to promise."""
     if all(entry.promise.reason != "too-short" for entry in promises):
         return
@@ -130,7 +132,7 @@ def _check_too_short(facts: Facts, cib: Cib, promises: Sequence[NodePromise]) ->
     if isinstance(configured_ms := facts.options.failover_time_ms, int):
         code, name, minimum_ms = "failover-time-short", FAILOVER_TIME, timing.shortest_failover_ms
     else:
-        code, name = "watchdog-wait-short", option_name(cib, "stonith-watchdog-timeout")
+        code, name = "watchdog-wait-short", effective_option_name(cib, "stonith-watchdog-timeout")
         configured_ms, minimum_ms = facts.options.watchdog_wait_ms, wait_ms(timing.shortest_off_ms, timing.drift_ppm)
     yield Finding(
         code=code,
@@ -142,67 +144,69 @@ def _check_too_short(facts: Facts, cib: Cib, promises: Sequence[NodePromise]) ->
             token_ms=timing.token_ms,
             off_ms=timing.shortest_off_ms,
         ),
-        where=CONFIGURATION,
+        location=CONFIGURATION_LOCATION,
         remedy=say("doctor.lengthen-wait"),
-        lines=(f"crm configure property {name}={whole_seconds(minimum_ms)}s",),
+        remedy_lines=(f"crm configure property {name}={whole_seconds(minimum_ms)}s",),
     )
 
 
-def _check_watchdogs(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Finding]:
-    for entry in promises if facts.settings.watchdog.device else ():
-        promise = entry.promise
+def _check_watchdogs(facts: DoctorFacts, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+    for node_promise in promises if facts.settings.watchdog.device else ():
+        promise = node_promise.promise
         if promise.reason == "unarmed" or (promise.off_ms and not promise.has_watchdog):
             yield Finding(
                 code="watchdog-unarmed",
                 severity=Severity.WARNING if promise.off_ms else Severity.UNSAFE,
-                problem=say("doctor.unarmed-software" if promise.off_ms else "doctor.unarmed-nothing", node=entry.node),
-                where=entry.node,
-                remedy=say("doctor.see-why-unarmed", node=entry.node),
+                problem=say(
+                    "doctor.unarmed-software" if promise.off_ms else "doctor.unarmed-nothing", node=node_promise.node
+                ),
+                location=node_promise.node,
+                remedy=say("doctor.see-why-unarmed", node=node_promise.node),
             )
         elif promise.reason == "slow-watchdog":
             yield Finding(
                 code="watchdog-slow",
                 severity=Severity.ADVICE,
-                problem=say("doctor.watchdog-slow", node=entry.node, seconds=_failover_s(facts, promise.off_ms)),
-                where=entry.node,
+                problem=say("doctor.watchdog-slow", node=node_promise.node, seconds=_failover_s(facts, promise.off_ms)),
+                location=node_promise.node,
                 remedy=say("doctor.accept-slow-watchdog"),
-                lines=(f"crm configure property failover-time={whole_seconds(entry.failover_ms)}s",),
+                remedy_lines=(f"crm configure property failover-time={whole_seconds(node_promise.failover_ms)}s",),
             )
 
 
-def _check_older_releases(facts: Facts) -> Iterator[Finding]:
+def _check_older_releases(facts: DoctorFacts) -> Iterator[Finding]:
     """Yield advice if the failover time cannot be used because some nodes may run a quorate version that does not
     support promises.
     """
-    for message in facts.running.status.banner_messages if facts.running is not None else ():
+    for message in facts.running_cluster.status.banner_messages if facts.running_cluster is not None else ():
         if message.code in ("promise.older-release", "promise.not-met"):
             nodes = message.fields["nodes"]
             yield Finding(
                 code="failover-time-unused",
                 severity=Severity.ADVICE,
                 problem=say("doctor.failover-time-unused", nodes=nodes),
-                where=say("doctor.nodes", nodes=nodes),
+                location=say("doctor.nodes", nodes=nodes),
                 remedy=say("doctor.upgrade-nodes", nodes=nodes),
             )
 
 
-def _check_late_renewals(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+def _check_late_renewals(facts: DoctorFacts, promises: Sequence[NodePromise]) -> Iterator[Finding]:
     """Yield a finding for each node that has gone without a renewal for half of its promised time or more."""
-    if facts.running is None:
+    if facts.running_cluster is None:
         return
-    gaps_ms = {name: peer.renewal_gap_ms for name, peer in facts.running.peers.items()}
-    gaps_ms[facts.running.status.node] = facts.running.status.renewal_gap_ms
+    gaps_ms = {name: peer.renewal_gap_ms for name, peer in facts.running_cluster.peers.items()}
+    gaps_ms[facts.running_cluster.status.node] = facts.running_cluster.status.renewal_gap_ms
     timing = timing_of(facts.settings)
-    for entry in promises:
-        gap_ms, off_ms = gaps_ms.get(entry.node, 0), entry.promise.off_ms
+    for node_promise in promises:
+        gap_ms, off_ms = gaps_ms.get(node_promise.node, 0), node_promise.promise.off_ms
         if off_ms and 2 * gap_ms >= off_ms:
             yield Finding(
                 code="renewal-late",
                 severity=Severity.WARNING,
-                problem=say("doctor.renewal-late", node=entry.node, gap_ms=gap_ms, off_ms=off_ms),
-                where=entry.node,
+                problem=say("doctor.renewal-late", node=node_promise.node, gap_ms=gap_ms, off_ms=off_ms),
+                location=node_promise.node,
                 remedy=say("doctor.find-gap"),
-                lines=(
+                remedy_lines=(
                     f"crm configure property failover-time={whole_seconds(failover_ms(3 * gap_ms, timing.token_ms, timing.drift_ppm))}s",
                 ),
             )
@@ -221,46 +225,50 @@ def _check_databases(cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Find
             code="failover-time-database",
             severity=Severity.ADVICE,
             problem=say("doctor.failover-time-database", names=names, off_ms=_longest_ms(automatic_promises)),
-            where=CONFIGURATION,
+            location=CONFIGURATION_LOCATION,
             remedy=say("doctor.allow-clean-stop"),
-            lines=(f"crm configure property failover-time={CLEAN_STOP}",),
+            remedy_lines=(f"crm configure property failover-time={CLEAN_STOP}",),
         )
 
 
-def _slow_failover(
-    facts: Facts, cib: Cib, protection: SplitBrainProtection, promises: Sequence[NodePromise]
+def _check_slow_failover(
+    facts: DoctorFacts, cib: Cib, protection: SplitBrainProtection, promises: Sequence[NodePromise]
 ) -> Iterator[Finding]:
     """Yield advice on a faster failover, if the cluster depends on the self-fencing wait and the operator has not
     chosen its length.
     """
     slow_promises = [entry for entry in promises if entry.promise.reason == CLEAN_STOP]
-    has_device = protection.fencing and any(device.agent != WATCHDOG_AGENT for device in protection.devices)
-    is_explicit = any(text.lower() == CLEAN_STOP for text in option_texts(cib, FAILOVER_TIME))
+    has_device = protection.is_fencing_enabled and any(device.agent != WATCHDOG_AGENT for device in protection.devices)
+    is_explicit = any(text.lower() == CLEAN_STOP for text in literal_option_values(cib, FAILOVER_TIME))
     if not slow_promises or is_explicit or (has_device and not nodes_with_only_bmcs(facts, protection)):
         return
     timing = timing_of(facts.settings)
-    # The shortest default failover: `fresh_ms` is how long a renewal stays valid, and `WATCHDOG_MS` the watchdog
+    # The shortest default failover: `fresh_ms` is how long a renewal stays valid, and `DEFAULT_PROMISE_WATCHDOG_MS` the watchdog
     # timeout.
-    quick_s = whole_seconds(failover_ms(timing.fresh_ms + WATCHDOG_MS, timing.token_ms, timing.drift_ppm))
-    off_ms = off_ms_within(quick_s * 1000 - timing.token_ms - GRANT_MS, timing.drift_ppm)
+    shortest_failover_s = whole_seconds(
+        failover_ms(timing.fresh_ms + DEFAULT_PROMISE_WATCHDOG_MS, timing.token_ms, timing.drift_ppm)
+    )
+    off_ms = off_ms_within(shortest_failover_s * 1000 - timing.token_ms - GRANT_MS, timing.drift_ppm)
     if off_ms < _longest_ms(slow_promises):
         yield Finding(
             code="failover-slow",
             severity=Severity.ADVICE,
             is_intended=True,
             problem=say("doctor.failover-slow", seconds=_failover_s(facts, _longest_ms(slow_promises))),
-            where=CONFIGURATION,
+            location=CONFIGURATION_LOCATION,
             remedy=say("doctor.quicken-failover", seconds=_failover_s(facts, off_ms), off_s=off_ms // 1000),
-            lines=(f"crm configure property failover-time={quick_s}s",),
+            remedy_lines=(f"crm configure property failover-time={shortest_failover_s}s",),
         )
 
 
-def _check_vm_pauses(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def _check_vm_pauses(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield advice for nodes whose watchdog pauses together with the node: virtual machines, and nodes with softdog."""
-    if protection.fencing and any(device.agent.startswith(_HYPERVISOR_AGENTS) for device in protection.devices):
+    if protection.is_fencing_enabled and any(
+        device.agent.startswith(_HYPERVISOR_AGENTS) for device in protection.devices
+    ):
         return
     machines = {facts.settings.node: (facts.machine.is_virtual, facts.machine.watchdog_identity)}
-    for name, peer in facts.running.peers.items() if facts.running is not None else ():
+    for name, peer in facts.running_cluster.peers.items() if facts.running_cluster is not None else ():
         machines[name] = (peer.is_virtual, peer.watchdog_identity)
     virtual_nodes = tuple(
         name
@@ -280,6 +288,6 @@ def _check_vm_pauses(facts: Facts, protection: SplitBrainProtection) -> Iterator
                 severity=Severity.ADVICE,
                 is_intended=True,
                 problem=description,
-                where=say("doctor.nodes", nodes=nodes),
+                location=say("doctor.nodes", nodes=nodes),
                 remedy=say("doctor.add-hypervisor-device"),
             )

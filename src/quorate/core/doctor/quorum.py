@@ -15,12 +15,12 @@ from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.sentences import say
 from quorate.model.settings import Advice, NetworkLink, SerialLink, Settings
 
-from .facts import Facts, NetworkInterface, SplitBrainProtection
+from .facts import DoctorFacts, NetworkInterface, SplitBrainProtection
 from .findings import Finding, Severity, as_sentence
 
 _SEVERITIES = {"even-votes": Severity.ADVICE, "one-node": Severity.ADVICE}
-POLICY_STOP = "crm configure property no-quorum-policy=stop"
-LOCK_SERVICE_LINES = (
+SET_POLICY_STOP_COMMAND = "crm configure property no-quorum-policy=stop"
+LOCK_ARBITER_EXAMPLE_LINES = (
     "[[arbiters]]",
     'name = "office"',
     'kind = "lock"',
@@ -31,11 +31,11 @@ LOCK_SERVICE_LINES = (
 )
 
 
-def findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     for advice in facts.settings.advice():
-        if not (advice.code == "no-majority-of-two" and protection.policy in ("ignore", "freeze")):
+        if not (advice.code == "no-majority-of-two" and protection.no_quorum_policy in ("ignore", "freeze")):
             yield _settings_finding(advice, facts.settings.source)
-    if len(facts.settings.nodes) < 2 or not facts.is_cib_seen:
+    if len(facts.settings.nodes) < 2 or not facts.is_cib_readable:
         return
     yield from _check_policy(facts, protection)
     yield from _check_arbiters(facts, protection)
@@ -46,26 +46,30 @@ def _settings_finding(advice: Advice, source: str) -> Finding:
     return Finding(
         code=advice.code,
         severity=_SEVERITIES.get(advice.code, Severity.WARNING),
-        problem=as_sentence(advice.what),
-        where=source,
+        problem=as_sentence(advice.problem),
+        location=source,
         remedy=as_sentence(advice.remedy),
-        lines=advice.lines,
+        remedy_lines=advice.toml_lines,
     )
 
 
-def _check_policy(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def _check_policy(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     is_two_node, location = len(facts.settings.nodes) == 2, "configuration (CIB)"
-    is_quorate = facts.running is None or facts.running.status.quorate
-    if protection.has_voting_arbiter and protection.policy in ("ignore", "freeze") and not protection.can_fence:
+    is_quorate = facts.running_cluster is None or facts.running_cluster.status.quorate
+    if (
+        protection.has_voting_arbiter
+        and protection.no_quorum_policy in ("ignore", "freeze")
+        and not protection.can_fence
+    ):
         yield Finding(
             code="policy-overrides-arbiter",
             severity=Severity.UNSAFE,
-            problem=say("doctor.policy-overrides-arbiter", policy=protection.policy),
-            where=location,
+            problem=say("doctor.policy-overrides-arbiter", policy=protection.no_quorum_policy),
+            location=location,
             remedy=say("doctor.stop-side" if is_quorate else "doctor.stop-part-later"),
-            lines=(POLICY_STOP,) if is_quorate else (),
+            remedy_lines=(SET_POLICY_STOP_COMMAND,) if is_quorate else (),
         )
-    if protection.policy != "ignore" or protection.has_voting_arbiter:
+    if protection.no_quorum_policy != "ignore" or protection.has_voting_arbiter:
         return
     if is_two_node and facts.settings.quorum.two_node:
         return  # either node may continue alone anyway, so fencing decides and not the policy
@@ -75,19 +79,24 @@ def _check_policy(facts: Facts, protection: SplitBrainProtection) -> Iterator[Fi
         severity, description = Severity.ADVICE, say("doctor.policy-ignore-two")
     else:
         severity, description = Severity.WARNING, say("doctor.policy-ignore-many")
-    lines: tuple[str, ...] = (POLICY_STOP,)
+    lines: tuple[str, ...] = (SET_POLICY_STOP_COMMAND,)
     remedy = say("doctor.stop-part")
     if is_two_node:
         remedy = say("doctor.write-two-node")
-        lines = ("[quorum]", "two_node = true", POLICY_STOP)
+        lines = ("[quorum]", "two_node = true", SET_POLICY_STOP_COMMAND)
     if not is_quorate:
         remedy, lines = say("doctor.stop-part-later"), ()
     yield Finding(
-        code="policy-ignore", severity=severity, problem=description, where=location, remedy=remedy, lines=lines
+        code="policy-ignore",
+        severity=severity,
+        problem=description,
+        location=location,
+        remedy=remedy,
+        remedy_lines=lines,
     )
 
 
-def _check_arbiters(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def _check_arbiters(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield a finding if all arbiters can only veto or postpone. Such arbiters cannot decide between two partitions."""
     non_voting_arbiters = [arbiter for arbiter in facts.settings.arbiters if arbiter.nature is not Nature.VOTE]
     if (
@@ -103,9 +112,9 @@ def _check_arbiters(facts: Facts, protection: SplitBrainProtection) -> Iterator[
         code="no-deciding-arbiter",
         severity=Severity.UNSAFE,
         problem=say("doctor.arbiter-objects-only" if veto_names else "doctor.arbiter-delays-only", names=names),
-        where="quorate.toml",
+        location="quorate.toml",
         remedy=say("doctor.add-defence"),
-        lines=LOCK_SERVICE_LINES,
+        remedy_lines=LOCK_ARBITER_EXAMPLE_LINES,
     )
 
 
@@ -118,27 +127,29 @@ STORE_CODES = (
     "store-impatient",
     "store-trouble",
 )  # the last two come from the nodes' own reports (`tools/doctor/machine`)
-DISK_AGENTS = (
+FABRIC_FENCE_AGENTS = (
     "fence_scsi",
     "fence_mpath",
     "fence_ifmib",
 )  # these cut off a disk or a network port; the node keeps running with its memory intact
 
 
-def store_findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def store_findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     if not facts.settings.store.nodes or facts.cib is None:
         return
     if facts.settings.quorum.two_node and not facts.settings.quorum.wait_for_all:
         # a network split would make the store unavailable
         description, remedy = say("store.closed-by-a-cut"), say("store.set-wait-for-all")
-        yield Finding(code=NO_WAIT_CODE, severity=Severity.WARNING, problem=description, where="[store]", remedy=remedy)
-    if protection.fencing and any(device.agent not in DISK_AGENTS for device in protection.devices):
+        yield Finding(
+            code=NO_WAIT_CODE, severity=Severity.WARNING, problem=description, location="[store]", remedy=remedy
+        )
+    if protection.is_fencing_enabled and any(device.agent not in FABRIC_FENCE_AGENTS for device in protection.devices):
         return
     yield Finding(
         code=NO_POWER_CODE,
         severity=Severity.WARNING,
         problem=say("store.stops-with-a-node"),
-        where="[store]",
+        location="[store]",
         remedy=say("store.add-power-device"),
     )
 
@@ -150,19 +161,19 @@ def store_findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[F
 _ASSUMED_PREFIX_LENGTH = {4: 24, 6: 64}
 
 
-def shared_paths(facts: Facts) -> Iterator[Finding]:
+def shared_path_findings(facts: DoctorFacts) -> Iterator[Finding]:
     if len(facts.settings.nodes) < 2:
         return
     links = [link for link in facts.settings.my_links if not isinstance(link, SerialLink)]
     yield from _check_link_pairs(facts, links)
-    yield from _paths_to_arbiters(facts, links)
+    yield from _check_arbiter_paths(facts, links)
 
 
-def _interface_on(facts: Facts, link: NetworkLink) -> NetworkInterface:
+def _interface_on(facts: DoctorFacts, link: NetworkLink) -> NetworkInterface:
     """Return the network interface of this node's address on a link."""
     address = link.addresses[facts.settings.node]
     return facts.machine.interfaces.get(address) or NetworkInterface(
-        interface="", network=_guess_network(address), carrier=""
+        interface="", network=_guess_network(address), underlying_nic=""
     )
 
 
@@ -171,26 +182,26 @@ def _guess_network(address: str) -> str:
     return str(ipaddress.ip_network(f"{address}/{prefix}", strict=False))
 
 
-def _check_link_pairs(facts: Facts, links: list[NetworkLink]) -> Iterator[Finding]:
+def _check_link_pairs(facts: DoctorFacts, links: list[NetworkLink]) -> Iterator[Finding]:
     """Yield a finding for each pair of links that a single fault would take down. A serial line is an independent path."""
     for first, second in itertools.combinations(links, 2):
         first_interface, second_interface = _interface_on(facts, first), _interface_on(facts, second)
         if first_interface.network == second_interface.network:
             reason = say("doctor.same-network", network=first_interface.network)
-        elif first_interface.carrier and first_interface.carrier == second_interface.carrier:
-            reason = say("doctor.same-card", card=first_interface.carrier)
+        elif first_interface.underlying_nic and first_interface.underlying_nic == second_interface.underlying_nic:
+            reason = say("doctor.same-card", card=first_interface.underlying_nic)
         else:
             continue
         yield Finding(
             code="shared-path",
             severity=Severity.WARNING,
             problem=say("doctor.shared-path", one=first.name, other=second.name, why=reason),
-            where=facts.settings.source,
+            location=facts.settings.source,
             remedy=say("doctor.part-links", other=second.name),
         )
 
 
-def _paths_to_arbiters(facts: Facts, links: list[NetworkLink]) -> Iterator[Finding]:
+def _check_arbiter_paths(facts: DoctorFacts, links: list[NetworkLink]) -> Iterator[Finding]:
     for arbiter in facts.settings.arbiters:
         hosts = addresses_of(arbiter)
         yield from _check_arbiter_on_node(facts.settings, arbiter, hosts)
@@ -202,7 +213,7 @@ def _paths_to_arbiters(facts: Facts, links: list[NetworkLink]) -> Iterator[Findi
                 code="arbiter-shares-path",
                 severity=Severity.WARNING,
                 problem=say("doctor.arbiter-shares-path", arbiter=arbiter.name, hosts=hosts),
-                where=facts.settings.source,
+                location=facts.settings.source,
                 remedy=say("doctor.part-arbiter"),
             )
 
@@ -233,23 +244,27 @@ def _is_in_network(host: str, network: str) -> bool:
 
 def _check_arbiter_on_node(settings: Settings, arbiter: Arbiter, hosts: tuple[str, ...]) -> Iterator[Finding]:
     """Yield a finding for each address of the arbiter that belongs to a cluster node."""
-    owners: dict[str, str] = {
+    node_by_address: dict[str, str] = {
         address: node
         for link in settings.links
         if not isinstance(link, SerialLink)
         for node, address in link.addresses.items()
     }
     # In a trial cluster on one machine, a local arbiter is expected.
-    on_one_machine = any(ipaddress.ip_address(owned_address).is_loopback for owned_address in owners)
+    is_single_machine_cluster = any(
+        ipaddress.ip_address(owned_address).is_loopback for owned_address in node_by_address
+    )
     for host in hosts:
         address = _parse_ip(host)
         if host == "localhost" or (address is not None and address.is_loopback):
-            if on_one_machine:
+            if is_single_machine_cluster:
                 continue
             description = say("doctor.arbiter-on-each-node", host=host, arbiter=arbiter.name)
             severity = Severity.UNSAFE if arbiter.nature is Nature.VOTE else Severity.WARNING
-        elif str(address) in owners:
-            description = say("doctor.arbiter-is-node", arbiter=arbiter.name, host=host, node=owners[str(address)])
+        elif str(address) in node_by_address:
+            description = say(
+                "doctor.arbiter-is-node", arbiter=arbiter.name, host=host, node=node_by_address[str(address)]
+            )
             severity = Severity.WARNING
         else:
             continue
@@ -257,6 +272,6 @@ def _check_arbiter_on_node(settings: Settings, arbiter: Arbiter, hosts: tuple[st
             code="arbiter-is-node",
             severity=severity,
             problem=description,
-            where=settings.source,
+            location=settings.source,
             remedy=say("doctor.use-gateway" if arbiter.kind == "reference" else "doctor.use-third-machine"),
         )

@@ -15,11 +15,17 @@ from quorate.core.scheduler.facts.history_entries import is_masked_probe
 from quorate.core.scheduler.working_set import BundleReplica, Resource, ResourceVariant, Role, WorkingSet
 from quorate.core.scheduler.working_set.parts import current_role, is_ordered
 
-State = Literal["running", "partly", "starting", "stopping", "stopped", "disabled", "failed", "blocked", "unknown"]
+OverallState = Literal[
+    "running", "partly", "starting", "stopping", "stopped", "disabled", "failed", "blocked", "unknown"
+]
 
-TRANSITIONAL_STATES: tuple[State, ...] = ("starting", "stopping")
-_STATE_BY_PENDING_TASK: Mapping[str, State] = {"Starting": "starting", "Stopping": "stopping", "Migrating": "starting"}
-_BAD_STATES: tuple[State, ...] = ("blocked", "unknown", "failed", "stopped")  # the worst first
+TRANSITIONAL_STATES: tuple[OverallState, ...] = ("starting", "stopping")
+_STATE_BY_PENDING_TASK: Mapping[str, OverallState] = {
+    "Starting": "starting",
+    "Stopping": "stopping",
+    "Migrating": "starting",
+}
+_BAD_STATES: tuple[OverallState, ...] = ("blocked", "unknown", "failed", "stopped")  # the worst first
 
 
 def failed_resource_ids(ws: WorkingSet) -> frozenset[str]:
@@ -31,7 +37,7 @@ def failed_resource_ids(ws: WorkingSet) -> frozenset[str]:
     )
 
 
-def parts_of(rsc: Resource) -> Iterator[Resource]:
+def direct_children_of(rsc: Resource) -> Iterator[Resource]:
     """Yield the direct children of a resource, without the remote connections that a bundle implies."""
     if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
         for replica in rsc.bundle.replicas:
@@ -54,25 +60,24 @@ def enabled_members(group: Resource) -> list[Resource]:
     are left out.
     """
     members: list[Resource] = []
-    for part in group.children:
-        if not is_disabled(part) or part.running_on:
-            members.append(part)
+    for member in group.children:
+        if not is_disabled(member) or member.running_on:
+            members.append(member)
         elif is_ordered(group):
             break
     return members
 
 
-def state_of(rsc: Resource, failures: Collection[str]) -> State:
-    """Return the overall state of a resource. `failed_ids` is the result of `failed_resource_ids` for its working set.
-    """
+def state_of(rsc: Resource, failed_ids: Collection[str]) -> OverallState:
+    """Return the overall state of a resource. `failed_ids` is the result of `failed_resource_ids` for its working set."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
-        return _primitive_state(rsc, rsc.history_id in failures)
+        return _primitive_state(rsc, rsc.history_id in failed_ids)
     if rsc.kind is ResourceVariant.GROUP:
-        return _group_state([state_of(part, failures) for part in enabled_members(rsc)])
-    return _clone_state(rsc, {state_of(part, failures) for part in parts_of(rsc)})
+        return _group_state([state_of(part, failed_ids) for part in enabled_members(rsc)])
+    return _clone_state(rsc, {state_of(part, failed_ids) for part in direct_children_of(rsc)})
 
 
-def _primitive_state(rsc: Resource, has_failed: bool) -> State:
+def _primitive_state(rsc: Resource, has_failed: bool) -> OverallState:
     if rsc.blocked:
         return "blocked"
     if rsc.running_on and all(node.unclean and not node.online for node in rsc.running_on):
@@ -89,7 +94,7 @@ def _primitive_state(rsc: Resource, has_failed: bool) -> State:
     return "starting" if rsc.is_being_probed else "stopped"
 
 
-def _group_state(states: list[State]) -> State:
+def _group_state(states: list[OverallState]) -> OverallState:
     for transitional_state in TRANSITIONAL_STATES:
         if transitional_state in states and {*states} <= {transitional_state, "running", "stopped"}:
             return transitional_state
@@ -98,7 +103,7 @@ def _group_state(states: list[State]) -> State:
     return next((state for state in _BAD_STATES if state in states), states[0])
 
 
-def _clone_state(rsc: Resource, states: set[State]) -> State:
+def _clone_state(rsc: Resource, states: set[OverallState]) -> OverallState:
     is_running = bool(states & {"running", "partly"})
     if is_running:
         states = states - {"stopped", "disabled"}
@@ -126,23 +131,27 @@ def is_serving(rsc: Resource) -> bool:
             return bool(parts) and all(map(is_serving, parts))
         case ResourceVariant.BUNDLE:
             replicas = rsc.bundle.replicas if rsc.bundle is not None else ()
-            return any(all(map(is_serving, _parts_of_replica(replica))) for replica in replicas) and not lacks_promoted(
-                rsc
-            )
+            return any(
+                all(map(is_serving, _parts_of_replica(replica))) for replica in replicas
+            ) and not lacks_promoted_instance(rsc)
     return any(
-        is_serving(child) for child in rsc.children if current_role(child) is Role.PROMOTED or not _wants_promoted(rsc)
+        is_serving(child)
+        for child in rsc.children
+        if current_role(child) is Role.PROMOTED or not _needs_promoted_instance(rsc)
     )
 
 
-def _wants_promoted(rsc: Resource) -> bool:
+def _needs_promoted_instance(rsc: Resource) -> bool:
     if rsc.bundle is not None:
         return rsc.bundle.promoted_max > 0
     return rsc.promotable and not is_disabled(rsc) and (rsc.clone is None or rsc.clone.promoted_max > 0)
 
 
-def lacks_promoted(rsc: Resource) -> bool:
+def lacks_promoted_instance(rsc: Resource) -> bool:
     """Return whether an instance of the resource should be promoted and none is."""
-    return _wants_promoted(rsc) and all(current_role(part) is not Role.PROMOTED for part in parts_of(rsc))
+    return _needs_promoted_instance(rsc) and all(
+        current_role(part) is not Role.PROMOTED for part in direct_children_of(rsc)
+    )
 
 
 def first_non_serving_member(rsc: Resource) -> Resource | None:

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from quorate.core.doctor.primitives import all_primitives, kind_of, parameters_of, start_successors
-from quorate.core.quorum.stop_timeouts import operations_of, stop_ms
+from quorate.core.doctor.primitives import agent_spec_of, all_primitives, parameters_of, start_successors
+from quorate.core.quorum.stop_timeouts import operations_of, stop_timeout_ms
 from quorate.model.arbiters.lease import LeasePlan, timing_problems
 from quorate.model.cib import Cib, unsupported
 from quorate.model.cib.document import Element
@@ -21,18 +21,18 @@ from quorate.model.sentences import say
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true, parse_digits
 
-from .facts import Facts
-from .findings import CONFIGURATION, NAMED_MAX, Finding, Severity, as_sentence, in_configuration
+from .facts import DoctorFacts
+from .findings import CONFIGURATION_LOCATION, SHOWN_NAMES_MAX, Finding, Severity, as_sentence, location_in_configuration
 
 _ADDRESS_AGENTS = ("IPaddr", "IPaddr2", "IPv6addr")
-_CLONES = ("clone", "master", "bundle")
+_CLONE_AND_BUNDLE_TAGS = ("clone", "master", "bundle")
 # defaults of ocf:quorate:lock
 DEFAULT_LEASE_PLAN = LeasePlan(
-    lease_ms=8_000, interval_ms=1_000, timeout_ms=1_000, stop_ms=2_000, notice_ms=1_500, drift_ppm=10_000
+    lease_ms=8_000, interval_ms=1_000, timeout_ms=1_000, stop_ms=2_000, reaction_ms=1_500, drift_ppm=10_000
 )
 
 
-def findings(facts: Facts) -> Iterator[Finding]:
+def findings(facts: DoctorFacts) -> Iterator[Finding]:
     if facts.cib is None:
         return
     primitives = all_primitives(facts.cib)
@@ -41,7 +41,7 @@ def findings(facts: Facts) -> Iterator[Finding]:
     yield from _check_duplicate_addresses(facts.cib, primitives)
     yield from _check_dlm(facts.cib)
     for primitive in primitives:
-        if kind_of(facts.cib, primitive) == ("ocf", "quorate", "lock"):
+        if agent_spec_of(facts.cib, primitive) == ("ocf", "quorate", "lock"):
             yield from _check_lock(facts.cib, primitive)
 
 
@@ -51,22 +51,25 @@ def _check_invalid_values(cib: Cib) -> Iterator[Finding]:
             code="odd-value",
             severity=Severity.WARNING,
             problem=as_sentence(problem),
-            where=CONFIGURATION,
+            location=CONFIGURATION_LOCATION,
             remedy=say("doctor.correct"),
-            lines=("crm configure edit",),
+            remedy_lines=("crm configure edit",),
         )
 
 
 def _check_dlm(cib: Cib) -> Iterator[Finding]:
-    for severity, find in ((Severity.UNSAFE, unsupported.dlm_daemons), (Severity.WARNING, unsupported.dlm_users)):
-        for name, message in find(cib.configuration):
+    for severity, find_problems in (
+        (Severity.UNSAFE, unsupported.dlm_daemons),
+        (Severity.WARNING, unsupported.dlm_users),
+    ):
+        for name, message in find_problems(cib.configuration):
             yield Finding(
                 code="needs-dlm",
                 severity=severity,
                 problem=say("flaws.at", place=name, problem=message),
-                where=in_configuration(name),
+                location=location_in_configuration(name),
                 remedy=say("doctor.correct"),
-                lines=("crm configure edit",),
+                remedy_lines=("crm configure edit",),
             )
 
 
@@ -76,7 +79,7 @@ def _check_duplicate_addresses(cib: Cib, primitives: list[Element]) -> Iterator[
     """
     names_by_address: dict[str, list[str]] = {}
     for primitive in primitives:
-        if kind_of(cib, primitive)[2] in _ADDRESS_AGENTS and (address := parameters_of(cib, primitive).get("ip")):
+        if agent_spec_of(cib, primitive)[2] in _ADDRESS_AGENTS and (address := parameters_of(cib, primitive).get("ip")):
             names_by_address.setdefault(address, []).append(primitive.get("id", ""))
     for address, names in names_by_address.items():
         if len(names) > 1:
@@ -84,9 +87,9 @@ def _check_duplicate_addresses(cib: Cib, primitives: list[Element]) -> Iterator[
                 code="address-twice",
                 severity=Severity.UNSAFE,
                 problem=say("doctor.address-twice", names=tuple(names), address=address),
-                where=in_configuration(names[-1]),
+                location=location_in_configuration(names[-1]),
                 remedy=say("doctor.remove-second-address"),
-                lines=(f"quorate explain {names[-1]}",),
+                remedy_lines=(f"quorate explain {names[-1]}",),
             )
 
 
@@ -97,25 +100,34 @@ def unmonitored_ids(cib: Cib, primitives: Iterable[Element]) -> list[str]:
     return [
         primitive.get("id", "")
         for primitive in primitives
-        if kind_of(cib, primitive)[0] != "stonith" and _is_exclusive(primitive) and not _is_monitored(cib, primitive)
+        if agent_spec_of(cib, primitive)[0] != "stonith"
+        and _has_unique_instance(primitive)
+        and not _is_monitored(cib, primitive)
     ]
 
 
 def _check_monitors(cib: Cib, primitives: list[Element]) -> Iterator[Finding]:
     names = unmonitored_ids(cib, primitives)
-    unmonitored = [primitive for primitive in primitives if primitive.get("id", "") in names]
-    partly_monitored = [primitive for primitive in unmonitored if _monitors(cib, primitive)]
-    without_monitor = [primitive for primitive in unmonitored if primitive not in partly_monitored]
-    for code, affected in (("doctor.no-monitor", without_monitor), ("doctor.no-monitor-promoted", partly_monitored)):
-        if not affected:
+    unmonitored_primitives = [primitive for primitive in primitives if primitive.get("id", "") in names]
+    partly_monitored = [primitive for primitive in unmonitored_primitives if _monitors(cib, primitive)]
+    without_monitor = [primitive for primitive in unmonitored_primitives if primitive not in partly_monitored]
+    for code, affected_primitives in (
+        ("doctor.no-monitor", without_monitor),
+        ("doctor.no-monitor-promoted", partly_monitored),
+    ):
+        if not affected_primitives:
             continue
         yield Finding(
             code="no-monitor",
             severity=Severity.WARNING,
-            problem=say(code, names=tuple(primitive.get("id", "") for primitive in affected)),
-            where=CONFIGURATION,
+            problem=say(code, names=tuple(primitive.get("id", "") for primitive in affected_primitives)),
+            location=CONFIGURATION_LOCATION,
             remedy=say("doctor.add-monitor"),
-            lines=tuple(line for primitive in affected[:NAMED_MAX] for line in _add_monitor_commands(cib, primitive)),
+            remedy_lines=tuple(
+                line
+                for primitive in affected_primitives[:SHOWN_NAMES_MAX]
+                for line in _add_monitor_commands(cib, primitive)
+            ),
         )
 
 
@@ -129,11 +141,11 @@ def _add_monitor_commands(cib: Cib, primitive: Element) -> Iterator[str]:
         yield f"crm configure monitor {primitive.get('id')}:Promoted {next(free_intervals)}s:30s"
 
 
-def _is_exclusive(primitive: Element) -> bool:
+def _has_unique_instance(primitive: Element) -> bool:
     """Return whether a primitive is not one of many identical instances: it is not cloned, or its clone is globally
     unique or promotable.
     """
-    for clone in primitive.iterancestors(*_CLONES):
+    for clone in primitive.iterancestors(*_CLONE_AND_BUNDLE_TAGS):
         if clone.tag == "bundle":
             return False
         return _is_promotable(primitive) or is_true(
@@ -180,9 +192,9 @@ def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
             code="lock-guards-nothing",
             severity=Severity.WARNING,
             problem=say("doctor.lock-guards-nothing", lock=name),
-            where=in_configuration(name),
+            location=location_in_configuration(name),
             remedy=say("doctor.put-lock-first"),
-            lines=(f"crm configure modgroup GROUP add {name} before FIRST",),
+            remedy_lines=(f"crm configure modgroup GROUP add {name} before FIRST",),
         )
         return
     sets = ordered_sets(lock, "instance_attributes")
@@ -198,9 +210,9 @@ def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
             problem=say(
                 "doctor.lock-easily-lost" if plan.renewal_attempts else "doctor.lock-refused", lock=name, why=reason
             ),
-            where=in_configuration(name),
+            location=location_in_configuration(name),
             remedy=as_sentence(remedy),
-            lines=(f"crm_resource --resource {name} --set-parameter lease_ms --parameter-value MILLISECONDS",),
+            remedy_lines=(f"crm_resource --resource {name} --set-parameter lease_ms --parameter-value MILLISECONDS",),
         )
     if (pair_value(sets, "on_loss") or "nothing") != "nothing":
         return  # on losing the lock, the node goes down together with any resource that has not stopped
@@ -210,9 +222,9 @@ def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
             code="lock-lease-short",
             severity=Severity.UNSAFE,
             problem=say("doctor.lock-outrun", lock=name, needed_ms=needed_ms, stop_ms=plan.stop_ms),
-            where=in_configuration(name),
+            location=location_in_configuration(name),
             remedy=say("doctor.reboot-on-loss"),
-            lines=(f"crm_resource --resource {name} --set-parameter on_loss --parameter-value reboot",),
+            remedy_lines=(f"crm_resource --resource {name} --set-parameter on_loss --parameter-value reboot",),
         )
 
 
@@ -230,7 +242,7 @@ def _longest_stop_ms(cib: Cib, successors: dict[str, set[str]], lock: str) -> in
         stack.pop()
         if name not in total_ms:
             successors_ms = max((total_ms.get(successor, 0) for successor in successors.get(name, ())), default=0)
-            total_ms[name] = successors_ms + (0 if name == lock else stop_ms(cib, name))
+            total_ms[name] = successors_ms + (0 if name == lock else stop_timeout_ms(cib, name))
     return total_ms[lock]
 
 
@@ -238,11 +250,11 @@ def _longest_stop_ms(cib: Cib, successors: dict[str, set[str]], lock: str) -> in
 # stickiness. An attribute that depends on a rule counts as set, without evaluating the rule. A move with a lifetime
 # expires by itself and is not reported.
 
-_PREFER, _BAN = "cli-prefer-", "cli-ban-"
+_PREFER_ID_PREFIX, _BAN_ID_PREFIX = "cli-prefer-", "cli-ban-"
 _CLONE_TAGS = ("clone", "master")
 
 
-def placement_findings(facts: Facts) -> Iterator[Finding]:
+def placement_findings(facts: DoctorFacts) -> Iterator[Finding]:
     if facts.cib is not None:
         yield from _check_leftover_moves(facts.cib)
         yield from _check_interleave(facts.cib)
@@ -254,20 +266,23 @@ def _check_leftover_moves(cib: Cib) -> Iterator[Finding]:
     constraints = cib.section("constraints")
     for location in constraints.iterchildren("rsc_location") if constraints is not None else ():
         id, resource = location.get("id", ""), location.get("rsc", "")
-        if not id.startswith((_PREFER, _BAN)) or next(location.iter("date_expression"), None) is not None:
+        if (
+            not id.startswith((_PREFER_ID_PREFIX, _BAN_ID_PREFIX))
+            or next(location.iter("date_expression"), None) is not None
+        ):
             continue
-        is_ban = id.startswith(_BAN)
+        is_ban = id.startswith(_BAN_ID_PREFIX)
         node = location.get("node") or say("doctor.a-node")
-        has_standard_id = id == f"{_PREFER}{resource}" or id.startswith(f"{_BAN}{resource}-on-")
+        has_standard_id = id == f"{_PREFER_ID_PREFIX}{resource}" or id.startswith(f"{_BAN_ID_PREFIX}{resource}-on-")
         yield Finding(
             code="move-left",
             severity=Severity.WARNING if is_ban else Severity.ADVICE,
             problem=say(
                 "doctor.ban-left" if is_ban else "doctor.move-left", resource=resource, constraint=id, node=node
             ),
-            where=in_configuration(id),
+            location=location_in_configuration(id),
             remedy=say("doctor.take-out"),
-            lines=(f"crm resource clear {resource}" if has_standard_id else f"crm configure delete {id}",),
+            remedy_lines=(f"crm resource clear {resource}" if has_standard_id else f"crm configure delete {id}",),
         )
 
 
@@ -285,9 +300,9 @@ def _check_interleave(cib: Cib) -> Iterator[Finding]:
             code="not-interleaved",
             severity=Severity.WARNING,
             problem=say("doctor.not-interleaved", names=tuple(names)),
-            where=CONFIGURATION,
+            location=CONFIGURATION_LOCATION,
             remedy=say("doctor.interleave"),
-            lines=tuple(
+            remedy_lines=tuple(
                 f"crm_resource --resource {name} --meta --set-parameter interleave --parameter-value true"
                 for name in names
             ),
@@ -342,9 +357,9 @@ def _check_stickiness(cib: Cib) -> Iterator[Finding]:
             code="no-stickiness",
             severity=Severity.ADVICE,
             problem=say("doctor.no-stickiness", names=tuple(names)),
-            where=CONFIGURATION,
+            location=CONFIGURATION_LOCATION,
             remedy=say("doctor.let-stay"),
-            lines=("crm configure rsc_defaults resource-stickiness=100",),
+            remedy_lines=("crm configure rsc_defaults resource-stickiness=100",),
         )
 
 

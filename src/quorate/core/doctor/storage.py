@@ -19,16 +19,25 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import literal_parameters, ordered_sets, pair_value
 from quorate.model.sentences import say
 from quorate.model.storage_health import degraded_reason
-from quorate.model.storage_sets import ETHMONITOR, MOUNT, NFS_EXPORT, NFS_KEEPER, Port, Storage, Volume, storage_of
+from quorate.model.storage_sets import (
+    ETHMONITOR_AGENT,
+    FILESYSTEM_AGENT,
+    NFS_EXPORT_AGENT,
+    NFS_STATE_AGENT,
+    IscsiVolume,
+    MonitoredPort,
+    StorageLayout,
+    storage_of,
+)
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true, parse_digits, score_or_zero
 
-from .facts import Facts, MachineProblem
-from .findings import CONFIGURATION, Finding, Severity, in_configuration
+from .facts import DoctorFacts, MachineProblem
+from .findings import CONFIGURATION_LOCATION, Finding, Severity, location_in_configuration
 
 CLIENT_TIMEOUT_MS = 30_000  # a client's SCSI layer gives up on a request after this time, unless configured otherwise
-PORT_MS_MAX = 5_000  # the longest acceptable time to detect that a network port is down
-FILE_CODES = (  # problems in a node's system files; they matter only if there is a storage set
+PORT_DOWN_DETECTION_MS_MAX = 5_000  # the longest acceptable time to detect that a network port is down
+SYSTEM_FILE_CODES = (  # problems in a node's system files; they matter only if there is a storage set
     "storage-lvm-filter",
     "storage-lvm-owner",
     "storage-udev-rules",
@@ -45,21 +54,25 @@ CODES = (
     "storage-no-notify",
     "storage-port-slow",
     "storage-hold-long",  # `hold_limit` is not below the clients' timeout
-    *FILE_CODES,
+    *SYSTEM_FILE_CODES,
 )
 
 
-def without_irrelevant_problems(facts: Facts) -> Facts:
+def without_irrelevant_problems(facts: DoctorFacts) -> DoctorFacts:
     """Return the facts without the file problems that do not matter in this cluster."""
     sets = storage_of(facts.cib.root).sets if facts.cib is not None else ()
     irrelevant_codes = (
-        set(FILE_CODES) if not sets else set() if any(storage_set.volumes for storage_set in sets) else _EXPORT_CODES
+        set(SYSTEM_FILE_CODES)
+        if not sets
+        else set()
+        if any(storage_set.volumes for storage_set in sets)
+        else _EXPORT_CODES
     )
 
     def filter_problems(problems: tuple[MachineProblem, ...]) -> tuple[MachineProblem, ...]:
         return tuple(problem for problem in problems if problem.code not in irrelevant_codes)
 
-    running = facts.running
+    running = facts.running_cluster
     if running is not None:
         peers = {
             name: msgspec.structs.replace(peer, problems=filter_problems(peer.problems))
@@ -67,11 +80,11 @@ def without_irrelevant_problems(facts: Facts) -> Facts:
         }
         running = msgspec.structs.replace(running, peers=peers)
     machine = msgspec.structs.replace(facts.machine, problems=filter_problems(facts.machine.problems))
-    return msgspec.structs.replace(facts, machine=machine, running=running)
+    return msgspec.structs.replace(facts, machine=machine, running_cluster=running)
 
 
-def findings(facts: Facts) -> Iterator[Finding]:
-    storage = storage_of(facts.cib.root) if facts.cib is not None else Storage()
+def findings(facts: DoctorFacts) -> Iterator[Finding]:
+    storage = storage_of(facts.cib.root) if facts.cib is not None else StorageLayout()
     if facts.cib is None or not storage.sets:
         return
     yield from _check_degraded(facts.cib, storage)
@@ -84,43 +97,45 @@ def findings(facts: Facts) -> Iterator[Finding]:
         yield from _check_port(facts.cib, port)
 
 
-def _check_degraded(cib: Cib, storage: Storage) -> Iterator[Finding]:
+def _check_degraded(cib: Cib, storage: StorageLayout) -> Iterator[Finding]:
     for storage_set in storage.sets:
         if reason := degraded_reason(cib.root, storage_set.resource):
             yield Finding(
                 code="storage-not-whole",
                 severity=Severity.WARNING,
                 problem=say("storage.not-whole", why=reason),
-                where=storage_set.resource,
+                location=storage_set.resource,
                 remedy=say("storage.mend"),
-                lines=("quorate storage status",),
+                remedy_lines=("quorate storage status",),
             )
 
 
-def _check_homes(storage: Storage) -> Iterator[Finding]:
+def _check_homes(storage: StorageLayout) -> Iterator[Finding]:
     for storage_set in storage.sets:
-        if not storage_set.home:
+        if not storage_set.home_node:
             yield Finding(
                 code="storage-no-home",
                 severity=Severity.WARNING,
                 problem=say("doctor.set-without-home", name=storage_set.name),
-                where=in_configuration(storage_set.resource),
+                location=location_in_configuration(storage_set.resource),
                 remedy=say("doctor.give-home"),
-                lines=(f"crm configure location {storage_set.resource}-home {storage_set.resource} 100: CONTROLLER",),
+                remedy_lines=(
+                    f"crm configure location {storage_set.resource}-home {storage_set.resource} 100: CONTROLLER",
+                ),
             )
 
 
-def _check_claims(facts: Facts, cib: Cib, storage: Storage) -> Iterator[Finding]:
+def _check_claims(facts: DoctorFacts, cib: Cib, storage: StorageLayout) -> Iterator[Finding]:
     for node in (node.name for node in facts.settings.nodes):
-        claim = storage.controllers.get(node)
+        claim = storage.disk_claim_resources.get(node)
         if claim is None:
             yield Finding(
                 code="storage-no-claim",
                 severity=Severity.WARNING,
                 problem=say("doctor.no-claim", node=node),
-                where=CONFIGURATION,
+                location=CONFIGURATION_LOCATION,
                 remedy=say("doctor.add-claim"),
-                lines=(
+                remedy_lines=(
                     f"crm configure primitive claim-{node} ocf:heartbeat:makeRAID params controller={node} op monitor interval=10s "
                     "op start timeout=60s op stop timeout=60s meta resource-stickiness=0",
                     f"crm configure location claim-{node}-home claim-{node} 100: {node}",
@@ -131,20 +146,22 @@ def _check_claims(facts: Facts, cib: Cib, storage: Storage) -> Iterator[Finding]
                 code="storage-claim-stays",
                 severity=Severity.WARNING,
                 problem=say("doctor.claim-stays", claim=claim, node=node, stays=stickiness, home=home_score),
-                where=in_configuration(claim),
+                location=location_in_configuration(claim),
                 remedy=say("doctor.let-claim-go-home"),
-                lines=(
+                remedy_lines=(
                     f"crm_resource --resource {claim} --meta --set-parameter resource-stickiness --parameter-value 0",
                 ),
             )
 
 
 def _stickiness(cib: Cib, resource: str) -> int:
-    values = [_meta(element, "resource-stickiness") for element in (cib.find_id(resource), cib.section("rsc_defaults"))]
+    values = [
+        _meta_value(element, "resource-stickiness") for element in (cib.find_id(resource), cib.section("rsc_defaults"))
+    ]
     return score_or_zero(next((value for value in values if value is not None), "0"))
 
 
-def _meta(element: Element | None, name: str) -> str | None:
+def _meta_value(element: Element | None, name: str) -> str | None:
     return pair_value(ordered_sets(element, "meta_attributes"), name) if element is not None else None
 
 
@@ -163,8 +180,8 @@ def _home_score(cib: Cib, resource: str, node: str) -> int:
     return max((score_or_zero(location.get("score") or "0") for location in locations), default=0)
 
 
-def _check_orders(cib: Cib, storage: Storage) -> Iterator[Finding]:
-    claims, sets = set(storage.controllers.values()), {storage_set.resource for storage_set in storage.sets}
+def _check_orders(cib: Cib, storage: StorageLayout) -> Iterator[Finding]:
+    claims, sets = set(storage.disk_claim_resources.values()), {storage_set.resource for storage_set in storage.sets}
     constraints = cib.section("constraints")
     for order in constraints.iterchildren("rsc_order") if constraints is not None else ():
         first, then = order.get("first") or "", order.get("then") or ""
@@ -179,42 +196,48 @@ def _check_orders(cib: Cib, storage: Storage) -> Iterator[Finding]:
                 code="storage-order",
                 severity=Severity.WARNING,
                 problem=say("doctor.order-restarts-set", name=id, first=first, then=then),
-                where=in_configuration(id),
+                location=location_in_configuration(id),
                 remedy=say("doctor.make-optional"),
-                lines=(f"crm configure delete {id}", f"crm configure order {id} Optional: {first} {then}"),
+                remedy_lines=(f"crm configure delete {id}", f"crm configure order {id} Optional: {first} {then}"),
             )
 
 
-def _check_export(cib: Cib, volume: Volume) -> Iterator[Finding]:
-    if not any(is_true(_meta(cib.find_id(name), "notify"), False) for name in (volume.front, volume.clone)):
+def _check_export(cib: Cib, volume: IscsiVolume) -> Iterator[Finding]:
+    if not any(
+        is_true(_meta_value(cib.find_id(name), "notify"), False) for name in (volume.export_resource, volume.clone)
+    ):
         yield Finding(
             code="storage-no-notify",
             severity=Severity.UNSAFE,
-            problem=say("doctor.front-without-notify", name=volume.clone or volume.front),
-            where=in_configuration(volume.clone or volume.front),
+            problem=say("doctor.front-without-notify", name=volume.clone or volume.export_resource),
+            location=location_in_configuration(volume.clone or volume.export_resource),
             remedy=say("doctor.set-notify"),
-            lines=(
-                f"crm_resource --resource {volume.clone or volume.front} --meta --set-parameter notify --parameter-value true",
+            remedy_lines=(
+                f"crm_resource --resource {volume.clone or volume.export_resource} --meta --set-parameter notify --parameter-value true",
             ),
         )
-    limit_ms = parse_interval_ms(_parameters(cib, volume.front).get("hold_limit"), 0) or 0
+    limit_ms = parse_interval_ms(_parameters(cib, volume.export_resource).get("hold_limit"), 0) or 0
     if limit_ms >= CLIENT_TIMEOUT_MS:
         yield Finding(
             code="storage-hold-long",
             severity=Severity.WARNING,
-            problem=say("doctor.hold-long", name=volume.front, limit_ms=limit_ms, client_ms=CLIENT_TIMEOUT_MS),
-            where=in_configuration(volume.front),
+            problem=say(
+                "doctor.hold-long", name=volume.export_resource, limit_ms=limit_ms, client_ms=CLIENT_TIMEOUT_MS
+            ),
+            location=location_in_configuration(volume.export_resource),
             remedy=say("doctor.shorten-hold"),
-            lines=(f"crm_resource --resource {volume.front} --set-parameter hold_limit --parameter-value 20",),
+            remedy_lines=(
+                f"crm_resource --resource {volume.export_resource} --set-parameter hold_limit --parameter-value 20",
+            ),
         )
 
 
-def _check_port(cib: Cib, port: Port) -> Iterator[Finding]:
+def _check_port(cib: Cib, port: MonitoredPort) -> Iterator[Finding]:
     """Yield a finding if the ethmonitor agent retries too long before it reports a port as down. The `NetworkPort`
     agent waits deliberately and is not checked.
     """
     element = cib.find_id(port.monitor)
-    if element is None or element.get("type") != ETHMONITOR:
+    if element is None or element.get("type") != ETHMONITOR_AGENT:
         return
     parameters = _parameters(cib, port.monitor)
     repeat_count, repeat_interval = parameters.get("repeat_count", ""), parameters.get("repeat_interval", "")
@@ -223,14 +246,14 @@ def _check_port(cib: Cib, port: Port) -> Iterator[Finding]:
         * (parse_digits(repeat_interval) if repeat_interval.isdecimal() else 10)
         * 1000
     )  # 5 and 10 are the agent's defaults
-    if detection_ms > PORT_MS_MAX:
+    if detection_ms > PORT_DOWN_DETECTION_MS_MAX:
         yield Finding(
             code="storage-port-slow",
             severity=Severity.WARNING,
             problem=say("doctor.port-slow", monitor=port.monitor, port=port.interface, patience_ms=detection_ms),
-            where=in_configuration(port.monitor),
+            location=location_in_configuration(port.monitor),
             remedy=say("doctor.look-twice"),
-            lines=tuple(
+            remedy_lines=tuple(
                 f"crm_resource --resource {port.monitor} --set-parameter {name} --parameter-value {value}"
                 for name, value in (("repeat_count", 2), ("repeat_interval", 1))
             ),
@@ -240,30 +263,30 @@ def _check_port(cib: Cib, port: Port) -> Iterator[Finding]:
 # The finding for a storage set that serves files by NFS without an NfsClients resource. Without that resource, nothing
 # releases the open files and locks that the NFS server holds for its clients, so the set cannot move.
 
-NFS_CLIENTS = "storage-nfs-clients"
+NFS_CLIENTS_CODE = "storage-nfs-clients"
 # agent types: an NFS export, a mount, and NfsClients
-_EXPORT, _MOUNT, _CLIENTS = NFS_EXPORT, MOUNT, NFS_KEEPER
+_EXPORT_AGENT, _MOUNT_AGENT, _NFS_CLIENTS_AGENT = NFS_EXPORT_AGENT, FILESYSTEM_AGENT, NFS_STATE_AGENT
 
 
-def nfs_exports(facts: Facts) -> Iterator[Finding]:
+def nfs_export_findings(facts: DoctorFacts) -> Iterator[Finding]:
     if facts.cib is None or not storage_of(facts.cib.root).sets:
         return
     nodes = "-".join(sorted(node.name for node in facts.settings.nodes))
     for group in facts.cib.root.iterfind("configuration/resources//group"):
-        exports, mounts = _members_of_type(group, _EXPORT), _members_of_type(group, _MOUNT)
-        if not exports or not mounts or _members_of_type(group, _CLIENTS):
+        exports, mounts = _members_of_type(group, _EXPORT_AGENT), _members_of_type(group, _MOUNT_AGENT)
+        if not exports or not mounts or _members_of_type(group, _NFS_CLIENTS_AGENT):
             continue
         id, name = group.get("id", ""), f"clients-{group.get('id', '')}"
         directories = " ".join(
             directory for mount in mounts if (directory := literal_parameters(mount).get("directory", ""))
         )
         yield Finding(
-            code=NFS_CLIENTS,
+            code=NFS_CLIENTS_CODE,
             severity=Severity.WARNING,
             problem=say("storage.files-stay", group=id),
-            where=in_configuration(id),
+            location=location_in_configuration(id),
             remedy=say("storage.add-clients"),
-            lines=(
+            remedy_lines=(
                 f'crm configure primitive {name} ocf:quorate:NfsClients params directories="{directories}" server={nodes[:64]} '
                 "op monitor interval=5s timeout=60s op start timeout=120s op stop timeout=120s",
                 f"crm configure modgroup {id} add {name} before {exports[0].get('id', '')}",
@@ -271,5 +294,5 @@ def nfs_exports(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def _members_of_type(group: Element, kind: str) -> list[Element]:
-    return [primitive for primitive in group.iterchildren("primitive") if primitive.get("type") == kind]
+def _members_of_type(group: Element, agent_type: str) -> list[Element]:
+    return [primitive for primitive in group.iterchildren("primitive") if primitive.get("type") == agent_type]

@@ -1,4 +1,4 @@
-"""The cluster's health summary: a list of statements (`Point`), with the most important first.
+"""The cluster's health summary: a list of statements (`VerdictPoint`), with the most important first.
 
 The console, `crm_mon`, the doctor, the API and the metrics all show it. The order is: what is down, then what the next
 node failure would take down, then the rest. The first point is the overall answer, so it must be true on its own. A
@@ -7,7 +7,7 @@ point's `step` is what the operator should do next.
 The summary is built from the CIB status and from `reply`, the status reply of the manager (a node's main cluster
 process). Problems that are already over are left out.
 
-`say` builds a localized message (`Said`, `Sentence`) from its code. The codes passed to `make_point` name messages in
+`say` builds a localized message (`LocalizedText`, `Sentence`) from its code. The codes passed to `make_point` name messages in
 `quorate.model.words.english.cluster`.
 """
 
@@ -18,11 +18,11 @@ from collections.abc import Collection, Iterator, Sequence
 from msgspec.structs import replace
 
 from quorate.core.scheduler.working_set import Resource, ResourceVariant
-from quorate.model.arbiters import NATURES, Nature, Verdict
+from quorate.model.arbiters import POWER_BY_KIND, Nature, Verdict
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.devices import read_devices
 from quorate.model.messages.protocol import LinkState, StatusReply
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import problem_and_remedy
 
 from .cluster_states import (
@@ -36,9 +36,15 @@ from .cluster_states import (
     timeout_advice,
     untried_nodes,
 )
-from .findings import Level, Point, Rank, make_point
-from .next_loss import PinnedService, barred_by_failures, find_pinned, memory_shortages
-from .resource_state import TRANSITIONAL_STATES, first_non_serving_member, is_disabled, is_serving, lacks_promoted
+from .findings import Level, VerdictPoint, VerdictRank, make_point
+from .next_loss import PinnedService, find_pinned_service, memory_shortages, nodes_barred_by_failures
+from .resource_state import (
+    TRANSITIONAL_STATES,
+    first_non_serving_member,
+    is_disabled,
+    is_serving,
+    lacks_promoted_instance,
+)
 
 _UNDO_STEP = say("cluster.if-over")  # introduces a command that undoes an operator's setting
 # These commands assert a fact about a node, and help only if it is true. They are never suggested on their own.
@@ -55,7 +61,7 @@ _DELIBERATE_WARNINGS = (  # warnings about settings that the operator chose
 )
 
 
-def verdict(cib: Cib, now: int, reply: StatusReply) -> tuple[Point, ...]:
+def summarize_health(cib: Cib, now: int, reply: StatusReply) -> tuple[VerdictPoint, ...]:
     """Return the summary of the cluster: at least one point, the most important first. `cib` is the CIB that came with
     `reply`.
     """
@@ -64,21 +70,23 @@ def verdict(cib: Cib, now: int, reply: StatusReply) -> tuple[Point, ...]:
     if not reply.nodes or cib.root.find("status/node_state") is None:  # hidden by ACLs
         return (make_point("warning", "nodes-hidden"),)
     cluster = ClusterStates(cib, now, reply)
-    points = [*_outage_points(cluster), *(replace(point, rank=Rank.NEXT) for point in _risk_points(cluster))]
-    return (*points, *(replace(point, rank=Rank.REST) for point in _other_points(cluster, points)))
+    points = [*_outage_points(cluster), *(replace(point, rank=VerdictRank.RISK) for point in _risk_points(cluster))]
+    return (*points, *(replace(point, rank=VerdictRank.OTHER) for point in _other_points(cluster, points)))
 
 
-def _outage_points(cluster: ClusterStates) -> Iterator[Point]:
+def _outage_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield the points about what is down now."""
-    reply, lost_nodes = cluster.reply, cluster.nodes_in("absent", "fencing")
+    reply, lost_nodes = cluster.reply, cluster.nodes_in_states("absent", "fencing")
     yield from multiple_active_points(cluster)
-    # `stops_all`: no resource is started during this wait
-    if not _is_ignoring_quorum(reply) and (not reply.quorate or any(waiting.stops_all for waiting in reply.waiting)):
-        yield _standstill_point(reply)
+    # `blocks_all_starts`: no resource is started during this wait
+    if not _is_ignoring_quorum(reply) and (
+        not reply.quorate or any(waiting.blocks_all_starts for waiting in reply.wait_reasons)
+    ):
+        yield _cluster_blocked_point(reply)
     if cluster.ws.stop_all:
         yield replace(
             make_point("error", "stopped-all"),
-            step=_UNDO_STEP,
+            next_step=_UNDO_STEP,
             commands=("crm configure property stop-all-resources=false",),
         )
         return
@@ -89,11 +97,13 @@ def _outage_points(cluster: ClusterStates) -> Iterator[Point]:
     ]
     blocked_services = [rsc for rsc, state in cluster.services if not is_serving(rsc) and state == "blocked"]
     unpromoted_services = [
-        rsc for rsc in down_services if lacks_promoted(rsc) and any(part.running_on for part in primitives_of(rsc))
+        rsc
+        for rsc in down_services
+        if lacks_promoted_instance(rsc) and any(part.running_on for part in primitives_of(rsc))
     ]
     stopped_services = [rsc for rsc in down_services if rsc not in unpromoted_services]
     unknown_services = [rsc for rsc, state in cluster.services if state == "unknown"]
-    in_transition = tuple(
+    transitioning_names = tuple(
         rsc.id for rsc, state in cluster.services if state in TRANSITIONAL_STATES and not is_serving(rsc)
     )
     if stopped_services:
@@ -113,7 +123,7 @@ def _outage_points(cluster: ClusterStates) -> Iterator[Point]:
         base_point = _with_details(
             cluster, blocked_services, make_point("error", "stuck", names=tuple(rsc.id for rsc in blocked_services))
         )
-        yield replace(base_point, step=say("cluster.end-it", name=blocked_services[0].id))
+        yield replace(base_point, next_step=say("cluster.end-it", name=blocked_services[0].id))
     unclean_nodes = tuple(
         dict.fromkeys(
             node.name
@@ -126,12 +136,12 @@ def _outage_points(cluster: ClusterStates) -> Iterator[Point]:
     if unknown_services:
         names = tuple(rsc.id for rsc in unknown_services)
         # a question asks the operator whether to fail over from a lost node
-        asked_nodes = {question.node for question in reply.questions}
-        is_fenced, awaits_decision = (
-            {*unclean_nodes} <= {*cluster.nodes_in("fencing")},
-            bool(asked_nodes & {*unclean_nodes}),
+        nodes_awaiting_decision = {question.node for question in reply.pending_decisions}
+        is_being_fenced, awaits_decision = (
+            {*unclean_nodes} <= {*cluster.nodes_in_states("fencing")},
+            bool(nodes_awaiting_decision & {*unclean_nodes}),
         )
-        code = "down-fencing" if is_fenced else "down-asked" if awaits_decision else "down-unseen"
+        code = "down-fencing" if is_being_fenced else "down-asked" if awaits_decision else "down-unseen"
         point = make_point(
             "error",
             code,
@@ -143,39 +153,41 @@ def _outage_points(cluster: ClusterStates) -> Iterator[Point]:
             point,
             services=names,
             since=cluster.lost_since,
-            step=_lost_node_step(reply, unclean_nodes),
+            next_step=_lost_node_step(reply, unclean_nodes),
             commands=_lost_node_commands(reply, unclean_nodes),
         )
-    if in_transition:
-        yield _transition_point(cluster, in_transition)
-    if fence_targets := tuple(name for name in cluster.nodes_in("fencing") if name not in unclean_nodes):
+    if transitioning_names:
+        yield _transition_point(cluster, transitioning_names)
+    if fence_targets := tuple(name for name in cluster.nodes_in_states("fencing") if name not in unclean_nodes):
         yield replace(make_point("warning", "being-fenced", nodes=fence_targets), since=cluster.lost_since)
     elif (other_lost_nodes := tuple(name for name in lost_nodes if name not in unclean_nodes)) and not (
         stopped_services and reply.quorate
     ):
         commands = _lost_node_commands(reply, other_lost_nodes)
-        all_run_note: Said = (
-            "" if down_services or blocked_services or unknown_services or in_transition else say("cluster.and-all-run")
+        all_run_note: LocalizedText = (
+            ""
+            if down_services or blocked_services or unknown_services or transitioning_names
+            else say("cluster.and-all-run")
         )
         # Every start has to wait until these nodes are fenced.
-        is_awaited = any(node.name in other_lost_nodes for node in reply.nodes) and cluster.ws.fencing_enabled
-        if all_run_note and reply.quorate and cluster.services and is_awaited:
+        is_fencing_awaited = any(node.name in other_lost_nodes for node in reply.nodes) and cluster.ws.fencing_enabled
+        if all_run_note and reply.quorate and cluster.services and is_fencing_awaited:
             all_run_note = say("cluster.and-all-run-once")
         point = replace(
             make_point("warning", "lost", nodes=other_lost_nodes, runs=all_run_note),
             since=cluster.lost_since,
-            step=_lost_node_step(reply, other_lost_nodes),
+            next_step=_lost_node_step(reply, other_lost_nodes),
         )
         yield replace(point, commands=commands)
 
 
-def _transition_point(cluster: ClusterStates, names: tuple[str, ...]) -> Point:
+def _transition_point(cluster: ClusterStates, names: tuple[str, ...]) -> VerdictPoint:
     """Return the point for services that are being started, stopped or probed."""
     states = {state for rsc, state in cluster.services if rsc.id in names}
     activity = say("cluster.work-start") if states == {"starting"} else say("cluster.work-stop")
     activity = say("cluster.work-both") if len(states) > 1 else activity
-    parts = [part for rsc, _ in cluster.services if rsc.id in names for part in primitives_of(rsc)]
-    if states == {"starting"} and all(part.is_being_probed and not part.running_on for part in parts):
+    primitives = [part for rsc, _ in cluster.services if rsc.id in names for part in primitives_of(rsc)]
+    if states == {"starting"} and all(part.is_being_probed and not part.running_on for part in primitives):
         activity = say("cluster.work-look")
     return replace(make_point("notice", "at-work", names=names, work=activity), services=names)
 
@@ -188,15 +200,20 @@ def _lost_node_commands(reply: StatusReply, nodes: Collection[str]) -> tuple[str
     """
     if device := _failing_device(reply, nodes):
         return (f"stonith_admin --query {device}",)
-    asked_node = next(
-        (question.node for question in reply.questions if question.node in nodes and "now" in question.choices), None
+    undecided_node = next(
+        (question.node for question in reply.pending_decisions if question.node in nodes and "now" in question.choices),
+        None,
     )
-    return () if asked_node is None else (f"quorate takeover now {asked_node}", f"quorate takeover no {asked_node}")
+    return (
+        ()
+        if undecided_node is None
+        else (f"quorate takeover now {undecided_node}", f"quorate takeover no {undecided_node}")
+    )
 
 
 def _failing_device(reply: StatusReply, nodes: Collection[str]) -> str:
     """Return the device that failed to fence one of the nodes, or "" if the manager names none."""
-    for wait in reply.waiting:
+    for wait in reply.wait_reasons:
         # the field "look" holds a nested message that says where to look
         hint = wait.said.fields.get("look") if wait.said is not None and wait.said.fields.get("node") in nodes else None
         while isinstance(hint, Sentence) and hint.code != "manager.fencing-fails":
@@ -206,18 +223,20 @@ def _failing_device(reply: StatusReply, nodes: Collection[str]) -> str:
     return ""
 
 
-def _failover_fields(reply: StatusReply, names: tuple[str, ...], nodes: Collection[str]) -> dict[str, Said]:
+def _failover_fields(reply: StatusReply, names: tuple[str, ...], nodes: Collection[str]) -> dict[str, LocalizedText]:
     """Return the message fields that say why the services of lost nodes are not started elsewhere.
 
     A partition without quorum cannot know what the other nodes do.
     """
-    failure_note: Said = say("cluster.and-fencing-fails") if _failing_device(reply, nodes) else ""
+    failure_note: LocalizedText = say("cluster.and-fencing-fails") if _failing_device(reply, nodes) else ""
     return {"fails": failure_note, "waits": say("cluster.so-it-waits", names=names) if reply.quorate else ""}
 
 
-def _lost_node_step(reply: StatusReply, nodes: Collection[str]) -> Said:
+def _lost_node_step(reply: StatusReply, nodes: Collection[str]) -> LocalizedText:
     """Return the manager's advice for the first of these lost nodes."""
-    messages = (wait.said for wait in reply.waiting if wait.said is not None and wait.said.fields.get("node") in nodes)
+    messages = (
+        wait.said for wait in reply.wait_reasons if wait.said is not None and wait.said.fields.get("node") in nodes
+    )
     return next((step for message in messages if (step := problem_and_remedy(message)[1])), "")
 
 
@@ -226,9 +245,9 @@ def _is_ignoring_quorum(reply: StatusReply) -> bool:
     return not reply.quorate and "fence" in reply.rights  # `rights` names the partition's permissions
 
 
-def _standstill_point(reply: StatusReply) -> Point:
+def _cluster_blocked_point(reply: StatusReply) -> VerdictPoint:
     """Return the point that the cluster cannot act, with what the manager is waiting for."""
-    blocking_wait = next((wait for wait in reply.waiting if wait.stops_all), None)
+    blocking_wait = next((wait for wait in reply.wait_reasons if wait.blocks_all_starts), None)
     point = make_point("error", "stands-still" if reply.quorate else "no-quorum")
     if blocking_wait is None:
         return point
@@ -242,10 +261,12 @@ def _standstill_point(reply: StatusReply) -> Point:
         if blocking_wait.command and not blocking_wait.command.startswith(_ASSERTING_COMMANDS)
         else ()
     )
-    return replace(point, reason=reason, step=step, commands=commands)
+    return replace(point, reason=reason, next_step=step, commands=commands)
 
 
-def _stopped_point(cluster: ClusterStates, down_services: Sequence[Resource], lost_nodes: tuple[str, ...]) -> Point:
+def _stopped_point(
+    cluster: ClusterStates, down_services: Sequence[Resource], lost_nodes: tuple[str, ...]
+) -> VerdictPoint:
     names = tuple(rsc.id for rsc in down_services)
     if lost_nodes and not cluster.reply.quorate:
         return make_point("error", "down-here", names=names)
@@ -257,7 +278,7 @@ def _stopped_point(cluster: ClusterStates, down_services: Sequence[Resource], lo
     return make_point("error", "down", names=names)
 
 
-def _with_details(cluster: ClusterStates, services: Sequence[Resource], point: Point) -> Point:
+def _with_details(cluster: ClusterStates, services: Sequence[Resource], point: VerdictPoint) -> VerdictPoint:
     """Return the point with details added: the services, why the first of them with a known reason is down, and the
     step to take.
     """
@@ -267,17 +288,17 @@ def _with_details(cluster: ClusterStates, services: Sequence[Resource], point: P
     first_service, reason = next(reasons, (services[0], ""))
     cause_resource = first_non_serving_member(first_service) or first_service
     names = tuple(rsc.id for rsc in services)
-    if isinstance(reason, Sentence) and reason.code in NO_NODE_REASONS and cluster.standby_or_maintenance:
+    if isinstance(reason, Sentence) and reason.code in NO_NODE_REASONS and cluster.standby_or_maintenance_nodes:
         return replace(
             point,
             services=names,
             reason=reason,
             since=incident_start(cause_resource),
-            step=_UNDO_STEP,
+            next_step=_UNDO_STEP,
             commands=cluster.resume_commands(),
         )
-    untried = untried_nodes(cluster, cause_resource) if reason and not is_serving(first_service) else ()
-    step = say("cluster.not-tried", nodes=untried) if untried else timeout_advice(cause_resource)
+    untried_node_names = untried_nodes(cluster, cause_resource) if reason and not is_serving(first_service) else ()
+    step = say("cluster.not-tried", nodes=untried_node_names) if untried_node_names else timeout_advice(cause_resource)
     if reason and len(services) > 1 and not (isinstance(reason, Sentence) and reason.code in NO_NODE_REASONS):
         reason = say("cluster.of-one", name=cause_resource.id, why=reason)
     return replace(
@@ -285,16 +306,16 @@ def _with_details(cluster: ClusterStates, services: Sequence[Resource], point: P
         services=names,
         reason=reason,
         since=incident_start(cause_resource),
-        step=step,
+        next_step=step,
         commands=(f"quorate explain {cause_resource.history_id}",),
     )
 
 
-def _risk_points(cluster: ClusterStates) -> Iterator[Point]:
+def _risk_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield the points about what the next node failure would take down."""
     reply = cluster.reply
     yield from _update_points(reply)
-    if reply.questions:
+    if reply.pending_decisions:
         lost_nodes = {
             name
             for rsc, state in cluster.services
@@ -303,13 +324,13 @@ def _risk_points(cluster: ClusterStates) -> Iterator[Point]:
             for name in _running_node_names(part)
         }
         if nodes := tuple(
-            dict.fromkeys(question.node for question in reply.questions if question.node not in lost_nodes)
+            dict.fromkeys(question.node for question in reply.pending_decisions if question.node not in lost_nodes)
         ):
-            yield replace(make_point("warning", "question", nodes=nodes), step=_lost_node_step(reply, nodes))
+            yield replace(make_point("warning", "question", nodes=nodes), next_step=_lost_node_step(reply, nodes))
     if cluster.ws.maintenance_mode:
         yield replace(
             make_point("notice", "unwatched"),
-            step=_UNDO_STEP,
+            next_step=_UNDO_STEP,
             commands=("crm configure property maintenance-mode=false",),
         )
         return
@@ -318,19 +339,24 @@ def _risk_points(cluster: ClusterStates) -> Iterator[Point]:
     yield from possibly_active_points(cluster)
     yield from _unfenceable_points(
         cluster
-    # this comes before the quorum risk, as in the doctor, because it remains after the offline nodes are back
+        # this comes before the quorum risk, as in the doctor, because it remains after the offline nodes are back
     )
     if missing_nodes := _absent_nodes_risking_quorum(
         reply
         # With these nodes absent, any further node failure is an outage, whether or not that node is fenced.
     ):
         yield replace(
-            make_point("warning", "next-quorum", nodes=missing_nodes), step=_bring_back_step(cluster, missing_nodes)
+            make_point("warning", "next-quorum", nodes=missing_nodes),
+            next_step=_bring_back_step(cluster, missing_nodes),
         )
     running_services = [rsc for rsc, state in cluster.services if is_serving(rsc) and state != "unknown"]
     yield from _pinned_points(
         cluster,
-        [pinned for rsc in running_services if rsc.managed and (pinned := find_pinned(cluster.ws, rsc)) is not None],
+        [
+            pinned
+            for rsc in running_services
+            if rsc.managed and (pinned := find_pinned_service(cluster.ws, rsc)) is not None
+        ],
     )
     yield from _memory_points(cluster)
     if unmanaged_services := [rsc for rsc in running_services if not rsc.managed and not rsc.blocked]:
@@ -338,34 +364,34 @@ def _risk_points(cluster: ClusterStates) -> Iterator[Point]:
         yield replace(
             make_point("notice", "unmanaged", names=names),
             services=names,
-            step=_UNDO_STEP,
+            next_step=_UNDO_STEP,
             commands=(_manage_command(unmanaged_services[0]),),
         )
     if _is_ignoring_quorum(reply):
         yield make_point("warning", "quorum-ignored")
 
 
-def _update_points(reply: StatusReply) -> Iterator[Point]:
+def _update_points(reply: StatusReply) -> Iterator[VerdictPoint]:
     """Yield the points about a rolling update. They come first, because the update is why a node is offline or empty."""
     for message in reply.banner_messages:
         if message.code.startswith("update."):
             description, step = problem_and_remedy(message)
             level: Level = "warning" if message.code in ("update.is-stopped", "update.awaits-release") else "notice"
-            yield Point(
+            yield VerdictPoint(
                 level=level,
                 message=say("cluster.update", what=description),
-                step=step,
+                next_step=step,
                 commands=("quorate update status",),
             )
 
 
-def _bring_back_step(cluster: ClusterStates, nodes: Collection[str]) -> Said:
+def _bring_back_step(cluster: ClusterStates, nodes: Collection[str]) -> LocalizedText:
     """Return the advice on bringing back nodes that are off, or "".
 
     There is none for a lost node, which must be dealt with first, or for a node that an update brings back itself. If
     quorum is ignored, a node that starts and sees no peer may continue alone too, so the advice differs.
     """
-    if not {*nodes} <= {*cluster.nodes_in("off")} or any(
+    if not {*nodes} <= {*cluster.nodes_in_states("off")} or any(
         node.is_drained_for_update and node.name in nodes for node in cluster.ws.nodes
     ):
         return ""
@@ -394,45 +420,62 @@ def _manage_command(rsc: Resource) -> str:
     return f"crm resource maintenance {rsc.id} off" if rsc.maintenance else f"crm resource manage {rsc.id}"
 
 
-def _unfenceable_points(cluster: ClusterStates) -> Iterator[Point]:
-    unfenceable_nodes = [entry for entry in cluster.unfenceable if not entry.has_booted]
-    if with_stopped_devices := [entry for entry in unfenceable_nodes if entry.devices]:
-        devices = tuple(dict.fromkeys(device for entry in with_stopped_devices for device in entry.devices))
-        nodes = tuple(entry.node for entry in with_stopped_devices)
+def _unfenceable_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
+    unfenceable_nodes = [entry for entry in cluster.unfenceable_nodes if not entry.has_booted]
+    if nodes_with_stopped_devices := [entry for entry in unfenceable_nodes if entry.stopped_devices]:
+        devices = tuple(
+            dict.fromkeys(device for entry in nodes_with_stopped_devices for device in entry.stopped_devices)
+        )
+        nodes = tuple(entry.node for entry in nodes_with_stopped_devices)
         all_devices_stopped = {device.id for device in read_devices(cluster.cib)} <= {*devices}
         point = make_point(
             "warning", "next-none-fenced" if all_devices_stopped else "next-unfenced", nodes=nodes, devices=devices
         )
         yield replace(point, commands=(f"quorate explain {devices[0]}",))
-    if failed_nodes := tuple(entry.node for entry in unfenceable_nodes if not entry.devices):
+    if failed_nodes := tuple(entry.node for entry in unfenceable_nodes if not entry.stopped_devices):
         yield replace(make_point("warning", "next-untried", nodes=failed_nodes), commands=("quorate doctor",))
 
 
-def _pinned_points(cluster: ClusterStates, pinned_services: Sequence[PinnedService]) -> Iterator[Point]:
+def _pinned_points(cluster: ClusterStates, pinned_services: Sequence[PinnedService]) -> Iterator[VerdictPoint]:
     """Yield the points about services that can run on no other node, one for each reason."""
-    on_last_node = [pinned for pinned in pinned_services if pinned.reason == "alone"]
-    inactive_nodes, off_nodes = cluster.standby_or_maintenance, cluster.nodes_in("off")
-    if on_last_node and inactive_nodes:
+    services_on_last_node = [pinned for pinned in pinned_services if pinned.reason == "alone"]
+    inactive_nodes, off_nodes = cluster.standby_or_maintenance_nodes, cluster.nodes_in_states("off")
+    if services_on_last_node and inactive_nodes:
         point = make_point(
             "warning",
             "next-resting",
-            names=_service_names(on_last_node),
-            node=on_last_node[0].node,
+            names=_service_names(services_on_last_node),
+            node=services_on_last_node[0].node,
             others=inactive_nodes,
             how=_inactive_mode_message(cluster, inactive_nodes),
         )
-        yield replace(point, services=_service_names(on_last_node), step=_UNDO_STEP, commands=cluster.resume_commands())
-    elif on_last_node and off_nodes and not cluster.nodes_in("absent", "fencing", "joining"):
-        point = make_point(
-            "warning", "next-alone", names=_service_names(on_last_node), node=on_last_node[0].node, others=off_nodes
+        yield replace(
+            point,
+            services=_service_names(services_on_last_node),
+            next_step=_UNDO_STEP,
+            commands=cluster.resume_commands(),
         )
-        yield replace(point, services=_service_names(on_last_node), step=_bring_back_step(cluster, off_nodes))
+    elif services_on_last_node and off_nodes and not cluster.nodes_in_states("absent", "fencing", "joining"):
+        point = make_point(
+            "warning",
+            "next-alone",
+            names=_service_names(services_on_last_node),
+            node=services_on_last_node[0].node,
+            others=off_nodes,
+        )
+        yield replace(
+            point, services=_service_names(services_on_last_node), next_step=_bring_back_step(cluster, off_nodes)
+        )
     for reason, level, command in _PIN_REASONS:
         if matching_services := [pinned for pinned in pinned_services if pinned.reason == reason]:
             current_nodes = tuple(dict.fromkeys(pinned.node for pinned in matching_services))
-            others = tuple(dict.fromkeys(name for pinned in matching_services for name in pinned.others))
+            other_nodes = tuple(dict.fromkeys(name for pinned in matching_services for name in pinned.obstacles))
             point = make_point(
-                level, f"next-{reason}", names=_service_names(matching_services), nodes=current_nodes, others=others
+                level,
+                f"next-{reason}",
+                names=_service_names(matching_services),
+                nodes=current_nodes,
+                others=other_nodes,
             )
             if reason == "failed":
                 dependents = tuple(dict.fromkeys(name for pinned in matching_services for name in pinned.needed_by))
@@ -441,23 +484,25 @@ def _pinned_points(cluster: ClusterStates, pinned_services: Sequence[PinnedServi
                     "next-failed",
                     names=_service_names(matching_services),
                     nodes=current_nodes,
-                    others=others,
+                    others=other_nodes,
                     needed=say("cluster.needed-by", names=dependents) if dependents else "",
                 )
-            step: Said = say("cluster.if-unwanted") if reason == "banned" else ""
+            step: LocalizedText = say("cluster.if-unwanted") if reason == "banned" else ""
             step = say("cluster.mend-there", name=matching_services[0].service) if reason == "failed" else step
             yield replace(
                 point,
                 services=_service_names(matching_services),
-                step=step,
+                next_step=step,
                 commands=(f"{command} {matching_services[0].service}",),
             )
 
 
-def _memory_points(cluster: ClusterStates) -> Iterator[Point]:
+def _memory_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for each node whose services would not fit into the memory of the other nodes."""
     for shortage in memory_shortages(cluster.cib, cluster.ws.now, cluster.reply.usage):
-        yield Point(level="warning", message=shortage.message, services=shortage.services, commands=("quorate usage",))
+        yield VerdictPoint(
+            level="warning", message=shortage.message, services=shortage.services, commands=("quorate usage",)
+        )
 
 
 # Why a service can run on no other node, the level of the point about it, and the command to suggest.
@@ -483,25 +528,27 @@ def _service_names(pinned_services: Sequence[PinnedService]) -> tuple[str, ...]:
     return tuple(pinned.service for pinned in pinned_services)
 
 
-def _other_points(cluster: ClusterStates, earlier_points: Sequence[Point]) -> Iterator[Point]:
+def _other_points(cluster: ClusterStates, earlier_points: Sequence[VerdictPoint]) -> Iterator[VerdictPoint]:
     """Yield the remaining points, or an overall statement if there are none at all."""
     reply = cluster.reply
-    all_run_note: Said = "" if earlier_points else say("cluster.all-run")
-    online_nodes = cluster.nodes_in("online")
+    all_run_note: LocalizedText = "" if earlier_points else say("cluster.all-run")
+    online_nodes = cluster.nodes_in_states("online")
     points = []
-    if partly_running := [rsc for rsc, state in cluster.services if state == "partly" and is_serving(rsc)]:
+    if partly_running_services := [rsc for rsc, state in cluster.services if state == "partly" and is_serving(rsc)]:
         points.append(
             _with_details(
-                cluster, partly_running, make_point("warning", "partly", names=tuple(rsc.id for rsc in partly_running))
+                cluster,
+                partly_running_services,
+                make_point("warning", "partly", names=tuple(rsc.id for rsc in partly_running_services)),
             )
         )
-    if in_transition := tuple(
+    if transitioning_names := tuple(
         rsc.id for rsc, state in cluster.services if state in TRANSITIONAL_STATES and is_serving(rsc)
     ):
-        points.append(_transition_point(cluster, in_transition))
-    if silent_arbiters := [arbiter for arbiter in reply.arbiters if arbiter.last == Verdict.SILENT.value]:
-        can_veto = any(NATURES.get(arbiter.kind) is Nature.VETO for arbiter in silent_arbiters)
-        risk: Said = say("cluster.arbiter-needed") if _needs_arbiter(cluster, can_veto=can_veto) else ""
+        points.append(_transition_point(cluster, transitioning_names))
+    if silent_arbiters := [arbiter for arbiter in reply.arbiters if arbiter.last_verdict == Verdict.SILENT.value]:
+        can_veto = any(POWER_BY_KIND.get(arbiter.kind) is Nature.VETO for arbiter in silent_arbiters)
+        risk: LocalizedText = say("cluster.arbiter-needed") if _needs_arbiter(cluster, can_veto=can_veto) else ""
         point = make_point(
             "warning", "arbiter", names=tuple(arbiter.name for arbiter in silent_arbiters), runs=all_run_note, risk=risk
         )
@@ -518,16 +565,16 @@ def _other_points(cluster: ClusterStates, earlier_points: Sequence[Point]) -> It
     quorum_risk_nodes = (
         _absent_nodes_risking_quorum(reply) if any(point.code == "next-quorum" for point in earlier_points) else ()
     )
-    if (off_nodes := tuple(name for name in cluster.nodes_in("off") if name not in quorum_risk_nodes)) and all(
+    if (off_nodes := tuple(name for name in cluster.nodes_in_states("off") if name not in quorum_risk_nodes)) and all(
         point.code != "next-alone" for point in earlier_points
     ):
         points.append(
             replace(
                 make_point("notice", "off", nodes=off_nodes, runs=all_run_note),
-                step=_bring_back_step(cluster, off_nodes),
+                next_step=_bring_back_step(cluster, off_nodes),
             )
         )
-    if doubtful_nodes := tuple(entry.node for entry in cluster.unfenceable if entry.has_booted):
+    if doubtful_nodes := tuple(entry.node for entry in cluster.unfenceable_nodes if entry.has_booted):
         points.append(
             replace(
                 make_point("notice", "fencing-doubtful", nodes=doubtful_nodes, runs=all_run_note),
@@ -543,17 +590,20 @@ def _other_points(cluster: ClusterStates, earlier_points: Sequence[Point]) -> It
         yield make_point("warning", "warned", count=len(warnings), first=warnings[0])
     elif cluster.services:
         yield make_point("ok", "well", services=len(cluster.services), nodes=len(online_nodes))
-    elif cluster.without_ticket:
-        names = tuple(rsc.id for rsc in cluster.without_ticket)
+    elif cluster.services_without_ticket:
+        names = tuple(rsc.id for rsc in cluster.services_without_ticket)
         tickets = tuple(
-            dict.fromkeys(dependency.ticket.id for rsc in cluster.without_ticket for dependency in rsc.tickets)
+            dict.fromkeys(dependency.ticket.id for rsc in cluster.services_without_ticket for dependency in rsc.tickets)
         )
         point = make_point("notice", "no-ticket", names=names, tickets=tickets)
-        yield replace(point, services=names, step=say("cluster.on-other-site"), commands=("crm_ticket --info",))
-    elif cluster.disabled:
-        point = make_point("notice", "none-wanted", names=cluster.disabled)
+        yield replace(point, services=names, next_step=say("cluster.on-other-site"), commands=("crm_ticket --info",))
+    elif cluster.disabled_service_ids:
+        point = make_point("notice", "none-wanted", names=cluster.disabled_service_ids)
         yield replace(
-            point, services=cluster.disabled, step=_UNDO_STEP, commands=(f"crm resource start {cluster.disabled[0]}",)
+            point,
+            services=cluster.disabled_service_ids,
+            next_step=_UNDO_STEP,
+            commands=(f"crm resource start {cluster.disabled_service_ids[0]}",),
         )
     else:
         is_fencing_ok = not cluster.ws.fencing_enabled or bool(read_devices(cluster.cib))
@@ -577,7 +627,10 @@ def _needs_arbiter(cluster: ClusterStates, *, can_veto: bool) -> bool:
     if can_veto or not reply.expected_votes:
         return can_veto
     max_votes = max((node.votes for node in reply.nodes if node.in_view), default=0)
-    stops_without_quorum = options_at(cluster.cib, cluster.ws.now).policy not in ("ignore", "freeze")
+    stops_without_quorum = options_at(cluster.cib, cluster.ws.now).effective_no_quorum_policy not in (
+        "ignore",
+        "freeze",
+    )
     return stops_without_quorum and reply.votes - max_votes < reply.expected_votes // 2 + 1
 
 
@@ -591,13 +644,13 @@ def _dead_links_message(reply: StatusReply, dead_links: Sequence[LinkState]) -> 
             paths=tuple(f"{link.peer} ({link.link})" for link in dead_links),
         )
     remaining_links = tuple(dict.fromkeys(link.link for link in reply.links if link.up and link.peer in peers))
-    risk: Said = (
+    risk: LocalizedText = (
         say("cluster.link-needed", links=remaining_links, node=reply.node, nodes=peers) if remaining_links else ""
     )
     return say("cluster.link-silent", nodes=peers, link=dead_links[0].link, risk=risk)
 
 
-def _partly_stopped_points(cluster: ClusterStates) -> Iterator[Point]:
+def _partly_stopped_points(cluster: ClusterStates) -> Iterator[VerdictPoint]:
     """Yield a point for each group in which the operator has stopped a member while the rest runs."""
     for rsc, _ in cluster.services:
         stopped_members = (
@@ -608,13 +661,13 @@ def _partly_stopped_points(cluster: ClusterStates) -> Iterator[Point]:
         if stopped_members and is_serving(rsc):
             point = make_point("notice", "in-part", name=rsc.id, parts=tuple(stopped_members))
             yield replace(
-                point, services=(rsc.id,), step=_UNDO_STEP, commands=(f"crm resource start {stopped_members[0]}",)
+                point, services=(rsc.id,), next_step=_UNDO_STEP, commands=(f"crm resource start {stopped_members[0]}",)
             )
 
 
 def _past_failure_points(
-    cluster: ClusterStates, earlier_points: Sequence[Point], all_run_note: Said
-) -> Iterator[Point]:
+    cluster: ClusterStates, earlier_points: Sequence[VerdictPoint], all_run_note: LocalizedText
+) -> Iterator[VerdictPoint]:
     """Yield a point for the running services whose failures have not been cleaned up."""
     mentioned_services = {name for point in earlier_points for name in point.services}
     failed_nodes = {
@@ -630,7 +683,10 @@ def _past_failure_points(
         nodes = tuple(dict.fromkeys(node for name in names for node in failed_nodes[name]))
         barred_nodes = tuple(
             dict.fromkeys(
-                node for rsc, _ in cluster.services if rsc.id in names for node in barred_by_failures(cluster.ws, rsc)
+                node
+                for rsc, _ in cluster.services
+                if rsc.id in names
+                for node in nodes_barred_by_failures(cluster.ws, rsc)
             )
         )
         point = make_point(

@@ -13,19 +13,19 @@ import msgspec
 from quorate.core.arbitration import disk_timing
 from quorate.core.fencing.watchdog_fencing import DISK_AGENT
 from quorate.model.arbiters import Nature
-from quorate.model.fencing.devices import Device
+from quorate.model.fencing.devices import FenceDevice
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.values import parse_digits
 
-from .facts import Facts, SplitBrainProtection
+from .facts import DoctorFacts, SplitBrainProtection
 from .findings import Finding, Severity, as_sentence
 
 LEASE_MS_MAX = 30_000  # a failover may wait this long for a lease without causing a finding
 
 
-def findings(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def findings(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     if len(facts.settings.nodes) < 2:
         return
     yield from _check_leases(facts.settings)
@@ -55,27 +55,31 @@ def _check_leases(settings: Settings) -> Iterator[Finding]:
         else:
             continue
         # the token timeout forces the long lease, so a shorter `lease_ms` would change nothing
-        is_for_token = arbiter.lease_ms <= advised_ms
+        is_set_by_token_timeout = arbiter.lease_ms <= advised_ms
         yield Finding(
             code="lease-long",
             severity=severity,
             problem=description,
-            where=settings.source,
-            remedy=say("doctor.shorten-token" if is_for_token else "doctor.shorten-lease", arbiter=arbiter.name),
-            lines=() if is_for_token else (f"lease_ms = {advised_ms}",),
+            location=settings.source,
+            remedy=say(
+                "doctor.shorten-token" if is_set_by_token_timeout else "doctor.shorten-lease", arbiter=arbiter.name
+            ),
+            remedy_lines=() if is_set_by_token_timeout else (f"lease_ms = {advised_ms}",),
         )
 
 
-def _check_disk_times(facts: Facts, protection: SplitBrainProtection) -> Iterator[Finding]:
+def _check_disk_times(facts: DoctorFacts, protection: SplitBrainProtection) -> Iterator[Finding]:
     """Yield the timing problems of a quorum disk, its watchdog, and poison-pill fencing through it."""
     for arbiter in facts.settings.arbiters:
         if arbiter.kind != "disk":
             continue
         times = disk_timing.times_of(facts.settings, arbiter)
-        for device in (device for device in protection.devices if protection.fencing and device.agent == DISK_AGENT):
+        for device in (
+            device for device in protection.devices if protection.is_fencing_enabled and device.agent == DISK_AGENT
+        ):
             times = msgspec.structs.replace(
                 times,
-                fence_ms=_fencing_ms(facts.options, device),
+                fence_timeout_ms=_fencing_ms(facts.options, device),
                 # "letter_wait" is the poison-pill timeout
                 pill_timeout_ms=_int_parameter(device, "letter_wait"),
             )
@@ -84,15 +88,15 @@ def _check_disk_times(facts: Facts, protection: SplitBrainProtection) -> Iterato
                 code="disk-times",
                 severity=Severity.WARNING,
                 problem=as_sentence(problem.problem),
-                where=say("doctor.arbiter", file=facts.settings.source, arbiter=arbiter.name),
+                location=say("doctor.arbiter", file=facts.settings.source, arbiter=arbiter.name),
                 remedy=as_sentence(problem.remedy),
             )
 
 
-def _fencing_ms(options: ClusterOptions, device: Device) -> int:
+def _fencing_ms(options: ClusterOptions, device: FenceDevice) -> int:
     return min(device.action_timeout_ms(action, options.stonith_timeout_ms) for action in ("off", "reboot"))
 
 
-def _int_parameter(device: Device, name: str) -> int:
+def _int_parameter(device: FenceDevice, name: str) -> int:
     text = device.parameters.get(name, "")
     return parse_digits(text) if text.isdecimal() else 0

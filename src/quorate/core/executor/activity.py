@@ -5,7 +5,7 @@ to stop all resources, to decide whether a resource may be restarted in place, a
 node's main cluster process) in the same boot. A resource's key is a pair (node, resource id).
 
 Two permissions of the partition matter here (`core/quorum`). `take_over` lets it start any resource. `keep` only lets
-it continue to run the resources that it already has. The current permissions arrive in a `Situation` event, as
+it continue to run the resources that it already has. The current permissions arrive in a `ClusterSituation` event, as
 `rights`.
 """
 
@@ -17,7 +17,7 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.events import Situation
+from quorate.core.events import ClusterSituation
 from quorate.model.cib import start_requirements
 from quorate.model.cib.status import RC_REFUSED
 from quorate.model.entries import AS_STARTED, ActionRequest, HistoryCleared
@@ -40,58 +40,60 @@ class HeldResources:
     """The resources that this node has held without interruption since it last had the `take_over` permission."""
 
     def __init__(self) -> None:
-        self.situation: Situation | None = None
+        self.situation: ClusterSituation | None = None
         self._held: dict[tuple[str, str], None] = {}
         self._promoted: dict[tuple[str, str], None] = {}
 
-    def on_situation_changed(self, situation: Situation, active: dict[tuple[str, str], bool]) -> None:
+    def on_situation_changed(
+        self, situation: ClusterSituation, is_promoted_by_key: dict[tuple[str, str], bool]
+    ) -> None:
         """Store the new situation and, while this node has `take_over`, record which resources it holds.
 
         `is_promoted_by_key` has an entry for each resource that is active here.
         """
         self.situation = situation
         if self._may_take_over():
-            self._held = dict.fromkeys(active)
-            self._promoted = {name: None for name, promoted in active.items() if promoted}
+            self._held = dict.fromkeys(is_promoted_by_key)
+            self._promoted = {name: None for name, promoted in is_promoted_by_key.items() if promoted}
 
-    def record_active(self, name: tuple[str, str], promoted: bool) -> None:
-        self._held[name] = None
+    def record_active(self, resource_key: tuple[str, str], promoted: bool) -> None:
+        self._held[resource_key] = None
         if promoted:
-            self._promoted[name] = None
+            self._promoted[resource_key] = None
 
-    def release(self, name: tuple[str, str], *, demoted_only: bool = False, moved: bool = False) -> None:
-        """Record that a resource was stopped, demoted (`demoted_only`) or migrated away (`moved`).
+    def release(self, resource_key: tuple[str, str], *, demoted_only: bool = False, has_migrated: bool = False) -> None:
+        """Record that a resource was stopped, demoted (`demoted_only`) or migrated away (`has_migrated`).
 
         Without `take_over`, a stopped or demoted resource still counts as held, so that it can be restarted in place.
         """
-        if moved or self._may_take_over():
-            self._promoted.pop(name, None)
+        if has_migrated or self._may_take_over():
+            self._promoted.pop(resource_key, None)
             if not demoted_only:
-                self._held.pop(name, None)
+                self._held.pop(resource_key, None)
 
-    def refusal_reason(self, request: ActionRequest, name: tuple[str, str]) -> str:
+    def refusal_reason(self, request: ActionRequest, resource_key: tuple[str, str]) -> str:
         """Return the reason why the action may not begin now, or "" if it may."""
-        operation, requires = request.operation, request.meta.get(start_requirements.START_REQUIRES)
+        operation, requires = request.operation, request.meta.get(start_requirements.START_REQUIRES_META)
         if operation not in ACTIVATING_OPERATIONS or self._may_take_over():
             return ""
         if self.situation is None:
             return "this node is in no cluster yet"
         rights = self.situation.rights
-        if requires == start_requirements.NOTHING and self.situation.synced:
+        if requires == start_requirements.REQUIRES_NOTHING and self.situation.synced:
             return ""
-        if requires == start_requirements.QUORUM and (
-            rights.fence or rights.quorate
+        if requires == start_requirements.REQUIRES_QUORUM and (
+            rights.may_fence or rights.quorate
         ):  # a remote node never has the right to fence
             return ""
-        if request.agent_class == "stonith" and (rights.fence or rights.keep):
+        if request.agent_class == "stonith" and (rights.may_fence or rights.may_keep_services):
             return ""
-        if rights.keep and name in (self._promoted if operation == "promote" else self._held):
+        if rights.may_keep_services and resource_key in (self._promoted if operation == "promote" else self._held):
             return ""
-        reasons = dict(rights.why)
+        reasons = dict(rights.denial_reasons)
         return "no right to take over: " + (reasons.get("take-over") or reasons.get("all") or "unknown")
 
     def _may_take_over(self) -> bool:
-        return self.situation is not None and self.situation.rights.take_over
+        return self.situation is not None and self.situation.rights.may_take_over
 
 
 # A resource is stopped with the agent and the parameters that it was started with, because it may have been changed in
@@ -99,11 +101,11 @@ class HeldResources:
 
 
 DEACTIVATING_OPERATIONS = frozenset({"stop", "demote", "migrate_to"})
-APPLYING_PARAMETERS = ACTIVATING_OPERATIONS | {
+PARAMETER_APPLYING_OPERATIONS = ACTIVATING_OPERATIONS | {
     "reload",
     "reload-agent",
 }  # after these, the resource runs with the request's parameters
-CARRYING_PARAMETERS = APPLYING_PARAMETERS | {"monitor"}  # requested with the configured parameters
+PARAMETER_CARRYING_OPERATIONS = PARAMETER_APPLYING_OPERATIONS | {"monitor"}  # requested with the configured parameters
 _IMPLICIT_PARAMETERS = frozenset({"crm_feature_set"})
 # Meta attributes that describe the resource and are passed for every operation. Without them, some agents do nothing
 # and still return 0.
@@ -153,14 +155,16 @@ def with_running_parameters(
             (
                 candidate
                 for candidate in candidates
-                if has_no_parameters or candidate is active_request and candidate.operation in APPLYING_PARAMETERS
+                if has_no_parameters
+                or candidate is active_request
+                and candidate.operation in PARAMETER_APPLYING_OPERATIONS
             ),
             None,
         )
     elif request.operation not in ("stop", "demote"):
         return request
     elif active_request is not None and (
-        active_request.operation in APPLYING_PARAMETERS or _agent_id(active_request) != _agent_id(request)
+        active_request.operation in PARAMETER_APPLYING_OPERATIONS or _agent_id(active_request) != _agent_id(request)
     ):
         source = active_request
     else:
@@ -217,23 +221,23 @@ def _resource_meta(meta: Mapping[str, str]) -> dict[str, str]:
 LAST_REQUESTS_MAX = 8192
 
 
-class Activity:
+class ResourceActivity:
     """Tracks the resources that may be running on this node.
 
     `active` maps each active resource to the request that activated it, in order of activation.
 
-    `changes` is incremented whenever the result of `possibly_active` may have changed.
+    `change_count` is incremented whenever the result of `possibly_active` may have changed.
     """
 
     def __init__(self) -> None:
         self.active: dict[ResourceKey, ActionRequest] = {}
-        self.changes = 0
+        self.change_count = 0
         self._promoted: dict[ResourceKey, None] = {}
         self._uncertain: dict[
             ResourceKey, ActionRequest
         ] = {}  # may be active here: the previous manager ran them, or no result was conclusive
         # the activating requests of resources whose history was cleared
-        self._cleared: dict[ResourceKey, ActionRequest] = {}
+        self._cleared_requests: dict[ResourceKey, ActionRequest] = {}
         self._last_requests: OrderedDict[ResourceKey, ActionRequest] = (
             OrderedDict()
         )  # the request with which each resource was last monitored, started or reloaded here
@@ -243,47 +247,51 @@ class Activity:
         """Return all resources that are not known to be stopped: the uncertain, the active and the `starting` ones."""
         return {**self._uncertain, **self.active, **starting}
 
-    def restore(self, activities: Sequence[ActionRequest]) -> None:
+    def restore(self, requests: Sequence[ActionRequest]) -> None:
         """Record the resources that the previous manager process in this boot was running, as uncertain.
 
         Resources outlive the manager. Until a probe or another action establishes their state, they are included when
         all resources are stopped.
         """
-        self._uncertain = {(request.node, request.resource): request for request in activities}
+        self._uncertain = {(request.node, request.resource): request for request in requests}
 
-    def resume(self, active: Mapping[str, bool], node: str) -> list[ActionRequest]:
+    def resume(self, is_promoted_by_name: Mapping[str, bool], node: str) -> list[ActionRequest]:
         """Mark resources as active again if the history of this node (`node`) shows that they are still running.
 
         `is_promoted_by_name` has an entry for each such resource. Return the requests that activated them.
         """
         resumed = [
-            (name, request) for name, request in self._uncertain.items() if name[0] == node and name[1] in active
+            (resource_key, request)
+            for resource_key, request in self._uncertain.items()
+            if resource_key[0] == node and resource_key[1] in is_promoted_by_name
         ]
-        for name, request in resumed:
-            self._mark_active(name, request, promoted=active[name[1]])
+        for resource_key, request in resumed:
+            self._mark_active(resource_key, request, promoted=is_promoted_by_name[resource_key[1]])
         return [request for _, request in resumed]
 
-    def on_situation_changed(self, situation: ev.Situation) -> None:
+    def on_situation_changed(self, situation: ev.ClusterSituation) -> None:
         self._held_resources.on_situation_changed(situation, {name: name in self._promoted for name in self.active})
 
-    def refusal_reason(self, request: ActionRequest, name: ResourceKey) -> str:
+    def refusal_reason(self, request: ActionRequest, resource_key: ResourceKey) -> str:
         """Return the reason why this node may not run the action, or "" if it may."""
-        return self._held_resources.refusal_reason(request, name)
+        return self._held_resources.refusal_reason(request, resource_key)
 
-    def begin_action(self, request: ActionRequest, name: ResourceKey) -> ActionRequest:
+    def begin_action(self, request: ActionRequest, resource_key: ResourceKey) -> ActionRequest:
         """Record that an action begins, and return the request to execute (see `with_running_parameters`)."""
         if request.operation == "monitor" and not request.interval_ms:
-            self._restore_cleared_request(request, name)
+            self._restore_cleared_request(request, resource_key)
         request = with_running_parameters(
-            request, self.active.get(name) or self._uncertain.get(name), self._last_requests.get(name)
+            request,
+            self.active.get(resource_key) or self._uncertain.get(resource_key),
+            self._last_requests.get(resource_key),
         )
-        if request.operation in CARRYING_PARAMETERS:
-            self._last_requests[name] = request
-            self._last_requests.move_to_end(name)
+        if request.operation in PARAMETER_CARRYING_OPERATIONS:
+            self._last_requests[resource_key] = request
+            self._last_requests.move_to_end(resource_key)
             if len(self._last_requests) > LAST_REQUESTS_MAX:
                 self._last_requests.popitem(last=False)
         if request.operation in ACTIVATING_OPERATIONS:
-            self.changes += 1
+            self.change_count += 1
         return request
 
     def on_history_cleared(self, cleanup: HistoryCleared) -> None:
@@ -295,76 +303,76 @@ class Activity:
         for requests in (self.active, self._uncertain):
             for (node, resource), request in requests.items():
                 if cleanup.node in (None, node) and cleanup.concerns(resource):
-                    if request.operation in APPLYING_PARAMETERS:
-                        self._cleared[node, resource] = request
+                    if request.operation in PARAMETER_APPLYING_OPERATIONS:
+                        self._cleared_requests[node, resource] = request
                     requests[node, resource] = msgspec.structs.replace(request, operation="monitor")
 
-    def _restore_cleared_request(self, probe: ActionRequest, name: ResourceKey) -> None:
+    def _restore_cleared_request(self, probe: ActionRequest, resource_key: ResourceKey) -> None:
         """Undo `on_history_cleared` for a resource if the configuration has changed since its history was cleared.
 
         In that case the resource still runs with its start parameters, whereas the probe carries the new ones.
         """
-        active_request = self._cleared.pop(name, None)
+        active_request = self._cleared_requests.pop(resource_key, None)
         # this mark says that the configuration has changed since the cleanup
         if active_request is not None and probe.meta.get(AS_STARTED) == "true":
             for requests in (self.active, self._uncertain):
-                if name in requests:
-                    requests[name] = active_request
+                if resource_key in requests:
+                    requests[resource_key] = active_request
 
-    def record_outcome(self, name: ResourceKey, request: ActionRequest, outcome: results.Outcome) -> None:
+    def record_outcome(self, resource_key: ResourceKey, request: ActionRequest, outcome: results.ActionOutcome) -> None:
         """Update the recorded state of a resource from the outcome of an action."""
         rc, status, _ = outcome
         operation, succeeded = request.operation, status == 0 and rc == 0
         if rc == RC_REFUSED:
             return  # the action was not executed
-        self.changes += 1
+        self.change_count += 1
         if operation == "monitor":
             if status == 0 and rc in results.ACTIVE_CODES:
-                self._mark_active(name, request, promoted=rc in (8, 191))
+                self._mark_active(resource_key, request, promoted=rc in (8, 191))
             elif status == 0 and rc == results.OCF_NOT_RUNNING:
-                self._mark_stopped(name)
+                self._mark_stopped(resource_key)
             elif rc == results.OCF_ERROR:  # this includes a monitor that timed out
-                self._mark_uncertain(name, request)
+                self._mark_uncertain(resource_key, request)
         elif operation in ("stop", "migrate_to"):
             if succeeded:
-                self._mark_stopped(name)
-                self._held_resources.release(name, moved=operation == "migrate_to")
+                self._mark_stopped(resource_key)
+                self._held_resources.release(resource_key, has_migrated=operation == "migrate_to")
             else:
-                self._mark_uncertain(name, request)
+                self._mark_uncertain(resource_key, request)
         elif operation == "demote":
             if succeeded:
-                self._promoted.pop(name, None)
-                self._held_resources.release(name, demoted_only=True)
+                self._promoted.pop(resource_key, None)
+                self._held_resources.release(resource_key, demoted_only=True)
         elif operation in ("reload", "reload-agent"):
-            if succeeded and name in self.active:
-                self.active[name] = request  # it runs with these parameters now
+            if succeeded and resource_key in self.active:
+                self.active[resource_key] = request  # it runs with these parameters now
         elif operation in ACTIVATING_OPERATIONS:
             if succeeded:
-                self._mark_active(name, request, promoted=operation == "promote")
+                self._mark_active(resource_key, request, promoted=operation == "promote")
             else:  # a failed action may have left the resource partly active
-                self.active.setdefault(name, request)
+                self.active.setdefault(resource_key, request)
 
-    def _mark_stopped(self, name: ResourceKey) -> None:
-        for records in (self._uncertain, self.active, self._promoted, self._cleared):
-            records.pop(name, None)
+    def _mark_stopped(self, resource_key: ResourceKey) -> None:
+        for records in (self._uncertain, self.active, self._promoted, self._cleared_requests):
+            records.pop(resource_key, None)
 
-    def _mark_uncertain(self, name: ResourceKey, request: ActionRequest) -> None:
+    def _mark_uncertain(self, resource_key: ResourceKey, request: ActionRequest) -> None:
         """Record that the resource may be running here. That is a reason to stop it, but this node does not count as
         holding it.
         """
-        if name not in self.active:
-            self._uncertain.setdefault(name, request)
+        if resource_key not in self.active:
+            self._uncertain.setdefault(resource_key, request)
 
-    def _mark_active(self, name: ResourceKey, request: ActionRequest, *, promoted: bool) -> None:
-        previous_request = self.active.get(name) or self._uncertain.get(name)
-        self._uncertain.pop(name, None)
+    def _mark_active(self, resource_key: ResourceKey, request: ActionRequest, *, promoted: bool) -> None:
+        previous_request = self.active.get(resource_key) or self._uncertain.get(resource_key)
+        self._uncertain.pop(resource_key, None)
         has_start_parameters = (
-            previous_request is not None and previous_request.operation in APPLYING_PARAMETERS
+            previous_request is not None and previous_request.operation in PARAMETER_APPLYING_OPERATIONS
         )  # unlike a probe, such a request has the parameters that the resource runs with
         if previous_request is None or not has_start_parameters or request.operation == "start":
-            self.active[name] = request
+            self.active[resource_key] = request
         else:
-            self.active[name] = previous_request
+            self.active[resource_key] = previous_request
         if promoted:
-            self._promoted[name] = None
-        self._held_resources.record_active(name, promoted)
+            self._promoted[resource_key] = None
+        self._held_resources.record_active(resource_key, promoted)

@@ -25,14 +25,14 @@ class RegisteredDevices:
     def __init__(self) -> None:
         self._registered: dict[ResourceKey, ActionRequest] = {}
 
-    def is_registered(self, name: ResourceKey) -> bool:
-        return name in self._registered
+    def is_registered(self, resource_key: ResourceKey) -> bool:
+        return resource_key in self._registered
 
-    def register(self, name: ResourceKey, request: ActionRequest) -> None:
-        self._registered[name] = request
+    def register(self, resource_key: ResourceKey, request: ActionRequest) -> None:
+        self._registered[resource_key] = request
 
-    def unregister(self, name: ResourceKey) -> None:
-        self._registered.pop(name, None)
+    def unregister(self, resource_key: ResourceKey) -> None:
+        self._registered.pop(resource_key, None)
 
 
 def monitor_timeout_ms(request: ActionRequest) -> int:

@@ -18,7 +18,7 @@ from collections.abc import Iterable, Iterator
 from quorate.core import events as ev
 from quorate.model.ids import MILLISECOND, SECOND
 
-from .queue import EarlyCheck, RecurringMonitor, ResourceKey, ResourceQueue
+from .queue import EarlyMonitorRequest, RecurringMonitor, ResourceKey, ResourceQueue
 
 SETTLE_TIME_NS = 3 * SECOND  # after a start, while addresses are still being announced and daemons fork
 MIN_INTERVAL_NS = SECOND  # between two early monitors of one service
@@ -34,19 +34,21 @@ class EarlyMonitors:
     def __init__(self) -> None:
         self._run_times: dict[ResourceKey, deque[int]] = {}  # the times of each service's recent early monitors
         self._started_at: dict[ResourceKey, int] = {}
-        self.polled: dict[ResourceKey, None] = {}  # running services for whose failure this node would get no event
+        self.polled_only_services: dict[
+            ResourceKey, None
+        ] = {}  # running services for whose failure this node would get no event
 
-    def record_start(self, name: ResourceKey, now: int) -> None:
+    def record_start(self, resource_key: ResourceKey, now: int) -> None:
         """Record the time at which a service's start finished."""
-        self._started_at[name] = now
+        self._started_at[resource_key] = now
         if len(self._started_at) > TRACKED_MAX:
             self._started_at.pop(next(iter(self._started_at)))
 
-    def record_monitor_run(self, name: ResourceKey, event: ev.AgentExited) -> None:
+    def record_monitor_run(self, resource_key: ResourceKey, event: ev.AgentExited) -> None:
         """Record whether the service depends on polling alone, as the agent's exit event reports."""
-        self.polled.pop(name, None)
+        self.polled_only_services.pop(resource_key, None)
         if event.is_polled:
-            self.polled[name] = None
+            self.polled_only_services[resource_key] = None
 
     def request_early_run(
         self, event: ev.ServiceStopHint, queue: ResourceQueue, monitor: RecurringMonitor, now: int
@@ -56,33 +58,33 @@ class EarlyMonitors:
         If False, a run is already pending, or the event is ignored and the next regular monitor will detect any
         failure.
         """
-        current = queue.current
+        current_job = queue.current_job
         if (
-            event.about == "service" and not event.is_supervised
+            event.subject_kind == "service" and not event.is_supervised
         ):  # the supervisor has exited too, so nothing will restart the service
             for earlier_check in filter(None, (monitor.early_check, monitor.deferred_check)):
                 earlier_check.is_supervised = False
-        is_running = current is not None and current.recurring is monitor
+        is_running = current_job is not None and current_job.recurring_monitor is monitor
         if (monitor.deferred_check if is_running else monitor.early_check) is not None or (
-            at := self._reserve_run_time(queue.name, now)
+            run_at := self._reserve_run_time(queue.resource_key, now)
         ) is None:
             return False
-        check = EarlyCheck(at=at, is_supervised=event.is_supervised)
+        check = EarlyMonitorRequest(at=run_at, is_supervised=event.is_supervised)
         if is_running:
             monitor.deferred_check = check  # the running monitor may have checked the service before the event
             return False
         monitor.early_check = check
         return not monitor.has_job
 
-    def _reserve_run_time(self, name: ResourceKey, now: int) -> int | None:
+    def _reserve_run_time(self, resource_key: ResourceKey, now: int) -> int | None:
         """Reserve and return the earliest time for another early monitor, or None if the limit per minute is reached."""
-        run_times = self._run_times.setdefault(name, deque(maxlen=RUNS_PER_MINUTE_MAX))
+        run_times = self._run_times.setdefault(resource_key, deque(maxlen=RUNS_PER_MINUTE_MAX))
         if len(self._run_times) > TRACKED_MAX:
             self._run_times.pop(next(iter(self._run_times)))
         if len(run_times) == RUNS_PER_MINUTE_MAX and now - run_times[0] < MINUTE_NS:
             return None
-        at = max(now, self._started_at.get(name, now - SETTLE_TIME_NS) + SETTLE_TIME_NS)
-        run_times.append(max(at, run_times[-1] + MIN_INTERVAL_NS) if run_times else at)
+        earliest_at = max(now, self._started_at.get(resource_key, now - SETTLE_TIME_NS) + SETTLE_TIME_NS)
+        run_times.append(max(earliest_at, run_times[-1] + MIN_INTERVAL_NS) if run_times else earliest_at)
         return run_times[-1]
 
 
@@ -91,10 +93,12 @@ def find_monitor(queue: ResourceQueue) -> RecurringMonitor | None:
 
     Return None while a non-recurring action is pending, because that action may be what stopped the service.
     """
-    jobs = (*queue.jobs, *([queue.current] if queue.current else []))
-    if any(job.recurring is None for job in jobs):
+    jobs = (*queue.jobs, *([queue.current_job] if queue.current_job else []))
+    if any(job.recurring_monitor is None for job in jobs):
         return None
-    monitors = [recurring for recurring in queue.recurring.values() if recurring.request.operation == "monitor"]
+    monitors = [
+        recurring for recurring in queue.recurring_monitors.values() if recurring.request.operation == "monitor"
+    ]
     monitors = [
         recurring for recurring in monitors if recurring.last_result is not None or not recurring.request.start_delay_ms
     ]  # the service may need its start delay
@@ -140,16 +144,20 @@ def affected_queues(event: ev.ServiceStopHint, queues: Iterable[ResourceQueue]) 
 
     For an address or a mount, these are the services that have it among their parameters.
     """
-    if event.about == "service":
-        yield from (queue for queue in queues if queue.name[1] == event.name)
+    if event.subject_kind == "service":
+        yield from (queue for queue in queues if queue.resource_key[1] == event.name)
         return
-    target = _normalize(event.about, event.name)
+    target = _normalize(event.subject_kind, event.name)
     for queue in queues:
         requests = [
-            recurring.request for recurring in queue.recurring.values() if recurring.request.operation == "monitor"
+            recurring.request
+            for recurring in queue.recurring_monitors.values()
+            if recurring.request.operation == "monitor"
         ]
         if any(
-            _normalize(event.about, value) == target for request in requests for value in request.parameters.values()
+            _normalize(event.subject_kind, value) == target
+            for request in requests
+            for value in request.parameters.values()
         ):
             yield queue
 

@@ -11,7 +11,7 @@ restart by an administrator or a package upgrade. Therefore, from an event until
 - probes the service for a while after it was stopped here, because the person or script that stopped it may yet start
   it again.
 
-A `Recovery` says how the cluster would recover from a failure. "restart" restarts the service on its node, and "move"
+A `RecoveryKind` says how the cluster would recover from a failure. "restart" restarts the service on its node, and "move"
 moves it. "lasting" cannot be undone, as with a promotion elsewhere, a fenced node or a blocked service. "polled" means
 that monitoring on events is turned off.
 
@@ -26,7 +26,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.model.cib.recovery import Recovery, restarts_on_failure
+from quorate.model.cib.recovery import RecoveryKind, restarts_on_failure
 from quorate.model.cib.status import COMPLETE, TIMEOUT
 from quorate.model.entries import ActionRequest, HistoryCleared
 from quorate.model.ids import MILLISECOND, SECOND
@@ -36,13 +36,13 @@ from . import results
 from .activity import STARTING_OPERATIONS
 from .queue import RecurringMonitor
 
-GAP_NS = 20 * SECOND  # the longest gap of an address or a mount that is treated as intentional
+INTENTIONAL_GAP_NS = 20 * SECOND  # the longest gap of an address or a mount that is treated as intentional
 # the same limit for a process that may have been stopped; its gap includes its start-up time
-RESTART_NS = 60 * SECOND
+INTENTIONAL_RESTART_NS = 60 * SECOND
 RETRY_NS = SECOND  # between two attempts of a stop or a start
 RECOVERY_NS = 3 * SECOND  # the time that recovery after a regular monitor may need to reach its start action
-LAST_PROBE_MS = 3_000  # the longest that a probe may delay the stop
-BAN_NS = 60 * SECOND  # how long until a failed start is cleared
+PRE_STOP_PROBE_TIMEOUT_MS = 3_000  # the longest that a probe may delay the stop
+BAN_DURATION_NS = 60 * SECOND  # how long until a failed start is cleared
 # the pauses between the probes of a stopped service, ten minutes in all
 PROBE_PAUSES_NS = (2 * SECOND,) * 15 + (10 * SECOND,) * 9 + (30 * SECOND,) * 16
 GAPS_MAX = 4096
@@ -54,7 +54,7 @@ _OCF_NOT_CONFIGURED = 6
 _SOFT_CODES = frozenset({results.OCF_ERROR, results.OCF_NOT_RUNNING})
 
 
-class Gap(msgspec.Struct, kw_only=True):
+class ServiceGap(msgspec.Struct, kw_only=True):
     """The period from an event until the service is seen running again. Times are in ns."""
 
     # None if the service had no event itself and is only restarted along with one that had
@@ -72,10 +72,10 @@ class Gap(msgspec.Struct, kw_only=True):
     has_come_back: bool = False  # a probe found the service running, and the log does not show that yet
     has_failed_start: bool = False
     # the number of probes since the last stop; None if the service is not being probed
-    probes: int | None = None
+    probe_count: int | None = msgspec.field(default=None, name="probes")
 
 
-class Gaps:
+class ServiceGapTracker:
     """The gaps of one node's services, by resource.
 
     `can_clear` is true if the node may clear resource history by writing to the log itself. A remote node may not.
@@ -85,37 +85,44 @@ class Gaps:
         self._node = node
         self._effects = effects
         self._can_clear = can_clear
-        self._gaps: dict[str, Gap] = {}
+        self._gaps: dict[str, ServiceGap] = {}
         self._bans: dict[str, None] = {}  # the resources whose failed start is still to be cleared
         # the gap whose failed monitor result was logged most recently
-        self._last_failure: Gap | None = None
-        # until this time, a service that is stopped shares the gap of `_last_failure`
+        self._last_failed_gap: ServiceGap | None = None
+        # until this time, a service that is stopped shares the gap of `_last_failed_gap`
         self._recovery_until = 0
 
-    def describe_held(self) -> list[tuple[str, Sentence]]:
+    def describe_held_failures(self) -> list[tuple[str, Sentence]]:
         """Return the services that are known to be down but not yet reported to the cluster, each with a localized
         message.
         """
         held_resources = [resource for resource, gap in self._gaps.items() if gap.is_held]
         return [(resource, say("services.held", resource=resource, node=self._node)) for resource in held_resources]
 
-    def open(self, event: ev.ServiceStopHint, monitor: RecurringMonitor, now: int) -> None:
+    def record_stop_hint(self, event: ev.ServiceStopHint, monitor: RecurringMonitor, now: int) -> None:
         """Record an event. Further events do not prolong a gap, and the first known cause is kept."""
         resource = monitor.request.resource
         gap = self._gaps.get(resource)
         if gap is None or gap.monitor is None or (now >= gap.monitor_due_at and not gap.is_held):
-            until = now + (RESTART_NS if event.about == "service" and not event.has_crashed else GAP_NS)
+            intended_until = now + (
+                INTENTIONAL_RESTART_NS
+                if event.subject_kind == "service" and not event.has_crashed
+                else INTENTIONAL_GAP_NS
+            )
             gap = self._add(
                 resource,
-                Gap(
-                    monitor=monitor.request, began_at=now, monitor_due_at=max(now, monitor.due_at), intended_until=until
+                ServiceGap(
+                    monitor=monitor.request,
+                    began_at=now,
+                    monitor_due_at=max(now, monitor.due_at),
+                    intended_until=intended_until,
                 ),
             )
         gap.last_event_at = now
         if gap.cause == "unknown":
             gap.cause = "crash" if event.has_crashed else "stop" if event.was_stopped else "unknown"
 
-    def can_monitor_early(self, monitor: ActionRequest, recovery: Recovery) -> bool:
+    def can_monitor_early(self, monitor: ActionRequest, recovery: RecoveryKind) -> bool:
         """Return whether the monitor may run early.
 
         It may not if the recovery cannot be undone, unless the service has crashed. The agent of a promoted service
@@ -125,7 +132,12 @@ class Gaps:
         return recovery != "lasting" or self._gaps[monitor.resource].cause == "crash"
 
     def update_hold(
-        self, monitor: ActionRequest, outcome: results.Outcome, recovery: Recovery, is_recovering: bool, now: int
+        self,
+        monitor: ActionRequest,
+        outcome: results.ActionOutcome,
+        recovery: RecoveryKind,
+        is_recovering: bool,
+        now: int,
     ) -> bool:
         """Decide whether the failed result of an early monitor is held back from the log for now, and return the
         decision.
@@ -141,7 +153,9 @@ class Gaps:
         gap.is_held = is_held
         return is_held
 
-    def _find_end_of_hold(self, gap: Gap, outcome: results.Outcome, recovery: Recovery, is_recovering: bool) -> int:
+    def _find_end_of_hold(
+        self, gap: ServiceGap, outcome: results.ActionOutcome, recovery: RecoveryKind, is_recovering: bool
+    ) -> int:
         """Return until when a failed result is held back. `gap.began_at` means that it is not held at all."""
         rc, status, _ = outcome
         is_soft = status == TIMEOUT or (status == COMPLETE and rc in _SOFT_CODES)
@@ -183,7 +197,7 @@ class Gaps:
         if has_failed:
             gap.is_held = False
             gap.is_overdue = gap.intended_until <= now < gap.monitor_due_at
-            self._last_failure, self._recovery_until = gap, now + GAP_NS
+            self._last_failed_gap, self._recovery_until = gap, now + INTENTIONAL_GAP_NS
         elif begun_at < gap.last_event_at:
             if (
                 now >= gap.monitor_due_at and gap.monitor is not None and gap.monitor.key == monitor.key
@@ -198,25 +212,25 @@ class Gaps:
         A service that is stopped right after another service's event may depend on that service, so it is given the
         same gap.
         """
-        resource, failure = request.resource, self._last_failure
+        resource, failed_gap = request.resource, self._last_failed_gap
         if (
             request.operation == "stop"
             and resource not in self._gaps
-            and failure is not None
+            and failed_gap is not None
             and now < self._recovery_until
         ):
-            shared_gap = Gap(
+            shared_gap = ServiceGap(
                 monitor=None,
-                began_at=failure.began_at,
-                monitor_due_at=failure.monitor_due_at,
-                intended_until=failure.intended_until,
-                cause=failure.cause,
+                began_at=failed_gap.began_at,
+                monitor_due_at=failed_gap.monitor_due_at,
+                intended_until=failed_gap.intended_until,
+                cause=failed_gap.cause,
             )
             self._add(resource, shared_gap)
         if (gap := self._gaps.get(resource)) is not None and request.operation in ("stop", *STARTING_OPERATIONS):
             self._end_probes(resource, gap)
 
-    def take_last_probe(self, request: ActionRequest) -> ActionRequest | None:
+    def take_pre_stop_probe(self, request: ActionRequest) -> ActionRequest | None:
         """Return the monitor with which to probe the service before this action, or None if no probe is needed.
 
         A service whose gap lasted too long may have come back before the recovery stops it. After the stop, nothing
@@ -230,9 +244,9 @@ class Gaps:
         ):
             return None
         gap.is_overdue = False
-        return msgspec.structs.replace(gap.monitor, timeout_ms=min(gap.monitor.timeout_ms, LAST_PROBE_MS))
+        return msgspec.structs.replace(gap.monitor, timeout_ms=min(gap.monitor.timeout_ms, PRE_STOP_PROBE_TIMEOUT_MS))
 
-    def should_retry(self, request: ActionRequest, outcome: results.Outcome, now: int) -> bool:
+    def should_retry(self, request: ActionRequest, outcome: results.ActionOutcome, now: int) -> bool:
         """Return whether to run a failed action again before reporting it to the cluster.
 
         A start is not retried after a crash, because failing over at once is better then. A stop is retried for longer
@@ -241,14 +255,14 @@ class Gaps:
         gap = self._gaps.get(request.resource)
         if gap is None or outcome[1] == TIMEOUT or now >= gap.monitor_due_at + RECOVERY_NS:
             return False
-        is_short = now < gap.began_at + GAP_NS
+        is_short = now < gap.began_at + INTENTIONAL_GAP_NS
         if request.operation == "stop":
             return is_short or gap.cause != "crash"
         return request.operation == "start" and is_short and gap.cause != "crash"
 
     def record_action_result(
-        self, request: ActionRequest, outcome: results.Outcome, has_failed: bool, now: int
-    ) -> results.Outcome:
+        self, request: ActionRequest, outcome: results.ActionOutcome, has_failed: bool, now: int
+    ) -> results.ActionOutcome:
         """Record the final result of a non-recurring action, and return the outcome to write to the log."""
         resource = request.resource
         gap = self._gaps.get(resource)
@@ -258,11 +272,13 @@ class Gaps:
             self._begin_probes(resource, gap, now)
         elif request.operation in STARTING_OPERATIONS and not has_failed:
             self._close(resource)
-        elif request.operation == "start" and (gap.has_failed_start or now < gap.intended_until + GAP_NS):
+        elif request.operation == "start" and (gap.has_failed_start or now < gap.intended_until + INTENTIONAL_GAP_NS):
             return self._limit_ban(request, gap, outcome, now)
         return outcome
 
-    def _limit_ban(self, start: ActionRequest, gap: Gap, outcome: results.Outcome, now: int) -> results.Outcome:
+    def _limit_ban(
+        self, start: ActionRequest, gap: ServiceGap, outcome: results.ActionOutcome, now: int
+    ) -> results.ActionOutcome:
         """Limit the ban that a failed start causes, and return the outcome to write to the log.
 
         The exit code "not configured" would ban the resource from all nodes, so it is reported as a generic error until
@@ -272,7 +288,7 @@ class Gaps:
         resource = start.resource
         if not gap.has_failed_start and self._can_clear and restarts_on_failure(start):
             self._bans[resource] = None
-            self._effects.set_timer(BAN_TIMER + resource, max(now + BAN_NS, gap.monitor_due_at))
+            self._effects.set_timer(BAN_TIMER + resource, max(now + BAN_DURATION_NS, gap.monitor_due_at))
         gap.has_failed_start = True
         rc, status, reason = outcome
         return results.OCF_ERROR if rc == _OCF_NOT_CONFIGURED else rc, status, reason
@@ -285,12 +301,12 @@ class Gaps:
                 request="", node=self._node, resource=resource, operation="start", failures_only=True, exact=True
             )
         )
-        self._effects.set_timer(BAN_TIMER + resource, now + BAN_NS)
+        self._effects.set_timer(BAN_TIMER + resource, now + BAN_DURATION_NS)
 
     def find_monitor_to_probe(self, resource: str) -> ActionRequest | None:
         """Return the monitor of a service that is still to be probed."""
         gap = self._gaps.get(resource)
-        return gap.monitor if gap is not None and gap.probes is not None else None
+        return gap.monitor if gap is not None and gap.probe_count is not None else None
 
     def record_probe_result(self, resource: str, is_active: bool, now: int) -> None:
         """Record the result of a probe that this node ran on its own initiative.
@@ -306,13 +322,13 @@ class Gaps:
             gap.has_come_back = True
             self._effects.report("warning", "service-came-back", resource=resource)
             self._effects.log(self._build_refresh(resource))
-        if gap.probes is None:
+        if gap.probe_count is None:
             return
-        gap.probes += 1
-        if gap.probes < len(PROBE_PAUSES_NS):
-            self._effects.set_timer(PROBE_TIMER + resource, now + PROBE_PAUSES_NS[gap.probes])
+        gap.probe_count += 1
+        if gap.probe_count < len(PROBE_PAUSES_NS):
+            self._effects.set_timer(PROBE_TIMER + resource, now + PROBE_PAUSES_NS[gap.probe_count])
         else:
-            gap.probes = None
+            gap.probe_count = None
 
     def on_history_cleared(self, cleanup: HistoryCleared) -> None:
         """Cancel the bans and probes that are obsolete now that failures or history were cleared, at the request of any
@@ -333,17 +349,21 @@ class Gaps:
         """Return the log entry that clears the resource's history on this node, so that the cluster probes it again."""
         return HistoryCleared(request="", node=self._node, resource=resource, exact=True)
 
-    def _begin_probes(self, resource: str, gap: Gap, now: int) -> None:
-        if gap.monitor is not None and self._can_clear and now < max(gap.monitor_due_at, gap.intended_until) + BAN_NS:
-            gap.probes = 0
+    def _begin_probes(self, resource: str, gap: ServiceGap, now: int) -> None:
+        if (
+            gap.monitor is not None
+            and self._can_clear
+            and now < max(gap.monitor_due_at, gap.intended_until) + BAN_DURATION_NS
+        ):
+            gap.probe_count = 0
             self._effects.set_timer(PROBE_TIMER + resource, now + PROBE_PAUSES_NS[0])
 
-    def _end_probes(self, resource: str, gap: Gap) -> None:
-        if gap.probes is not None:
-            gap.probes = None
+    def _end_probes(self, resource: str, gap: ServiceGap) -> None:
+        if gap.probe_count is not None:
+            gap.probe_count = None
             self._effects.cancel_timer(PROBE_TIMER + resource)
 
-    def _add(self, resource: str, gap: Gap) -> Gap:
+    def _add(self, resource: str, gap: ServiceGap) -> ServiceGap:
         self._close(resource)
         self._gaps[resource] = gap
         if len(self._gaps) > GAPS_MAX:

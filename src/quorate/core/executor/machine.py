@@ -23,11 +23,11 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import ManagerPart, Moment
-from quorate.core.replication.outbox import NO_ROOM
-from quorate.model.cib.recovery import Recovery
+from quorate.core.parts import EventContext, ManagerPart
+from quorate.core.replication.outbox import NO_ROOM_CAUSES
+from quorate.model.cib.recovery import RecoveryKind
 from quorate.model.cib.remotes import is_connection
-from quorate.model.cib.status import CANCELLED, COMPLETE, TIMEOUT, effective_rc, has_failed
+from quorate.model.cib.status import CANCELLED, COMPLETE, TIMEOUT, effective_rc, is_failed_result
 from quorate.model.entries import (
     LEAVES_MONITORS,
     ActionCancel,
@@ -45,18 +45,18 @@ from .activity import (
     ACTIVATING_OPERATIONS,
     DEACTIVATING_OPERATIONS,
     STARTING_OPERATIONS,
-    Activity,
+    ResourceActivity,
     probe_request,
     stop_request,
 )
-from .onset import Onsets
+from .onset import FailureOnsetTracker
 from .queue import AgentJob, RecurringMonitor, ResourceKey, ResourceQueue
-from .results import METADATA_TIMER, AwaitingMetadata
+from .results import METADATA_TIMER, MetadataWaitQueue
 
-PARALLEL_MAX = 64  # concurrent agents; actions that stop or demote are not counted
-SEEN_MAX = 8192  # transition keys remembered, so that a request runs once
-_TIMER = "executor-"
-RESUBMIT_TIMER = f"{_TIMER}again"
+PARALLEL_AGENTS_MAX = 64  # concurrent agents; actions that stop or demote are not counted
+SEEN_KEYS_MAX = 8192  # transition keys remembered, so that a request runs once
+_TIMER_PREFIX = "executor-"
+RESUBMIT_TIMER = f"{_TIMER_PREFIX}again"
 RESUBMIT_NS = 200 * MILLISECOND
 STOPPING_ALL_REASON = "this node stops all its resources"
 
@@ -76,18 +76,18 @@ class Executor(ManagerPart):
     """
 
     EVENTS = (
-        ev.Started,
+        ev.ManagerStarted,
         ev.WallClock,
-        ev.Situation,
-        ev.Applied,
-        ev.Committed,
+        ev.ClusterSituation,
+        ev.EntryApplied,
+        ev.EntryCommitted,
         ev.EntryLost,
         ev.AgentExited,
         ev.AgentSlow,
         ev.ServiceStopHint,
         ev.MetadataLoaded,
     )
-    TIMERS = (_TIMER,)
+    TIMERS = (_TIMER_PREFIX,)
 
     def __init__(
         self,
@@ -95,49 +95,49 @@ class Executor(ManagerPart):
         stop_ms: Callable[[str], int],
         outdated_members: Callable[[], Sequence[str]] = tuple,
         tolerates_timeout: Callable[[str], bool] = lambda resource: False,
-        predict_recovery: Callable[[ActionRequest], Recovery] = lambda monitor: "restart",
+        predict_recovery: Callable[[ActionRequest], RecoveryKind] = lambda monitor: "restart",
         *,
         is_remote: bool = False,
     ) -> None:
         self.node = node
         self._tolerates_timeout = tolerates_timeout
         self._predict_recovery = predict_recovery
-        self._stop_ms = stop_ms
+        self._stop_timeout_ms = stop_ms
         self._outdated_members = outdated_members
         self._effects = fx.Effects()
-        self._activity = Activity()
-        self._awaiting_metadata = AwaitingMetadata(self._log_result, self._effects)
+        self._activity = ResourceActivity()
+        self._awaiting_metadata = MetadataWaitQueue(self._log_result, self._effects)
         self._queues: dict[ResourceKey, ResourceQueue] = {}
-        self._runs: dict[str, ResourceQueue] = {}  # by the key of a running agent
+        self._queues_by_run_key: dict[str, ResourceQueue] = {}  # by the key of a running agent
         self._limited_runs: dict[str, None] = {}  # runs that PARALLEL_MAX limits
-        self._ready: OrderedDict[ResourceKey, None] = OrderedDict()  # queues that wait because of PARALLEL_MAX
+        self._waiting_queues: OrderedDict[ResourceKey, None] = OrderedDict()  # queues that wait because of PARALLEL_MAX
         # By timer name: the resource, and the monitor that is due. The monitor is None if the timer is for a delayed
         # job at the head of the queue.
         self._timers: dict[str, tuple[ResourceKey, RecurringMonitor | None]] = {}
         self._devices = devices.RegisteredDevices()
         self._early_monitors = early_monitors.EarlyMonitors()
-        self._onsets = Onsets()
-        self._gaps = gaps.Gaps(node, self._effects, can_clear=not is_remote)
+        self._failure_onsets = FailureOnsetTracker()
+        self._gaps = gaps.ServiceGapTracker(node, self._effects, can_clear=not is_remote)
         self._seen_keys: OrderedDict[str, None] = OrderedDict()
         # results that were submitted to the log and are not applied yet
         self._unapplied_results: dict[ActionResult, None] = {}
         self._refused_results: list[ActionResult] = []  # the unapplied results that the log had no room for
         # the resources that `stop_all` has dealt with so far; None if it is not in progress
-        self._stopping: list[ResourceKey] | None = None
-        self._spared: frozenset[str] = frozenset()  # the resources that `stop_all` leaves running
+        self._stop_all_handled: list[ResourceKey] | None = None
+        self._spared_resources: frozenset[str] = frozenset()  # the resources that `stop_all` leaves running
         # effects on success, effects on failure
         self._after_stop_all: tuple[tuple[fx.Effect, ...], tuple[fx.Effect, ...]] = ((), ())
         self._last_call_id = 0
         self._run_number = 0
-        self._wall = (0, 0)  # wall-clock seconds, and the BOOTTIME at which they were read
+        self._wall_clock_sample = (0, 0)  # wall-clock seconds, and the BOOTTIME at which they were read
 
-    def handle(self, event: ev.Routed, moment: Moment) -> list[fx.Effect]:
+    def handle(self, event: ev.RoutedEvent, moment: EventContext) -> list[fx.Effect]:
         now = moment.now
         match event:
-            case ev.Committed():
+            case ev.EntryCommitted():
                 self._on_committed(event.entry, now)
-            case ev.Applied():
-                self._on_applied(event.entry, mine=event.mine)
+            case ev.EntryApplied():
+                self._on_applied(event.entry, is_own=event.is_own)
             case ev.EntryLost():
                 self._on_entry_lost(event, now)
             case ev.AgentExited():
@@ -150,23 +150,25 @@ class Executor(ManagerPart):
                 self._awaiting_metadata.on_metadata_loaded(event)
             case ev.TimerFired():
                 self._on_timer(event.name, now)
-            case ev.Situation():
+            case ev.ClusterSituation():
                 self._activity.on_situation_changed(event)
-            case ev.Started() | ev.WallClock():
-                self._wall = (event.wall, now)
+            case ev.ManagerStarted() | ev.WallClock():
+                self._wall_clock_sample = (event.wall_time, now)
             case _:
                 pass  # the event is for other parts of the manager
         return self._effects.take()
 
-    def running_keys(self) -> tuple[str, ...]:
+    def in_flight_transition_keys(self) -> tuple[str, ...]:
         """Return the sorted transition keys of requests that were accepted here and whose result is not in the log yet."""
         keys = {result.key for result in self._unapplied_results}
         keys |= {*self._awaiting_metadata.keys()}
         for resource_queue in self._queues.values():
-            jobs = [*resource_queue.jobs, *([resource_queue.current] if resource_queue.current else [])]
+            jobs = [*resource_queue.jobs, *([resource_queue.current_job] if resource_queue.current_job else [])]
             keys |= {job.request.key for job in jobs if not job.is_abandoned and not job.is_local}
             keys |= {
-                monitor.request.key for monitor in resource_queue.recurring.values() if monitor.reported_outcome is None
+                monitor.request.key
+                for monitor in resource_queue.recurring_monitors.values()
+                if monitor.reported_outcome is None
             }
         return tuple(sorted(keys))
 
@@ -180,7 +182,7 @@ class Executor(ManagerPart):
 
     def polled_services(self) -> tuple[str, ...]:
         """Return the active services whose failure this node would detect only at their next monitor."""
-        return tuple(name[1] for name in self._early_monitors.polled if name in self._activity.active)
+        return tuple(name[1] for name in self._early_monitors.polled_only_services if name in self._activity.active)
 
     def describe_delays(self) -> tuple[tuple[str, Sentence], ...]:
         """Return (resource, localized message) pairs for the current delays.
@@ -189,31 +191,32 @@ class Executor(ManagerPart):
         known.
         """
         jobs = [
-            (resource_queue.current.request, resource_queue.current.diagnosis)
+            (resource_queue.current_job.request, resource_queue.current_job.diagnosis)
             for resource_queue in self._queues.values()
-            if resource_queue.current is not None
+            if resource_queue.current_job is not None
         ]
         slow_actions = [
             (request.resource, queue.format_slow_action(request, diagnosis))
             for request, diagnosis in jobs
             if diagnosis is not None and diagnosis.cause
         ]
-        return (*self._gaps.describe_held(), *slow_actions)
+        return (*self._gaps.describe_held_failures(), *slow_actions)
 
     @property
-    def activity_changes(self) -> int:
-        """A counter that increases whenever the result of `activities` may have changed."""
-        return self._activity.changes
+    def activity_change_count(self) -> int:
+        """A counter that increases whenever the result of `activating_requests` may have changed."""
+        return self._activity.change_count
 
-    def activities(self) -> tuple[ActionRequest, ...]:
+    def activating_requests(self) -> tuple[ActionRequest, ...]:
         """Return the activating request of each resource that may be running here, in order of activation."""
         return tuple(self._possibly_active().values())
 
     def _possibly_active(self) -> dict[ResourceKey, ActionRequest]:
         starting = {
-            name: resource_queue.current.request
+            name: resource_queue.current_job.request
             for name, resource_queue in self._queues.items()
-            if resource_queue.current is not None and resource_queue.current.request.operation in ACTIVATING_OPERATIONS
+            if resource_queue.current_job is not None
+            and resource_queue.current_job.request.operation in ACTIVATING_OPERATIONS
         }
         return self._activity.possibly_active(starting)
 
@@ -222,25 +225,25 @@ class Executor(ManagerPart):
         self._last_call_id += 1
         return self._last_call_id
 
-    def restore_activities(self, activities: Sequence[ActionRequest]) -> None:
+    def restore_activating_requests(self, requests: Sequence[ActionRequest]) -> None:
         """Record the resources that the previous manager process in this boot was running."""
-        self._activity.restore(activities)
+        self._activity.restore(requests)
 
-    def resume(self, active: Mapping[str, bool], last_call: int) -> None:
+    def resume(self, is_promoted_by_name: Mapping[str, bool], last_call_id: int) -> None:
         """Adopt the cluster's knowledge about this node.
 
         `is_promoted_by_name` has an entry for each resource that is certain to run here. Call IDs continue from
         `last_call_id`.
         """
-        self._last_call_id = max(self._last_call_id, last_call)
-        for request in self._activity.resume(active, self.node):
+        self._last_call_id = max(self._last_call_id, last_call_id)
+        for request in self._activity.resume(is_promoted_by_name, self.node):
             if request.agent_class == "stonith":
                 self._devices.register((request.node, request.resource), request)
 
     @property
-    def is_stopping(self) -> bool:
+    def is_stopping_all(self) -> bool:
         """Whether `stop_all` is in progress."""
-        return self._stopping is not None
+        return self._stop_all_handled is not None
 
     def stop_all(
         self,
@@ -255,15 +258,15 @@ class Executor(ManagerPart):
         `on_success`. Otherwise it emits "stop-all-failed", which names the resources that did not stop, and the effects
         `on_failure`. A further call while this is in progress only replaces these effects.
         """
-        if on_success or on_failure or self._stopping is None:
+        if on_success or on_failure or self._stop_all_handled is None:
             self._after_stop_all = (tuple(on_success), tuple(on_failure))
-        if self._stopping is None:
-            self._stopping = []
-            self._spared = frozenset(spared)
+        if self._stop_all_handled is None:
+            self._stop_all_handled = []
+            self._spared_resources = frozenset(spared)
             # a resource that is starting is stopped once its start has finished
             self._activity.active = self._possibly_active()
             for resource_queue in [
-                candidate for name, candidate in self._queues.items() if name[1] not in self._spared
+                candidate for name, candidate in self._queues.items() if name[1] not in self._spared_resources
             ]:
                 self._cancel_all_recurring(resource_queue)
                 self._drop_own_probe(resource_queue, now)
@@ -278,7 +281,7 @@ class Executor(ManagerPart):
             self._effects.report(
                 "warning",
                 "stopping-all",
-                resources=" ".join(name for name in self.active_resources() if name not in self._spared),
+                resources=" ".join(name for name in self.active_resources() if name not in self._spared_resources),
             )
             self._stop_next(now)
         return self._effects.take()
@@ -297,8 +300,8 @@ class Executor(ManagerPart):
     def _has_queue_for_node(self, node: str | None) -> bool:
         return any(name[0] == node for name in self._queues)
 
-    def _on_applied(self, entry: Entry, *, mine: bool) -> None:
-        if isinstance(entry, ActionResult) and mine:
+    def _on_applied(self, entry: Entry, *, is_own: bool) -> None:
+        if isinstance(entry, ActionResult) and is_own:
             self._unapplied_results.pop(entry, None)
 
     def _on_entry_lost(self, event: ev.EntryLost, now: int) -> None:
@@ -306,23 +309,23 @@ class Executor(ManagerPart):
         entry = event.entry
         if not isinstance(entry, ActionResult) or entry not in self._unapplied_results:
             return
-        if event.cause in NO_ROOM:
+        if event.cause in NO_ROOM_CAUSES:
             self._refused_results.append(entry)
             self._effects.set_timer(RESUBMIT_TIMER, now + RESUBMIT_NS)
         else:
-            self._effects.append(fx.Log(entry=entry))
+            self._effects.append(fx.SubmitEntry(entry=entry))
 
     def _accept_request(self, request: ActionRequest, now: int) -> None:
         if request.key in self._seen_keys:
             return
         self._seen_keys[request.key] = None
-        if len(self._seen_keys) > SEEN_MAX:
+        if len(self._seen_keys) > SEEN_KEYS_MAX:
             self._seen_keys.popitem(last=False)
         self._last_call_id += 1
         self._awaiting_metadata.request_metadata(request, now)
         resource_queue = self._get_or_create_queue((request.node, request.resource))
         self._drop_own_probe(resource_queue, now)
-        if self._stopping is not None and request.operation not in DEACTIVATING_OPERATIONS:
+        if self._stop_all_handled is not None and request.operation not in DEACTIVATING_OPERATIONS:
             job = AgentJob(request=request, call_id=self._last_call_id, queued_at=now)
             self._submit_result(job, results.refused_outcome(STOPPING_ALL_REASON), now)
         elif request.interval_ms:
@@ -340,10 +343,10 @@ class Executor(ManagerPart):
                 resource_queue.jobs.remove(job)
                 self._on_job_finished(resource_queue, job, results.refused_outcome(say("reasons.delayed-stop")), now)
             call_id, not_before = self._last_call_id, now + request.start_delay_ms * MILLISECOND
-            if (monitor := self._gaps.take_last_probe(request)) is not None:
+            if (monitor := self._gaps.take_pre_stop_probe(request)) is not None:
                 self._queue_probe(resource_queue, monitor, now)
             resource_queue.jobs.append(AgentJob(request=request, call_id=call_id, queued_at=now, not_before=not_before))
-            self._advance(resource_queue, now)
+            self._advance_queue(resource_queue, now)
 
     def _on_history_cleared(self, cleanup: HistoryCleared) -> None:
         """Cancel the monitors whose history was cleared, and let a cleared failure be logged again if it recurs.
@@ -355,11 +358,11 @@ class Executor(ManagerPart):
         self._gaps.on_history_cleared(cleanup)
         if not cleanup.failures_only and cleanup.operation is None:
             self._activity.on_history_cleared(cleanup)
-        for name, resource_queue in list(self._queues.items()):
-            node, resource = name
+        for resource_key, resource_queue in list(self._queues.items()):
+            node, resource = resource_key
             if cleanup.node not in (None, node) or not cleanup.concerns(resource):
                 continue
-            for monitor in list(resource_queue.recurring.values()):
+            for monitor in list(resource_queue.recurring_monitors.values()):
                 if cleanup.operation not in (None, monitor.request.operation):
                     continue
                 if cleanup.interval_ms not in (None, monitor.request.interval_ms):
@@ -371,38 +374,38 @@ class Executor(ManagerPart):
 
     def _begin_recurring(self, resource_queue: ResourceQueue, request: ActionRequest, now: int) -> None:
         monitor = RecurringMonitor(request=request, call_id=self._last_call_id)
-        previous_monitor = resource_queue.recurring.get(monitor.slot)
+        previous_monitor = resource_queue.recurring_monitors.get(monitor.operation_key)
         if previous_monitor is not None:
             self._drop_recurring(resource_queue, previous_monitor)
-        resource_queue.recurring[monitor.slot] = monitor
+        resource_queue.recurring_monitors[monitor.operation_key] = monitor
         if request.start_delay_ms:
             self._schedule_monitor(resource_queue, monitor, now + request.start_delay_ms * MILLISECOND)
         else:
             self._enqueue_monitor(resource_queue, monitor, now)
 
     def _schedule_monitor(self, resource_queue: ResourceQueue, monitor: RecurringMonitor, at: int) -> None:
-        name = _monitor_timer(resource_queue.name, monitor)
-        self._timers[name] = (resource_queue.name, monitor)
-        self._effects.set_timer(name, at)
+        timer_name = _monitor_timer(resource_queue.resource_key, monitor)
+        self._timers[timer_name] = (resource_queue.resource_key, monitor)
+        self._effects.set_timer(timer_name, at)
 
     def _enqueue_monitor(self, resource_queue: ResourceQueue, monitor: RecurringMonitor, now: int) -> None:
         monitor.has_job = True
-        job = AgentJob(request=monitor.request, call_id=monitor.call_id, queued_at=now, recurring=monitor)
+        job = AgentJob(request=monitor.request, call_id=monitor.call_id, queued_at=now, recurring_monitor=monitor)
         resource_queue.jobs.append(job)
-        self._advance(resource_queue, now)
+        self._advance_queue(resource_queue, now)
 
     def _drop_recurring(self, resource_queue: ResourceQueue, monitor: RecurringMonitor) -> None:
-        resource_queue.recurring.pop(monitor.slot, None)
-        self._gaps.end_hold(resource_queue.name[1])
-        self._drop_timer(_monitor_timer(resource_queue.name, monitor))
-        resource_queue.jobs = deque(job for job in resource_queue.jobs if job.recurring is not monitor)
-        current = resource_queue.current
-        if current is not None and current.recurring is monitor and not current.is_abandoned:
-            current.is_abandoned = True
-            self._effects.append(fx.KillAgent(key=current.run_key))
+        resource_queue.recurring_monitors.pop(monitor.operation_key, None)
+        self._gaps.end_hold(resource_queue.resource_key[1])
+        self._drop_timer(_monitor_timer(resource_queue.resource_key, monitor))
+        resource_queue.jobs = deque(job for job in resource_queue.jobs if job.recurring_monitor is not monitor)
+        current_job = resource_queue.current_job
+        if current_job is not None and current_job.recurring_monitor is monitor and not current_job.is_abandoned:
+            current_job.is_abandoned = True
+            self._effects.append(fx.KillAgent(key=current_job.run_key))
 
     def _cancel_all_recurring(self, resource_queue: ResourceQueue) -> None:
-        for monitor in list(resource_queue.recurring.values()):
+        for monitor in list(resource_queue.recurring_monitors.values()):
             self._drop_recurring(resource_queue, monitor)
 
     def _on_cancel(self, cancel: ActionCancel, now: int) -> None:
@@ -410,7 +413,9 @@ class Executor(ManagerPart):
             return
         self._seen_keys[cancel.key] = None
         resource_queue = self._queues.get((cancel.node, cancel.resource))
-        monitor = resource_queue.recurring.get((cancel.operation, cancel.interval_ms)) if resource_queue else None
+        monitor = (
+            resource_queue.recurring_monitors.get((cancel.operation, cancel.interval_ms)) if resource_queue else None
+        )
         if resource_queue is not None and monitor is not None:
             self._drop_recurring(resource_queue, monitor)
         self._log_result(_cancel_result(cancel, monitor))
@@ -420,14 +425,14 @@ class Executor(ManagerPart):
     def _on_service_event(self, event: ev.ServiceStopHint, now: int) -> None:
         """Run the monitors early for the services that the event says may have stopped."""
         for resource_queue in (
-            [] if self.is_stopping else list(early_monitors.affected_queues(event, self._queues.values()))
+            [] if self.is_stopping_all else list(early_monitors.affected_queues(event, self._queues.values()))
         ):
-            self._onsets.on_event(resource_queue.name, event, now)
+            self._failure_onsets.on_event(resource_queue.resource_key, event, now)
             monitor = early_monitors.find_monitor(resource_queue)
             # "polled" means that monitoring on events is turned off for this resource
             if monitor is None or (recovery := self._predict_recovery(monitor.request)) == "polled":
                 continue
-            self._gaps.open(event, monitor, now)
+            self._gaps.record_stop_hint(event, monitor, now)
             if self._gaps.can_monitor_early(monitor.request, recovery) and self._early_monitors.request_early_run(
                 event, resource_queue, monitor, now
             ):
@@ -435,49 +440,49 @@ class Executor(ManagerPart):
 
     def _on_agent_slow(self, event: ev.AgentSlow, now: int) -> None:
         """Diagnose a slow action and report a new cause. Ignore a run that has finished or been cancelled meanwhile."""
-        resource_queue = self._runs.get(event.key)
-        job = resource_queue.current if resource_queue is not None else None
+        resource_queue = self._queues_by_run_key.get(event.key)
+        job = resource_queue.current_job if resource_queue is not None else None
         if job is None or job.run_key != event.key or job.is_abandoned:
             return
         diagnosis = queue.diagnose(event.sample, job.diagnosis, now - job.begun_at)
-        is_new_cause = job.diagnosis is None or diagnosis.subject != job.diagnosis.subject
+        is_new_cause = job.diagnosis is None or diagnosis.cause_key != job.diagnosis.cause_key
         job.diagnosis = diagnosis
         if is_new_cause:
             self._effects += queue.slow_action_reports(job.request, diagnosis, event.sample)
 
-    def _get_or_create_queue(self, name: ResourceKey) -> ResourceQueue:
-        resource_queue = self._queues.get(name)
+    def _get_or_create_queue(self, resource_key: ResourceKey) -> ResourceQueue:
+        resource_queue = self._queues.get(resource_key)
         if resource_queue is None:
-            resource_queue = self._queues[name] = ResourceQueue(name=name)
+            resource_queue = self._queues[resource_key] = ResourceQueue(resource_key=resource_key)
         return resource_queue
 
     def _forget_if_idle(self, resource_queue: ResourceQueue) -> None:
         if resource_queue.is_idle:
-            self._queues.pop(resource_queue.name, None)
+            self._queues.pop(resource_queue.resource_key, None)
 
-    def _advance(self, resource_queue: ResourceQueue, now: int) -> None:
+    def _advance_queue(self, resource_queue: ResourceQueue, now: int) -> None:
         """Begin the resource's next action, if none is running and PARALLEL_MAX allows it."""
-        if resource_queue.current is not None and resource_queue.current.is_unkillable:
+        if resource_queue.current_job is not None and resource_queue.current_job.is_unkillable:
             self._skip_blocked_jobs(resource_queue, now)
-        while resource_queue.current is None and resource_queue.jobs:
+        while resource_queue.current_job is None and resource_queue.jobs:
             job = resource_queue.jobs[0]
             if job.not_before > now:
-                name = f"{_TIMER}delay:{job.request.key}"
-                self._timers[name] = (resource_queue.name, None)
-                self._effects.set_timer(name, job.not_before)
+                timer_name = f"{_TIMER_PREFIX}delay:{job.request.key}"
+                self._timers[timer_name] = (resource_queue.resource_key, None)
+                self._effects.set_timer(timer_name, job.not_before)
                 return
             is_limited = job.request.operation not in DEACTIVATING_OPERATIONS
-            if is_limited and len(self._limited_runs) >= PARALLEL_MAX:
-                self._ready[resource_queue.name] = None
+            if is_limited and len(self._limited_runs) >= PARALLEL_AGENTS_MAX:
+                self._waiting_queues[resource_queue.resource_key] = None
                 return
             resource_queue.jobs.popleft()
-            refusal = self._refusal_reason(job, resource_queue.name)
+            refusal = self._refusal_reason(job, resource_queue.resource_key)
             if refusal:
                 self._effects.report(
                     "warning",
                     "action-refused",
                     key=job.request.key,
-                    resource=resource_queue.name[1],
+                    resource=resource_queue.resource_key[1],
                     operation=job.request.operation,
                     why=refusal,
                 )
@@ -499,11 +504,11 @@ class Executor(ManagerPart):
         for job in [job for job in resource_queue.jobs if job.is_local and not job.is_own_probe]:
             job.is_local = False
             self._on_local_stop_finished(
-                resource_queue.name, (results.OCF_ERROR, TIMEOUT, "what ran before could not be ended"), now
+                resource_queue.resource_key, (results.OCF_ERROR, TIMEOUT, "what ran before could not be ended"), now
             )
 
-    def _refusal_reason(self, job: AgentJob, name: ResourceKey) -> str:
-        if job.request.operation in ACTIVATING_OPERATIONS and self._stopping is not None:
+    def _refusal_reason(self, job: AgentJob, resource_key: ResourceKey) -> str:
+        if job.request.operation in ACTIVATING_OPERATIONS and self._stop_all_handled is not None:
             return STOPPING_ALL_REASON
         if (
             job.request.operation in STARTING_OPERATIONS
@@ -513,20 +518,20 @@ class Executor(ManagerPart):
             return (
                 f"{' '.join(outdated_nodes)} runs an older version, which does not know remote nodes; upgrade it first"
             )
-        return self._activity.refusal_reason(job.request, name)
+        return self._activity.refusal_reason(job.request, resource_key)
 
     def _begin_job(self, resource_queue: ResourceQueue, job: AgentJob, is_limited: bool, now: int) -> None:
-        name = resource_queue.name
-        job.request = request = self._activity.begin_action(job.request, name)
+        resource_key = resource_queue.resource_key
+        job.request = request = self._activity.begin_action(job.request, resource_key)
         self._run_number += 1
         job.run_key = f"run-{self._run_number}:{request.resource}_{request.operation}_{request.interval_ms}"
         job.begun_at = now
         if request.agent_class == "stonith":
             self._begin_device_job(resource_queue, job, now)
-            if resource_queue.current is None:
+            if resource_queue.current_job is None:
                 return
         else:
-            resource_queue.current = job
+            resource_queue.current_job = job
             self._effects.append(
                 fx.RunAgent(
                     key=job.run_key,
@@ -541,27 +546,27 @@ class Executor(ManagerPart):
                     meta=request.meta,
                 )
             )
-        self._runs[job.run_key] = resource_queue
+        self._queues_by_run_key[job.run_key] = resource_queue
         if is_limited:
             self._limited_runs[job.run_key] = None
 
     def _begin_device_job(self, resource_queue: ResourceQueue, job: AgentJob, now: int) -> None:
         """Begin an action on a fence device. Most complete at once; the agent runs only to check the device."""
         request = job.request
-        is_registered = self._devices.is_registered(resource_queue.name)
+        is_registered = self._devices.is_registered(resource_queue.resource_key)
         match request.operation:
             case "start":
                 needs_check = True
             case "monitor":
                 needs_check = is_registered and request.interval_ms > 0
             case "stop":
-                self._devices.unregister(resource_queue.name)
+                self._devices.unregister(resource_queue.resource_key)
                 needs_check = False
             case _:
                 self._on_job_finished(resource_queue, job, results.unsupported_outcome(request), now)
                 return
         if needs_check:
-            resource_queue.current = job
+            resource_queue.current_job = job
             self._effects.append(devices.monitor_effect(request, job.run_key))
             return
         is_inactive = request.operation == "monitor" and not is_registered
@@ -570,13 +575,19 @@ class Executor(ManagerPart):
         )
 
     def _on_agent_exited(self, event: ev.AgentExited, now: int) -> None:
-        resource_queue = self._runs.pop(event.key, None)
+        resource_queue = self._queues_by_run_key.pop(event.key, None)
         self._limited_runs.pop(event.key, None)
-        if resource_queue is None or resource_queue.current is None or resource_queue.current.run_key != event.key:
+        if (
+            resource_queue is None
+            or resource_queue.current_job is None
+            or resource_queue.current_job.run_key != event.key
+        ):
             return
-        job, resource_queue.current = resource_queue.current, None
-        self._wall = (event.started_at + event.execution_ms // 1000, now) if event.started_at else self._wall
-        if event.alive:  # the agent could not be killed
+        job, resource_queue.current_job = resource_queue.current_job, None
+        self._wall_clock_sample = (
+            (event.started_at + event.execution_ms // 1000, now) if event.started_at else self._wall_clock_sample
+        )
+        if event.is_still_alive:  # the agent could not be killed
             self._effects.report(
                 "error", "agent-survives", resource=job.request.resource, operation=job.request.operation
             )
@@ -590,51 +601,51 @@ class Executor(ManagerPart):
             outcome = results.exit_outcome(event, job.request)
             self._report_stderr(job, event, outcome)
             if job.request.agent_class == "stonith":
-                outcome = self._on_device_checked(resource_queue.name, job.request, outcome)
+                outcome = self._on_device_checked(resource_queue.resource_key, job.request, outcome)
             self._on_job_finished(resource_queue, job, outcome, now, event)
         is_service = job.request.agent_class != "stonith" and job.request.operation not in LEAVES_MONITORS
-        if event.alive and is_service:  # no other action may begin until this agent has exited
+        if event.is_still_alive and is_service:  # no other action may begin until this agent has exited
             job.is_abandoned = job.is_unkillable = True
-            resource_queue.current, self._runs[event.key] = job, resource_queue
-        self._advance(resource_queue, now)
+            resource_queue.current_job, self._queues_by_run_key[event.key] = job, resource_queue
+        self._advance_queue(resource_queue, now)
         self._advance_waiting_queues(now)
 
-    def _report_stderr(self, job: AgentJob, event: ev.AgentExited, outcome: results.Outcome) -> None:
+    def _report_stderr(self, job: AgentJob, event: ev.AgentExited, outcome: results.ActionOutcome) -> None:
         """Write the agent's standard error to this node's log, unless a monitor repeats its previous output."""
-        monitor, stderr_hash = job.recurring, hash(event.errors) if event.errors else 0
+        monitor, stderr_hash = job.recurring_monitor, hash(event.errors) if event.errors else 0
         if monitor is not None:
             if monitor.stderr_hash == stderr_hash:
                 return
             monitor.stderr_hash = stderr_hash
         if job.is_own_probe or job.failed_tries:
             return  # these would repeat the same output; the last failure records it in the history
-        failed = has_failed(outcome[0], outcome[1], job.request.key)
+        failed = is_failed_result(outcome[0], outcome[1], job.request.key)
         fields = {"resource": job.request.resource, "operation": job.request.operation}
         self._effects += fx.agent_reports(event.errors, failed=failed, **fields)
 
     def _on_device_checked(
-        self, name: ResourceKey, request: ActionRequest, outcome: results.Outcome
-    ) -> results.Outcome:
+        self, resource_key: ResourceKey, request: ActionRequest, outcome: results.ActionOutcome
+    ) -> results.ActionOutcome:
         """Register a fence device whose start succeeded, and return the outcome with the agent's exit code mapped to an
         OCF code.
         """
         rc, status, reason = outcome
         if request.operation == "start" and rc == 0 and status == 0:
-            self._devices.register(name, request)
+            self._devices.register(resource_key, request)
         return (results.OCF_ERROR if rc and status == 0 else rc), status, reason
 
     def _advance_waiting_queues(self, now: int) -> None:
-        while self._ready and len(self._limited_runs) < PARALLEL_MAX:
-            name, _ = self._ready.popitem(last=False)
-            resource_queue = self._queues.get(name)
+        while self._waiting_queues and len(self._limited_runs) < PARALLEL_AGENTS_MAX:
+            resource_key, _ = self._waiting_queues.popitem(last=False)
+            resource_queue = self._queues.get(resource_key)
             if resource_queue is not None:
-                self._advance(resource_queue, now)
+                self._advance_queue(resource_queue, now)
 
     def _on_job_finished(
         self,
         resource_queue: ResourceQueue,
         job: AgentJob,
-        outcome: results.Outcome,
+        outcome: results.ActionOutcome,
         now: int,
         event: ev.AgentExited | None = None,
     ) -> None:
@@ -642,11 +653,13 @@ class Executor(ManagerPart):
         if job.is_own_probe:
             self._on_own_probe_finished(resource_queue, job, outcome, now)
             return
-        monitor = job.recurring
+        monitor = job.recurring_monitor
         if monitor is not None and event is not None:
             outcome = self._tolerated_timeout_outcome(resource_queue, job, monitor, event, now) or outcome
-        is_failure = has_failed(effective_rc(outcome[0]), outcome[1], job.request.key)
-        self._onsets.on_action_ended(resource_queue.name, job, has_failed=is_failure, timed_out=outcome[1] == TIMEOUT)
+        is_failure = is_failed_result(effective_rc(outcome[0]), outcome[1], job.request.key)
+        self._failure_onsets.on_action_ended(
+            resource_queue.resource_key, job, has_failed=is_failure, timed_out=outcome[1] == TIMEOUT
+        )
         if (
             monitor is not None
             and event is not None
@@ -656,48 +669,48 @@ class Executor(ManagerPart):
             self._schedule_next_run(resource_queue, monitor, now)
             return
         if monitor is not None and event is not None:
-            self._early_monitors.record_monitor_run(resource_queue.name, event)
+            self._early_monitors.record_monitor_run(resource_queue.resource_key, event)
         if monitor is None and event is not None and not job.is_local and not event.is_refused:
             may_retry = is_failure and not (
-                self.is_stopping or resource_queue.jobs or event.alive or event.is_system_shutdown
+                self.is_stopping_all or resource_queue.jobs or event.is_still_alive or event.is_system_shutdown
             )
             if may_retry and self._gaps.should_retry(job.request, outcome, now):
                 self._retry(resource_queue, job, outcome, now)
                 return
             outcome = self._gaps.record_action_result(job.request, outcome, is_failure, now)
         if job.request.operation == "start":
-            self._early_monitors.record_start(resource_queue.name, now)
-        self._activity.record_outcome(resource_queue.name, job.request, outcome)
-        if job.recurring is None:
+            self._early_monitors.record_start(resource_queue.resource_key, now)
+        self._activity.record_outcome(resource_queue.resource_key, job.request, outcome)
+        if job.recurring_monitor is None:
             self._submit_result(job, outcome, now, event)
         else:
-            self._on_monitor_result(resource_queue, job, job.recurring, outcome, now, event)
+            self._on_monitor_result(resource_queue, job, job.recurring_monitor, outcome, now, event)
         if job.is_local:
             self._on_local_stop_finished(
-                resource_queue.name, results.with_failure_details(outcome, event, job.request), now
+                resource_queue.resource_key, results.with_failure_details(outcome, event, job.request), now
             )
 
     def _tolerated_timeout_outcome(
         self, resource_queue: ResourceQueue, job: AgentJob, monitor: RecurringMonitor, event: ev.AgentExited, now: int
-    ) -> results.Outcome | None:
+    ) -> results.ActionOutcome | None:
         """Return the outcome to record instead of a timeout if the service is slow but still answers its clients, else
         None.
         """
         tolerated_since, monitor.tolerated_since = monitor.tolerated_since, 0
-        is_late = (
+        was_active_before_timeout = (
             event.timed_out
-            and not event.alive
+            and not event.is_still_alive
             and monitor.last_result is not None
             and monitor.last_result[0] in results.ACTIVE_CODES
         )
         if (
-            not is_late
+            not was_active_before_timeout
             or job.diagnosis is None
-            or not job.diagnosis.is_alive
-            or not self._tolerates_timeout(resource_queue.name[1])
+            or not job.diagnosis.is_service_alive
+            or not self._tolerates_timeout(resource_queue.resource_key[1])
         ):
             return None
-        if tolerated_since and now - tolerated_since > queue.TOLERATED_NS:
+        if tolerated_since and now - tolerated_since > queue.TIMEOUT_TOLERANCE_NS:
             return None
         monitor.tolerated_since = tolerated_since or now
         assert monitor.last_result is not None
@@ -708,7 +721,7 @@ class Executor(ManagerPart):
         resource_queue: ResourceQueue,
         job: AgentJob,
         monitor: RecurringMonitor,
-        outcome: results.Outcome,
+        outcome: results.ActionOutcome,
         now: int,
         event: ev.AgentExited | None,
     ) -> None:
@@ -723,13 +736,13 @@ class Executor(ManagerPart):
         self._schedule_next_run(resource_queue, monitor, now)
 
     def _schedule_next_run(self, resource_queue: ResourceQueue, monitor: RecurringMonitor, now: int) -> None:
-        if resource_queue.recurring.get(monitor.slot) is monitor:
+        if resource_queue.recurring_monitors.get(monitor.operation_key) is monitor:
             self._schedule_monitor(resource_queue, monitor, early_monitors.next_run_time(monitor, now))
 
     def _submit_result(
         self,
         job: AgentJob,
-        outcome: results.Outcome,
+        outcome: results.ActionOutcome,
         now: int,
         event: ev.AgentExited | None = None,
         changed_at: int = 0,
@@ -747,25 +760,27 @@ class Executor(ManagerPart):
             changed_at=changed_at or started_at,
             execution_ms=event.execution_ms if event else 0,
             output=event.output if event else "",
-            event=self._onsets.take(job.request, now),
+            onset_event=self._failure_onsets.take_onset_event(job.request, now),
         )
         self._awaiting_metadata.add(action, now)
 
     def _log_result(self, result: ActionResult) -> None:
         self._unapplied_results[result] = None
-        self._effects.append(fx.Log(entry=result))
+        self._effects.append(fx.SubmitEntry(entry=result))
 
     def _wall_seconds(self, now: int) -> int:
-        wall, read_at = self._wall
+        wall, read_at = self._wall_clock_sample
         return wall + (now - read_at) // SECOND if wall else 0
 
     def _accept_monitor_result(
-        self, job: AgentJob, monitor: RecurringMonitor, outcome: results.Outcome, event: ev.AgentExited, now: int
+        self, job: AgentJob, monitor: RecurringMonitor, outcome: results.ActionOutcome, event: ev.AgentExited, now: int
     ) -> bool:
         """Pass a recurring monitor's result to the gap tracking, and return whether it counts for the log."""
         request = monitor.request
-        is_failure = has_failed(effective_rc(outcome[0]), outcome[1], request.key)
-        is_early = is_failure and monitor.early_check is not None and not event.alive and not event.is_system_shutdown
+        is_failure = is_failed_result(effective_rc(outcome[0]), outcome[1], request.key)
+        is_early = (
+            is_failure and monitor.early_check is not None and not event.is_still_alive and not event.is_system_shutdown
+        )
         is_held = is_early and self._gaps.update_hold(
             request, outcome, self._predict_recovery(request), event.is_recovering, now
         )
@@ -776,13 +791,13 @@ class Executor(ManagerPart):
         self._gaps.record_monitor_result(request, is_failure, job.begun_at, now)
         return True
 
-    def _retry(self, resource_queue: ResourceQueue, job: AgentJob, outcome: results.Outcome, now: int) -> None:
+    def _retry(self, resource_queue: ResourceQueue, job: AgentJob, outcome: results.ActionOutcome, now: int) -> None:
         request = job.request
         if not job.failed_tries:
             self._effects.report(
                 "notice", "action-retried", resource=request.resource, operation=request.operation, rc=str(outcome[0])
             )
-        self._activity.record_outcome(resource_queue.name, request, outcome)
+        self._activity.record_outcome(resource_queue.resource_key, request, outcome)
         job.failed_tries, job.not_before, job.diagnosis = job.failed_tries + 1, now + gaps.RETRY_NS, None
         resource_queue.jobs.appendleft(job)
 
@@ -792,12 +807,12 @@ class Executor(ManagerPart):
         if monitor is None:
             return
         resource_queue = self._get_or_create_queue((monitor.node, resource))
-        if resource_queue.current is not None or resource_queue.jobs or self.is_stopping:
+        if resource_queue.current_job is not None or resource_queue.jobs or self.is_stopping_all:
             self._gaps.record_probe_result(resource, False, now)
             self._forget_if_idle(resource_queue)
             return
         self._queue_probe(resource_queue, monitor, now)
-        self._advance(resource_queue, now)
+        self._advance_queue(resource_queue, now)
 
     def _queue_probe(self, resource_queue: ResourceQueue, monitor: ActionRequest, now: int) -> None:
         self._last_call_id += 1
@@ -811,12 +826,12 @@ class Executor(ManagerPart):
         )
 
     def _on_own_probe_finished(
-        self, resource_queue: ResourceQueue, job: AgentJob, outcome: results.Outcome, now: int
+        self, resource_queue: ResourceQueue, job: AgentJob, outcome: results.ActionOutcome, now: int
     ) -> None:
         is_active = outcome[1] == COMPLETE and outcome[0] in results.ACTIVE_CODES
         if is_active:
-            self._activity.record_outcome(resource_queue.name, job.request, outcome)
-        self._gaps.record_probe_result(resource_queue.name[1], is_active, now)
+            self._activity.record_outcome(resource_queue.resource_key, job.request, outcome)
+        self._gaps.record_probe_result(resource_queue.resource_key[1], is_active, now)
 
     def _drop_own_probe(self, resource_queue: ResourceQueue, now: int) -> None:
         """Cancel the executor's own probes of a resource, so that no action has to wait for a probe that the cluster
@@ -824,20 +839,20 @@ class Executor(ManagerPart):
         """
         jobs = [
             job
-            for job in (*resource_queue.jobs, resource_queue.current)
+            for job in (*resource_queue.jobs, resource_queue.current_job)
             if job is not None and job.is_own_probe and not job.is_abandoned
         ]
         for job in jobs:
             job.is_abandoned = True
-            if job is resource_queue.current:
+            if job is resource_queue.current_job:
                 self._effects.append(fx.KillAgent(key=job.run_key))
             else:
                 resource_queue.jobs.remove(job)
-            self._gaps.record_probe_result(resource_queue.name[1], False, now)
+            self._gaps.record_probe_result(resource_queue.resource_key[1], False, now)
 
     def _on_timer(self, name: str, now: int) -> None:
         if name.startswith(METADATA_TIMER):
-            self._awaiting_metadata.release(name.removeprefix(METADATA_TIMER))
+            self._awaiting_metadata.release_results(name.removeprefix(METADATA_TIMER))
             return
         if name.startswith(gaps.PROBE_TIMER):
             self._probe_stopped_service(name.removeprefix(gaps.PROBE_TIMER), now)
@@ -846,7 +861,7 @@ class Executor(ManagerPart):
             self._gaps.lift_ban(name.removeprefix(gaps.BAN_TIMER), now)
             return
         if name == RESUBMIT_TIMER:
-            self._effects += [fx.Log(entry=result) for result in self._refused_results]
+            self._effects += [fx.SubmitEntry(entry=result) for result in self._refused_results]
             self._refused_results.clear()
             return
         target = self._timers.pop(name, None)
@@ -855,8 +870,8 @@ class Executor(ManagerPart):
         resource_queue = self._get_or_create_queue(target[0])
         monitor = target[1]
         if monitor is None:
-            self._advance(resource_queue, now)
-        elif resource_queue.recurring.get(monitor.slot) is monitor and not monitor.has_job:
+            self._advance_queue(resource_queue, now)
+        elif resource_queue.recurring_monitors.get(monitor.operation_key) is monitor and not monitor.has_job:
             self._enqueue_monitor(resource_queue, monitor, now)
 
     def _drop_timer(self, name: str) -> None:
@@ -865,43 +880,45 @@ class Executor(ManagerPart):
 
     def _stop_next(self, now: int) -> None:
         """Queue the next stop for `stop_all`, or report its end if no resource is left."""
-        assert self._stopping is not None
-        remaining_names = [
-            name
-            for name in reversed(self._activity.active)
-            if name not in self._stopping and name[1] not in self._spared
+        assert self._stop_all_handled is not None
+        remaining_keys = [
+            resource_key
+            for resource_key in reversed(self._activity.active)
+            if resource_key not in self._stop_all_handled and resource_key[1] not in self._spared_resources
         ]
-        if not remaining_names:
+        if not remaining_keys:
             failed_resources = [
-                resource for node, resource in self._stopping if (node, resource) in self._activity.active
+                resource for node, resource in self._stop_all_handled if (node, resource) in self._activity.active
             ]
             if failed_resources:
                 self._effects.report("critical", "stop-all-failed", resources=" ".join(failed_resources))
             else:
                 self._effects.report("notice", "all-stopped")
             self._effects.extend(self._after_stop_all[1 if failed_resources else 0])
-            self._stopping = None
+            self._stop_all_handled = None
             return
-        name = remaining_names[0]
-        self._stopping.append(name)
+        resource_key = remaining_keys[0]
+        self._stop_all_handled.append(resource_key)
         self._last_call_id += 1
-        request = stop_request(self._activity.active[name], self._last_call_id, self._stop_ms(name[1]))
-        resource_queue = self._get_or_create_queue(name)
+        request = stop_request(
+            self._activity.active[resource_key], self._last_call_id, self._stop_timeout_ms(resource_key[1])
+        )
+        resource_queue = self._get_or_create_queue(resource_key)
         resource_queue.jobs.append(AgentJob(request=request, call_id=self._last_call_id, queued_at=now, is_local=True))
-        self._advance(resource_queue, now)
+        self._advance_queue(resource_queue, now)
 
-    def _on_local_stop_finished(self, name: ResourceKey, outcome: results.Outcome, now: int) -> None:
+    def _on_local_stop_finished(self, resource_key: ResourceKey, outcome: results.ActionOutcome, now: int) -> None:
         if outcome[:2] != (0, 0):
             self._effects.report(
-                "error", "stop-failed", resource=name[1], reason=in_words(outcome[2]) or f"code {outcome[0]}"
+                "error", "stop-failed", resource=resource_key[1], reason=in_words(outcome[2]) or f"code {outcome[0]}"
             )
-        if self._stopping is not None:
+        if self._stop_all_handled is not None:
             self._stop_next(now)
 
 
-def _monitor_timer(name: ResourceKey, monitor: RecurringMonitor) -> str:
-    operation, interval_ms = monitor.slot
-    return f"{_TIMER}{name[0]}:{name[1]}:{operation}:{interval_ms}"
+def _monitor_timer(resource_key: ResourceKey, monitor: RecurringMonitor) -> str:
+    operation, interval_ms = monitor.operation_key
+    return f"{_TIMER_PREFIX}{resource_key[0]}:{resource_key[1]}:{operation}:{interval_ms}"
 
 
 def _cancel_result(cancel: ActionCancel, monitor: RecurringMonitor | None) -> ActionResult:

@@ -24,7 +24,7 @@ TRIGGER_WINDOW_NS = (
 )
 PENDING_MAX = 16  # per service; beyond that, a new event replaces the newest one
 # The class `service` stands for a systemd unit or for an init script.
-_KINDS = {"systemd": "unit", "service": "service"}
+_EVENT_KIND_BY_AGENT_CLASS = {"systemd": "unit", "service": "service"}
 
 
 class PendingEvent(msgspec.Struct, frozen=True):
@@ -34,7 +34,7 @@ class PendingEvent(msgspec.Struct, frozen=True):
     hint: ev.ServiceStopHint = msgspec.field(name="news")
 
 
-class Onset(msgspec.Struct, frozen=True):
+class FailureOnset(msgspec.Struct, frozen=True):
     """The event that preceded the first failed monitor result. `is_confirmed` is true if that monitor followed it at
     once.
     """
@@ -43,42 +43,42 @@ class Onset(msgspec.Struct, frozen=True):
     is_confirmed: bool
 
 
-class Onsets:
+class FailureOnsetTracker:
     """Tracks the events and monitor results of each service until its failure is logged or it is started or stopped."""
 
     def __init__(self) -> None:
         self._pending: dict[ResourceKey, list[PendingEvent]] = {}
-        self._onsets: dict[ResourceKey, Onset] = {}
+        self._onsets: dict[ResourceKey, FailureOnset] = {}
 
-    def on_event(self, name: ResourceKey, service_event: ev.ServiceStopHint, now: int) -> None:
-        pending = self._pending.setdefault(name, [])
+    def on_event(self, resource_key: ResourceKey, service_event: ev.ServiceStopHint, now: int) -> None:
+        pending = self._pending.setdefault(resource_key, [])
         pending[PENDING_MAX - 1 :] = [PendingEvent(now, service_event)]
 
-    def on_action_ended(self, name: ResourceKey, job: AgentJob, *, has_failed: bool, timed_out: bool) -> None:
+    def on_action_ended(self, resource_key: ResourceKey, job: AgentJob, *, has_failed: bool, timed_out: bool) -> None:
         """Record that an action has finished, even if its result is held back from the log."""
         operation = job.request.operation
         if operation == "notify" or (operation == "monitor" and not job.begun_at):
             return
         if operation != "monitor" or (has_failed and _has_failed_before(job)):  # The events did not begin a failure.
-            self._pending.pop(name, None)
-            self._onsets.pop(name, None)
+            self._pending.pop(resource_key, None)
+            self._onsets.pop(resource_key, None)
         elif not has_failed:
-            self._onsets.pop(name, None)
-            if later_events := [event for event in self._pending.pop(name, ()) if event.at > job.begun_at]:
-                self._pending[name] = later_events
-        elif (onset := _choose_onset(self._pending.pop(name, []), job, timed_out=timed_out)) is not None:
-            self._onsets.setdefault(name, onset)
+            self._onsets.pop(resource_key, None)
+            if later_events := [event for event in self._pending.pop(resource_key, ()) if event.at > job.begun_at]:
+                self._pending[resource_key] = later_events
+        elif (onset := _choose_onset(self._pending.pop(resource_key, []), job, timed_out=timed_out)) is not None:
+            self._onsets.setdefault(resource_key, onset)
 
-    def take(self, request: ActionRequest, now: int) -> ServiceEvent | None:
+    def take_onset_event(self, request: ActionRequest, now: int) -> ServiceEvent | None:
         """Return the event for the result of this request, and forget it."""
         onset = self._onsets.pop((request.node, request.resource), None) if request.interval_ms else None
         if onset is None:
             return None
         service_event = onset.event.hint
         kind, name = (
-            (_KINDS.get(request.agent_class, "process"), request.agent)
-            if service_event.about == "service"
-            else (service_event.about, service_event.name)
+            (_EVENT_KIND_BY_AGENT_CLASS.get(request.agent_class, "process"), request.agent)
+            if service_event.subject_kind == "service"
+            else (service_event.subject_kind, service_event.name)
         )
         return ServiceEvent(
             kind=kind, name=name, age_ms=(now - onset.event.at) // MILLISECOND, is_confirmed=onset.is_confirmed
@@ -87,13 +87,13 @@ class Onsets:
 
 def _has_failed_before(job: AgentJob) -> bool:
     """Return whether the previous result of this monitor that counted was also a failure."""
-    last_result = job.recurring.last_result if job.recurring is not None else None
-    return last_result is not None and status.has_failed(
+    last_result = job.recurring_monitor.last_result if job.recurring_monitor is not None else None
+    return last_result is not None and status.is_failed_result(
         status.effective_rc(last_result[0]), last_result[1], job.request.key
     )
 
 
-def _choose_onset(pending: list[PendingEvent], job: AgentJob, *, timed_out: bool) -> Onset | None:
+def _choose_onset(pending: list[PendingEvent], job: AgentJob, *, timed_out: bool) -> FailureOnset | None:
     """Choose the onset among the events before a failed result. A monitor that timed out confirms only an event that
     triggered it.
     """
@@ -101,5 +101,5 @@ def _choose_onset(pending: list[PendingEvent], job: AgentJob, *, timed_out: bool
         pending = [event for event in pending if job.queued_at - TRIGGER_WINDOW_NS <= event.at <= job.begun_at]
     trigger = next((event for event in pending if event.at >= job.queued_at - TRIGGER_WINDOW_NS), None)
     if trigger is not None:
-        return Onset(trigger, is_confirmed=True)
-    return Onset(pending[-1], is_confirmed=False) if pending else None
+        return FailureOnset(trigger, is_confirmed=True)
+    return FailureOnset(pending[-1], is_confirmed=False) if pending else None

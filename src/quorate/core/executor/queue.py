@@ -16,13 +16,13 @@ from quorate.core.slowness import diagnose_wait, is_merely_slow
 from quorate.model.agents.waits import WaitSample
 from quorate.model.entries import ActionRequest
 from quorate.model.ids import SECOND
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
 
 ResourceKey = tuple[str, str]  # target node, resource
 
 
-class EarlyCheck(msgspec.Struct, kw_only=True):
+class EarlyMonitorRequest(msgspec.Struct, kw_only=True):
     """A request to run a monitor early, because an event suggests that the service has stopped."""
 
     at: int  # the earliest time to run, in ns
@@ -35,7 +35,7 @@ class RecurringMonitor(msgspec.Struct, kw_only=True):
 
     request: ActionRequest
     call_id: int
-    reported_outcome: tuple[int, int, Said] | None = msgspec.field(
+    reported_outcome: tuple[int, int, LocalizedText] | None = msgspec.field(
         default=None, name="reported"
     )  # the outcome that was last submitted to the log
     last_result: tuple[int, int] | None = msgspec.field(
@@ -45,10 +45,10 @@ class RecurringMonitor(msgspec.Struct, kw_only=True):
     has_job: bool = msgspec.field(default=False, name="waiting")  # a job for this monitor is queued or running
     stderr_hash: int = msgspec.field(default=0, name="said")  # hash of the agent's standard error in the last run
     due_at: int = msgspec.field(default=0, name="due")  # when it runs next if no event arrives, in ns
-    early_check: EarlyCheck | None = msgspec.field(
+    early_check: EarlyMonitorRequest | None = msgspec.field(
         default=None, name="heard"
     )  # the early run that an event has requested, if any
-    deferred_check: EarlyCheck | None = msgspec.field(
+    deferred_check: EarlyMonitorRequest | None = msgspec.field(
         default=None, name="late"
     )  # the early run for an event that arrived while the monitor was running
     tolerated_since: int = msgspec.field(
@@ -56,7 +56,7 @@ class RecurringMonitor(msgspec.Struct, kw_only=True):
     )  # since when (ns) its timeouts have been reported but tolerated; 0 if they are not
 
     @property
-    def slot(self) -> tuple[str, int]:
+    def operation_key(self) -> tuple[str, int]:
         return (self.request.operation, self.request.interval_ms)
 
 
@@ -69,7 +69,7 @@ class AgentJob(msgspec.Struct, kw_only=True):
     run_key: str = msgspec.field(default="", name="run")  # the key of its RunAgent effect
     not_before: int = 0
     begun_at: int = 0
-    recurring: RecurringMonitor | None = None
+    recurring_monitor: RecurringMonitor | None = msgspec.field(default=None, name="recurring")
     is_local: bool = msgspec.field(default=False, name="local")  # requested by the executor itself, not through the log
     is_abandoned: bool = msgspec.field(
         default=False, name="given_up"
@@ -90,20 +90,20 @@ class AgentJob(msgspec.Struct, kw_only=True):
 class ResourceQueue(msgspec.Struct, kw_only=True):
     """The pending jobs, the running job and the recurring monitors of one resource."""
 
-    name: ResourceKey
+    resource_key: ResourceKey = msgspec.field(name="name")
     jobs: deque[AgentJob] = msgspec.field(default_factory=deque)
-    current: AgentJob | None = None
-    recurring: dict[tuple[str, int], RecurringMonitor] = msgspec.field(default_factory=dict)
+    current_job: AgentJob | None = msgspec.field(default=None, name="current")
+    recurring_monitors: dict[tuple[str, int], RecurringMonitor] = msgspec.field(name="recurring", default_factory=dict)
 
     @property
     def is_idle(self) -> bool:
-        return self.current is None and not self.jobs and not self.recurring
+        return self.current_job is None and not self.jobs and not self.recurring_monitors
 
 
 # Slow actions: what this node stores and reports after sampling an action's processes. `core/slowness` works out what
 # they are waiting for. `AgentSlow` documents when a sample is taken.
 
-TOLERATED_NS = 3600 * SECOND  # how long a monitor that keeps timing out is only reported, not failed
+TIMEOUT_TOLERANCE_NS = 3600 * SECOND  # how long a monitor that keeps timing out is only reported, not failed
 _LISTED_PROCESSES_MAX = 5
 
 
@@ -111,27 +111,29 @@ class SlowDiagnosis(msgspec.Struct, frozen=True):
     """The diagnosis of a slow action, made from a sample of its processes."""
 
     cause: Sentence | None  # a localized message, or None if no rule matches
-    subject: tuple[str, ...]  # identifies the cause, so that the same cause is reported only once
-    after_ns: int  # how long the action had been running
-    is_alive: bool
+    cause_key: tuple[str, ...] = msgspec.field(
+        name="subject"
+    )  # identifies the cause, so that the same cause is reported only once
+    elapsed_ns: int = msgspec.field(name="after_ns")  # how long the action had been running
+    is_service_alive: bool = msgspec.field(name="is_alive")
 
     @property
-    def message(self) -> Said:
+    def message(self) -> LocalizedText:
         return self.cause or ""
 
 
-def diagnose(sample: WaitSample, previous: SlowDiagnosis | None, after_ns: int) -> SlowDiagnosis:
+def diagnose(sample: WaitSample, previous: SlowDiagnosis | None, elapsed_ns: int) -> SlowDiagnosis:
     """Return the diagnosis for a sample. A sample that shows no cause keeps the previous cause; one that shows another
     replaces it.
     """
     finding = diagnose_wait(sample)
     if finding is None:
         return (
-            msgspec.structs.replace(previous, is_alive=False)
+            msgspec.structs.replace(previous, is_service_alive=False)
             if previous is not None
-            else SlowDiagnosis(None, (), after_ns, is_alive=False)
+            else SlowDiagnosis(None, (), elapsed_ns, is_service_alive=False)
         )
-    return SlowDiagnosis(finding.said, finding.subject, after_ns, is_merely_slow(sample, finding))
+    return SlowDiagnosis(finding.said, finding.subject, elapsed_ns, is_merely_slow(sample, finding))
 
 
 def format_slow_action(request: ActionRequest, diagnosis: SlowDiagnosis) -> Sentence:
@@ -139,7 +141,7 @@ def format_slow_action(request: ActionRequest, diagnosis: SlowDiagnosis) -> Sent
         "slowness.takes-long",
         resource=request.resource,
         operation=request.operation,
-        time=f"{diagnosis.after_ns / SECOND:.0f}s",
+        time=f"{diagnosis.elapsed_ns / SECOND:.0f}s",
         limit=f"{request.timeout_ms / 1000:g}s",
         why=diagnosis.message,
     )
@@ -152,13 +154,13 @@ def slow_action_reports(request: ActionRequest, diagnosis: SlowDiagnosis, sample
     fields = {
         "resource": request.resource,
         "operation": request.operation,
-        "time": f"{diagnosis.after_ns / SECOND:.0f}s",
+        "time": f"{diagnosis.elapsed_ns / SECOND:.0f}s",
     }
     if diagnosis.cause is not None:
         return [fx.Report(severity="notice", code="agent-slow", fields={**fields, "why": in_words(diagnosis.cause)})]
-    processes = [process for process in sample.processes if process.part == "operation" and "-" not in process.states][
-        -_LISTED_PROCESSES_MAX:
-    ]
+    processes = [
+        process for process in sample.processes if process.belongs_to == "operation" and "-" not in process.states
+    ][-_LISTED_PROCESSES_MAX:]
     summary = ", ".join(
         f"{process.name} (PID {process.pid}): {process.call or process.states}" for process in processes
     )

@@ -1,6 +1,6 @@
 """Turns an agent's exit into a result for the resource history, with Pacemaker's op-status, digests and exit reason.
 
-The digests depend on the agent's metadata, so `AwaitingMetadata` holds a result back while that is loading.
+The digests depend on the agent's metadata, so `MetadataWaitQueue` holds a result back while that is loading.
 
 Source: Pacemaker Administration, "OCF return codes"; histories of 2.1.5 clusters.
 """
@@ -25,13 +25,13 @@ from quorate.model.cib.status import (
     NOT_SUPPORTED,
     RC_REFUSED,
     TIMEOUT,
-    has_failed,
+    is_failed_result,
     request_digest,
 )
 from quorate.model.entries import ActionRequest, ActionResult, ServiceEvent, localized_field
 from quorate.model.fencing.devices import failure_reason
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
 from .devices import monitor_timeout_ms
@@ -42,24 +42,26 @@ from .queue import AgentJob
 # resource agent API 1.0 and 1.1.
 
 
-class ParameterFacts(msgspec.Struct, frozen=True, kw_only=True):
+class ParameterMetadata(msgspec.Struct, frozen=True, kw_only=True):
     """The parts of an agent's metadata that the executor needs."""
 
     # parameters whose change needs a restart; None if the agent cannot reload
-    restart: tuple[str, ...] | None = None
-    private: tuple[str, ...] = ()  # secret parameters
+    restart_parameters: tuple[str, ...] | None = msgspec.field(default=None, name="restart")
+    private_parameters: tuple[str, ...] = msgspec.field(default=(), name="private")  # secret parameters
 
 
-NO_FACTS = ParameterFacts()
+NO_PARAMETER_METADATA = ParameterMetadata()
 
 
-def read_facts(xml: bytes) -> ParameterFacts | None:
+def read_parameter_metadata(xml: bytes) -> ParameterMetadata | None:
     """Return which parameters need a restart and which are secret. Return None if `xml` is not valid agent metadata."""
     try:
         metadata = parse_metadata(xml)
     except AgentError:
         return None
-    return ParameterFacts(restart=metadata.restart_parameters, private=metadata.private_parameters)
+    return ParameterMetadata(
+        restart_parameters=metadata.restart_parameters, private_parameters=metadata.private_parameters
+    )
 
 
 def format_name_list(names: tuple[str, ...]) -> str:
@@ -87,7 +89,7 @@ _RELOADS = frozenset({"reload", "reload-agent"})
 _MIGRATIONS = frozenset({"migrate_to", "migrate_from"})
 
 
-Outcome = tuple[int, int, Said]  # rc, op-status, reason
+ActionOutcome = tuple[int, int, LocalizedText]  # rc, op-status, reason
 
 
 def needs_metadata(request: ActionRequest) -> bool:
@@ -100,7 +102,7 @@ def agent_name(request: ActionRequest) -> str:
     return ":".join(part for part in parts if part)
 
 
-def exit_outcome(event: AgentExited, request: ActionRequest) -> Outcome:
+def exit_outcome(event: AgentExited, request: ActionRequest) -> ActionOutcome:
     """Return the rc, op-status and exit reason of a finished action."""
     # always a success, because the action that it announces must not depend on it
     if request.operation == "notify":
@@ -108,12 +110,12 @@ def exit_outcome(event: AgentExited, request: ActionRequest) -> Outcome:
     exit_reason = event.said or event.reason
     if event.is_refused:
         return refused_outcome(exit_reason)
-    if event.missing:
+    if event.is_not_installed:
         return OCF_NOT_INSTALLED, NOT_INSTALLED, exit_reason or say("reasons.no-such-agent", agent=agent_name(request))
     if event.timed_out:
         is_device = request.agent_class == "stonith"
         timeout_text = f"{(monitor_timeout_ms(request) if is_device else request.timeout_ms) / 1000:g}s"
-        if event.alive:
+        if event.is_still_alive:
             timeout_reason = say("reasons.fence-agent-stays" if is_device else "reasons.agent-stays", time=timeout_text)
         elif is_device:
             timeout_reason = say("reasons.fence-agent-late-option", time=timeout_text, option="pcmk_monitor_timeout")
@@ -128,7 +130,7 @@ def exit_outcome(event: AgentExited, request: ActionRequest) -> Outcome:
         return OCF_ERROR, ERROR, exit_reason or say("reasons.ended-early")
     if request.agent_class == "stonith" and event.rc:  # fence agents do not print ocf-exit-reason
         return event.rc, COMPLETE, exit_reason or failure_reason(event.errors)
-    reason: Said = exit_reason
+    reason: LocalizedText = exit_reason
     if event.rc == OCF_UNIMPLEMENTED and not reason:
         reason = say("reasons.no-action", agent=agent_name(request), operation=request.operation)
     if _can_fall_back_to_restart(request.operation, event.rc):
@@ -137,7 +139,7 @@ def exit_outcome(event: AgentExited, request: ActionRequest) -> Outcome:
     return event.rc, COMPLETE, reason
 
 
-def degraded_outcome(request: ActionRequest, *, is_promoted: bool) -> Outcome:
+def degraded_outcome(request: ActionRequest, *, is_promoted: bool) -> ActionOutcome:
     """Return the outcome of a monitor that timed out while the service still answers its clients.
 
     It uses Pacemaker's "degraded" codes, which mean that a resource is running but not healthy.
@@ -151,8 +153,8 @@ def degraded_outcome(request: ActionRequest, *, is_promoted: bool) -> Outcome:
 
 
 def with_failure_details(
-    outcome: Outcome, event: AgentExited | None, request: ActionRequest, waited_for: Said = ""
-) -> Outcome:
+    outcome: ActionOutcome, event: AgentExited | None, request: ActionRequest, wait_cause: LocalizedText = ""
+) -> ActionOutcome:
     """Return the outcome for the history, with details added to the reason if it is a failure.
 
     The details are the agent's last output, its exit code if the recorded rc does not show it, and, after a timeout,
@@ -162,10 +164,10 @@ def with_failure_details(
     different timestamp on each run.
     """
     rc, status, reason = outcome
-    if event is None or rc == RC_REFUSED or not has_failed(rc, status, request.key):
+    if event is None or rc == RC_REFUSED or not is_failed_result(rc, status, request.key):
         return outcome
-    if event.timed_out and waited_for:
-        reason = say("slowness.behind" if event.reason else "reasons.with-why", what=reason, why=waited_for)
+    if event.timed_out and wait_cause:
+        reason = say("slowness.behind" if event.reason else "reasons.with-why", what=reason, why=wait_cause)
     exit_code = event.rc if event.exit_code is None else event.exit_code
     is_code_evident = (
         exit_code == rc
@@ -191,11 +193,11 @@ def _can_fall_back_to_restart(operation: str, rc: int) -> bool:
     return rc != OCF_OK and operation in _RELOADS or rc == OCF_UNIMPLEMENTED and operation in _MIGRATIONS
 
 
-def refused_outcome(reason: Said) -> Outcome:
+def refused_outcome(reason: LocalizedText) -> ActionOutcome:
     return RC_REFUSED, ERROR, say("reasons.not-executed", why=reason)
 
 
-def unsupported_outcome(request: ActionRequest) -> Outcome:
+def unsupported_outcome(request: ActionRequest) -> ActionOutcome:
     return 3, NOT_SUPPORTED, say("reasons.no-action", agent=agent_name(request), operation=request.operation)
 
 
@@ -205,25 +207,29 @@ class FinishedAction(msgspec.Struct, frozen=True, kw_only=True):
     request: ActionRequest
     call_id: int
     queue_ms: int
-    outcome: Outcome
+    outcome: ActionOutcome
     started_at: int
     changed_at: int
     execution_ms: int
     output: str = ""
-    event: ServiceEvent | None = None
+    onset_event: ServiceEvent | None = msgspec.field(default=None, name="event")
 
 
 def queue_ms(job: AgentJob) -> int:
     return max(0, (job.begun_at - job.queued_at) // MILLISECOND) if job.begun_at else 0
 
 
-def action_result(action: FinishedAction, facts: ParameterFacts | None) -> ActionResult:
-    """Build the log entry for a finished action. `facts` is None if the agent's metadata is not known."""
+def action_result(action: FinishedAction, parameter_metadata: ParameterMetadata | None) -> ActionResult:
+    """Build the log entry for a finished action. `parameter_metadata` is None if the agent's metadata is not known."""
     request = action.request
     rc, status, reason = action.outcome
     text = in_words(reason)
-    facts = facts if facts is not None and needs_metadata(request) else NO_FACTS
-    restart_parameters = facts.restart if not request.interval_ms else None  # monitors are never reloaded
+    parameter_metadata = (
+        parameter_metadata if parameter_metadata is not None and needs_metadata(request) else NO_PARAMETER_METADATA
+    )
+    restart_parameters = (
+        parameter_metadata.restart_parameters if not request.interval_ms else None
+    )  # monitors are never reloaded
     return ActionResult(
         key=request.key,
         node=request.node,
@@ -246,25 +252,29 @@ def action_result(action: FinishedAction, facts: ParameterFacts | None) -> Actio
         digest=request_digest(request),
         restart_digest=None if restart_parameters is None else restart_digest(request.parameters, restart_parameters),
         restart_parameters=None if restart_parameters is None else format_name_list(restart_parameters),
-        secure_digest=request_digest(request, facts.private) if facts.private else None,
-        secure_parameters=format_name_list(facts.private) if facts.private else None,
+        secure_digest=request_digest(request, parameter_metadata.private_parameters)
+        if parameter_metadata.private_parameters
+        else None,
+        secure_parameters=format_name_list(parameter_metadata.private_parameters)
+        if parameter_metadata.private_parameters
+        else None,
         migrate_source=request.meta.get("migrate_source"),
         migrate_target=request.meta.get("migrate_target"),
         # an agent may put a whole file into its reason
         said=localized_field(reason if len(text) <= REASON_CHARACTERS_MAX else text),
-        event=action.event or msgspec.UNSET,
+        event=action.onset_event or msgspec.UNSET,
     )
 
 
 # The agent's metadata determines which parameter digests a result needs.
 
-FACTS_MAX = 512
+CACHED_AGENTS_MAX = 512
 METADATA_WAIT_NS = 5 * SECOND  # the longest that a result waits for its agent's metadata
 METADATA_RETRY_NS = 60 * SECOND
 METADATA_TIMER = "executor-metadata:"
 
 
-class AwaitingMetadata:
+class MetadataWaitQueue:
     """Caches agent metadata, and holds results back while their agent's metadata is loading.
 
     The `log` callback receives each result as soon as it is complete.
@@ -273,7 +283,7 @@ class AwaitingMetadata:
     def __init__(self, log: Callable[[ActionResult], None], effects: fx.Effects) -> None:
         self._log = log
         self._effects = effects
-        self._facts: OrderedDict[str, ParameterFacts] = OrderedDict()
+        self._metadata_by_agent: OrderedDict[str, ParameterMetadata] = OrderedDict()
         self._loading: dict[str, int] = {}  # agents whose metadata is loading, and since when
         self._unavailable: dict[str, int] = {}  # agents whose metadata could not be loaded, and when that was tried
         self._waiting: dict[str, list[FinishedAction]] = {}  # by agent
@@ -285,7 +295,7 @@ class AwaitingMetadata:
     def request_metadata(self, request: ActionRequest, now: int) -> None:
         """Start loading the metadata of the request's agent, unless it is cached or was requested recently."""
         agent = agent_name(request)
-        if request.agent_class not in ("ocf", "stonith") or agent in self._facts:
+        if request.agent_class not in ("ocf", "stonith") or agent in self._metadata_by_agent:
             return
         last_attempt_at = max(
             self._loading.get(agent, now - METADATA_RETRY_NS), self._unavailable.get(agent, now - METADATA_RETRY_NS)
@@ -299,7 +309,7 @@ class AwaitingMetadata:
         agent = agent_name(action.request)
         loading_since = self._loading.get(agent) if needs_metadata(action.request) else None
         if loading_since is None or now - loading_since >= METADATA_WAIT_NS:
-            self._log(action_result(action, self._facts.get(agent)))
+            self._log(action_result(action, self._metadata_by_agent.get(agent)))
             return
         if agent not in self._waiting:
             self._waiting[agent] = []
@@ -307,25 +317,25 @@ class AwaitingMetadata:
         self._waiting[agent].append(action)
 
     def on_metadata_loaded(self, event: ev.MetadataLoaded) -> None:
-        facts = read_facts(event.xml) if event.xml is not None else None
+        parameter_metadata = read_parameter_metadata(event.xml) if event.xml is not None else None
         loading_since = self._loading.pop(event.agent, None)
-        if facts is not None:
-            self._facts[event.agent] = facts
+        if parameter_metadata is not None:
+            self._metadata_by_agent[event.agent] = parameter_metadata
             self._unavailable.pop(event.agent, None)
-            if len(self._facts) > FACTS_MAX:
-                self._facts.popitem(last=False)
+            if len(self._metadata_by_agent) > CACHED_AGENTS_MAX:
+                self._metadata_by_agent.popitem(last=False)
         elif loading_since is not None:
             self._unavailable[event.agent] = loading_since
             self._effects.report(
                 "warning", "no-metadata", agent=event.agent, error=event.error or "it is not valid XML"
             )
-        self.release(event.agent)
+        self.release_results(event.agent)
 
-    def release(self, agent: str) -> None:
+    def release_results(self, agent: str) -> None:
         """Log the results that have waited for this agent's metadata, whether or not it has arrived."""
         actions = self._waiting.pop(agent, None)
         if actions is None:
             return
         self._effects.cancel_timer(METADATA_TIMER + agent)
         for action in actions:
-            self._log(action_result(action, self._facts.get(agent)))
+            self._log(action_result(action, self._metadata_by_agent.get(agent)))

@@ -12,7 +12,7 @@ from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.fencings import MANUAL_DEVICE
 from quorate.model.words import in_words
 
@@ -21,14 +21,14 @@ BACKOFF_NS_MAX = 60 * SECOND
 RequiredState = tuple[str, str]
 
 
-class DueRequest(msgspec.Struct, frozen=True, kw_only=True):
+class PendingFenceRequest(msgspec.Struct, frozen=True, kw_only=True):
     """A fencing that is needed but has not been requested in the log yet."""
 
     target: str
     action: str
     # The target's boot id when the need arose. A different boot id makes the fencing unnecessary.
     boot_id: str
-    cause: Said
+    cause: LocalizedText
     client: str
     delay_ms: int
     timeout_ms: int
@@ -37,14 +37,14 @@ class DueRequest(msgspec.Struct, frozen=True, kw_only=True):
     id: str = ""
 
     @property
-    def need(self) -> RequiredState:
-        return need_of(self.target, self.action, self.by_operator)
+    def required_state(self) -> RequiredState:
+        return required_state_of(self.target, self.action, self.by_operator)
 
-    def satisfies(self, need: RequiredState) -> bool:
-        return action_satisfies(self.target, self.action, need)
+    def satisfies(self, required_state: RequiredState) -> bool:
+        return action_satisfies(self.target, self.action, required_state)
 
 
-def need_of(target: str, action: str, by_operator: bool) -> RequiredState:
+def required_state_of(target: str, action: str, by_operator: bool) -> RequiredState:
     """Return the state that a request requires of its target.
 
     The cluster only needs the node to have been down, by reboot or by power-off. An operator who requests "off" needs
@@ -55,9 +55,11 @@ def need_of(target: str, action: str, by_operator: bool) -> RequiredState:
     return target, "off" if by_operator and action == "off" else "down"
 
 
-def action_satisfies(target: str, action: str, need: RequiredState) -> bool:
-    """Return whether a fencing with this target and action satisfies `need`."""
-    return target == need[0] and need[1] in {"on": ("on",), "off": ("down", "off")}.get(action, ("down",))
+def action_satisfies(target: str, action: str, required_state: RequiredState) -> bool:
+    """Return whether a fencing with this target and action satisfies `required_state`."""
+    return target == required_state[0] and required_state[1] in {"on": ("on",), "off": ("down", "off")}.get(
+        action, ("down",)
+    )
 
 
 def backoff_ns(failures: int) -> int:
@@ -68,7 +70,7 @@ def backoff_ns(failures: int) -> int:
 
 
 def manual_confirmation(
-    request: protocol.FenceConfirmed,
+    request: protocol.ConfirmFencingRequest,
     client: str,
     executor: str,
     wall_time: int,
@@ -82,11 +84,11 @@ def manual_confirmation(
     """
     target = request.target
     presence = state.presence(target)
-    refusal: Said = ""
+    refusal: LocalizedText = ""
     if target not in state.nodes:
         refusal = say("refusals.no-node", node=target)
     # GRACED: the node is up, but its manager (main cluster process) is gone.
-    elif is_present(presence) and presence is not Presence.GRACED:
+    elif is_present(presence) and presence is not Presence.IN_GRACE_PERIOD:
         refusal = say("refusals.alive-fence-it", node=target)
     reason = refusal or say("reasons.confirmed-by", user=client)
     return entries.FenceResult(
@@ -104,7 +106,7 @@ def manual_confirmation(
     )
 
 
-def recent_fencing(request: protocol.FenceAsked, wall_time: int, state: ReplicatedState) -> FenceState | None:
+def recent_fencing(request: protocol.FenceNodeRequest, wall_time: int, state: ReplicatedState) -> FenceState | None:
     """Return a fencing with the same target and action that succeeded within the request's tolerance and need not be
     repeated, or None.
     """

@@ -32,32 +32,32 @@ from quorate.model.fencing.devices import (
     CHECK_TIMEOUT_MS,
     UNKNOWN_AGENT,
     AgentCapabilities,
-    Device,
+    FenceDevice,
     read_devices,
     timeout_message,
 )
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
 from .plan import (
     REASON_CHARS_MAX,
     FenceLevel,
     FenceStep,
+    agent_failure_message,
     host_check_actions,
     join_reasons,
     levels_for,
     may_self_fence,
     no_device_reason,
-    reason_of,
     steps_of,
     truncate_reason,
 )
-from .turns import Turns
+from .turns import FenceRaceTurns
 from .wall import WallTime
 from .watchdog_fencing import WATCHDOG_AGENT, SelfFenceWaits, self_fence_waits
 
-CONTROLLER = "quorate-controller"  # The client name in the DC's own requests.
+CONTROLLER_CLIENT = "quorate-controller"  # The client name in the DC's own requests.
 STATUS_OFF = 2  # The exit code of a fence agent's `status` action if the target is off.
 JOB_TIMER = "fencing-job:"
 _STEP_MESSAGES = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": "reasons.step-reboot"}
@@ -75,41 +75,43 @@ class FenceJob(msgspec.Struct):
 
     request: entries.FenceRequest
     deadline: int
-    acts_at: int
+    delay_ends_at: int = msgspec.field(name="acts_at")
     levels: tuple[FenceLevel, ...] = ()
-    level: int = -1  # -1 before the first level.
+    level_index: int = msgspec.field(default=-1, name="level")  # -1 before the first level.
     steps: list[FenceStep] = msgspec.field(default_factory=list)
-    step: int = 0
-    tries: int = 0
-    runs: int = 0  # The number of agent runs so far, which makes their keys unique.
+    step_index: int = msgspec.field(default=0, name="step")
+    step_tries: int = msgspec.field(default=0, name="tries")
+    run_count: int = msgspec.field(
+        default=0, name="runs"
+    )  # The number of agent runs so far, which makes their keys unique.
     agent_key: str = ""  # The key of the running agent; "" if none runs.
     step_began_at: int = msgspec.field(
         default=0, name="began"
     )  # When the current step or host check was first tried. All its tries share one timeout.
     # Set while the running agent only checks whether this device can fence the target.
-    checked_device: Device | None = msgspec.field(default=None, name="check")
+    checked_device: FenceDevice | None = msgspec.field(default=None, name="check")
     check_tries: int = msgspec.field(default=0, name="questions")  # The number of tries of that host check.
     # Devices that are known to be able to fence the target.
     verified_devices: set[str] = msgspec.field(name="checked", default_factory=set)
-    waits_until: int = 0  # 0 if the job's timer is not set.
+    timer_fires_at: int = msgspec.field(default=0, name="waits_until")  # 0 if the job's timer is not set.
     awaited_agents: set[str] = msgspec.field(
         name="waits_for", default_factory=set
     )  # Agents whose metadata has not been loaded yet.
     is_paused: bool = msgspec.field(default=False, name="held")  # Paused because this node is between views.
     virtual_wait_until: int = msgspec.field(default=0, name="passes_at")  # When the wait of a virtual device ends.
     # The device, action and timeout of a run that waits because of the action limit.
-    queued_run: tuple[Device, str, int] | None = msgspec.field(default=None, name="queued")
-    device: str = ""  # The device whose agent is running.
+    queued_run: tuple[FenceDevice, str, int] | None = msgspec.field(default=None, name="queued")
+    running_device: str = msgspec.field(default="", name="device")  # The device whose agent is running.
     action: str = ""  # The action of the last agent run.
     was_absent: bool = False  # The target was absent when the job began.
     was_off: bool = False  # The device reported the target as off before any power action.
     has_acted: bool = msgspec.field(default=False, name="acted")  # An agent has completed an action on the target.
     # The device that has just reported success, until the target is seen to have left the view.
-    off_by: str = ""
-    off_at: int = 0
+    successful_device: str = msgspec.field(default="", name="off_by")
+    success_reported_at: int = msgspec.field(default=0, name="off_at")
     # The result has been submitted or is in the log. Later steps (`on` after `off`) are best effort.
     is_result_submitted: bool = msgspec.field(default=False, name="told")
-    reasons: list[Said] = msgspec.field(default_factory=list)
+    level_failure_reasons: list[LocalizedText] = msgspec.field(name="reasons", default_factory=list)
     # The keys of running `status` probes that check whether the target is already off.
     status_probes: set[str] = msgspec.field(name="looks", default_factory=set)
 
@@ -119,41 +121,45 @@ class FenceJob(msgspec.Struct):
         undone.
         """
         return not self.is_result_submitted and (
-            bool(self.agent_key) and self.checked_device is None or bool(self.off_by)
+            bool(self.agent_key) and self.checked_device is None or bool(self.successful_device)
         )
 
 
 class FenceExecution:
     """Runs this node's fencing jobs.
 
-    `results` holds the results that this node has submitted and that are not in the replicated log yet. They are
+    `unapplied_results` holds the results that this node has submitted and that are not in the replicated log yet. They are
     resubmitted if the log loses them.
     """
 
-    def __init__(self, node: str, facts: Mapping[str, AgentCapabilities], wall: WallTime, token_ms: int) -> None:
+    def __init__(
+        self, node: str, agent_capabilities: Mapping[str, AgentCapabilities], wall: WallTime, token_ms: int
+    ) -> None:
         self.node = node
         self._leave_view_ns = LEAVE_VIEW_NS + LEAVE_VIEW_TOKENS * token_ms * MILLISECOND
         self.jobs: dict[str, FenceJob] = {}
-        self.results: dict[str, entries.FenceResult] = {}
+        self.unapplied_results: dict[str, entries.FenceResult] = {}
         # By target: the turns in the fence races in which this node has requested fencing.
-        self.turns: dict[str, Turns] = {}
-        self._facts = facts  # What each fence agent supports, by agent name.
+        self.turns_by_target: dict[str, FenceRaceTurns] = {}
+        self._agent_capabilities = agent_capabilities  # What each fence agent supports, by agent name.
         self._wall = wall
         # Device id -> (time of the read, hosts, the device's configuration at that time).
-        self._host_lists: dict[str, tuple[int, frozenset[str], Device]] = {}
+        self._host_lists: dict[str, tuple[int, frozenset[str], FenceDevice]] = {}
         # Devices that never returned a host list in their current configuration. They are asked for the target's status
         # instead.
-        self._without_host_list: dict[str, Device] = {}
-        self._situation: ev.Situation | None = None
+        self._without_host_list: dict[str, FenceDevice] = {}
+        self._situation: ev.ClusterSituation | None = None
         self._effects: list[fx.Effect] = []
 
     def unfinished_requests(self) -> tuple[str, ...]:
         """Return the ids of the requests that this node has accepted and whose result is not in the log yet."""
-        return tuple(sorted({key for key, job in self.jobs.items() if not job.is_result_submitted} | set(self.results)))
+        return tuple(
+            sorted({key for key, job in self.jobs.items() if not job.is_result_submitted} | set(self.unapplied_results))
+        )
 
-    def turns_against(self, target: str, boot_id: str) -> Turns | None:
+    def turns_against(self, target: str, boot_id: str) -> FenceRaceTurns | None:
         """Return this partition's turns if it is in a fence race against this boot of the target."""
-        turns = self.turns.get(target)
+        turns = self.turns_by_target.get(target)
         return turns if turns is not None and turns.boot_id == boot_id else None
 
     def start_job(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> list[fx.Effect]:
@@ -165,23 +171,23 @@ class FenceExecution:
         job = FenceJob(
             request=request,
             deadline=now + (request.timeout_ms + delay_ms) * MILLISECOND,
-            acts_at=now + delay_ms * MILLISECOND,
+            delay_ends_at=now + delay_ms * MILLISECOND,
             was_absent=not is_present(state.presence(request.target)),
         )
         self.jobs[request.id] = job
         if request.target == self.node and request.action != "on":
             if self._situation is not None and may_self_fence(self._situation, self.node) and not request.devices:
                 self._report("critical", "self-fencing", job, cause=request.cause)
-                how = "off" if request.action == "off" else "reboot"
+                stop_mode = "off" if request.action == "off" else "reboot"
                 self._effects.append(
-                    fx.StopNode(how=how, cause=f"no quorum, no-quorum-policy=suicide: {request.cause}")
+                    fx.StopNode(mode=stop_mode, cause=f"no quorum, no-quorum-policy=suicide: {request.cause}")
                 )
                 return self._drain_effects()
             self._fail_job(job, now, reason=say("reasons.own-fencing"))
             return self._drain_effects()
         self._report("notice", "fencing-begun", job, devices=" ".join(request.devices), cause=request.cause)
         agent_names = {device.agent for device in read_devices(state.cib) if device.id in request.devices}
-        job.awaited_agents = agent_names - set(self._facts) - {WATCHDOG_AGENT}
+        job.awaited_agents = agent_names - set(self._agent_capabilities) - {WATCHDOG_AGENT}
         if job.awaited_agents:
             self._effects += [fx.LoadMetadata(agent=f"stonith:{agent}") for agent in sorted(job.awaited_agents)]
             self._wait(job, now + METADATA_WAIT_NS)
@@ -194,8 +200,10 @@ class FenceExecution:
         the wait for it has timed out.
         """
         job.awaited_agents.clear()
-        if now < job.acts_at:
-            self._wait(job, min(job.acts_at, now + STATUS_POLL_NS) if job.request.attempt > 1 else job.acts_at)
+        if now < job.delay_ends_at:
+            self._wait(
+                job, min(job.delay_ends_at, now + STATUS_POLL_NS) if job.request.attempt > 1 else job.delay_ends_at
+            )
             if not job.status_probes:
                 self._probe_power_status(job, now, state)
         else:
@@ -207,30 +215,32 @@ class FenceExecution:
         A target without power cannot fence this node, so the delay is then unnecessary. A delay that the operator has
         configured is always kept.
         """
-        is_configured = options_at(state.cib, self._wall.local).priority_fencing_delay_ms is not None
+        has_configured_delay = options_at(state.cib, self._wall.local_time).priority_fencing_delay_ms is not None
         # `exclusive` means that no other partition can have permission to fence.
-        is_race = self._situation is not None and not self._situation.exclusive and not is_configured
-        if not is_race or not job.was_absent or job.request.client != CONTROLLER:
+        is_race = self._situation is not None and not self._situation.has_exclusive_fencing and not has_configured_delay
+        if not is_race or not job.was_absent or job.request.client != CONTROLLER_CLIENT:
             return
         levels = self._levels(job.request, state)
         devices = levels[0].devices if levels else ()
-        facts = {device.id: self._facts.get(device.agent, UNKNOWN_AGENT) for device in devices}
-        if any(device.wait_ms or not facts[device.id].supports("status") for device in devices):
+        capabilities = {device.id: self._agent_capabilities.get(device.agent, UNKNOWN_AGENT) for device in devices}
+        if any(device.self_fence_wait_ms or not capabilities[device.id].supports("status") for device in devices):
             return
         for number, device in enumerate(devices):
-            key = f"fence:{job.request.id}:look{number}-{(job.acts_at - now) // SECOND}"
+            key = f"fence:{job.request.id}:look{number}-{(job.delay_ends_at - now) // SECOND}"
             job.status_probes.add(key)
-            timeout_ms = min(device.action_timeout_ms("status", CHECK_TIMEOUT_MS), (job.acts_at - now) // MILLISECOND)
+            timeout_ms = min(
+                device.action_timeout_ms("status", CHECK_TIMEOUT_MS), (job.delay_ends_at - now) // MILLISECOND
+            )
             self._effects.append(self._agent_effect(key, device, "status", max(1, timeout_ms), job, state))
 
     def _on_status_probe_exited(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
         job.status_probes.discard(event.key)
         if event.rc != STATUS_OFF or event.timed_out:
             job.status_probes.clear()  # The results of the other probes no longer matter.
-        elif not job.status_probes and job.level < 0 and not job.is_result_submitted and now < job.acts_at:
+        elif not job.status_probes and job.level_index < 0 and not job.is_result_submitted and now < job.delay_ends_at:
             self._report("notice", "fencing-at-once", job)
             job.was_off = True
-            job.acts_at, job.waits_until = now, 0
+            job.delay_ends_at, job.timer_fires_at = now, 0
             self._continue_job(job, now, state)
 
     def on_metadata_loaded(self, agent: str, now: int, state: ReplicatedState) -> list[fx.Effect]:
@@ -241,28 +251,28 @@ class FenceExecution:
                     self._wait_for_delay(job, now, state)
         return self._drain_effects()
 
-    def on_situation(self, situation: ev.Situation, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> list[fx.Effect]:
         self._situation = situation
         if not situation.synced:
             for job in self.jobs.values():
                 job.virtual_wait_until = 0  # The target may have rejoined in the meantime, so the wait starts over.
             return []
-        for key, result in sorted(self.results.items()):
+        for key, result in sorted(self.unapplied_results.items()):
             fence = state.fences.get(key)
             if fence is None or not fence.is_open:
-                del self.results[key]
+                del self.unapplied_results[key]
             else:
-                self._effects.append(fx.Log(entry=result))
+                self._effects.append(fx.SubmitEntry(entry=result))
         for job in list(self.jobs.values()):
             if job.is_irrevocable and self._is_missing_from_state(job, state):
                 context = {"cause": job.request.cause, "attempt": str(job.request.attempt)}
                 self._report("notice", "fencing-requested", job, executor=self.node, **context)
-                self._effects.append(fx.Log(entry=job.request))
+                self._effects.append(fx.SubmitEntry(entry=job.request))
                 continue
             if job.is_paused:
                 job.is_paused = False
                 self._continue_job(job, now, state)
-            elif job.off_by:
+            elif job.successful_device:
                 self._verify_success(job, now, state)
             elif (
                 not job.agent_key
@@ -277,18 +287,18 @@ class FenceExecution:
     def _must_restart_wait(job: FenceJob) -> bool:
         """Return whether a view change has interrupted the wait of a virtual device."""
         return (
-            0 <= job.level
-            and job.step < len(job.steps)
-            and bool(job.steps[job.step].device.wait_ms)
+            0 <= job.level_index
+            and job.step_index < len(job.steps)
+            and bool(job.steps[job.step_index].device.self_fence_wait_ms)
             and not job.virtual_wait_until
         )
 
     def on_timer(self, name: str, now: int, state: ReplicatedState) -> list[fx.Effect]:
         job = self.jobs.get(name.removeprefix(JOB_TIMER))
-        if job is None or job.agent_key or not job.waits_until or now < job.waits_until:
+        if job is None or job.agent_key or not job.timer_fires_at or now < job.timer_fires_at:
             return []
-        job.waits_until = 0
-        if job.awaited_agents or job.level < 0 and now < job.acts_at:
+        job.timer_fires_at = 0
+        if job.awaited_agents or job.level_index < 0 and now < job.delay_ends_at:
             self._wait_for_delay(job, now, state)
         else:
             self._continue_job(job, now, state)
@@ -296,7 +306,7 @@ class FenceExecution:
 
     def on_result_applied(self, result: entries.FenceResult, now: int) -> list[fx.Effect]:
         """End the job for a request whose result is now in the log, whichever node submitted it."""
-        self.results.pop(result.id, None)
+        self.unapplied_results.pop(result.id, None)
         job = self.jobs.get(result.id)
         if job is not None and not job.is_result_submitted:
             job.is_result_submitted = True  # There is nothing left to report. A running agent is allowed to finish.
@@ -306,13 +316,13 @@ class FenceExecution:
 
     def on_result_lost(self, result: entries.FenceResult, state: ReplicatedState) -> list[fx.Effect]:
         """Resubmit a result of this node that the log has lost, at the latest in the next view."""
-        pending_result = self.results.get(result.id)
+        pending_result = self.unapplied_results.get(result.id)
         fence = state.fences.get(result.id)
         if pending_result is None or fence is None or not fence.is_open:
-            self.results.pop(result.id, None)
+            self.unapplied_results.pop(result.id, None)
             return []
         if self._situation is not None and self._situation.synced:
-            return [fx.Log(entry=pending_result)]
+            return [fx.SubmitEntry(entry=pending_result)]
         return []
 
     def on_agent_exited(self, event: ev.AgentExited, now: int, state: ReplicatedState) -> list[fx.Effect]:
@@ -323,9 +333,9 @@ class FenceExecution:
         if job is None or event.key != job.agent_key:
             return []
         succeeded = event.rc == 0 and not event.timed_out
-        context = {"device": job.device, "step": job.action, "target": job.request.target}
+        context = {"device": job.running_device, "step": job.action, "target": job.request.target}
         self._effects += fx.agent_reports(event.errors, failed=not succeeded, **context)
-        job.agent_key = job.device = ""
+        job.agent_key = job.running_device = ""
         device, job.checked_device = job.checked_device, None
         if device is not None:
             self._on_host_check_exited(job, device, event, now, state)
@@ -335,12 +345,12 @@ class FenceExecution:
         return self._drain_effects()
 
     def _continue_job(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
-        if job.off_by:
+        if job.successful_device:
             self._verify_success(job, now, state)
         elif job.queued_run is not None:
             if not self._stop_if_needed(job, now, state):
                 self._start_queued(now, state)
-        elif job.level < 0:
+        elif job.level_index < 0:
             self._start_next_level(job, now, state)
         else:
             self._run_step(job, now, state)
@@ -348,24 +358,35 @@ class FenceExecution:
     def _start_next_level(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         if self._stop_if_needed(job, now, state):
             return
-        if job.level < 0:
+        if job.level_index < 0:
             job.levels = self._levels(job.request, state)
-        job.level += 1
-        if job.level >= len(job.levels):
-            self._fail_job(job, now, reason=join_reasons(job.reasons) or no_device_reason(state, job.request.target))
+        job.level_index += 1
+        if job.level_index >= len(job.levels):
+            self._fail_job(
+                job, now, reason=join_reasons(job.level_failure_reasons) or no_device_reason(state, job.request.target)
+            )
             return
         request = job.request
         default_ms = self._step_timeout_ms(state, request)
-        job.steps = steps_of(job.levels[job.level], request.action, request.target, request.id, default_ms, self._facts)
-        job.step, job.tries, job.virtual_wait_until, job.step_began_at = 0, 0, 0, 0
-        wait_ns = self._wait_for_turn_ns(job, now) if job.level and not job.steps[0].device.wait_ms else 0
+        job.steps = steps_of(
+            job.levels[job.level_index],
+            request.action,
+            request.target,
+            request.id,
+            default_ms,
+            self._agent_capabilities,
+        )
+        job.step_index, job.step_tries, job.virtual_wait_until, job.step_began_at = 0, 0, 0, 0
+        wait_ns = (
+            self._wait_for_turn_ns(job, now) if job.level_index and not job.steps[0].device.self_fence_wait_ms else 0
+        )
         if not wait_ns:
             self._run_step(job, now, state)
             return
         self._report(
             "info", "fencing-delayed", job, device=job.steps[0].device.id, delay_ms=str(wait_ns // MILLISECOND)
         )
-        job.acts_at += wait_ns  # This wait must not be measured as part of the device's time.
+        job.delay_ends_at += wait_ns  # This wait must not be measured as part of the device's time.
         self._wait(job, now + wait_ns)
 
     def _wait_for_turn_ns(self, job: FenceJob, now: int) -> int:
@@ -374,19 +395,24 @@ class FenceExecution:
         """
         request = job.request
         turns = self.turns_against(request.target, request.boot_id)
-        is_race = job.was_absent and not job.was_off and request.client == CONTROLLER and request.action != "on"
+        is_race = job.was_absent and not job.was_off and request.client == CONTROLLER_CLIENT and request.action != "on"
         return turns.wait_ns(now) if turns is not None and is_race else 0
 
     def _self_fence_waits(self, target: str, state: ReplicatedState) -> SelfFenceWaits:
         return self_fence_waits(
-            options_at(state.cib, self._wall.local), self._situation, state.presence(target), target
+            options_at(state.cib, self._wall.local_time), self._situation, state.presence(target), target
         )
 
     def _levels(self, request: entries.FenceRequest, state: ReplicatedState) -> tuple[FenceLevel, ...]:
         self_fencing = self._self_fence_waits(request.target, state)
         distrusted_devices = distrusted_devices_for(state, request.target)
         levels = levels_for(
-            state.cib, request.target, self._facts, self_fencing, action=request.action, distrusted=distrusted_devices
+            state.cib,
+            request.target,
+            self._agent_capabilities,
+            self_fencing,
+            action=request.action,
+            distrusted=distrusted_devices,
         )
         return tuple(
             level
@@ -395,24 +421,24 @@ class FenceExecution:
         )
 
     def _step_timeout_ms(self, state: ReplicatedState, request: entries.FenceRequest) -> int:
-        return min(options_at(state.cib, self._wall.local).stonith_timeout_ms, request.timeout_ms)
+        return min(options_at(state.cib, self._wall.local_time).stonith_timeout_ms, request.timeout_ms)
 
     def _run_step(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Run the current step, after the device's host check and the step's delay if there are any."""
         if self._stop_if_needed(job, now, state):
             return
-        step = job.steps[job.step]
-        if step.device.wait_ms:
+        step = job.steps[job.step_index]
+        if step.device.self_fence_wait_ms:
             self._wait_for_virtual_device(job, step, now, state)
             return
         if not self._check_target(job, step.device, now, state):
             return
-        if job.tries == 0 and step.delay_ms and job.request.delay_ms >= 0:
-            job.tries = 1
+        if job.step_tries == 0 and step.delay_ms and job.request.delay_ms >= 0:
+            job.step_tries = 1
             self._report("info", "fencing-delayed", job, device=step.device.id, delay_ms=str(step.delay_ms))
             self._wait(job, now + step.delay_ms * MILLISECOND)
             return
-        job.tries = max(1, job.tries)
+        job.step_tries = max(1, job.step_tries)
         self._start_agent(job, step.device, step.action, self._remaining_ms(job, step.timeout_ms, now), now, state)
 
     @staticmethod
@@ -440,7 +466,7 @@ class FenceExecution:
         else:
             self._wait(job, job.virtual_wait_until)
 
-    def _check_target(self, job: FenceJob, device: Device, now: int, state: ReplicatedState) -> bool:
+    def _check_target(self, job: FenceJob, device: FenceDevice, now: int, state: ReplicatedState) -> bool:
         """Return whether the device is known to be able to fence the target.
 
         If the result is False, this has either failed the level or started a host check whose result continues the job.
@@ -451,7 +477,7 @@ class FenceExecution:
             return True
         cached_list = self._cached_host_list(device) if check_action == "list" else None
         if cached_list is not None and now - cached_list[0] < LIST_VALID_NS:
-            if device.alias(target).lower() in cached_list[1]:
+            if device.node_alias(target).lower() in cached_list[1]:
                 job.verified_devices.add(device.id)
                 return True
             self._fail_level(job, say("reasons.not-on-list", device=device.id, node=target), now, state)
@@ -462,16 +488,16 @@ class FenceExecution:
         self._start_agent(job, device, check_action, self._remaining_ms(job, timeout_ms, now), now, state)
         return False
 
-    def _host_check_action(self, device: Device) -> str:
+    def _host_check_action(self, device: FenceDevice) -> str:
         """Return the agent action that finds out whether the device can fence a node, or "" if none is needed."""
-        actions = host_check_actions(device, self._facts.get(device.agent, UNKNOWN_AGENT))
+        actions = host_check_actions(device, self._agent_capabilities.get(device.agent, UNKNOWN_AGENT))
         return actions[-1 if self._without_host_list.get(device.id) == device else 0] if actions else ""
 
-    def _cached_host_list(self, device: Device) -> tuple[int, frozenset[str], Device] | None:
+    def _cached_host_list(self, device: FenceDevice) -> tuple[int, frozenset[str], FenceDevice] | None:
         cached_list = self._host_lists.get(device.id)
         return cached_list if cached_list is not None and cached_list[2] == device else None
 
-    def _on_list_failed(self, job: FenceJob, device: Device, event: ev.AgentExited) -> bool | None:
+    def _on_list_failed(self, job: FenceJob, device: FenceDevice, event: ev.AgentExited) -> bool | None:
         """Return whether the target is in the last host list of a device whose `list` action has failed.
 
         Return None if the device never returned a list and can be asked for the target's status instead.
@@ -483,21 +509,26 @@ class FenceExecution:
                 "fencing-list-failed",
                 job,
                 device=device.id,
-                reason=reason_of(event),
+                reason=agent_failure_message(event),
                 instead="its last list",
             )
-            return device.alias(job.request.target).lower() in cached_list[1]
-        supports_status = len(host_check_actions(device, self._facts.get(device.agent, UNKNOWN_AGENT))) > 1
-        if supports_status and not event.missing and not event.alive:
+            return device.node_alias(job.request.target).lower() in cached_list[1]
+        supports_status = len(host_check_actions(device, self._agent_capabilities.get(device.agent, UNKNOWN_AGENT))) > 1
+        if supports_status and not event.is_not_installed and not event.is_still_alive:
             self._report(
-                "warning", "fencing-list-failed", job, device=device.id, reason=reason_of(event), instead="status"
+                "warning",
+                "fencing-list-failed",
+                job,
+                device=device.id,
+                reason=agent_failure_message(event),
+                instead="status",
             )
             self._without_host_list[device.id] = device
             return None
         return False
 
     def _on_host_check_exited(
-        self, job: FenceJob, device: Device, event: ev.AgentExited, now: int, state: ReplicatedState
+        self, job: FenceJob, device: FenceDevice, event: ev.AgentExited, now: int, state: ReplicatedState
     ) -> None:
         target = job.request.target
         check_action = job.action
@@ -520,7 +551,7 @@ class FenceExecution:
         can_fence = succeeded
         if succeeded and check_action == "list":
             self._host_lists[device.id] = (now, parse_hosts(event.output), device)
-            can_fence = device.alias(target).lower() in self._host_lists[device.id][1]
+            can_fence = device.node_alias(target).lower() in self._host_lists[device.id][1]
         elif check_action == "list" and not job.is_result_submitted:
             is_listed = self._on_list_failed(job, device, event)
             if is_listed is None:
@@ -533,35 +564,35 @@ class FenceExecution:
             job.verified_devices.add(device.id)
             self._run_step(job, now, state)
         else:
-            is_unknown = event.rc == 0
+            is_target_unlisted = event.rc == 0
             reason = (
                 say("reasons.not-on-list", device=device.id, node=target)
-                if is_unknown
-                else (say("reasons.of-device", device=device.id, why=reason_of(event)))
+                if is_target_unlisted
+                else (say("reasons.of-device", device=device.id, why=agent_failure_message(event)))
             )
             self._fail_level(job, reason, now, state)
 
     def _start_agent(
-        self, job: FenceJob, device: Device, action: str, timeout_ms: int, now: int, state: ReplicatedState
+        self, job: FenceJob, device: FenceDevice, action: str, timeout_ms: int, now: int, state: ReplicatedState
     ) -> None:
         if not self._has_capacity(device):
             job.queued_run = (device, action, timeout_ms)
             self._report("info", "fencing-queued", job, device=device.id, limit=str(device.action_limit))
             return
-        job.runs += 1
-        job.agent_key = f"fence:{job.request.id}:{job.runs}"
+        job.run_count += 1
+        job.agent_key = f"fence:{job.request.id}:{job.run_count}"
         job.step_began_at = job.step_began_at or now
-        job.device, job.action = device.id, action
+        job.running_device, job.action = device.id, action
         self._effects.append(self._agent_effect(job.agent_key, device, action, timeout_ms, job, state))
 
     def _agent_effect(
-        self, key: str, device: Device, action: str, timeout_ms: int, job: FenceJob, state: ReplicatedState
+        self, key: str, device: FenceDevice, action: str, timeout_ms: int, job: FenceJob, state: ReplicatedState
     ) -> fx.RunFenceAgent:
-        facts = self._facts.get(device.agent, UNKNOWN_AGENT)
+        capabilities = self._agent_capabilities.get(device.agent, UNKNOWN_AGENT)
         target = None if action == "list" else job.request.target
         record = state.nodes.get(job.request.target)
         node_id = record.id if record is not None else 0
-        parameters = device.agent_parameters(facts, action, target, node_id, job.request.boot_id)
+        parameters = device.agent_parameters(capabilities, action, target, node_id, job.request.boot_id)
         return fx.RunFenceAgent(
             key=key,
             agent=device.agent,
@@ -571,8 +602,8 @@ class FenceExecution:
             device=device.id,
         )
 
-    def _has_capacity(self, device: Device) -> bool:
-        running_count = sum(job.device == device.id for job in self.jobs.values())
+    def _has_capacity(self, device: FenceDevice) -> bool:
+        running_count = sum(job.running_device == device.id for job in self.jobs.values())
         return not device.action_limit or running_count < device.action_limit
 
     def _start_queued(self, now: int, state: ReplicatedState) -> None:
@@ -586,28 +617,30 @@ class FenceExecution:
             self._start_agent(job, device, action, timeout_ms, now, state)
 
     def _on_step_exited(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
-        step = job.steps[job.step]
-        if event.rc == 0 and not event.timed_out and not event.alive:
+        step = job.steps[job.step_index]
+        if event.rc == 0 and not event.timed_out and not event.is_still_alive:
             job.has_acted = True
             self._report("info", "fencing-step", job, device=step.device.id, step=step.action)
             self._on_step_done(job, now, state)
             return
         output = event.reason or event.errors
-        cause = timeout_message(step.action, step.timeout_ms, output) if event.timed_out else reason_of(event)
+        cause = (
+            timeout_message(step.action, step.timeout_ms, output) if event.timed_out else agent_failure_message(event)
+        )
         reason = say(_STEP_MESSAGES[step.action], device=step.device.id, why=cause)
         self._report("warning", "fencing-step-failed", job, device=step.device.id, step=step.action, reason=reason)
-        if not step.essential:
+        if not step.is_essential:
             self._on_step_done(job, now, state)
             return
         if job.is_result_submitted:
             self._drop_job(job)
             return
         if (
-            job.tries < step.tries
+            job.step_tries < step.tries
             and self._has_time(job, step.timeout_ms, event, now)
             and not self._wait_for_turn_ns(job, now)
         ):
-            job.tries += 1
+            job.step_tries += 1
             self._run_step(job, now, state)
             return
         self._fail_level(job, reason, now, state)
@@ -617,15 +650,15 @@ class FenceExecution:
         """Return whether a failed action may be retried within its timeout."""
         used_fraction = (now - job.step_began_at) / MILLISECOND / max(1, timeout_ms)
         # `alive` means that the agent could not be killed.
-        return used_fraction < RETRY_TIME_FRACTION and not event.missing and not event.alive
+        return used_fraction < RETRY_TIME_FRACTION and not event.is_not_installed and not event.is_still_alive
 
     def _on_step_done(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
-        device = job.steps[job.step].device.id
-        job.step += 1
-        job.tries = job.step_began_at = 0
-        remaining_steps = job.steps[job.step :]
-        if not any(step.essential for step in remaining_steps) and not job.is_result_submitted:
-            job.off_by, job.off_at = device, now
+        device = job.steps[job.step_index].device.id
+        job.step_index += 1
+        job.step_tries = job.step_began_at = 0
+        remaining_steps = job.steps[job.step_index :]
+        if not any(step.is_essential for step in remaining_steps) and not job.is_result_submitted:
+            job.successful_device, job.success_reported_at = device, now
             self._verify_success(job, now, state)
             return
         if not remaining_steps:
@@ -648,24 +681,24 @@ class FenceExecution:
             self._drop_job(job)
             return
         is_alive = self._is_target_still_sending(job, state)
-        until = job.off_at + self._leave_view_ns
-        if is_alive and (now < until or self._situation is None or not self._situation.synced):
-            self._wait(job, max(until, now + SECOND))
+        leave_deadline = job.success_reported_at + self._leave_view_ns
+        if is_alive and (now < leave_deadline or self._situation is None or not self._situation.synced):
+            self._wait(job, max(leave_deadline, now + SECOND))
             return
-        device, job.off_by = job.off_by, ""
+        device, job.successful_device = job.successful_device, ""
         if is_alive and state.presence(job.request.target) is not Presence.ONLINE:
             self._fail_level(job, say("reasons.ran-on-device", device=device), now, state)
             return
-        took_ms = 0 if job.was_off else max(1, (job.off_at - job.acts_at) // MILLISECOND)
+        took_ms = 0 if job.was_off else max(1, (job.success_reported_at - job.delay_ends_at) // MILLISECOND)
         self._submit_result(
             job,
-            job.off_at,
+            job.success_reported_at,
             confirmed=True,
             device=device,
             reason=say("reasons.ran-on") if is_alive else "",
             took_ms=took_ms,
         )
-        if job.step < len(job.steps):
+        if job.step_index < len(job.steps):
             self._run_step(job, now, state)
         else:
             self._drop_job(job)
@@ -690,16 +723,21 @@ class FenceExecution:
         """
         request, situation = job.request, self._situation
         record = state.nodes.get(request.target)
-        if request.action == "on" or record is None or record.boot_id != request.boot_id or job.steps[0].device.wait_ms:
+        if (
+            request.action == "on"
+            or record is None
+            or record.boot_id != request.boot_id
+            or job.steps[0].device.self_fence_wait_ms
+        ):
             return False
-        if not record.id or not stops_node_immediately(state.cib, job.off_by):
+        if not record.id or not stops_node_immediately(state.cib, job.successful_device):
             # A remote node is in no view, and its connection host notices the loss in its own time.
             return False
         view = situation.view if situation is not None else None
         return record.presence is Presence.ONLINE or (view is not None and record.id in view.nodes)
 
-    def _fail_level(self, job: FenceJob, reason: Said, now: int, state: ReplicatedState) -> None:
-        job.reasons.append(reason)
+    def _fail_level(self, job: FenceJob, reason: LocalizedText, now: int, state: ReplicatedState) -> None:
+        job.level_failure_reasons.append(reason)
         self._start_next_level(job, now, state)
 
     def _stop_reason(self, job: FenceJob, now: int, state: ReplicatedState) -> str:
@@ -711,10 +749,10 @@ class FenceExecution:
         boot_id = state.boot_ids.get(job.request.target, "")
         if job.request.action != "on" and boot_id not in ("", job.request.boot_id):
             return "booted"
-        if situation is not None and not situation.rights.fence:
+        if situation is not None and not situation.rights.may_fence:
             return "no-right"
-        if job.was_absent and not job.has_acted and job.request.client == CONTROLLER:
-            if situation is not None and job.request.target in situation.postponed:
+        if job.was_absent and not job.has_acted and job.request.client == CONTROLLER_CLIENT:
+            if situation is not None and job.request.target in situation.postponed_nodes:
                 return "postponed"
             if state.presence(job.request.target) is Presence.ONLINE:
                 return "back"
@@ -742,10 +780,10 @@ class FenceExecution:
             case "no-right":
                 self._fail_job(job, now, reason=say("reasons.right-lost"))
             case _:
-                self._fail_job(job, now, reason=join_reasons(job.reasons) or say("reasons.time-used"))
+                self._fail_job(job, now, reason=join_reasons(job.level_failure_reasons) or say("reasons.time-used"))
         return True
 
-    def _fail_job(self, job: FenceJob, now: int, *, reason: Said, void: bool = False) -> None:
+    def _fail_job(self, job: FenceJob, now: int, *, reason: LocalizedText, void: bool = False) -> None:
         """End the job without success. `void` marks the request as obsolete instead of failed."""
         self._submit_result(job, now, confirmed=False, device="", reason=reason, void=void)
         self._drop_job(job)
@@ -757,7 +795,7 @@ class FenceExecution:
         *,
         confirmed: bool,
         device: str,
-        reason: Said = "",
+        reason: LocalizedText = "",
         void: bool = False,
         took_ms: int = 0,
     ) -> None:
@@ -777,17 +815,17 @@ class FenceExecution:
             said=entries.localized_field(truncate_reason(reason)),
         )
         job.is_result_submitted = True
-        self.results[request.id] = result
-        self._effects.append(fx.Log(entry=result))
+        self.unapplied_results[request.id] = result
+        self._effects.append(fx.SubmitEntry(entry=result))
 
     def _drop_job(self, job: FenceJob) -> None:
         self.jobs.pop(job.request.id, None)
 
     def _wait(self, job: FenceJob, until: int) -> None:
-        job.waits_until = until
+        job.timer_fires_at = until
         self._effects.append(fx.SetTimer(name=JOB_TIMER + job.request.id, at=until))
 
-    def _report(self, severity: str, code: str, job: FenceJob, **fields: Said) -> None:
+    def _report(self, severity: str, code: str, job: FenceJob, **fields: LocalizedText) -> None:
         request = job.request
         context = {"target": request.target, "action": request.action, "request": request.id}
         texts = {name: in_words(field) for name, field in fields.items()}

@@ -15,7 +15,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.quorum.conditions import Presence, settled_by
+from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status
@@ -27,7 +27,7 @@ FAILOVER_TIMER = "fencing-takeover:"
 REPORT_TIMEOUT_NS = 120 * SECOND
 # These agents send a gratuitous ARP at the end of their start.
 ADDRESS_AGENTS = frozenset({"IPaddr", "IPaddr2", "IPv6addr", "SharedAddress"})
-OPEN_MAX = 64  # The most failovers that are tracked at once.
+TRACKED_FAILOVERS_MAX = 64  # The most failovers that are tracked at once.
 
 
 class FailoverTimeline(msgspec.Struct):
@@ -36,8 +36,10 @@ class FailoverTimeline(msgspec.Struct):
     node: str
     boot_id: str
     lost_at: int
-    paths: tuple[str, ...]  # The heartbeat links, in the order in which they failed.
-    unstarted: dict[str, bool] = msgspec.field(
+    failed_links: tuple[str, ...] = msgspec.field(
+        name="paths"
+    )  # The heartbeat links, in the order in which they failed.
+    unstarted_resources: dict[str, bool] = msgspec.field(
         name="left"
     )  # The resources that have yet to be started, and whether each was promoted.
     is_member: bool = False  # The node was not lost: it is a member that is fenced because of a failure.
@@ -49,9 +51,9 @@ class FailoverTimeline(msgspec.Struct):
         default=None, name="off"
     )  # The result that confirmed the fencing.
     # (resource, node, time) for each start or promotion.
-    started: list[tuple[str, str, int]] = msgspec.field(default_factory=list)
+    starts: list[tuple[str, str, int]] = msgspec.field(name="started", default_factory=list)
     # (resource, time) for each virtual IP that was announced.
-    announced: list[tuple[str, int]] = msgspec.field(default_factory=list)
+    announcements: list[tuple[str, int]] = msgspec.field(name="announced", default_factory=list)
 
 
 class FailoverReporter:
@@ -63,9 +65,9 @@ class FailoverReporter:
         self.node = node
         self.timelines: dict[str, FailoverTimeline] = {}
         self._is_dc = False
-        self._left_at = 0  # When this node last lost synchronization.
+        self._sync_lost_at = 0  # When this node last lost synchronization.
         self._was_synced = False
-        self._online: tuple[str, ...] = ()
+        self._online_nodes: tuple[str, ...] = ()
         self._link_down_at: dict[str, dict[str, int]] = {}  # Peer -> link -> when it went down, in ns.
         self._effects: list[fx.Effect] = []
 
@@ -76,15 +78,15 @@ class FailoverReporter:
         else:
             down_at_by_link[link] = now
 
-    def handle(self, event: ev.Routed, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def handle(self, event: ev.RoutedEvent, now: int, state: ReplicatedState) -> list[fx.Effect]:
         match event:
-            case ev.Situation():
+            case ev.ClusterSituation():
                 self._on_situation(event, now, state)
-            case ev.Committed(entry=entries.FenceRequest() as request):
+            case ev.EntryCommitted(entry=entries.FenceRequest() as request):
                 self._on_fence_request(request, now, state)
-            case ev.Applied(entry=entries.FenceResult() as result, rc=0):
+            case ev.EntryApplied(entry=entries.FenceResult() as result, rc=0):
                 self._on_fence_result(result, now, state)
-            case ev.Applied(entry=entries.ActionResult() as action):
+            case ev.EntryApplied(entry=entries.ActionResult() as action):
                 self._on_action_result(action, now)
             case ev.TimerFired(name=name) if name.startswith(FAILOVER_TIMER):
                 self._finish(name.removeprefix(FAILOVER_TIMER), now, only_if_complete=False)
@@ -93,14 +95,14 @@ class FailoverReporter:
         effects, self._effects = self._effects, []
         return effects
 
-    def _on_situation(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
+    def _on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> None:
         if not situation.synced:
             if self._was_synced:
-                self._left_at, self._was_synced = now, False
+                self._sync_lost_at, self._was_synced = now, False
             return
         self._is_dc = situation.dc == self.node
-        self._online = situation.online
-        lost_at = now if self._was_synced else (self._left_at or now)
+        self._online_nodes = situation.online
+        lost_at = now if self._was_synced else (self._sync_lost_at or now)
         self._was_synced = True
         for name in [name for name in self.timelines if name not in situation.absent]:
             timeline = self.timelines[name]
@@ -108,33 +110,41 @@ class FailoverReporter:
             if not timeline.off_at and not timeline.is_member:
                 del self.timelines[name]
         for name in situation.absent:
-            if name not in self.timelines and state.presence(name) is Presence.LOST and len(self.timelines) < OPEN_MAX:
+            if (
+                name not in self.timelines
+                and state.presence(name) is Presence.LOST
+                and len(self.timelines) < TRACKED_FAILOVERS_MAX
+            ):
                 self.timelines[name] = self._new_timeline(name, lost_at, state)
 
-    def _new_timeline(self, name: str, at: int, state: ReplicatedState) -> FailoverTimeline:
-        other_nodes = (other for other in self._online if other != name)
+    def _new_timeline(self, name: str, lost_at: int, state: ReplicatedState) -> FailoverTimeline:
+        other_nodes = (other for other in self._online_nodes if other != name)
         running_elsewhere = {resource for other in other_nodes for resource, _ in started_resources(state.cib, other)}
-        to_start = {
+        resources_to_start = {
             resource: is_promoted
             for resource, is_promoted in started_resources(state.cib, name)
             if resource not in running_elsewhere or is_promoted
         }
-        paths = self._link_down_at.get(name, {})
-        ordered_links = tuple(link for link, _ in sorted(paths.items(), key=lambda item: (item[1], item[0])))
+        down_at_by_link = self._link_down_at.get(name, {})
+        ordered_links = tuple(link for link, _ in sorted(down_at_by_link.items(), key=lambda item: (item[1], item[0])))
         return FailoverTimeline(
-            node=name, boot_id=state.boot_ids.get(name, ""), lost_at=at, paths=ordered_links, unstarted=to_start
+            node=name,
+            boot_id=state.boot_ids.get(name, ""),
+            lost_at=lost_at,
+            failed_links=ordered_links,
+            unstarted_resources=resources_to_start,
         )
 
     def _on_fence_request(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> None:
         timeline = self.timelines.get(request.target)
         if (
             timeline is None
-            and request.target in self._online
-            and len(self.timelines) < OPEN_MAX
+            and request.target in self._online_nodes
+            and len(self.timelines) < TRACKED_FAILOVERS_MAX
             and request.action != "on"
         ):
             timeline = self.timelines[request.target] = self._new_timeline(request.target, now, state)
-            timeline.is_member, timeline.paths = True, ()
+            timeline.is_member, timeline.failed_links = True, ()
         if timeline is None or request.action == "on" or timeline.off_at:
             return
         timeline.attempts += 1
@@ -148,11 +158,11 @@ class FailoverReporter:
             if timeline.is_member and timeline.request is not None and timeline.request.id == result.id:
                 del self.timelines[result.target]  # The member stays up. Another attempt gets a new timeline.
             return
-        # `settled_by` is None unless the node is known to be stopped.
-        if settled_by(state.presence(result.target)) is None or result.boot_id != timeline.boot_id:
+        # `stop_evidence` is None unless the node is known to be stopped.
+        if stop_evidence(state.presence(result.target)) is None or result.boot_id != timeline.boot_id:
             return
         timeline.result, timeline.off_at = result, now
-        if timeline.unstarted:
+        if timeline.unstarted_resources:
             self._effects.append(fx.SetTimer(name=FAILOVER_TIMER + timeline.node, at=now + REPORT_TIMEOUT_NS))
         self._finish(timeline.node, now, only_if_complete=True)
 
@@ -160,21 +170,21 @@ class FailoverReporter:
         if action.operation not in ("start", "promote") or action.rc != 0 or action.status != status.COMPLETE:
             return
         for timeline in list(self.timelines.values()):
-            if not timeline.off_at or action.resource not in timeline.unstarted:
+            if not timeline.off_at or action.resource not in timeline.unstarted_resources:
                 continue
-            timeline.started.append((f"{action.resource} ({action.operation})", action.node, now))
+            timeline.starts.append((f"{action.resource} ({action.operation})", action.node, now))
             if action.agent in ADDRESS_AGENTS:
-                timeline.announced.append((action.resource, now))
-            if action.operation == "promote" or not timeline.unstarted[action.resource]:
-                del timeline.unstarted[action.resource]
+                timeline.announcements.append((action.resource, now))
+            if action.operation == "promote" or not timeline.unstarted_resources[action.resource]:
+                del timeline.unstarted_resources[action.resource]
             self._finish(timeline.node, now, only_if_complete=True)
 
     def _finish(self, name: str, now: int, *, only_if_complete: bool) -> None:
         timeline = self.timelines.get(name)
-        if timeline is None or (only_if_complete and timeline.unstarted):
+        if timeline is None or (only_if_complete and timeline.unstarted_resources):
             return
         del self.timelines[name]
-        if timeline.started:
+        if timeline.starts:
             self._effects.append(fx.CancelTimer(name=FAILOVER_TIMER + name))
         if self._is_dc:
             self._effects.append(fx.Report(severity="notice", code="takeover", fields=format_report(timeline)))
@@ -189,12 +199,14 @@ def format_report(timeline: FailoverTimeline) -> dict[str, str]:
     assert timeline.result is not None
     fields = {
         "node": timeline.node,
-        "lost": "heartbeats lost on every path" + (f" ({', '.join(timeline.paths)})" if timeline.paths else ""),
+        "lost": "heartbeats lost on every path"
+        + (f" ({', '.join(timeline.failed_links)})" if timeline.failed_links else ""),
         "sent": "no device was asked",
         "off": f"{format_offset(timeline.off_at)} the power is off (device {timeline.result.device})",
-        "started": ", ".join(f"{format_offset(at)} {operation} on {node}" for operation, node, at in timeline.started)
+        "started": ", ".join(f"{format_offset(at)} {operation} on {node}" for operation, node, at in timeline.starts)
         or "nothing ran there alone",
-        "announced": ", ".join(f"{format_offset(at)} {address}" for address, at in timeline.announced) or "no address",
+        "announced": ", ".join(f"{format_offset(at)} {address}" for address, at in timeline.announcements)
+        or "no address",
     }
     if timeline.is_member:
         fields["lost"] = "a member that must be fenced"
@@ -206,6 +218,6 @@ def format_report(timeline: FailoverTimeline) -> dict[str, str]:
             f"{format_offset(timeline.requested_at)} {timeline.request.action} by "
             f"{timeline.request.executor}{attempt_note}: {timeline.request.cause}"
         )
-    if timeline.unstarted:
-        fields["missing"] = " ".join(sorted(timeline.unstarted))
+    if timeline.unstarted_resources:
+        fields["missing"] = " ".join(sorted(timeline.unstarted_resources))
     return fields

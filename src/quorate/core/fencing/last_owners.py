@@ -28,32 +28,32 @@ from quorate.model.values import parse_score
 SNAPSHOTS_MAX = 256  # A member that acknowledges nothing for this many load changes is about to be lost.
 
 # The sum of resource priorities, the number of promoted instances, and the number of instances.
-Load = tuple[int, int, int]
+NodeLoad = tuple[int, int, int]
 
 
-def load_of_node(state: ReplicatedState, node: str, *, with_won: bool = False) -> Load:
+def load_of_node(state: ReplicatedState, node: str, *, include_store_load: bool = False) -> NodeLoad:
     """Return the load of the resources that run on a node, and on the remote and guest nodes that it is connected to.
 
-    With `with_won`, the result includes `won_load`.
+    With `include_store_load`, the result includes `store_load`.
     """
     counter = _LoadCounter(state.cib, node)
-    own_load = _sum([counter.load, won_load(state.cib, node)]) if with_won else counter.load
+    own_load = _sum([counter.load, store_load(state.cib, node)]) if include_store_load else counter.load
     return _sum(
         [own_load, *(_LoadCounter(state.cib, name).load for name in remote_names(state.cib) if name in counter)]
     )
 
 
-def won_load(cib: Cib, node: str) -> Load:
+def store_load(cib: Cib, node: str) -> NodeLoad:
     """Return the load from the keys and claims that the node's programs hold in quorate's two-node key-value store.
 
     A key, such as the leader key of a Patroni primary, counts like a promoted instance. A claim (a name that a program
     has reserved for its node) counts like an instance.
     """
-    wins = won.parse_attribute(get_any_attribute(cib, node, won.ATTRIBUTE))
-    return (0, wins.keys, wins.claims)
+    holdings = won.parse_attribute(get_any_attribute(cib, node, won.ATTRIBUTE))
+    return (0, holdings.won_keys, holdings.claims)
 
 
-def _sum(loads: Iterable[Load]) -> Load:
+def _sum(loads: Iterable[NodeLoad]) -> NodeLoad:
     priorities, promoted, count = (sum(column) for column in zip(*loads, strict=True))
     return (priorities, promoted, count)
 
@@ -76,7 +76,7 @@ class _LoadSnapshot(msgspec.Struct, frozen=True):
     """The load of each node from log entry `index` on."""
 
     index: int
-    loads: Mapping[str, Load]
+    loads: Mapping[str, NodeLoad]
 
 
 class _LoadCounter:
@@ -86,13 +86,13 @@ class _LoadCounter:
 
     def __init__(self, cib: Cib, node: str) -> None:
         self._node = node
-        self._shares: dict[str, Load] = {}
-        self.load: Load = (0, 0, 0)
+        self._load_by_resource: dict[str, NodeLoad] = {}
+        self.load: NodeLoad = (0, 0, 0)
         for resource, is_promoted in started_resources(cib, node):
             self._count(resource, (resource_priority(cib, resource), int(is_promoted), 1))
 
     def __contains__(self, resource: str) -> bool:
-        return resource in self._shares
+        return resource in self._load_by_resource
 
     def recount(self, cib: Cib, resource: str) -> None:
         history = status.find_history(cib, self._node, resource)
@@ -102,15 +102,15 @@ class _LoadCounter:
             (resource_priority(cib, resource), int(resource_state == "promoted"), 1) if resource_state else (0, 0, 0),
         )
 
-    def _count(self, resource: str, share: Load) -> None:
-        previous_share = self._shares.pop(resource, (0, 0, 0))
-        if share[2]:
-            self._shares[resource] = share
+    def _count(self, resource: str, resource_load: NodeLoad) -> None:
+        previous_load = self._load_by_resource.pop(resource, (0, 0, 0))
+        if resource_load[2]:
+            self._load_by_resource[resource] = resource_load
         priorities, promoted, count = self.load
         self.load = (
-            priorities + share[0] - previous_share[0],
-            promoted + share[1] - previous_share[1],
-            count + share[2] - previous_share[2],
+            priorities + resource_load[0] - previous_load[0],
+            promoted + resource_load[1] - previous_load[1],
+            count + resource_load[2] - previous_load[2],
         )
 
 
@@ -129,23 +129,23 @@ _LOAD_NEUTRAL_ENTRIES = (  # Entries that do not change what any node runs.
 )
 
 
-class LastOwners:
+class SharedLoadTracker:
     """Keeps the load of each node in the last state that all members are known to share."""
 
     def __init__(self) -> None:
         # The loads when a member was lost; None if none was lost, or a node has joined since.
-        self.shared_loads: Mapping[str, Load] | None = None
+        self.shared_loads: Mapping[str, NodeLoad] | None = None
         self.lost_members: frozenset[int] = frozenset()  # The ids of the members that were lost then.
         # The ids of all nodes that have shared a view (membership) with this manager process.
         self.seen_members: frozenset[int] = frozenset()
         # The last shared view had a member with an older quorate version, whose fencing delay leaves no time for
         # retries.
-        self.has_earlier_release = False
+        self.has_older_version = False
         self._members: frozenset[int] = frozenset()
         self._snapshots: deque[_LoadSnapshot] = deque(maxlen=SNAPSHOTS_MAX)
         self._cib_version: tuple[int, ...] = ()
         self._counters: dict[str, _LoadCounter] = {}
-        self._counted_at = 0  # The CIB's `configuration_changes` when the loads were counted.
+        self._counted_at_change = 0  # The CIB's `configuration_changes` when the loads were counted.
         # The resources in the entries applied since the last `record_loads`; None if no entry was reported.
         self._changed_resources: set[str] | None = None
 
@@ -160,11 +160,11 @@ class LastOwners:
         elif not isinstance(entry, _LOAD_NEUTRAL_ENTRIES):
             self._counters.clear()
 
-    def record_loads(self, index: int, state: ReplicatedState, *, with_won: bool = True) -> None:
+    def record_loads(self, index: int, state: ReplicatedState, *, include_store_load: bool = True) -> None:
         """Record the load of each node after entry `index` of the view.
 
-        Everything is recounted unless `on_entry_applied` has reported what changed. `with_won` is true if all members
-        include `won_load`.
+        Everything is recounted unless `on_entry_applied` has reported what changed. `include_store_load` is true if all members
+        include `store_load`.
         """
         version = state.cib.version
         cib_version = (version.admin_epoch, version.epoch, version.num_updates)
@@ -172,16 +172,16 @@ class LastOwners:
             return
         self._cib_version = cib_version
         loads = self._loads(state)
-        if with_won:
-            loads = {name: _sum((node_load, won_load(state.cib, name))) for name, node_load in loads.items()}
+        if include_store_load:
+            loads = {name: _sum((node_load, store_load(state.cib, name))) for name, node_load in loads.items()}
         if not self._snapshots or loads != self._snapshots[-1].loads:
             self._snapshots.append(_LoadSnapshot(index, loads))
 
-    def _loads(self, state: ReplicatedState) -> dict[str, Load]:
+    def _loads(self, state: ReplicatedState) -> dict[str, NodeLoad]:
         cib, changed_resources = state.cib, self._changed_resources
-        if changed_resources is None or cib.configuration_changes != self._counted_at:
+        if changed_resources is None or cib.configuration_changes != self._counted_at_change:
             self._counters.clear()
-        self._counted_at, self._changed_resources = cib.configuration_changes, None
+        self._counted_at_change, self._changed_resources = cib.configuration_changes, None
         for counter in self._counters.values():
             for resource in changed_resources or ():
                 counter.recount(cib, resource)
@@ -197,11 +197,11 @@ class LastOwners:
             )
         return loads
 
-    def leave_view(self, all_have: Callable[[int], bool]) -> None:
+    def leave_view(self, is_acknowledged_by_all: Callable[[int], bool]) -> None:
         """When the view ends, keep only the newest loads that all members share. `is_acknowledged_by_all` takes the
         index of a log entry.
         """
-        while len(self._snapshots) > 1 and all_have(self._snapshots[1].index):
+        while len(self._snapshots) > 1 and is_acknowledged_by_all(self._snapshots[1].index):
             self._snapshots.popleft()
         while len(self._snapshots) > 1:
             self._snapshots.pop()

@@ -29,10 +29,10 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
-from quorate.core.replication.outbox import NO_ROOM
+from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.core.replication.refuted import distrusted_devices_for, refuted_devices, result_reason
 from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import entries
@@ -40,21 +40,28 @@ from quorate.model.agents import AgentError
 from quorate.model.cib import options_at
 from quorate.model.cib.remotes import remote_names
 from quorate.model.engine import group
-from quorate.model.fencing.devices import AgentCapabilities, configured_agents, parse_agent, read_devices
+from quorate.model.fencing.devices import AgentCapabilities, configured_agents, parse_agent_capabilities, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.options import ClusterOptions
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
 from . import race
-from .due_requests import DueRequest, RequiredState, action_satisfies, backoff_ns, manual_confirmation, need_of
-from .execution import CONTROLLER, JOB_TIMER, FenceExecution
+from .due_requests import (
+    PendingFenceRequest,
+    RequiredState,
+    action_satisfies,
+    backoff_ns,
+    manual_confirmation,
+    required_state_of,
+)
+from .execution import CONTROLLER_CLIENT, JOB_TIMER, FenceExecution
 from .failover_report import FailoverReporter
-from .last_owners import LastOwners
+from .last_owners import SharedLoadTracker
 from .plan import FenceLevel, choose_executor, levels_for, may_self_fence, total_timeout_ms
 from .race import TIMER as LINKS_TIMER
-from .race import LateOrders, OwnLinks, busy_executors, late_order_deadline
+from .race import LateFenceCommands, LinkFaultTracker, busy_executors, late_command_deadline
 from .wall import WallTime
 from .watchdog_fencing import relies_on_self_fencing, self_fence_waits
 
@@ -71,18 +78,18 @@ CONFIRMATION_TIMER = "fencing-word"
 class Fencer(ManagerPart):
     """Requests and executes fencing. Every node has one.
 
-    The DC's controller calls `request_fencing`, `retain_only` and `drop_cluster_requests`. `on_operator_request` is
+    The DC's controller calls `request_fencing`, `retain_cluster_requests` and `drop_cluster_requests`. `on_operator_request` is
     called on any node.
 
     The keys of its agent runs begin with "fence:"; it ignores the exits of other agents.
     """
 
     EVENTS = (
-        ev.Started,
+        ev.ManagerStarted,
         ev.WallClock,
-        ev.Situation,
-        ev.Applied,
-        ev.Committed,
+        ev.ClusterSituation,
+        ev.EntryApplied,
+        ev.EntryCommitted,
         ev.EntryLost,
         ev.AgentExited,
         ev.MetadataLoaded,
@@ -95,34 +102,34 @@ class Fencer(ManagerPart):
         self.node = node
         self.token_ms = token_ms
         # What each node ran before a split. It decides which partition wins if both try to fence each other.
-        self.last_owners = LastOwners()
-        self._facts: dict[str, AgentCapabilities] = {}  # By fence agent name.
+        self.load_tracker = SharedLoadTracker()
+        self._agent_capabilities: dict[str, AgentCapabilities] = {}  # By fence agent name.
         self._metadata_requested: set[str] = set()
         self._wall = WallTime()
-        self._execution = FenceExecution(node, self._facts, self._wall, token_ms)
-        self._situation: ev.Situation | None = None
+        self._execution = FenceExecution(node, self._agent_capabilities, self._wall, token_ms)
+        self._situation: ev.ClusterSituation | None = None
         self._incarnation = 0
         self._request_count = 0
         # Fencings that are needed and have not been submitted to the log.
-        self._due_requests: dict[RequiredState, DueRequest] = {}
+        self._due_requests: dict[RequiredState, PendingFenceRequest] = {}
         self._submitted_requests: dict[
-            str, DueRequest
+            str, PendingFenceRequest
         ] = {}  # By request id: submitted to the log, but not applied yet.
         # Operators' requests that have no result yet, by the id of the logged request that satisfies them.
-        self._operator_requests: dict[str, DueRequest] = {}
-        self._absent: tuple[str, ...] = ()  # The absent nodes in the last synchronized situation.
+        self._operator_requests: dict[str, PendingFenceRequest] = {}
+        self._absent_nodes: tuple[str, ...] = ()  # The absent nodes in the last synchronized situation.
         # (target, boot id, whether the action is `on`) -> (number of failures, time of the last one in ns).
         self._failures: dict[tuple[str, str, bool], tuple[int, int]] = {}
         # By request id: when this node learned of each open request, in ns.
         self._open_since: dict[str, int] = {}
-        self._late_orders = LateOrders(token_ms)
+        self._late_commands = LateFenceCommands(token_ms)
         self._expired_requests: set[str] = set()  # Requests for which this node has submitted an unknown outcome.
         # Operators' confirmations in flight, each with its retry deadline.
         self._confirmations: dict[str, tuple[entries.FenceResult, int]] = {}
         # (target, boot id) pairs whose postponement has been logged.
-        self._postponed: set[tuple[str, str]] = set()
+        self._reported_postponements: set[tuple[str, str]] = set()
         # Send errors on this node's links, which lengthen its fencing delay.
-        self._links = OwnLinks(node, token_ms)
+        self._link_faults = LinkFaultTracker(node, token_ms)
         self.failover_reporter = FailoverReporter(node)
         # Devices that reported a node as off although it kept running, as of the last report: device -> that node.
         self._refuted_devices: dict[str, str] = {}
@@ -135,7 +142,7 @@ class Fencer(ManagerPart):
         """Return the ids of the requests that this node has accepted and whose result is not in the log yet."""
         return self._execution.unfinished_requests()
 
-    def devices(self, state: ReplicatedState, target: str | None = None) -> tuple[str, ...]:
+    def device_ids(self, state: ReplicatedState, target: str | None = None) -> tuple[str, ...]:
         """Return the ids of the enabled devices. With `target`, return those that may fence it, in the order in which
         they are tried.
         """
@@ -146,10 +153,10 @@ class Fencer(ManagerPart):
 
     def devices_in_use(self, target: str, state: ReplicatedState) -> tuple[str, ...]:
         """Return the devices of the open request to fence a lost node, in the order in which they are tried."""
-        fence = self._find_open((target, "down"), state)
+        fence = self._find_open_fence((target, "down"), state)
         return () if fence is None else fence.request.devices
 
-    def last_failure(self, target: str, state: ReplicatedState) -> tuple[Said, Said] | None:
+    def last_failure(self, target: str, state: ReplicatedState) -> tuple[LocalizedText, LocalizedText] | None:
         """Return (cause, reason) of the last attempt to fence the target's current boot, or None if that did not fail.
 
         If no node could be asked to make the attempt, only the DC knows of the failure.
@@ -163,20 +170,20 @@ class Fencer(ManagerPart):
                 return None
             if not result.void and not result.by_hand:
                 return request.why, result_reason(result) or say("reasons.unknown-reason")
-        due_request = self._due_requests.get(need_of(target, "reboot", False))
+        due_request = self._due_requests.get(required_state_of(target, "reboot", False))
         if due_request is None or (target, boot_id, False) not in self._failures:
             return None
         return due_request.cause, say("reasons.nobody")
 
     def _options(self, state: ReplicatedState) -> ClusterOptions:
-        return options_at(state.cib, self._wall.local)
+        return options_at(state.cib, self._wall.local_time)
 
     def _levels(self, target: str, state: ReplicatedState, action: str = "off") -> tuple[FenceLevel, ...]:
         self_fencing = self_fence_waits(self._options(state), self._situation, state.presence(target), target)
         return levels_for(
             state.cib,
             target,
-            self._facts,
+            self._agent_capabilities,
             self_fencing,
             action=action,
             distrusted=distrusted_devices_for(state, target),
@@ -186,51 +193,51 @@ class Fencer(ManagerPart):
         """Return whether an operator's request will still lead to a result in the log, or to another attempt from this
         node.
         """
-        need = need_of(target, action, True)
-        if need in self._due_requests or self._find_open(need, state) is not None:
+        required_state = required_state_of(target, action, True)
+        if required_state in self._due_requests or self._find_open_fence(required_state, state) is not None:
             return True
         boot_id = state.boot_ids.get(target, "")
         requests = (*self._submitted_requests.values(), *self._operator_requests.values())
         return any(
-            due_request.satisfies(need) and (due_request.action == "on" or due_request.boot_id == boot_id)
+            due_request.satisfies(required_state) and (due_request.action == "on" or due_request.boot_id == boot_id)
             for due_request in requests
         )
 
-    def withdraw(self, target: str, action: str) -> bool:
+    def withdraw_operator_request(self, target: str, action: str) -> bool:
         """Withdraw an operator's request that no client waits for any more.
 
         Return True if it had not been submitted yet; it then never will be. The cluster's own request for the same
         target stays.
         """
-        need = need_of(target, action, True)
-        is_operators = need in self._due_requests and self._due_requests[need].by_operator
-        if is_operators:
-            del self._due_requests[need]
-        return is_operators
+        required_state = required_state_of(target, action, True)
+        is_operator_request = required_state in self._due_requests and self._due_requests[required_state].by_operator
+        if is_operator_request:
+            del self._due_requests[required_state]
+        return is_operator_request
 
-    def is_final(self, result: entries.FenceResult) -> bool:
+    def is_final_result(self, result: entries.FenceResult) -> bool:
         """Return whether a failed result is final for the operator who asked. Only a request that never began is tried
         again.
         """
         return result.id not in self._operator_requests or not result.void
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> list[fx.Effect]:
         now, state = moment.now, moment.state
         match event:
-            case ev.Started():
+            case ev.ManagerStarted():
                 self._incarnation = event.incarnation
-                self._wall.set(event.wall, now, event.zone)
+                self._wall.set(event.wall_time, now, event.zone)
             case ev.WallClock():
-                self._wall.set(event.wall, now, event.zone)
-            case ev.Situation():
+                self._wall.set(event.wall_time, now, event.zone)
+            case ev.ClusterSituation():
                 self._on_situation(event, now, state)
-            case ev.Applied():
+            case ev.EntryApplied():
                 if isinstance(event.entry, entries.FenceResult):
                     self._confirmations.pop(event.entry.id, None)
                 # A rejected confirmation changes nothing.
                 if not (event.rc and isinstance(event.entry, entries.FenceResult)):
                     self._on_entry_applied(event.entry, now, state)
-            case ev.Committed():
+            case ev.EntryCommitted():
                 if isinstance(event.entry, entries.FenceRequest):
                     self._on_request_committed(event.entry, now, state)
             case ev.EntryLost():
@@ -244,19 +251,19 @@ class Fencer(ManagerPart):
             case group.LinkChanged():
                 self.failover_reporter.on_link_changed(moment.name_of(event.peer), event.link, event.up, now)
                 if event.up:
-                    self._links.on_link_up(event.link)
-                self._effects += self._links.publish_faults(self._situation, now, state)
+                    self._link_faults.on_link_up(event.link)
+                self._effects += self._link_faults.publish_faults(self._situation, now, state)
             case group.Diagnosis():
                 if event.code == "send-error" and event.link is not None:
-                    self._links.on_send_error(event.link, now)
-                self._effects += self._links.publish_faults(self._situation, now, state)
+                    self._link_faults.on_send_error(event.link, now)
+                self._effects += self._link_faults.publish_faults(self._situation, now, state)
             case _:
                 pass
         self._effects += self.failover_reporter.handle(event, now, state)
         effects, self._effects = self._effects, []
         return effects
 
-    def _on_situation(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
+    def _on_situation(self, situation: ev.ClusterSituation, now: int, state: ReplicatedState) -> None:
         self._situation = situation
         self._incarnation = situation.incarnation
         self._effects += self._execution.on_situation(situation, now, state)
@@ -264,13 +271,15 @@ class Fencer(ManagerPart):
             return
         boot_ids = dict(situation.boot_ids)
         # If a returned node is lost again, its fencing starts over without backoff.
-        returned_nodes = {*self._absent} & {*situation.online}
-        self._absent = situation.absent
+        returned_nodes = {*self._absent_nodes} & {*situation.online}
+        self._absent_nodes = situation.absent
         for failure_key in [
             key for key in self._failures if key[0] in returned_nodes or boot_ids.get(key[0], key[1]) != key[1]
         ]:
             del self._failures[failure_key]
-        self._postponed = {boot for boot in self._postponed if boot[0] in situation.postponed}
+        self._reported_postponements = {
+            boot for boot in self._reported_postponements if boot[0] in situation.postponed_nodes
+        }
         self._load_agent_metadata(state)
         self._report_refuted_devices(state)
         self._retry_operator_requests(now, state)
@@ -278,7 +287,7 @@ class Fencer(ManagerPart):
         open_ids = [fence.request.id for fence in state.fences.values() if fence.is_open]
         self._open_since = {key: self._open_since.get(key, now) for key in open_ids}
         self._expire_open_requests(now, state)
-        self._effects += self._links.publish_faults(situation, now, state)
+        self._effects += self._link_faults.publish_faults(situation, now, state)
         self._submit_due(now, state)
 
     def _on_entry_applied(self, entry: entries.Entry, now: int, state: ReplicatedState) -> None:
@@ -293,7 +302,7 @@ class Fencer(ManagerPart):
                 self._on_result(entry, now, state)
                 self._self_fence_if_declared_fenced(entry, state)
             case entries.AttributeUpdate():
-                self._links.on_attribute_applied(entry, now)
+                self._link_faults.on_attribute_applied(entry, now)
             case _:
                 pass
 
@@ -308,8 +317,10 @@ class Fencer(ManagerPart):
             # The other nodes rely on this node to self-fence.
             if request.boot_id == state.boot_ids.get(self.node, ""):
                 self._report("critical", "self-fencing", cause=request.cause, by=request.executor)
-                how = "off" if request.action == "off" else "reboot"
-                self._effects.append(fx.StopNode(how=how, cause=f"to be fenced, by its own end: {request.cause}"))
+                stop_mode = "off" if request.action == "off" else "reboot"
+                self._effects.append(
+                    fx.StopNode(mode=stop_mode, cause=f"to be fenced, by its own end: {request.cause}")
+                )
 
     def _self_fence_if_declared_fenced(self, result: entries.FenceResult, state: ReplicatedState) -> None:
         """Self-fence if a result says that this node has been fenced: the device, or the operator who confirmed it, was
@@ -323,7 +334,7 @@ class Fencer(ManagerPart):
         if result.boot_id != state.boot_ids.get(self.node, "") or result.device == SELF_FENCING_DEVICE:
             # The result is true: it concerns an earlier boot, or only says that this node's services have stopped.
             return
-        how = "off" if result.action == "off" and not result.by_hand else "reboot"
+        stop_mode = "off" if result.action == "off" and not result.by_hand else "reboot"
         self._report(
             "critical",
             "fenced-and-alive",
@@ -331,7 +342,7 @@ class Fencer(ManagerPart):
             executor=result.executor,
             remedy="the node goes down by itself; test the device: it confirmed what did not happen",
         )
-        self._effects.append(fx.StopNode(how=how, cause=f"fenced according to {result.device}, and still alive"))
+        self._effects.append(fx.StopNode(mode=stop_mode, cause=f"fenced according to {result.device}, and still alive"))
 
     def _on_result(self, result: entries.FenceResult, now: int, state: ReplicatedState) -> None:
         self._effects += self._execution.on_result_applied(result, now)
@@ -342,7 +353,7 @@ class Fencer(ManagerPart):
             and result.action != "on"
             and result.boot_id != state.boot_ids.get(result.target, "")
         ):
-            self._late_orders.on_order_succeeded(result.target, began_at, now)
+            self._late_commands.on_command_succeeded(result.target, began_at, now)
         self._expired_requests.discard(result.id)
         operator_request = self._operator_requests.pop(result.id, None)
         if (
@@ -386,9 +397,9 @@ class Fencer(ManagerPart):
 
         Every node does this, because each keeps its own record of how well fencing works.
         """
-        previous, self._refuted_devices = self._refuted_devices, refuted_devices(state)
+        previously_refuted, self._refuted_devices = self._refuted_devices, refuted_devices(state)
         for device, target in sorted(self._refuted_devices.items()):
-            if previous.get(device) != target:
+            if previously_refuted.get(device) != target:
                 self._report("error", "fencing-refuted", device=device, target=target)
 
     def _on_entry_lost(self, event: ev.EntryLost, now: int, state: ReplicatedState) -> None:
@@ -398,15 +409,15 @@ class Fencer(ManagerPart):
             self._operator_requests.pop(
                 entry.id, None
             )  # It is tracked again under the id of the request that replaces it.
-            if due_request is not None and due_request.need not in self._due_requests:
+            if due_request is not None and due_request.required_state not in self._due_requests:
                 self._schedule_retry(due_request, now + LOST_RETRY_NS)
         elif isinstance(entry, entries.FenceResult):
             if entry.unknown:
                 self._expired_requests.discard(entry.id)
                 self._set_expiry_timer(now, state, at=now + LOST_RETRY_NS)
             elif entry.by_hand:
-                if event.cause not in NO_ROOM:  # It was in flight. The log queues it until it can be sent.
-                    self._effects.append(fx.Log(entry=entry))
+                if event.cause not in NO_ROOM_CAUSES:  # It was in flight. The log queues it until it can be sent.
+                    self._effects.append(fx.SubmitEntry(entry=entry))
                 elif entry.id in self._confirmations:
                     self._effects.append(fx.SetTimer(name=CONFIRMATION_TIMER, at=now + LOST_RETRY_NS))
             else:
@@ -422,20 +433,28 @@ class Fencer(ManagerPart):
         elif name == CONFIRMATION_TIMER:
             self._resubmit_confirmations(now, state)
         elif name == LINKS_TIMER:
-            self._effects += self._links.publish_faults(self._situation, now, state)
+            self._effects += self._link_faults.publish_faults(self._situation, now, state)
 
     def _resubmit_confirmations(self, now: int, state: ReplicatedState) -> None:
         """Resubmit lost operator confirmations, unless their deadline has passed or the node has rebooted since."""
-        for key, (entry, until) in sorted(self._confirmations.items()):
-            if now >= until or state.boot_ids.get(entry.target, "") != entry.boot_id:
+        for key, (entry, deadline) in sorted(self._confirmations.items()):
+            if now >= deadline or state.boot_ids.get(entry.target, "") != entry.boot_id:
                 del self._confirmations[key]
             elif self._situation is not None and self._situation.synced:
-                self._effects.append(fx.Log(entry=entry))
+                self._effects.append(fx.SubmitEntry(entry=entry))
             else:
                 self._effects.append(fx.SetTimer(name=CONFIRMATION_TIMER, at=now + LOST_RETRY_NS))
 
     def request_fencing(
-        self, target: str, action: str, *, cause: Said, delay_ms: int, timeout_ms: int, now: int, state: ReplicatedState
+        self,
+        target: str,
+        action: str,
+        *,
+        cause: LocalizedText,
+        delay_ms: int,
+        timeout_ms: int,
+        now: int,
+        state: ReplicatedState,
     ) -> list[fx.Effect]:
         """Request a fencing for the DC's transition graph.
 
@@ -446,30 +465,30 @@ class Fencer(ManagerPart):
         boot_id = state.boot_ids.get(target, "")
         count, last_failed_at = self._failures.get((target, boot_id, action == "on"), (0, 0))
         turns = self._execution.turns_against(target, boot_id) if action != "on" else None
-        due_request = DueRequest(
+        due_request = PendingFenceRequest(
             target=target,
             action=action,
             boot_id=boot_id,
             cause=cause,
-            client=CONTROLLER,
+            client=CONTROLLER_CLIENT,
             delay_ms=delay_ms,
             timeout_ms=timeout_ms,
             not_before=last_failed_at + (turns.backoff_ns(count, last_failed_at) if turns else backoff_ns(count))
             if count
             else now,
         )
-        self._due_requests[due_request.need] = due_request
+        self._due_requests[due_request.required_state] = due_request
         self._submit_due(now, state)
         effects, self._effects = self._effects, []
         return effects
 
-    def retain_only(self, needs: Sequence[tuple[str, str]]) -> list[fx.Effect]:
+    def retain_cluster_requests(self, targets_and_actions: Sequence[tuple[str, str]]) -> list[fx.Effect]:
         """Drop the cluster's due requests that a new transition graph does not contain. Requests that are already open
         run to completion.
         """
-        retained_needs = {need_of(target, action, False) for target, action in needs}
+        retained_states = {required_state_of(target, action, False) for target, action in targets_and_actions}
         self._due_requests = {
-            need: due for need, due in self._due_requests.items() if due.by_operator or need in retained_needs
+            need: due for need, due in self._due_requests.items() if due.by_operator or need in retained_states
         }
         return []
 
@@ -479,24 +498,24 @@ class Fencer(ManagerPart):
 
     def on_operator_request(
         self,
-        request: protocol.FenceAsked | protocol.FenceConfirmed,
+        request: protocol.FenceNodeRequest | protocol.ConfirmFencingRequest,
         user: str,
         now: int,
         state: ReplicatedState,
-        wall: int,
+        wall_time: int,
     ) -> list[fx.Effect]:
         """Handle an operator's request or confirmation. The reply is the `FenceResult` for its target that reaches the
         log.
         """
-        self._wall.set(wall, now)
+        self._wall.set(wall_time, now)
         client = request.client or user or "operator"
-        if isinstance(request, protocol.FenceConfirmed):
-            open_fence = self._find_open((request.target, "down"), state)
+        if isinstance(request, protocol.ConfirmFencingRequest):
+            open_fence = self._find_open_fence((request.target, "down"), state)
             key = "" if open_fence is None else open_fence.request.id
             entry = manual_confirmation(request, client, self.node, self._wall.seconds(now), state, key)
             self._confirmations[entry.id] = (entry, now + CONFIRMATION_RETRY_NS)
-            return [fx.Log(entry=entry)]
-        due_request = DueRequest(
+            return [fx.SubmitEntry(entry=entry)]
+        due_request = PendingFenceRequest(
             target=request.target,
             action=request.action,
             boot_id=state.boot_ids.get(request.target, ""),
@@ -508,18 +527,18 @@ class Fencer(ManagerPart):
             by_operator=True,
             id=request.request,
         )
-        open_request = self._find_open(due_request.need, state)
+        open_request = self._find_open_fence(due_request.required_state, state)
         if open_request is not None:
             self._operator_requests.setdefault(open_request.request.id, due_request)
         else:
-            self._due_requests[due_request.need] = due_request
+            self._due_requests[due_request.required_state] = due_request
             self._submit_due(now, state)
         effects, self._effects = self._effects, []
         return effects
 
-    def _schedule_retry(self, due_request: DueRequest, not_before: int) -> None:
+    def _schedule_retry(self, due_request: PendingFenceRequest, not_before: int) -> None:
         if len(self._due_requests) < DUE_REQUESTS_MAX:
-            self._due_requests[due_request.need] = msgspec.structs.replace(due_request, not_before=not_before)
+            self._due_requests[due_request.required_state] = msgspec.structs.replace(due_request, not_before=not_before)
             self._effects.append(fx.SetTimer(name=DUE_TIMER, at=not_before))
 
     def _submit_due(self, now: int, state: ReplicatedState) -> None:
@@ -528,16 +547,16 @@ class Fencer(ManagerPart):
         if situation is None or not situation.synced:
             return
         retry_times: list[int] = []
-        for need, due_request in sorted(self._due_requests.items()):
-            if self._find_open(need, state) is not None or any(
-                submitted_request.satisfies(need) for submitted_request in self._submitted_requests.values()
+        for required_state, due_request in sorted(self._due_requests.items()):
+            if self._find_open_fence(required_state, state) is not None or any(
+                submitted_request.satisfies(required_state) for submitted_request in self._submitted_requests.values()
             ):
-                del self._due_requests[need]  # The other request has the same effect.
+                del self._due_requests[required_state]  # The other request has the same effect.
                 continue
-            if need[1] == "off" and self._find_open((due_request.target, "down"), state) is not None:
+            if required_state[1] == "off" and self._find_open_fence((due_request.target, "down"), state) is not None:
                 continue  # Let the open request finish first: it would power the node on again.
             if due_request.action != "on" and state.boot_ids.get(due_request.target, "") != due_request.boot_id:
-                del self._due_requests[need]  # The target has rebooted, so no fencing is needed.
+                del self._due_requests[required_state]  # The target has rebooted, so no fencing is needed.
                 continue
             if now < due_request.not_before:
                 retry_times.append(due_request.not_before)
@@ -545,31 +564,37 @@ class Fencer(ManagerPart):
             if may_self_fence(situation, due_request.target):
                 self._submit(due_request, due_request.target, (), 1, now)
                 continue
-            if not situation.rights.fence and not due_request.by_operator:
+            if not situation.rights.may_fence and not due_request.by_operator:
                 continue  # This is checked again when the situation changes.
-            if waits.is_request_held_back(due_request.target, situation.postponed, by_operator=due_request.by_operator):
+            if waits.is_request_held_back(
+                due_request.target, situation.postponed_nodes, by_operator=due_request.by_operator
+            ):
                 self._report_postponed(due_request)
                 continue  # This is checked again when the postponement ends.
             if not due_request.by_operator and due_request.action != "on":
-                until = late_order_deadline(due_request.target, due_request.boot_id, state, self._open_since, now)
-                until = until or self._late_orders.rejoin_deadline(due_request.target, due_request.boot_id, now)
-                if now < until:
+                postponed_until = late_command_deadline(
+                    due_request.target, due_request.boot_id, state, self._open_since, now
+                )
+                postponed_until = postponed_until or self._late_commands.rejoin_deadline(
+                    due_request.target, due_request.boot_id, now
+                )
+                if now < postponed_until:
                     self._report_postponed(due_request)
-                    retry_times.append(until)  # It is also checked again when the late command ends.
+                    retry_times.append(postponed_until)  # It is also checked again when the late command ends.
                     continue
             self._choose_executor_and_submit(due_request, now, state, situation)
-            if need in self._due_requests:
-                retry_times.append(self._due_requests[need].not_before)
+            if required_state in self._due_requests:
+                retry_times.append(self._due_requests[required_state].not_before)
         if retry_times:
             self._effects.append(fx.SetTimer(name=DUE_TIMER, at=min(retry_times)))
 
-    def _report_postponed(self, due_request: DueRequest) -> None:
-        if (due_request.target, due_request.boot_id) not in self._postponed:
-            self._postponed.add((due_request.target, due_request.boot_id))
+    def _report_postponed(self, due_request: PendingFenceRequest) -> None:
+        if (due_request.target, due_request.boot_id) not in self._reported_postponements:
+            self._reported_postponements.add((due_request.target, due_request.boot_id))
             self._report("warning", "fencing-postponed", target=due_request.target, cause=due_request.cause)
 
     def _choose_executor_and_submit(
-        self, due_request: DueRequest, now: int, state: ReplicatedState, situation: ev.Situation
+        self, due_request: PendingFenceRequest, now: int, state: ReplicatedState, situation: ev.ClusterSituation
     ) -> None:
         levels = self._levels(due_request.target, state, due_request.action)
         failure_key = (due_request.target, due_request.boot_id, due_request.action == "on")
@@ -579,12 +604,19 @@ class Fencer(ManagerPart):
             for submitted in self._submitted_requests.values()
             if submitted.action != "on" and submitted.boot_id == state.boot_ids.get(submitted.target, "")
         }
-        being_fenced = submitted_targets | state.being_fenced
+        being_fenced = submitted_targets | state.nodes_being_fenced
         candidates = [name for name in situation.online if name not in being_fenced]
 
         def executor_of(online: Sequence[str]) -> str | None:
             return choose_executor(
-                state, online, due_request.target, due_request.action, levels, self._facts, attempt, self.node
+                state,
+                online,
+                due_request.target,
+                due_request.action,
+                levels,
+                self._agent_capabilities,
+                attempt,
+                self.node,
             )
 
         busy_nodes = busy_executors(due_request.target, due_request.boot_id, state)
@@ -609,8 +641,13 @@ class Fencer(ManagerPart):
         self._submit(due_request, executor, levels, attempt, now)
 
     def _with_fencing_delay(
-        self, due_request: DueRequest, attempt: int, now: int, state: ReplicatedState, situation: ev.Situation
-    ) -> DueRequest:
+        self,
+        due_request: PendingFenceRequest,
+        attempt: int,
+        now: int,
+        state: ReplicatedState,
+        situation: ev.ClusterSituation,
+    ) -> PendingFenceRequest:
         """Return the request with its fencing delay. If both partitions may be about to fence each other, the one that
         should lose waits.
 
@@ -621,20 +658,20 @@ class Fencer(ManagerPart):
         # A remote node fences no one.
         if due_request.by_operator or due_request.action == "on" or due_request.target in remote_names(state.cib):
             return due_request
-        faulty_links, options = self._links.faulty_count(now, state), self._options(state)
+        faulty_links, options = self._link_faults.faulty_count(now, state), self._options(state)
         devices = read_devices(state.cib)
         position = race.race_position(
-            state, situation, due_request.target, devices, faulty_links, options, self.token_ms, self.last_owners
+            state, situation, due_request.target, devices, faulty_links, options, self.token_ms, self.load_tracker
         )
         if position is None:
-            self._execution.turns.pop(due_request.target, None)
+            self._execution.turns_by_target.pop(due_request.target, None)
             return due_request
         # After a failed attempt, the partitions retry in alternating time slots, their turns.
         turns = self._execution.turns_against(due_request.target, due_request.boot_id)
         if attempt > 1 and turns is not None:
             delay_ms = turns.retry_delay_ms(now, is_faulty=position.is_faulty)
         else:
-            self._execution.turns[due_request.target] = position.turns(
+            self._execution.turns_by_target[due_request.target] = position.make_turns(
                 due_request.boot_id, now, is_first_attempt=attempt == 1
             )
             # If this is a retry, another node has had the first turn.
@@ -646,9 +683,9 @@ class Fencer(ManagerPart):
         return msgspec.structs.replace(due_request, delay_ms=delay_ms)
 
     def _submit(
-        self, due_request: DueRequest, executor: str, levels: Sequence[FenceLevel], attempt: int, now: int
+        self, due_request: PendingFenceRequest, executor: str, levels: Sequence[FenceLevel], attempt: int, now: int
     ) -> None:
-        del self._due_requests[due_request.need]
+        del self._due_requests[due_request.required_state]
         self._request_count += 1
         turns = (
             self._execution.turns_against(due_request.target, due_request.boot_id)
@@ -667,7 +704,12 @@ class Fencer(ManagerPart):
             executor=executor,
             devices=tuple(dict.fromkeys(device.id for level in levels for device in level.devices)),
             timeout_ms=total_timeout_ms(
-                levels, due_request.action, due_request.target, due_request.id, due_request.timeout_ms, self._facts
+                levels,
+                due_request.action,
+                due_request.target,
+                due_request.id,
+                due_request.timeout_ms,
+                self._agent_capabilities,
             )
             + turns_ms,
             delay_ms=due_request.delay_ms,
@@ -689,20 +731,20 @@ class Fencer(ManagerPart):
             attempt=str(attempt),
             request=request.id,
         )
-        self._effects.append(fx.Log(entry=request))
+        self._effects.append(fx.SubmitEntry(entry=request))
 
     def _new_id(self) -> str:
         digest = hashlib.sha256(f"fence:{self.node}:{self._incarnation}:{self._request_count}".encode()).hexdigest()
         return f"{digest[:8]}-{digest[8:12]}-{digest[12:16]}-{digest[16:20]}-{digest[20:32]}"
 
     @staticmethod
-    def _find_open(need: RequiredState, state: ReplicatedState) -> FenceState | None:
+    def _find_open_fence(required_state: RequiredState, state: ReplicatedState) -> FenceState | None:
         """Return an open request that brings its target into the required state, or None."""
         for fence in state.fences.values():
             request = fence.request
-            if not fence.is_open or not action_satisfies(request.target, request.action, need):
+            if not fence.is_open or not action_satisfies(request.target, request.action, required_state):
                 continue
-            if need[1] == "on" or state.boot_ids.get(request.target, "") == request.boot_id:
+            if required_state[1] == "on" or state.boot_ids.get(request.target, "") == request.boot_id:
                 return fence
         return None
 
@@ -731,14 +773,14 @@ class Fencer(ManagerPart):
             request = fence.request
             if not fence.is_open or request.id in self._expired_requests:
                 continue
-            reason: Said = ""
+            reason: LocalizedText = ""
             if state.presence(request.executor) not in (Presence.ONLINE, Presence.JOINING):
                 reason = say("reasons.executor-gone", node=request.executor)
             elif now >= self._deadline(request, now):
                 reason = say("reasons.executor-silent", node=request.executor)
             if reason:
                 self._expired_requests.add(request.id)
-                self._effects.append(fx.Log(entry=self._unknown_result(request, reason, now)))
+                self._effects.append(fx.SubmitEntry(entry=self._unknown_result(request, reason, now)))
         self._set_expiry_timer(now, state)
 
     def _deadline(self, request: entries.FenceRequest, now: int) -> int:
@@ -756,7 +798,7 @@ class Fencer(ManagerPart):
         if times:
             self._effects.append(fx.SetTimer(name=EXPIRY_TIMER, at=min(times)))
 
-    def _unknown_result(self, request: entries.FenceRequest, reason: Said, now: int) -> entries.FenceResult:
+    def _unknown_result(self, request: entries.FenceRequest, reason: LocalizedText, now: int) -> entries.FenceResult:
         return entries.FenceResult(
             id=request.id,
             target=request.target,
@@ -780,7 +822,7 @@ class Fencer(ManagerPart):
         previous_agents, self._agents = self._agents, configured_agents(state.cib)
         # An agent whose metadata fails to load is asked again when it is needed.
         for agent in sorted(self._agents - previous_agents):
-            if agent not in self._facts and agent not in self._metadata_requested:
+            if agent not in self._agent_capabilities and agent not in self._metadata_requested:
                 self._metadata_requested.add(agent)
                 self._effects.append(fx.LoadMetadata(agent=f"stonith:{agent}"))
 
@@ -792,11 +834,11 @@ class Fencer(ManagerPart):
         try:
             if event.xml is None:
                 raise ValueError(event.error or "no metadata")
-            self._facts[agent] = parse_agent(event.xml, event.agent)
+            self._agent_capabilities[agent] = parse_agent_capabilities(event.xml, event.agent)
         except (AgentError, ValueError) as error:
             self._report("warning", "fence-agent-metadata", agent=agent, error=str(error))
         self._effects += self._execution.on_metadata_loaded(agent, now, state)
 
-    def _report(self, severity: str, code: str, **fields: Said) -> None:
+    def _report(self, severity: str, code: str, **fields: LocalizedText) -> None:
         texts = {name: in_words(field) for name, field in fields.items()}
         self._effects.append(fx.Report(severity=severity, code=code, fields=texts))

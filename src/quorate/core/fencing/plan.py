@@ -17,7 +17,7 @@ from collections.abc import Collection, Mapping, Sequence
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.events import Situation
+from quorate.core.events import ClusterSituation
 from quorate.core.replication.refuted import distrusted_devices_for
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
@@ -26,7 +26,7 @@ from quorate.model.fencing.devices import (
     CHECK_TIMEOUT_MS,
     UNKNOWN_AGENT,
     AgentCapabilities,
-    Device,
+    FenceDevice,
     HostCheck,
     failure_reason,
     fencing_levels,
@@ -34,9 +34,9 @@ from quorate.model.fencing.devices import (
     nodes_running_device,
     read_devices,
 )
-from quorate.model.sentences import Said, Sentence, map_texts, say
+from quorate.model.sentences import LocalizedText, Sentence, map_texts, say
 
-from .watchdog_fencing import NO_SELF_FENCING, WATCHDOG, WATCHDOG_AGENT, SelfFenceWaits, with_watchdogs
+from .watchdog_fencing import NO_SELF_FENCING, WATCHDOG_AGENT, WATCHDOG_DEVICE, SelfFenceWaits, usable_devices_by_id
 
 WAIT_MARGIN_MS = 1_000  # The margin for the timer of a virtual device.
 _HOST_CHECK_ACTIONS = {HostCheck.DYNAMIC: ("list",), HostCheck.STATUS: ("status",)}
@@ -45,24 +45,26 @@ _HOST_CHECK_ACTIONS = {HostCheck.DYNAMIC: ("list",), HostCheck.STATUS: ("status"
 class FenceStep(msgspec.Struct, frozen=True, kw_only=True):
     """One run of one fence agent."""
 
-    device: Device
+    device: FenceDevice
     action: str
     timeout_ms: int
     tries: int
     delay_ms: int
-    essential: bool = True  # The level fails if this step fails. That is not so for `on` after `off`.
+    is_essential: bool = msgspec.field(
+        default=True, name="essential"
+    )  # The level fails if this step fails. That is not so for `on` after `off`.
 
 
 class FenceLevel(msgspec.Struct, frozen=True, kw_only=True):
     """A fencing level: devices that must all succeed."""
 
-    devices: tuple[Device, ...]
+    devices: tuple[FenceDevice, ...]
 
 
 def levels_for(
     cib: Cib,
     target: str,
-    facts: Mapping[str, AgentCapabilities],
+    capabilities_by_agent: Mapping[str, AgentCapabilities],
     self_fencing: SelfFenceWaits = NO_SELF_FENCING,
     *,
     action: str = "off",
@@ -80,27 +82,29 @@ def levels_for(
     * Waiting for the target's self-fencing promise to expire comes last.
     """
     configured_devices = read_devices(cib)
-    devices = with_watchdogs({device.id: device for device in configured_devices}, self_fencing)
-    lapse_device, watchdog = self_fencing.lapse(), self_fencing.watchdog()
+    devices = usable_devices_by_id({device.id: device for device in configured_devices}, self_fencing)
+    promise_expiry_device, watchdog = self_fencing.promise_expiry_device(), self_fencing.watchdog_device()
     if any(device.agent == WATCHDOG_AGENT for device in configured_devices):
         watchdog = None  # The configured watchdog device says which nodes have one.
-    last_resort = (FenceLevel(devices=(lapse_device,)),) if lapse_device is not None else ()
+    last_resort = (FenceLevel(devices=(promise_expiry_device,)),) if promise_expiry_device is not None else ()
     if watchdog is not None:
-        devices.setdefault(WATCHDOG, watchdog)
+        devices.setdefault(WATCHDOG_DEVICE, watchdog)
     topology_levels = fencing_levels(cib, target, node_attributes(cib, target))
     suitable_devices = {
         name: device
         for name, device in devices.items()
-        if not device.excludes(target, facts.get(device.agent, UNKNOWN_AGENT))
+        if not device.excludes_node(target, capabilities_by_agent.get(device.agent, UNKNOWN_AGENT))
     }
 
-    def is_sufficient(level: Sequence[Device]) -> bool:
+    def is_sufficient(level: Sequence[FenceDevice]) -> bool:
         return action == "on" or (
             proves_node_off(level, cib, target) and all(device.id not in distrusted for device in level)
         )
 
     unfencing_devices = tuple(
-        device for device in suitable_devices.values() if facts.get(device.agent, UNKNOWN_AGENT).automatic
+        device
+        for device in suitable_devices.values()
+        if capabilities_by_agent.get(device.agent, UNKNOWN_AGENT).unfences_on_join
     )
     if action == "on" and unfencing_devices:
         return (FenceLevel(devices=unfencing_devices),)
@@ -114,12 +118,12 @@ def levels_for(
     certain_levels: list[FenceLevel] = []
     uncertain_levels: list[FenceLevel] = []
     for device in suitable_devices.values():
-        if device.id == WATCHDOG and device.wait_ms and not device.hosts:
+        if device.id == WATCHDOG_DEVICE and device.self_fence_wait_ms and not device.hosts:
             # The implicit watchdog device, which has no resource, is used only if there is no other way.
             continue
         if not is_sufficient((device,)):
             continue
-        check = device.host_check(facts.get(device.agent, UNKNOWN_AGENT))
+        check = device.host_check(capabilities_by_agent.get(device.agent, UNKNOWN_AGENT))
         (certain_levels if check in (HostCheck.STATIC, HostCheck.NONE) else uncertain_levels).append(
             FenceLevel(devices=(device,))
         )
@@ -129,17 +133,24 @@ def levels_for(
 
 
 def steps_of(
-    level: FenceLevel, action: str, target: str, request: str, timeout_ms: int, facts: Mapping[str, AgentCapabilities]
+    level: FenceLevel,
+    action: str,
+    target: str,
+    request_id: str,
+    timeout_ms: int,
+    capabilities_by_agent: Mapping[str, AgentCapabilities],
 ) -> list[FenceStep]:
     """Return the steps of one level.
 
     A reboot with several devices, or with one that cannot reboot, becomes `off` on all devices and then `on` on all.
     """
-    delays = {device.id: delay_ms(device, target, request) for device in level.devices}
+    delays = {device.id: device_delay_ms(device, target, request_id) for device in level.devices}
 
-    def step(device: Device, step_action: str, *, delayed: bool, essential: bool = True) -> FenceStep:
+    def make_step(device: FenceDevice, step_action: str, *, delayed: bool, essential: bool = True) -> FenceStep:
         step_timeout_ms = (
-            device.wait_ms + WAIT_MARGIN_MS if device.wait_ms else device.action_timeout_ms(step_action, timeout_ms)
+            device.self_fence_wait_ms + WAIT_MARGIN_MS
+            if device.self_fence_wait_ms
+            else device.action_timeout_ms(step_action, timeout_ms)
         )
         return FenceStep(
             device=device,
@@ -147,66 +158,72 @@ def steps_of(
             timeout_ms=step_timeout_ms,
             tries=device.attempt_count(step_action),
             delay_ms=delays[device.id] if delayed else 0,
-            essential=essential,
+            is_essential=essential,
         )
 
-    def can_reboot(device: Device) -> bool:
-        agent_facts = facts.get(device.agent, UNKNOWN_AGENT)
-        return bool(device.wait_ms) or "pcmk_reboot_action" in device.options or agent_facts.supports("reboot")
+    def can_reboot(device: FenceDevice) -> bool:
+        capabilities = capabilities_by_agent.get(device.agent, UNKNOWN_AGENT)
+        return (
+            bool(device.self_fence_wait_ms) or "pcmk_reboot_action" in device.options or capabilities.supports("reboot")
+        )
 
     if action != "reboot" or (len(level.devices) == 1 and can_reboot(level.devices[0])):
-        return [step(device, action, delayed=action != "on") for device in level.devices]
-    off_steps = [step(device, "off", delayed=True) for device in level.devices]
-    on_steps = [step(device, "on", delayed=False, essential=False) for device in level.devices if not device.wait_ms]
+        return [make_step(device, action, delayed=action != "on") for device in level.devices]
+    off_steps = [make_step(device, "off", delayed=True) for device in level.devices]
+    on_steps = [
+        make_step(device, "on", delayed=False, essential=False)
+        for device in level.devices
+        if not device.self_fence_wait_ms
+    ]
     return off_steps + on_steps
 
 
-def host_check_actions(device: Device, facts: AgentCapabilities) -> tuple[str, ...]:
+def host_check_actions(device: FenceDevice, capabilities: AgentCapabilities) -> tuple[str, ...]:
     """Return the agent actions that find out whether a device can fence a node.
 
     The second action is the fallback if the first has never succeeded. Pacemaker does the same, unless
     pcmk_host_check=dynamic-list is set.
     """
-    actions = _HOST_CHECK_ACTIONS.get(device.host_check(facts), ())
-    has_fallback = actions == ("list",) and "pcmk_host_check" not in device.options and facts.supports("status")
+    actions = _HOST_CHECK_ACTIONS.get(device.host_check(capabilities), ())
+    has_fallback = actions == ("list",) and "pcmk_host_check" not in device.options and capabilities.supports("status")
     return (*actions, "status") if has_fallback else actions
 
 
-def delay_ms(device: Device, target: str, request: str) -> int:
+def device_delay_ms(device: FenceDevice, target: str, request_id: str) -> int:
     """Return the device's delay for this request: between its base and its maximum, chosen by a hash of the request id."""
     min_ms, max_ms = device.delay_bounds_ms(target)
     if max_ms <= min_ms:
         return min_ms
-    draw = int.from_bytes(hashlib.sha256(f"{request}:{device.id}".encode()).digest()[:8], "big")
-    return min_ms + draw % (max_ms - min_ms + 1)
+    hash_value = int.from_bytes(hashlib.sha256(f"{request_id}:{device.id}".encode()).digest()[:8], "big")
+    return min_ms + hash_value % (max_ms - min_ms + 1)
 
 
 def total_timeout_ms(
     levels: Sequence[FenceLevel],
     action: str,
     target: str,
-    request: str,
+    request_id: str,
     timeout_ms: int,
-    facts: Mapping[str, AgentCapabilities],
+    capabilities_by_agent: Mapping[str, AgentCapabilities],
 ) -> int:
     """Return how long all levels may take in sequence, including the devices' host checks."""
     total = 0
     for level in levels:
-        for step in steps_of(level, action, target, request, timeout_ms, facts):
+        for step in steps_of(level, action, target, request_id, timeout_ms, capabilities_by_agent):
             total += step.timeout_ms + step.delay_ms
         for device in level.devices:
-            actions = host_check_actions(device, facts.get(device.agent, UNKNOWN_AGENT))
+            actions = host_check_actions(device, capabilities_by_agent.get(device.agent, UNKNOWN_AGENT))
             total += sum(device.action_timeout_ms(check_action, CHECK_TIMEOUT_MS) for check_action in actions)
     return max(total, timeout_ms)
 
 
-def may_self_fence(situation: Situation, target: str) -> bool:
+def may_self_fence(situation: ClusterSituation, target: str) -> bool:
     """Return whether the target should self-fence under no-quorum-policy=suicide.
 
     A partition without quorum may not fence other nodes, but under this policy each of its members fences itself.
     """
     rights = situation.rights
-    return rights.policy == "suicide" and not rights.quorate and not rights.fence and target in situation.online
+    return rights.policy == "suicide" and not rights.quorate and not rights.may_fence and target in situation.online
 
 
 def choose_executor(
@@ -215,7 +232,7 @@ def choose_executor(
     target: str,
     action: str,
     levels: Sequence[FenceLevel],
-    facts: Mapping[str, AgentCapabilities],
+    capabilities_by_agent: Mapping[str, AgentCapabilities],
     attempt: int,
     node: str,
 ) -> str | None:
@@ -226,7 +243,7 @@ def choose_executor(
     `node`, then the others. Each retry uses the next candidate.
     """
 
-    def candidates_for(devices: Sequence[Device]) -> list[str]:
+    def candidates_for(devices: Sequence[FenceDevice]) -> list[str]:
         return [
             name for name in online if name != target and all(name not in device.banned_nodes for device in devices)
         ]
@@ -234,7 +251,9 @@ def choose_executor(
     devices = next(
         (level.devices for level in levels if candidates_for(level.devices)), levels[0].devices if levels else ()
     )
-    if action == "on" and any(facts.get(device.agent, UNKNOWN_AGENT).on_target for device in devices):
+    if action == "on" and any(
+        capabilities_by_agent.get(device.agent, UNKNOWN_AGENT).unfences_on_target for device in devices
+    ):
         return target if target in online else None
     candidates = candidates_for(devices)
     if not candidates:
@@ -248,7 +267,7 @@ REASON_CHARS_MAX = 300
 REASONS_MAX = 10  # The failure reasons of at most this many levels are reported.
 
 
-def join_reasons(reasons: Sequence[Said]) -> Said:
+def join_reasons(reasons: Sequence[LocalizedText]) -> LocalizedText:
     return (
         reasons[0]
         if len(reasons) == 1
@@ -258,11 +277,11 @@ def join_reasons(reasons: Sequence[Said]) -> Said:
     )
 
 
-def truncate_reason(reason: Said) -> Said:
+def truncate_reason(reason: LocalizedText) -> LocalizedText:
     return map_texts(reason, lambda text: text[:REASON_CHARS_MAX]) if isinstance(reason, Sentence) else reason
 
 
-def no_device_reason(state: ReplicatedState, target: str) -> Said:
+def no_device_reason(state: ReplicatedState, target: str) -> LocalizedText:
     """Return why no device was used for the target.
 
     A device that is configured but would not stop the target is reported first, because operators rely on it.
@@ -274,13 +293,13 @@ def no_device_reason(state: ReplicatedState, target: str) -> Said:
     return next(reasons, say("reasons.no-device-for", node=target))
 
 
-def reason_of(event: ev.AgentExited) -> Sentence:
+def agent_failure_message(event: ev.AgentExited) -> Sentence:
     """Return a message that says why a fence agent failed."""
     detail = event.said or failure_reason(event.reason or event.errors)
     if event.timed_out:
         return say("reasons.late-why", why=detail) if detail else say("reasons.late")
-    if event.missing:
+    if event.is_not_installed:
         return say("reasons.no-agent")
-    if event.alive:
+    if event.is_still_alive:
         return say("reasons.agent-alive")
     return say("reasons.said-code", why=detail, code=event.rc) if detail else say("reasons.exit-code", code=event.rc)

@@ -25,20 +25,20 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.quorum.conditions import blocks_takeover, is_present
+from quorate.core.quorum.conditions import blocks_failover, is_present
 from quorate.core.replication.refuted import is_refuted
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.private import get_any_attribute
-from quorate.model.fencing.devices import Device, node_attributes, read_devices
+from quorate.model.fencing.devices import FenceDevice, node_attributes, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.time import INTERVAL_MS_MAX, parse_interval_ms
 from quorate.model.values import parse_digits
 
-from .last_owners import LastOwners, Load, load_of_node
-from .turns import Turns
+from .last_owners import NodeLoad, SharedLoadTracker, load_of_node
+from .turns import FenceRaceTurns
 
 # Link faults. A node whose NIC has no carrier may be the one that is cut off, so it waits longer in a fence race. It
 # reports the fault while it still has a path to the other node, which then need not wait at all. The report usually
@@ -50,7 +50,7 @@ from .turns import Turns
 FAULTY_LINKS_ATTRIBUTE = "#faulty-links"  # A private attribute of the node that has the faulty links.
 TIMER = "fencing-links"
 # A link counts as faulty for this long after a send error. The engine repeats the error every 10 s.
-FAULT_NS = 15 * SECOND
+LINK_FAULT_DURATION_NS = 15 * SECOND
 RESUBMIT_NS = 2 * SECOND  # The delay before resubmitting an update that the log may have lost.
 WITHDRAWAL_HOLD_TOKENS = (
     5  # After withdrawing a report, the node counts as faulty for at least this many token timeouts.
@@ -61,51 +61,59 @@ def has_reported_fault(cib: Cib, node: str) -> bool:
     return get_any_attribute(cib, node, FAULTY_LINKS_ATTRIBUTE) is not None
 
 
-class OwnLinks:
+class LinkFaultTracker:
     """Tracks send errors on this node's links, and publishes them in a node attribute."""
 
     def __init__(self, node: str, token_ms: int) -> None:
         self._node = node
-        self._withdrawal_hold_ns = max(FAULT_NS, WITHDRAWAL_HOLD_TOKENS * token_ms * MILLISECOND)
-        self._faults: dict[str, int] = {}  # Link -> time of its last send error, in ns.
+        self._withdrawal_hold_ns = max(LINK_FAULT_DURATION_NS, WITHDRAWAL_HOLD_TOKENS * token_ms * MILLISECOND)
+        self._last_error_at: dict[str, int] = {}  # Link -> time of its last send error, in ns.
         self._faulty_until = 0
         self._submitted_at = -RESUBMIT_NS
         self._update_count = 0
 
     def on_send_error(self, link: str, now: int) -> None:
-        self._faults[link] = now
+        self._last_error_at[link] = now
 
     def on_link_up(self, link: str) -> None:
-        self._faults.pop(link, None)
+        self._last_error_at.pop(link, None)
 
     def faulty_count(self, now: int, state: ReplicatedState) -> int:
         """Return the number of links with a recent send error. It is at least 1 while other nodes may believe that this
         node has a fault.
         """
-        count = sum(now - at <= FAULT_NS for at in self._faults.values())
+        count = sum(now - at <= LINK_FAULT_DURATION_NS for at in self._last_error_at.values())
         return count or int(now < self._faulty_until or has_reported_fault(state.cib, self._node))
 
     def on_attribute_applied(self, entry: entries.AttributeUpdate, now: int) -> None:
         if (entry.node, entry.name, entry.value) == (self._node, FAULTY_LINKS_ATTRIBUTE, None):
             self._faulty_until = now + self._withdrawal_hold_ns
 
-    def publish_faults(self, situation: ev.Situation | None, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def publish_faults(
+        self, situation: ev.ClusterSituation | None, now: int, state: ReplicatedState
+    ) -> list[fx.Effect]:
         """Set or clear the attribute if it no longer matches the state of the links."""
         is_reported = has_reported_fault(state.cib, self._node)
-        if situation is None or not situation.synced or not (self._faults or is_reported):
+        if situation is None or not situation.synced or not (self._last_error_at or is_reported):
             return []
-        self._faults = {link: at for link, at in self._faults.items() if now - at <= FAULT_NS}
+        self._last_error_at = {
+            link: at for link, at in self._last_error_at.items() if now - at <= LINK_FAULT_DURATION_NS
+        }
         timer = fx.SetTimer(name=TIMER, at=now + RESUBMIT_NS)
         # An absent node is not known to be stopped.
-        is_split = any(blocks_takeover(state.presence(name)) for name in situation.absent)
-        if bool(self._faults) is is_reported or (is_reported and is_split) or now < self._submitted_at + RESUBMIT_NS:
+        is_split = any(blocks_failover(state.presence(name)) for name in situation.absent)
+        if (
+            bool(self._last_error_at) is is_reported
+            or (is_reported and is_split)
+            or now < self._submitted_at + RESUBMIT_NS
+        ):
             return [timer]
         self._submitted_at = now
         self._update_count += 1
         request = f"{FAULTY_LINKS_ATTRIBUTE.lstrip('#')}:{self._node}:{situation.incarnation}:{self._update_count}"
-        value = " ".join(sorted(self._faults)) or None
+        value = " ".join(sorted(self._last_error_at)) or None
         return [
-            fx.Log(
+            fx.SubmitEntry(
                 entry=entries.AttributeUpdate(
                     request=request, node=self._node, name=FAULTY_LINKS_ATTRIBUTE, value=value, private=True
                 )
@@ -121,9 +129,9 @@ class OwnLinks:
 # a slow login slows down both. Both partitions have the same history, so both compute the same delay.
 
 
-NOTICE_TOKENS = 2  # After a one-way failure, one partition notices the loss this many token timeouts later.
-UNMEASURED_MS = 5_000  # The longest time that a BMC normally needs once it has been reached.
-# The part of `NOTICE_TOKENS` that a retry may use up. The observed difference has never exceeded 1.1 token timeouts.
+DETECTION_SKEW_TOKENS = 2  # After a one-way failure, one partition notices the loss this many token timeouts later.
+DEFAULT_POWER_OFF_MS = 5_000  # The longest time that a BMC normally needs once it has been reached.
+# The part of `DETECTION_SKEW_TOKENS` that a retry may use up. The observed difference has never exceeded 1.1 token timeouts.
 RETRY_TOKENS = 0.9
 # Extra time for retries with a device that has never been seen to work, and may also be slow to fail.
 UNMEASURED_RETRIES_MS = 3_000
@@ -134,29 +142,29 @@ MEASURED_FACTOR, MEASURED_MARGIN_MS = (
 )
 
 
-def lead_ms(state: ReplicatedState, devices: Sequence[Device], token_ms: int) -> int:
+def required_lead_ms(state: ReplicatedState, devices: Sequence[FenceDevice], token_ms: int) -> int:
     """Return the lead that the favored node needs in order to be certain to fence first."""
-    return NOTICE_TOKENS * token_ms + max(
-        (power_off_ms(state, device, devices) for device in devices), default=UNMEASURED_MS
+    return DETECTION_SKEW_TOKENS * token_ms + max(
+        (power_off_ms(state, device, devices) for device in devices), default=DEFAULT_POWER_OFF_MS
     )
 
 
-def is_measured(state: ReplicatedState, devices: Iterable[Device]) -> bool:
+def are_all_agents_measured(state: ReplicatedState, devices: Iterable[FenceDevice]) -> bool:
     """Return whether the agent of every device has been seen to power a node off."""
     durations = measured_durations(state, devices)
     return all(device.agent in durations for device in devices)
 
 
-def power_off_ms(state: ReplicatedState, device: Device, devices: Iterable[Device]) -> int:
+def power_off_ms(state: ReplicatedState, device: FenceDevice, devices: Iterable[FenceDevice]) -> int:
     """Return the longest time that this kind of device may need from the command until the power is off."""
     longest_ms = measured_durations(state, devices).get(device.agent)
     if longest_ms is not None:
         return max(round(longest_ms * MEASURED_FACTOR), longest_ms + MEASURED_MARGIN_MS)
     own_delay_ms = parse_interval_ms(device.parameters.get("delay"), 0) or 0
-    return UNMEASURED_MS + 2 * _login_ms(state.cib, device.id) + max(0, own_delay_ms)
+    return DEFAULT_POWER_OFF_MS + 2 * _login_ms(state.cib, device.id) + max(0, own_delay_ms)
 
 
-def measured_durations(state: ReplicatedState, devices: Iterable[Device]) -> dict[str, int]:
+def measured_durations(state: ReplicatedState, devices: Iterable[FenceDevice]) -> dict[str, int]:
     """Return the duration of the slowest successful fencing for each agent, in milliseconds.
 
     Older quorate versions record only whole seconds, so one second is added for their results.
@@ -206,14 +214,14 @@ UNHEALTHY_DELAYS = 2
 HEALTH_PREFIX = "#health"
 
 # A partition's load (resource priorities, promoted instances, instances), followed by its negated lowest node id.
-Weight = tuple[int, int, int, int]
+PartitionWeight = tuple[int, int, int, int]
 
 
 class RacePosition(msgspec.Struct, frozen=True, kw_only=True):
     """This partition's position in the fence race against a lost node."""
 
     delay_ms: int  # The fencing delay.
-    open_ms: int
+    turn_length_ms: int
     is_favoured: bool  # It was running more than the other partition.
     is_faulty: bool  # It knows of a fault of its own, or does not know what the target runs.
     is_target_faulty: bool  # The target has reported a fault of its own, and therefore waits.
@@ -226,33 +234,33 @@ class RacePosition(msgspec.Struct, frozen=True, kw_only=True):
             return wait_ms + UNHEALTHY_DELAYS * self.delay_ms
         return 0 if self.is_target_faulty else wait_ms
 
-    def turns(self, boot_id: str, now: int, *, is_first_attempt: bool) -> Turns:
+    def make_turns(self, boot_id: str, now: int, *, is_first_attempt: bool) -> FenceRaceTurns:
         """Return the turns for a race that begins now. If another node made the first attempt, it is not known how long
         the target still waits.
         """
         # A faulty target waits longer, so this partition may retry freely until one fencing delay before the target's
         # first attempt.
-        clear_ms = (UNHEALTHY_DELAYS - (not self.is_favoured)) * self.delay_ms + self.open_ms
-        is_clear = is_first_attempt and self.is_target_faulty and not self.is_faulty
-        return Turns(
+        free_retry_ms = (UNHEALTHY_DELAYS - (not self.is_favoured)) * self.delay_ms + self.turn_length_ms
+        may_retry_freely = is_first_attempt and self.is_target_faulty and not self.is_faulty
+        return FenceRaceTurns(
             boot_id=boot_id,
             began_at=now,
             delay_ns=self.delay_ms * MILLISECOND,
-            open_ns=self.open_ms * MILLISECOND,
+            turn_length_ns=self.turn_length_ms * MILLISECOND,
             is_favoured=self.is_favoured,
-            clear_until=now + clear_ms * MILLISECOND if is_clear else 0,
+            free_retry_until=now + free_retry_ms * MILLISECOND if may_retry_freely else 0,
         )
 
 
 def race_position(
     state: ReplicatedState,
-    situation: ev.Situation,
+    situation: ev.ClusterSituation,
     target: str,
-    devices: Sequence[Device],
+    devices: Sequence[FenceDevice],
     faulty_links: int,
     options: ClusterOptions,
     token_ms: int,
-    last_owners: LastOwners,
+    load_tracker: SharedLoadTracker,
 ) -> RacePosition | None:
     """Return this partition's position in the fence race against an absent node.
 
@@ -266,27 +274,27 @@ def race_position(
     the target runs. The target may be about to fence, so this node waits as if it had a fault.
     """
     # `exclusive` means that no other partition can have permission to fence.
-    if situation.exclusive or is_present(state.presence(target)):
+    if situation.has_exclusive_fencing or is_present(state.presence(target)):
         return None
     if situation.view is not None and node_id(state, target) in situation.view.nodes:
         return None  # The node is reachable but its manager is gone, so it cannot fence.
-    delay_ms = fencing_delay_ms(state, options, devices, token_ms, has_earlier_release=last_owners.has_earlier_release)
+    delay_ms = fencing_delay_ms(state, options, devices, token_ms, has_older_version=load_tracker.has_older_version)
     if not delay_ms:
         return None
-    local_nodes, other_nodes = (*situation.online, *situation.graced), situation.absent
-    if node_id(state, target) in last_owners.lost_members:
-        other_nodes = tuple(name for name in other_nodes if node_id(state, name) in last_owners.lost_members)
-    is_favoured = partition_weight(state, local_nodes, last_owners.shared_loads) > partition_weight(
-        state, other_nodes, last_owners.shared_loads
+    local_nodes, other_nodes = (*situation.online, *situation.nodes_in_grace_period), situation.absent
+    if node_id(state, target) in load_tracker.lost_members:
+        other_nodes = tuple(name for name in other_nodes if node_id(state, name) in load_tracker.lost_members)
+    is_favoured = partition_weight(state, local_nodes, load_tracker.shared_loads) > partition_weight(
+        state, other_nodes, load_tracker.shared_loads
     )
-    spare_ms = max(0, delay_ms - lead_ms(state, devices, token_ms)) if is_favoured else 0
+    spare_ms = max(0, delay_ms - required_lead_ms(state, devices, token_ms)) if is_favoured else 0
     return RacePosition(
         delay_ms=delay_ms,
-        open_ms=spare_ms
+        turn_length_ms=spare_ms
         + min(round(RETRY_TOKENS * token_ms), delay_ms // 3),  # A manually set delay may be very short.
         is_favoured=is_favoured,
         is_faulty=bool(faulty_links)
-        or node_id(state, target) not in last_owners.seen_members
+        or node_id(state, target) not in load_tracker.seen_members
         or any(is_unhealthy(state.cib, node) for node in local_nodes),
         is_target_faulty=len(local_nodes) == len(other_nodes) == 1 and has_reported_fault(state.cib, target),
     )
@@ -295,10 +303,10 @@ def race_position(
 def fencing_delay_ms(
     state: ReplicatedState,
     options: ClusterOptions,
-    devices: Sequence[Device],
+    devices: Sequence[FenceDevice],
     token_ms: int,
     *,
-    has_earlier_release: bool = False,
+    has_older_version: bool = False,
 ) -> int:
     """Return how long the partition that should lose waits before it fences.
 
@@ -309,18 +317,18 @@ def fencing_delay_ms(
         return 0
     if options.priority_fencing_delay_ms is not None:
         return options.priority_fencing_delay_ms
-    return lead_ms(state, devices, token_ms) + (
-        0 if has_earlier_release or is_measured(state, devices) else UNMEASURED_RETRIES_MS
+    return required_lead_ms(state, devices, token_ms) + (
+        0 if has_older_version or are_all_agents_measured(state, devices) else UNMEASURED_RETRIES_MS
     )
 
 
 def partition_weight(
     state: ReplicatedState,
     nodes: Iterable[str],
-    shared_loads: Mapping[str, Load] | None = None,
+    shared_loads: Mapping[str, NodeLoad] | None = None,
     *,
-    with_won: bool = False,
-) -> Weight:
+    include_store_load: bool = False,
+) -> PartitionWeight:
     """Return the weight of a partition: its resource priorities, promoted instances and instances. The lowest node id
     breaks a tie.
 
@@ -334,7 +342,7 @@ def partition_weight(
     loads = [
         shared_loads[name]
         if shared_loads is not None and name in shared_loads
-        else load_of_node(state, name, with_won=with_won)
+        else load_of_node(state, name, include_store_load=include_store_load)
         for name in names
     ]
     priorities, promoted, count = (sum(column) for column in zip(*loads, strict=True)) if loads else (0, 0, 0)
@@ -364,7 +372,7 @@ def node_id(state: ReplicatedState, name: str) -> int:
 # `arbitration/lost_node_waits`.
 
 
-class _LateOrder(msgspec.Struct):
+class _LateCommand(msgspec.Struct):
     """A successful fencing command for an earlier boot of its target."""
 
     ended_at: int
@@ -372,29 +380,28 @@ class _LateOrder(msgspec.Struct):
     boot_id: str | None = None  # The boot that was lost when the command ended; None if none was.
 
 
-class LateOrders:
+class LateFenceCommands:
     """Remembers the last successful late command for each target."""
 
     def __init__(self, token_ms: int) -> None:
         self._notice_ns = waits.late_order_notice_ns(token_ms)
-        self._orders: dict[str, _LateOrder] = {}
+        self._command_by_target: dict[str, _LateCommand] = {}
 
-    def on_order_succeeded(self, target: str, began_at: int, now: int) -> None:
+    def on_command_succeeded(self, target: str, began_at: int, now: int) -> None:
         """Record that a command for an earlier boot of the target has succeeded."""
-        self._orders[target] = _LateOrder(now, waits.late_order_boot_until(began_at, now))
+        self._command_by_target[target] = _LateCommand(now, waits.late_order_boot_until(began_at, now))
 
     def rejoin_deadline(self, target: str, boot_id: str, now: int) -> int:
-        """Return until when this lost boot of the target need not be fenced, or 0 if no late command caused the loss.
-        """
-        order = self._orders.get(target)
-        if order is None:
+        """Return until when this lost boot of the target need not be fenced, or 0 if no late command caused the loss."""
+        command = self._command_by_target.get(target)
+        if command is None:
             return 0
-        if order.boot_id is None and now <= order.ended_at + self._notice_ns:
-            order.boot_id = boot_id
-        return order.rejoin_deadline if order.boot_id == boot_id else 0
+        if command.boot_id is None and now <= command.ended_at + self._notice_ns:
+            command.boot_id = boot_id
+        return command.rejoin_deadline if command.boot_id == boot_id else 0
 
 
-def _open_late_orders(target: str, boot_id: str, state: ReplicatedState) -> list[entries.FenceRequest]:
+def _open_late_commands(target: str, boot_id: str, state: ReplicatedState) -> list[entries.FenceRequest]:
     """Return the open requests for an earlier boot of the target."""
     requests = (fence.request for fence in state.fences.values() if fence.is_open)
     return [
@@ -404,7 +411,7 @@ def _open_late_orders(target: str, boot_id: str, state: ReplicatedState) -> list
     ]
 
 
-def late_order_deadline(
+def late_command_deadline(
     target: str, boot_id: str, state: ReplicatedState, open_since: Mapping[str, int], now: int
 ) -> int:
     """Return until when a command for an earlier boot may still hit the target; 0 if there is none, or it counts as
@@ -412,19 +419,19 @@ def late_order_deadline(
 
     `open_since` has the time at which each request became known.
     """
-    requests = _open_late_orders(target, boot_id, state)
+    requests = _open_late_commands(target, boot_id, state)
     devices = read_devices(state.cib) if requests else ()
-    latest = 0
+    deadline = 0
     for request in requests:
         needed_ms = max(
             (power_off_ms(state, device, devices) for device in devices if device.id in request.devices), default=0
         )
-        latest = max(latest, waits.late_order_until(open_since.get(request.id, now), needed_ms, request.delay_ms))
-    return latest if now < latest else 0
+        deadline = max(deadline, waits.late_order_until(open_since.get(request.id, now), needed_ms, request.delay_ms))
+    return deadline if now < deadline else 0
 
 
 def busy_executors(target: str, boot_id: str, state: ReplicatedState) -> set[str]:
     """Return the nodes that are still running a late command. The device's action limit would make a new request wait
     there.
     """
-    return {request.executor for request in _open_late_orders(target, boot_id, state)}
+    return {request.executor for request in _open_late_commands(target, boot_id, state)}

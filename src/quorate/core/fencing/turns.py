@@ -18,23 +18,31 @@ from .due_requests import BACKOFF_NS_MAX, backoff_ns
 
 # The first backoff within the first turn. Each further failure doubles it, up to a second.
 RETRY_NS = 125 * MILLISECOND
-EAGER_NS = 120 * SECOND  # The favored partition uses every turn for this long; then the usual backoff applies.
+EVERY_TURN_PERIOD_NS = (
+    120 * SECOND
+)  # The favored partition uses every turn for this long; then the usual backoff applies.
 
 
-class Turns(msgspec.Struct, frozen=True, kw_only=True):
+class FenceRaceTurns(msgspec.Struct, frozen=True, kw_only=True):
     """This partition's turns in the race against one boot of a lost node."""
 
     boot_id: str
     began_at: int = msgspec.field(name="began")  # The time of this partition's first request, in ns.
     delay_ns: int  # The fencing delay at that time.
-    open_ns: int
+    turn_length_ns: int = msgspec.field(name="open_ns")
     is_favoured: bool  # This partition should win, unless it has a fault of its own.
-    clear_until: int = 0  # Until this time (ns) the other partition is known to wait, regardless of the turns.
+    free_retry_until: int = msgspec.field(
+        default=0, name="clear_until"
+    )  # Until this time (ns) the other partition is known to wait, regardless of the turns.
 
     def wait_ns(self, now: int) -> int:
         """Return the time until this partition may send a command to a device, or 0 if it may do so now."""
-        into_turn = (now - self.began_at - (0 if self.is_favoured else self.delay_ns)) % (2 * self.delay_ns)
-        return 0 if into_turn <= self.open_ns or now <= self.clear_until else 2 * self.delay_ns - into_turn
+        elapsed_in_turn_ns = (now - self.began_at - (0 if self.is_favoured else self.delay_ns)) % (2 * self.delay_ns)
+        return (
+            0
+            if elapsed_in_turn_ns <= self.turn_length_ns or now <= self.free_retry_until
+            else 2 * self.delay_ns - elapsed_in_turn_ns
+        )
 
     def retry_delay_ms(self, now: int, *, is_faulty: bool) -> int:
         """Return the delay of a retry.
@@ -48,8 +56,8 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
     def backoff_ns(self, failures: int, failed_at: int) -> int:
         """Return the backoff after a failed attempt. It is shorter than the usual one if that would waste a turn."""
         usual_ns = backoff_ns(failures)
-        if failed_at <= max(self.clear_until, self.began_at + self.open_ns if self.is_favoured else 0):
+        if failed_at <= max(self.free_retry_until, self.began_at + self.turn_length_ns if self.is_favoured else 0):
             return min(SECOND, RETRY_NS << min(failures - 1, 10))
-        if self.is_favoured and failed_at < self.began_at + EAGER_NS:
+        if self.is_favoured and failed_at < self.began_at + EVERY_TURN_PERIOD_NS:
             return min(usual_ns, self.wait_ns(failed_at) or usual_ns, self.delay_ns)
         return usual_ns

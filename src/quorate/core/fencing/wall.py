@@ -15,18 +15,18 @@ from quorate.model.zones import UTC, LocalTime, Zone
 class WallTime(msgspec.Struct):
     """The wall clock, extrapolated from the driver's last report."""
 
-    wall: int = 0
-    at: int = 0  # The BOOTTIME of that report, in ns.
+    reported_seconds: int = msgspec.field(default=0, name="wall")
+    reported_at: int = msgspec.field(default=0, name="at")  # The BOOTTIME of that report, in ns.
     zone: Zone = UTC
 
     def set(self, wall: int, now: int, zone: Zone | None = None) -> None:
-        self.wall, self.at = wall, now
+        self.reported_seconds, self.reported_at = wall, now
         self.zone = self.zone if zone is None else zone
 
     @property
-    def local(self) -> LocalTime:
+    def local_time(self) -> LocalTime:
         """The time and zone as last reported, for rules with dates."""
-        return LocalTime(self.wall, self.zone)
+        return LocalTime(self.reported_seconds, self.zone)
 
     def seconds(self, now: int) -> int:
-        return self.wall + max(0, now - self.at) // SECOND
+        return self.reported_seconds + max(0, now - self.reported_at) // SECOND

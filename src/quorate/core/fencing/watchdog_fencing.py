@@ -21,62 +21,62 @@ from quorate.core.promises.choice import WATCHDOG_AGENT as WATCHDOG_AGENT
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.model.cib import Cib, status
-from quorate.model.fencing.devices import Device, read_devices
+from quorate.model.fencing.devices import FenceDevice, read_devices
 from quorate.model.ids import MILLISECOND
 from quorate.model.options import ClusterOptions
 
-WATCHDOG = "watchdog"  # The device name that Pacemaker's fencing topology uses.
+WATCHDOG_DEVICE = "watchdog"  # The device name that Pacemaker's fencing topology uses.
 DISK_AGENT = "fence_quorate_disk"
 # The transient attribute of a node whose watchdog could not be armed. It is used for nodes that state no promise of
 # their own.
-UNARMED = "#watchdog-unarmed"
+WATCHDOG_UNARMED_ATTRIBUTE = "#watchdog-unarmed"
 
 
 class SelfFenceWaits(msgspec.Struct, frozen=True, kw_only=True):
     """The waits after which a target has certainly self-fenced. A duration of 0 means that the method is not available."""
 
     watchdog_ms: int = 0  # After this wait the watchdog has reset the target.
-    lapse_ms: int = 0  # After this wait the target's promise has expired, and its services are stopped.
-    watchdog_at: int = 0  # When the watchdog wait ends, in BOOTTIME ns; 0 while the target is still a member.
-    lapse_at: int = 0  # When the promise expires, likewise.
+    promise_wait_ms: int = 0  # After this wait the target's promise has expired, and its services are stopped.
+    watchdog_ends_at: int = 0  # When the watchdog wait ends, in BOOTTIME ns; 0 while the target is still a member.
+    promise_expires_at: int = 0  # When the promise expires, likewise.
     reads_poison_pills: bool = True  # The target reads poison pills on the quorum disk, or else its watchdog resets it.
 
-    def watchdog(self) -> Device | None:
-        return virtual_device(WATCHDOG, self.watchdog_ms) if self.watchdog_ms else None
+    def watchdog_device(self) -> FenceDevice | None:
+        return virtual_device(WATCHDOG_DEVICE, self.watchdog_ms) if self.watchdog_ms else None
 
-    def lapse(self) -> Device | None:
-        return virtual_device(SELF_FENCING_DEVICE, self.lapse_ms) if self.lapse_ms else None
+    def promise_expiry_device(self) -> FenceDevice | None:
+        return virtual_device(SELF_FENCING_DEVICE, self.promise_wait_ms) if self.promise_wait_ms else None
 
-    def wait_ms(self, device: Device) -> int:
+    def wait_ms(self, device: FenceDevice) -> int:
         """Return the current wait of a virtual device, or 0 if the device cannot be relied on."""
-        return self.lapse_ms if device.id == SELF_FENCING_DEVICE else self.watchdog_ms
+        return self.promise_wait_ms if device.id == SELF_FENCING_DEVICE else self.watchdog_ms
 
-    def ends_at(self, device: Device) -> int:
+    def ends_at(self, device: FenceDevice) -> int:
         """Return when the wait of a virtual device ends, or 0 if it has not begun."""
-        return self.lapse_at if device.id == SELF_FENCING_DEVICE else self.watchdog_at
+        return self.promise_expires_at if device.id == SELF_FENCING_DEVICE else self.watchdog_ends_at
 
 
 NO_SELF_FENCING = SelfFenceWaits()
 
 
-def virtual_device(name: str, wait_ms: int) -> Device:
-    return Device(id=name, agent="", priority=0, options={}, parameters={}, wait_ms=wait_ms)
+def virtual_device(name: str, wait_ms: int) -> FenceDevice:
+    return FenceDevice(id=name, agent="", priority=0, options={}, parameters={}, self_fence_wait_ms=wait_ms)
 
 
-def with_watchdogs(devices: Mapping[str, Device], waits: SelfFenceWaits) -> dict[str, Device]:
+def usable_devices_by_id(devices: Mapping[str, FenceDevice], waits: SelfFenceWaits) -> dict[str, FenceDevice]:
     """Return the usable devices by id.
 
     Watchdog devices become virtual devices that wait, or are left out while the watchdog cannot be relied on.
     Poison-pill devices are left out if the target does not read its mailbox.
     """
-    usable_devices: dict[str, Device] = {}
+    usable_devices: dict[str, FenceDevice] = {}
     for name, device in devices.items():
         if device.agent == DISK_AGENT and not waits.reads_poison_pills:
             continue
         if device.agent != WATCHDOG_AGENT:
             usable_devices[name] = device
         elif waits.watchdog_ms:
-            usable_devices[name] = msgspec.structs.replace(device, wait_ms=waits.watchdog_ms)
+            usable_devices[name] = msgspec.structs.replace(device, self_fence_wait_ms=waits.watchdog_ms)
     return usable_devices
 
 
@@ -85,28 +85,35 @@ def relies_on_self_fencing(cib: Cib, devices: Sequence[str]) -> bool:
     the quorum disk.
     """
     self_fencing_ids = {device.id for device in read_devices(cib) if device.agent in (WATCHDOG_AGENT, DISK_AGENT)}
-    return any(name == WATCHDOG or name in self_fencing_ids for name in devices)
+    return any(name == WATCHDOG_DEVICE or name in self_fencing_ids for name in devices)
 
 
 def may_be_armed(cib: Cib, node: str) -> bool:
     """Return whether the node's watchdog may be armed. This is False if the node has reported that it is not."""
-    return status.get_attribute(cib, node, UNARMED) is None
+    return status.get_attribute(cib, node, WATCHDOG_UNARMED_ATTRIBUTE) is None
 
 
 def self_fence_waits(
-    options: ClusterOptions, situation: ev.Situation | None, presence: Presence, target: str
+    options: ClusterOptions, situation: ev.ClusterSituation | None, presence: Presence, target: str
 ) -> SelfFenceWaits:
     """Return the self-fencing waits that can be relied on for this target now."""
     if situation is None:
         return NO_SELF_FENCING
     # The node left with its watchdog disarmed and its services running, so its silence proves nothing.
-    if presence is Presence.HOLDING:
+    if presence is Presence.LEFT_WITH_SERVICES:
         return SelfFenceWaits(reads_poison_pills=False)
-    lapse_ms = 0 if is_present(presence) else dict(situation.lapses).get(target, 0)
-    lapse_at = dict(situation.lapsed_at).get(target, 0) if lapse_ms else 0
+    promise_wait_ms = 0 if is_present(presence) else dict(situation.self_fence_waits_ms).get(target, 0)
+    promise_expires_at = dict(situation.self_fence_deadlines).get(target, 0) if promise_wait_ms else 0
     has_watchdog = (
-        options.watchdog_wait_ms > 0 and target in situation.watchdogs and (is_present(presence) or lapse_ms > 0)
+        options.watchdog_wait_ms > 0
+        and target in situation.watchdog_nodes
+        and (is_present(presence) or promise_wait_ms > 0)
     )
-    watchdog_ms = max(options.watchdog_wait_ms, lapse_ms) if has_watchdog else 0
-    watchdog_at = lapse_at + (watchdog_ms - lapse_ms) * MILLISECOND if lapse_ms else 0
-    return SelfFenceWaits(watchdog_ms=watchdog_ms, lapse_ms=lapse_ms, watchdog_at=watchdog_at, lapse_at=lapse_at)
+    watchdog_ms = max(options.watchdog_wait_ms, promise_wait_ms) if has_watchdog else 0
+    watchdog_ends_at = promise_expires_at + (watchdog_ms - promise_wait_ms) * MILLISECOND if promise_wait_ms else 0
+    return SelfFenceWaits(
+        watchdog_ms=watchdog_ms,
+        promise_wait_ms=promise_wait_ms,
+        watchdog_ends_at=watchdog_ends_at,
+        promise_expires_at=promise_expires_at,
+    )

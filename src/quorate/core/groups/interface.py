@@ -23,7 +23,9 @@ class ClientRequest(msgspec.Struct, frozen=True):
     """A request from a local client."""
 
     client: int  # the number of the connection
-    member: int  # a random 63-bit ID that the driver chose for the connection; the same in each request
+    member_id: int = msgspec.field(
+        name="member"
+    )  # a random 63-bit ID that the driver chose for the connection; the same in each request
     request: applications.GroupRequest
 
 
@@ -46,7 +48,7 @@ class ToClient(msgspec.Struct, frozen=True):
 
 
 class DisconnectClient(msgspec.Struct, frozen=True):
-    """Send `GroupEnded` with this cause as the final message, and close the connection. The layer has already forgotten
+    """Send `GroupMembershipEnded` with this cause as the final message, and close the connection. The layer has already forgotten
     the client.
     """
 
@@ -58,7 +60,7 @@ class PauseClient(msgspec.Struct, frozen=True):
     """Pause or resume reading from a client. A client is paused when it has sent more than can be in flight."""
 
     client: int
-    held: bool
+    is_paused: bool = msgspec.field(name="held")
 
 
 Effect = Union[ToEngine, ToManager, ToClient, DisconnectClient, PauseClient]

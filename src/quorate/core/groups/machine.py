@@ -55,31 +55,31 @@ WAITING_MESSAGES_MAX = 64
 WAITING_BYTES_MAX = 1024 * 1024
 OUTSTANDING_BYTES_MAX = 256 * 1024
 ENVELOPE_BYTES = 128  # an upper bound on the overhead of an envelope
-_NAME = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9_.:-]{0,62}[A-Za-z0-9])?")
+_GROUP_NAME_PATTERN = lazy_pattern(r"[A-Za-z0-9](?:[A-Za-z0-9_.:-]{0,62}[A-Za-z0-9])?")
 
 
 class _Client(msgspec.Struct):
     """A local program that has asked to join a group. It is identified in the group by a random member ID."""
 
-    number: int
-    member: int
-    name: str
+    connection_number: int
+    member_id: int
+    group_name: str
     # in order of message number
-    queued_messages: deque[tuple[int, applications.GroupSend]] = msgspec.field(default_factory=deque)
+    queued_messages: deque[tuple[int, applications.GroupSendRequest]] = msgspec.field(default_factory=deque)
     queued_bytes: int = 0
-    last_number: int = 0
+    last_message_number: int = 0
     # the members in the last view sent to the client; None if it is not a member yet
     last_members: dict[NodeId, int] | None = None
     is_paused: bool = False
 
 
 class _Submission(msgspec.Struct):
-    """A message in flight in the engine. `client` and `send` are None for the layer's own control messages."""
+    """A message in flight in the engine. `client` and `send_request` are None for the layer's own control messages."""
 
-    message: applications.Enveloped
+    message: applications.EnvelopedMessage
     client: int | None = None
-    number: int = 0
-    send: applications.GroupSend | None = None
+    message_number: int = 0
+    send_request: applications.GroupSendRequest | None = None
     size: int = 0
 
 
@@ -94,17 +94,17 @@ class GroupLayer:
         self._client_by_group: dict[str, _Client] = {}
         self._view: group.View | None = None
         # the view in which rosters were last exchanged; None until the view has settled
-        self._settlement: applications.RosterViewId | None = None
+        self._roster_view_id: applications.RosterViewId | None = None
         self._awaited_rosters: set[NodeId] = set()  # nodes whose roster has not been delivered yet
         # nodes that have shared every view with this one since the view last settled
         self._transitional_nodes: set[NodeId] = set()
         self._rosters: dict[NodeId, dict[str, int]] = {}  # by node: the member ID in each group
-        self._changes = 0  # the joins and leaves so far in this view; part of a group view's ID
+        self._membership_changes = 0  # the joins and leaves so far in this view; part of a group view's ID
         self._in_flight: dict[int, _Submission] = {}
         self._last_token = 0  # a token is the number that identifies a submitted message
         self._outstanding_bytes = 0
         self._room_bytes = 0  # the free space in the engine's queue, as last reported
-        self._turn = 0  # for choosing the next client
+        self._round_robin_counter = 0  # for choosing the next client
 
     def update_names(self, names: Mapping[NodeId, str]) -> None:
         """Record nodes that were added or renamed. Names of removed nodes are kept, because a view may still contain
@@ -126,34 +126,34 @@ class GroupLayer:
                 self._remove_client(client)
             case _:
                 assert_never(event)
-        self._reconcile()
+        self._submit_membership_change()
         self._submit_waiting_messages()
         effects, self._effects = self._effects, []
         return effects
 
     def _on_manager_request(self, request: group.EngineRequest) -> None:
-        if isinstance(request, group.Submit):
+        if isinstance(request, group.SubmitRequest):
             if request.token < 0:  # negative tokens are reserved for this layer
                 self._effects.append(ToManager(group.SubmissionLost(token=request.token, cause="token")))
                 return
             # the manager's payload looks like a message of this layer, so it must be escaped
             if request.payload.startswith(applications.ENVELOPE_PREFIX):
-                wrapped = applications.encode_enveloped(applications.Wrapped(request.payload))
-                request = group.Submit(token=request.token, payload=wrapped, bulk=request.bulk)
+                wrapped = applications.encode_enveloped(applications.WrappedManagerMessage(request.payload))
+                request = group.SubmitRequest(token=request.token, payload=wrapped, bulk=request.bulk)
         self._effects.append(ToEngine(request))
-        if isinstance(request, group.Leave):
+        if isinstance(request, group.LeaveRequest):
             self._end_memberships("the manager of this node has left the cluster")
 
     def _on_engine_event(self, event: group.EngineEvent) -> None:
         match event:
-            case group.Delivered(payload=payload) if payload.startswith(applications.ENVELOPE_PREFIX):
+            case group.MessageDelivered(payload=payload) if payload.startswith(applications.ENVELOPE_PREFIX):
                 self._on_delivered(event)
             case group.SubmissionLost(token=token) if token < 0:
                 self._on_submission_lost(token, event.cause)
             case group.ViewChanged(view=view):
                 self._effects.append(ToManager(event))
                 self._on_view_changed(view)
-            case group.EngineGone(cause=cause):
+            case group.EngineDied(cause=cause):
                 self._effects.append(ToManager(event))
                 self._end_memberships(cause)
             case group.FlowControl(room_bytes=room):
@@ -166,36 +166,36 @@ class GroupLayer:
         transitional = set(view.transitional)  # the nodes that come from the same previous view as this one
         self._transitional_nodes = (self._transitional_nodes & transitional) | {self._node}
         self._view = view
-        self._changes = 0
+        self._membership_changes = 0
         for node in [node for node in self._rosters if node not in transitional]:
             del self._rosters[node]
-        if self._settlement is not None and set(view.members) == transitional:
+        if self._roster_view_id is not None and set(view.members) == transitional:
             self._transitional_nodes = transitional
             self._send_group_views()
             return
-        self._settlement = None
+        self._roster_view_id = None
         self._awaited_rosters = set(view.members)
         self._submit_roster()
 
     def _submit_roster(self) -> None:
         assert self._view is not None
-        members = tuple(sorted((client.name, client.member) for client in self._clients.values()))
-        self._submit(_Submission(applications.Roster(_settlement_of(self._view.id), members)))
+        members = tuple(sorted((client.group_name, client.member_id) for client in self._clients.values()))
+        self._submit(_Submission(applications.Roster(_roster_view_id_of(self._view.id), members)))
 
-    def _on_delivered(self, event: group.Delivered) -> None:
+    def _on_delivered(self, event: group.MessageDelivered) -> None:
         submission = self._pop_submission(event.token)
         try:
             message = applications.decode_enveloped(event.payload)
         except ValueError:
             return  # sent by a newer version, in a form that this one does not understand
         match message:
-            case applications.Wrapped(payload=payload):
-                inner = group.Delivered(view=event.view, sender=event.sender, payload=payload, token=event.token)
+            case applications.WrappedManagerMessage(payload=payload):
+                inner = group.MessageDelivered(view=event.view, sender=event.sender, payload=payload, token=event.token)
                 self._effects.append(ToManager(inner))
             case applications.Roster():
                 self._on_roster(event.sender, message)
-            case applications.Joined() | applications.Left() | applications.MemberMessage():
-                if message.roster_view == self._settlement:
+            case applications.MemberJoined() | applications.MemberLeft() | applications.MemberMessage():
+                if message.roster_view == self._roster_view_id:
                     self._on_group_message(event.sender, message, submission)
                 elif submission is not None and submission.client is not None:
                     self._requeue(submission)
@@ -204,44 +204,48 @@ class GroupLayer:
 
     def _on_roster(self, sender: NodeId, roster: applications.Roster) -> None:
         view = self._view
-        if view is None or sender not in self._awaited_rosters or roster.roster_view != _settlement_of(view.id):
+        if view is None or sender not in self._awaited_rosters or roster.roster_view != _roster_view_id_of(view.id):
             return
         self._rosters[sender] = dict(roster.members)
         self._awaited_rosters.remove(sender)
         if not self._awaited_rosters:
-            self._settlement = roster.roster_view
+            self._roster_view_id = roster.roster_view
             self._send_group_views()
             self._transitional_nodes = set(view.members)
 
     def _on_group_message(
         self,
         sender: NodeId,
-        message: applications.Joined | applications.Left | applications.MemberMessage,
+        message: applications.MemberJoined | applications.MemberLeft | applications.MemberMessage,
         submission: _Submission | None,
     ) -> None:
         """Apply a join, a leave or an application message that was sent since the last exchange of rosters."""
         roster = self._rosters.setdefault(sender, {})
         is_member = roster.get(message.group) == message.member
         match message:
-            case applications.Joined():
+            case applications.MemberJoined():
                 roster[message.group] = message.member
-                self._changes += 1
+                self._membership_changes += 1
                 self._send_group_view(message.group)
-            case applications.Left():
+            case applications.MemberLeft():
                 if is_member:
                     del roster[message.group]
-                    self._changes += 1
+                    self._membership_changes += 1
                     self._send_group_view(message.group)
             case applications.MemberMessage():
                 if not is_member:
                     return  # the sender has left the group meanwhile
-                token = submission.send.token if submission is not None and submission.send is not None else None
+                token = (
+                    submission.send_request.token
+                    if submission is not None and submission.send_request is not None
+                    else None
+                )
                 client = self._client_by_group.get(message.group)
                 if client is not None and client.last_members is not None:
                     group_message = applications.GroupMessage(
                         sender=self._names[sender], payload=message.payload, token=token
                     )
-                    self._effects.append(ToClient(client.number, group_message))
+                    self._effects.append(ToClient(client.connection_number, group_message))
 
     def _send_group_views(self) -> None:
         for name in sorted(self._client_by_group):
@@ -251,7 +255,7 @@ class GroupLayer:
         """Send a group's view to its local member, if there is one and the view has changed for it."""
         client = self._client_by_group.get(name)
         view = self._view
-        if client is None or view is None or self._rosters.get(self._node, {}).get(name) != client.member:
+        if client is None or view is None or self._rosters.get(self._node, {}).get(name) != client.member_id:
             return
         members = {node: self._rosters[node][name] for node in view.members if name in self._rosters.get(node, {})}
         previous_members = client.last_members
@@ -266,23 +270,23 @@ class GroupLayer:
             return
         client.last_members = members
         group_view = applications.GroupView(
-            id=(*_settlement_of(view.id), self._changes),
+            id=(*_roster_view_id_of(view.id), self._membership_changes),
             node=self._names[self._node],
             members=tuple(sorted(self._names[node] for node in members)),
-            together=tuple(sorted(self._names[node] for node in continuing_nodes)),
+            transitional_members=tuple(sorted(self._names[node] for node in continuing_nodes)),
         )
-        self._effects.append(ToClient(client.number, group_view))
+        self._effects.append(ToClient(client.connection_number, group_view))
 
     def _on_client_request(self, event: ClientRequest) -> None:
         client = self._clients.get(event.client)
         request = event.request
-        if isinstance(request, applications.GroupJoin):
+        if isinstance(request, applications.GroupJoinRequest):
             cause = self._join_refusal(request.name, client)
             if cause:
                 self._remove_client(event.client)
                 self._effects.append(DisconnectClient(event.client, cause))
                 return
-            new_client = _Client(event.client, event.member, request.name)
+            new_client = _Client(event.client, event.member_id, request.name)
             self._clients[event.client] = self._client_by_group[request.name] = new_client
         elif client is None:
             self._effects.append(
@@ -290,17 +294,19 @@ class GroupLayer:
             )
         elif len(request.payload) > applications.MESSAGE_BYTES_MAX:
             cause = f"a message of {len(request.payload)} bytes; at most {applications.MESSAGE_BYTES_MAX} go, cut it"
-            self._effects.append(ToClient(event.client, applications.GroupLost(token=request.token, cause=cause)))
+            self._effects.append(
+                ToClient(event.client, applications.GroupMessageLost(token=request.token, cause=cause))
+            )
         else:
-            client.last_number += 1
-            client.queued_messages.append((client.last_number, request))
+            client.last_message_number += 1
+            client.queued_messages.append((client.last_message_number, request))
             client.queued_bytes += len(request.payload)
 
     def _join_refusal(self, name: str, client: _Client | None) -> str:
         """Return the reason why a client may not join the group `name`, or "" if it may."""
         if client is not None:
-            return f"this connection is in group {client.name} already: make one for each group"
-        if not _NAME.fullmatch(name):
+            return f"this connection is in group {client.group_name} already: make one for each group"
+        if not _GROUP_NAME_PATTERN.fullmatch(name):
             return (
                 f"{name[:80]!r} is no name for a group: use letters, digits, _ - . : and at most "
                 f"{applications.NAME_CHARACTERS_MAX} of them"
@@ -312,11 +318,11 @@ class GroupLayer:
     def _remove_client(self, number: int) -> None:
         client = self._clients.pop(number, None)
         if client is not None:
-            del self._client_by_group[client.name]
+            del self._client_by_group[client.group_name]
 
     def _end_memberships(self, cause: str) -> None:
         """End all memberships, because this node is no longer in a view. Clients that are waiting to join keep waiting."""
-        self._view = self._settlement = None
+        self._view = self._roster_view_id = None
         self._awaited_rosters = set()
         self._transitional_nodes = set()
         self._rosters = {}
@@ -324,30 +330,32 @@ class GroupLayer:
         self._outstanding_bytes = self._room_bytes = 0
         for client in list(self._clients.values()):
             if client.last_members is not None:
-                self._remove_client(client.number)
-                self._effects.append(DisconnectClient(client.number, cause))
+                self._remove_client(client.connection_number)
+                self._effects.append(DisconnectClient(client.connection_number, cause))
 
-    def _reconcile(self) -> None:
+    def _submit_membership_change(self) -> None:
         """Submit this node's roster, or the next local join or leave that the cluster does not know of, one at a time."""
         if self._view is None or not self._room_bytes:
             return
         in_flight = [type(submission.message) for submission in self._in_flight.values() if submission.client is None]
-        if self._settlement is None:
+        if self._roster_view_id is None:
             if self._node in self._awaited_rosters and applications.Roster not in in_flight:
                 self._submit_roster()
             return
-        if applications.Joined in in_flight or applications.Left in in_flight:
+        if applications.MemberJoined in in_flight or applications.MemberLeft in in_flight:
             return
         agreed_roster = self._rosters.get(self._node, {})
         for name, member in sorted(agreed_roster.items()):
             client = self._client_by_group.get(name)
-            if client is None or client.member != member:
-                self._submit(_Submission(applications.Left(self._settlement, name, member)))
+            if client is None or client.member_id != member:
+                self._submit(_Submission(applications.MemberLeft(self._roster_view_id, name, member)))
                 return
         for name in sorted(self._client_by_group):
             if name not in agreed_roster:
                 self._submit(
-                    _Submission(applications.Joined(self._settlement, name, self._client_by_group[name].member))
+                    _Submission(
+                        applications.MemberJoined(self._roster_view_id, name, self._client_by_group[name].member_id)
+                    )
                 )
                 return
 
@@ -355,7 +363,7 @@ class GroupLayer:
         """Submit the clients' queued messages round-robin while there is room, then pause or resume reading from each
         client.
         """
-        if self._settlement is not None:
+        if self._roster_view_id is not None:
             while True:
                 ready_clients = [
                     client
@@ -364,22 +372,24 @@ class GroupLayer:
                 ]
                 if not ready_clients:
                     break
-                client = ready_clients[self._turn % len(ready_clients)]
-                number, send = client.queued_messages[0]
-                size = len(send.payload) + ENVELOPE_BYTES
+                client = ready_clients[self._round_robin_counter % len(ready_clients)]
+                number, send_request = client.queued_messages[0]
+                size = len(send_request.payload) + ENVELOPE_BYTES
                 budget = min(OUTSTANDING_BYTES_MAX, self._room_bytes // 4)
                 if self._outstanding_bytes + size > budget and (self._outstanding_bytes or size > self._room_bytes):
                     break
-                self._turn += 1
+                self._round_robin_counter += 1
                 client.queued_messages.popleft()
-                client.queued_bytes -= len(send.payload)
-                message = applications.MemberMessage(self._settlement, client.name, client.member, send.payload)
-                self._submit(_Submission(message, client.number, number, send, size))
+                client.queued_bytes -= len(send_request.payload)
+                message = applications.MemberMessage(
+                    self._roster_view_id, client.group_name, client.member_id, send_request.payload
+                )
+                self._submit(_Submission(message, client.connection_number, number, send_request, size))
         for client in self._clients.values():
             is_full = len(client.queued_messages) >= WAITING_MESSAGES_MAX or client.queued_bytes >= WAITING_BYTES_MAX
             if is_full != client.is_paused:
                 client.is_paused = is_full
-                self._effects.append(PauseClient(client.number, is_full))
+                self._effects.append(PauseClient(client.connection_number, is_full))
 
     def _submit(self, submission: _Submission) -> None:
         self._last_token -= 1
@@ -387,7 +397,7 @@ class GroupLayer:
         self._outstanding_bytes += submission.size
         payload = applications.encode_enveloped(submission.message)
         self._effects.append(
-            ToEngine(group.Submit(token=self._last_token, payload=payload, bulk=submission.client is not None))
+            ToEngine(group.SubmitRequest(token=self._last_token, payload=payload, bulk=submission.client is not None))
         )
 
     def _pop_submission(self, token: int | None) -> _Submission | None:
@@ -403,11 +413,11 @@ class GroupLayer:
         and no later message is submitted until the view has settled.
         """
         client = self._clients.get(submission.client) if submission.client is not None else None
-        if client is None or submission.send is None:
+        if client is None or submission.send_request is None:
             return
-        position = sum(1 for number, _ in client.queued_messages if number < submission.number)
-        client.queued_messages.insert(position, (submission.number, submission.send))
-        client.queued_bytes += len(submission.send.payload)
+        position = sum(1 for number, _ in client.queued_messages if number < submission.message_number)
+        client.queued_messages.insert(position, (submission.message_number, submission.send_request))
+        client.queued_bytes += len(submission.send_request.payload)
 
     def _on_submission_lost(self, token: int, cause: str) -> None:
         submission = self._pop_submission(token)
@@ -416,12 +426,12 @@ class GroupLayer:
         if (
             submission is not None
             and submission.client is not None
-            and submission.send is not None
+            and submission.send_request is not None
             and submission.client in self._clients
         ):
-            lost = applications.GroupLost(token=submission.send.token, cause=cause)
+            lost = applications.GroupMessageLost(token=submission.send_request.token, cause=cause)
             self._effects.append(ToClient(submission.client, lost))
 
 
-def _settlement_of(id: ViewId) -> applications.RosterViewId:
+def _roster_view_id_of(id: ViewId) -> applications.RosterViewId:
     return (id.counter, id.coordinator, id.minor)

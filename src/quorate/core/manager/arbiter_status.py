@@ -18,10 +18,10 @@ from quorate.model.messages.protocol import ArbiterState
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
-from .cluster import KnownCluster
+from .cluster import ClusterKnowledge
 
 
-def banners(arbitration: Arbitration) -> list[Sentence]:
+def arbiter_banners(arbitration: Arbitration) -> list[Sentence]:
     """Return a status banner for each arbiter that objects to a node or does not answer.
 
     Only the node that polls an arbiter knows that it does not answer.
@@ -38,57 +38,59 @@ def banners(arbitration: Arbitration) -> list[Sentence]:
             messages.append(
                 say("manager.arbiter-objects", name=state.arbiter.name, nodes=tuple(objections), detail=detail)
             )
-        elif state.last is not None and state.last.verdict is Verdict.SILENT:
-            problem = state.last.detail or say("manager.no-answer")
+        elif state.last_answer is not None and state.last_answer.verdict is Verdict.SILENT:
+            problem = state.last_answer.detail or say("manager.no-answer")
             messages.append(say("manager.arbiter-silent", name=state.arbiter.name, detail=problem))
     return messages
 
 
-def states(arbitration: Arbitration, postponed: Collection[str], now: int) -> Iterator[ArbiterState]:
+def arbiter_states(arbitration: Arbitration, postponed_nodes: Collection[str], now: int) -> Iterator[ArbiterState]:
     """Yield a summary of each arbiter for the cluster status.
 
-    `postponed` names the lost nodes whose failover is postponed.
+    `postponed_nodes` names the lost nodes whose failover is postponed.
     """
     for arbiter in arbitration.arbiters:
         state = next((state for state in arbitration.states if state.arbiter is arbiter), None)
         if state is None:  # this arbiter is not polled: it only postpones failovers
-            message = say("manager.postpones", nodes=tuple(postponed)) if postponed else None
+            message = say("manager.postpones", nodes=tuple(postponed_nodes)) if postponed_nodes else None
             detail = in_words(message) if message is not None else ""
-            yield ArbiterState(name=arbiter.name, kind=arbiter.kind, granted=not postponed, detail=detail, said=message)
+            yield ArbiterState(
+                name=arbiter.name, kind=arbiter.kind, granted=not postponed_nodes, detail=detail, said=message
+            )
         else:
             yield ArbiterState(
                 name=arbiter.name,
                 kind=arbiter.kind,
                 granted=state.effective_verdict is not None and state.effective_verdict.is_in_force(now),
-                last=state.last.verdict.value if state.last is not None else "",
-                detail=state.last.detail if state.last is not None else "",
+                last_verdict=state.last_answer.verdict.value if state.last_answer is not None else "",
+                detail=state.last_answer.detail if state.last_answer is not None else "",
             )
 
 
-def arbiters_report(cluster: KnownCluster, arbitration: Arbitration, now: int) -> dict[str, Any]:
+def arbiters_report(cluster: ClusterKnowledge, arbitration: Arbitration, now: int) -> dict[str, Any]:
     """Return the data that `quorate arbiters` shows, as plain values that can be serialized."""
     arbiter_status = arbitration.status(now)
     rows = []
     for arbiter in arbitration.arbiters:
         state = next((state for state in arbitration.states if state.arbiter is arbiter), None)
         answer = state.effective_verdict if state is not None else None
-        last_answer = state.last if state is not None else None
+        last_answer = state.last_answer if state is not None else None
         rows.append(
             {
                 "name": arbiter.name,
                 "kind": arbiter.kind,
                 "nature": arbiter.nature.value,
-                "votes": arbiter.weight,
-                "hold": arbiter.hold,  # whether the grant is held permanently
+                "votes": arbiter.quorum_votes,
+                "hold": arbiter.always_holds_grant,  # whether the grant is held permanently
                 "lease_ms": arbitration.lease_ms(arbiter),
                 "word": answer.verdict.value if answer is not None else "",  # the answer in effect
                 "counts": answer is not None and answer.is_in_force(now),
-                "left_ms": max(0, answer.until - now) // MILLISECOND if answer is not None else 0,
+                "left_ms": max(0, answer.expires_at - now) // MILLISECOND if answer is not None else 0,
                 "holder": (answer.holder if answer is not None else "")
                 or (last_answer.holder if last_answer is not None else ""),
                 "token": answer.token if answer is not None else 0,  # the grant's fencing token
                 "last": last_answer.verdict.value if last_answer is not None else "",
-                "last_ms": (now - state.last_at) // MILLISECOND
+                "last_ms": (now - state.last_answer_at) // MILLISECOND
                 if state is not None and last_answer is not None
                 else -1,
                 "detail": last_answer.detail
@@ -101,20 +103,20 @@ def arbiters_report(cluster: KnownCluster, arbitration: Arbitration, now: int) -
         "node": cluster.node,
         "dc": situation.dc or "",
         "arbiters": rows,
-        "votes": arbitration.facts.votes + arbiter_status.granted,
-        "needed": electorate.needed,
-        "expected": electorate.expected + electorate.arbiter_votes,
+        "votes": arbitration.facts.votes + arbiter_status.granted_votes,
+        "needed": electorate.needed_votes,
+        "expected": electorate.expected_votes + electorate.arbiter_votes,
         "voters": dict(electorate.votes),
         "tie_breaker": electorate.tie_breaker or "",
-        "two_node": electorate.shares_quorum,
-        "deliberating": situation.rights.deliberating,  # whether a decision is still awaited
+        "two_node": electorate.allows_dual_quorum,
+        "deliberating": situation.rights.is_decision_pending,  # whether a decision is still awaited
         "objections": list(arbiter_status.objections),
-        "postponed": list(situation.postponed),
+        "postponed": list(situation.postponed_nodes),
         # the operators' failover decisions, by lost node
-        "words": {lost.name: lost.decision for lost in arbitration.facts.lost if lost.decision},
+        "words": {lost.name: lost.decision for lost in arbitration.facts.lost_nodes if lost.decision},
         # ms until each lost node has certainly self-fenced
-        "lapses": [[name, max(0, at - now) // MILLISECOND] for name, at in situation.lapsed_at],
+        "lapses": [[name, max(0, at - now) // MILLISECOND] for name, at in situation.self_fence_deadlines],
         # the permissions that this partition lacks, with reasons
-        "missing": [list(reason) for reason in situation.rights.why],
+        "missing": [list(reason) for reason in situation.rights.denial_reasons],
         "policy": situation.rights.policy,
     }

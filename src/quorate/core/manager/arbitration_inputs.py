@@ -21,23 +21,23 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.machine import Arbitration, ArbitrationFacts, LostNode
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
-from quorate.core.fencing.last_owners import LastOwners
+from quorate.core.fencing.last_owners import SharedLoadTracker
 from quorate.core.fencing.race import partition_weight
-from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.quorum.conditions import Presence, blocks_takeover, settled_by
-from quorate.core.quorum.last_man import change_of_voters, next_voters
+from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.quorum.conditions import Presence, blocks_failover, stop_evidence
+from quorate.core.quorum.last_man import next_voters, voters_change_entry
 from quorate.core.quorum.rights import ArbiterAnswers, present_votes
-from quorate.core.quorum.stop_timeouts import all_stops_ms
-from quorate.core.replication.guard import CLIENT
+from quorate.core.quorum.stop_timeouts import sequential_stop_ms
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.model import entries
-from quorate.model.cib import option_name
+from quorate.model.cib import effective_option_name
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
 
-from .cluster import KnownCluster
+from .cluster import ClusterKnowledge
 from .engine_restarts import EngineRestarts
 
 # Last man standing: the electorate (the nodes that vote) shrinks and grows with the membership. `LastManStanding`
@@ -52,11 +52,11 @@ VOTERS_RETRY_NS = 500 * MILLISECOND
 class LastManStanding:
     """Tracks how long each voter has been offline, and proposes changes of the electorate on the DC."""
 
-    def __init__(self, cluster: KnownCluster) -> None:
+    def __init__(self, cluster: ClusterKnowledge) -> None:
         self._cluster = cluster
         self._offline_since: dict[str, int] = {}  # by node name, in ns
 
-    def advance(self, now: int) -> list[Output]:
+    def propose_voter_change(self, now: int) -> list[ManagerOutput]:
         """Log the next change of the electorate once the previous one is committed.
 
         Only the DC of a quorate partition does this.
@@ -66,60 +66,66 @@ class LastManStanding:
         situation, replica = cluster.situation, cluster.replica
         if window_ms < 0 or replica is None or not situation.synced:
             return []
-        present_nodes = (*situation.online, *situation.graced)
+        present_nodes = (*situation.online, *situation.nodes_in_grace_period)
         names = tuple(cluster.electorate.votes)
         self._offline_since = {name: self._offline_since.get(name, now) for name in names if name not in present_nodes}
         rights = situation.rights
-        if situation.dc != cluster.node or not (rights.quorate and rights.write) or rights.deliberating:
+        if situation.dc != cluster.node or not (rights.quorate and rights.may_write) or rights.is_decision_pending:
             return []
         if not replica.is_stable():
             return [fx.SetTimer(name=VOTERS_TIMER, at=now + VOTERS_RETRY_NS)]
         offline_ns = {name: now - since for name, since in self._offline_since.items()}
         window_ns = window_ms * MILLISECOND
-        step = next_voters(cluster.electorate, cluster.state.cib, present_nodes, offline_ns, window_ns)
-        if step is None:
+        voter_change = next_voters(cluster.electorate, cluster.state.cib, present_nodes, offline_ns, window_ns)
+        if voter_change is None:
             deadlines = [since + window_ns for since in self._offline_since.values() if since + window_ns > now]
             return [fx.SetTimer(name=VOTERS_TIMER, at=min(deadlines))] if deadlines else []
-        if step.former:  # a new change begins; `former` has the voters before it
-            reason = "nodes have stayed away" if len(step.names) < len(step.former) else "nodes are back"
-            fields = {"voters": " ".join(step.names), "why": reason}
-            reports: list[Output] = [fx.Report(severity="notice", code="electorate-changes", fields=fields)]
+        if voter_change.former:  # a new change begins; `former` has the voters before it
+            reason = (
+                "nodes have stayed away" if len(voter_change.names) < len(voter_change.former) else "nodes are back"
+            )
+            fields = {"voters": " ".join(voter_change.names), "why": reason}
+            reports: list[ManagerOutput] = [fx.Report(severity="notice", code="electorate-changes", fields=fields)]
         else:
             reports = []
-        entry = change_of_voters(
-            step, node=cluster.node, incarnation=situation.incarnation, at=cluster.wall, client=CLIENT
+        entry = voters_change_entry(
+            voter_change,
+            node=cluster.node,
+            incarnation=situation.incarnation,
+            at=cluster.wall_time,
+            client=INTERNAL_CLIENT_NAME,
         )
-        return [*reports, fx.Log(entry=entry), fx.SetTimer(name=VOTERS_TIMER, at=now + VOTERS_RETRY_NS)]
+        return [*reports, fx.SubmitEntry(entry=entry), fx.SetTimer(name=VOTERS_TIMER, at=now + VOTERS_RETRY_NS)]
 
 
-RETURN_TIMER = "arbitration-return"
-_VOTING_PRESENCES = (Presence.ONLINE, Presence.GRACED)  # the states in which a node's votes count
+NODE_RETURN_TIMER = "arbitration-return"
+_VOTING_PRESENCES = (Presence.ONLINE, Presence.IN_GRACE_PERIOD)  # the states in which a node's votes count
 
 
 class ArbitrationInputs(ManagerPart):
     """The part of the manager that feeds events and facts to `core/arbitration`, and acts on its verdicts."""
 
     EVENTS = (
-        ev.Applied,
+        ev.EntryApplied,
         ev.EntryLost,
         ev.ArbiterAnswered,
         ev.SituationChanged,
         ev.HeartbeatRefused,
         group.LinkChanged,
         group.ViewChanged,
-        group.EngineGone,
+        group.EngineDied,
     )
     TIMERS = ("arbitration-",)
 
-    def __init__(self, cluster: KnownCluster, executor: Executor, last_owners: LastOwners) -> None:
+    def __init__(self, cluster: ClusterKnowledge, executor: Executor, load_tracker: SharedLoadTracker) -> None:
         configuration = cluster.configuration
         self._cluster = cluster
         self._executor = executor
-        self._last_owners = last_owners
+        self._load_tracker = load_tracker
         self._last_man_standing = LastManStanding(cluster)
-        self._may_keep = True  # whether this node was allowed to keep its services in the last situation
+        self._may_keep_services = True  # whether this node was allowed to keep its services in the last situation
         # The id of the current view, without the part that changes when only a manager joins or leaves.
-        self.ring = (0, 0)
+        self.ring_id = (0, 0)
         self.engine_restarts = EngineRestarts()
         self._awaited_nodes: set[str] = set()  # lost nodes that were already reported as expected back
         self.arbitration = Arbitration(
@@ -130,20 +136,22 @@ class ArbitrationInputs(ManagerPart):
             electorate=cluster.electorate,
             epoch_and_lineage=self._epoch_and_lineage,
             is_active_member=self._is_active_member,
-            all_have=self._all_have,
+            all_members_have_entry=self._is_acknowledged_by_all,
             wall_clock=self._wall_seconds,
         )
 
     def reconfigure(self, now: int) -> None:
         """Apply newly agreed cluster settings."""
         configuration = self._cluster.configuration
-        leaving, coming = configuration.leaving_arbiters, configuration.coming_arbiters
-        self.arbitration.reconfigure(configuration.arbiters, self._cluster.electorate, now, leaving, coming)
+        leaving_arbiters, incoming_arbiters = configuration.leaving_arbiters, configuration.incoming_arbiters
+        self.arbitration.reconfigure(
+            configuration.arbiters, self._cluster.electorate, now, leaving_arbiters, incoming_arbiters
+        )
 
     def _wall_seconds(self) -> int:
-        return self._cluster.wall
+        return self._cluster.wall_time
 
-    def _all_have(self, index: int) -> bool:
+    def _is_acknowledged_by_all(self, index: int) -> bool:
         """Return whether every synced member has acknowledged the log entry at `index`."""
         replica = self._cluster.replica
         return replica is not None and replica.have_all_received(index)
@@ -162,20 +170,20 @@ class ArbitrationInputs(ManagerPart):
         """
         cluster = self._cluster
         state, node = cluster.state, cluster.node
-        weights = {name: partition_weight(state, (name,), with_won=True) for name in cluster.electorate.votes}
-        heaviest = max(weights, key=lambda name: weights[name])
+        weights = {name: partition_weight(state, (name,), include_store_load=True) for name in cluster.electorate.votes}
+        heaviest_node = max(weights, key=lambda name: weights[name])
         # the last element of a weight only breaks ties
-        return heaviest == node if any(weights[heaviest][:-1]) else self.arbitration.facts.is_dc
+        return heaviest_node == node if any(weights[heaviest_node][:-1]) else self.arbitration.facts.is_dc
 
     @property
     def version(self) -> int:
         """A counter that grows whenever the state of arbitration or the set of nodes that are expected back changes."""
         return self.arbitration.version + self.engine_restarts.version
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         now = moment.now
         match event:
-            case ev.Applied() | ev.EntryLost():
+            case ev.EntryApplied() | ev.EntryLost():
                 return self._on_log_event(event, now)
             case ev.ArbiterAnswered():
                 return self.arbitration.on_answer(event.answer, now)
@@ -183,11 +191,11 @@ class ArbitrationInputs(ManagerPart):
                 return self._on_situation_changed(event.before, event.after, now)
             case ev.HeartbeatRefused():
                 return self._on_sign_of_life(moment.name_of(event.peer), now)
-            case group.LinkChanged() if event.cause in group.ENGINE_EXIT_CAUSES:
+            case group.LinkChanged() if event.cause in group.PEER_ENGINE_EXIT_CAUSES:
                 return self._on_sign_of_life(moment.name_of(event.peer), now)
             case group.ViewChanged():
                 return self._on_view_changed(event.view, now)
-            case group.EngineGone():
+            case group.EngineDied():
                 return self.arbitration.on_view_changed(now)
             case ev.TimerFired():
                 return self._on_timer(event.name, now)
@@ -197,8 +205,8 @@ class ArbitrationInputs(ManagerPart):
         self.arbitration.expire(now)
 
     def _on_view_changed(self, view: group.View, now: int) -> list[fx.Effect]:
-        if (view.id.counter, view.id.coordinator) != self.ring:
-            self.ring = (view.id.counter, view.id.coordinator)
+        if (view.id.counter, view.id.coordinator) != self.ring_id:
+            self.ring_id = (view.id.counter, view.id.coordinator)
             self._reset_loss_times(view)
         # whether another partition may have had quorum meanwhile
         self._cluster.log.may_be_overtaken = self.arbitration.may_have_had_rival_quorum(now)
@@ -226,61 +234,69 @@ class ArbitrationInputs(ManagerPart):
             {} if must_restart_waits else {boot: at for boot, at in lost_at.items() if boot[0] not in view_nodes}
         )
 
-    def _on_log_event(self, event: ev.Applied | ev.EntryLost, now: int) -> list[fx.Effect]:
+    def _on_log_event(self, event: ev.EntryApplied | ev.EntryLost, now: int) -> list[fx.Effect]:
         """Handle an applied or lost entry that holds an arbiter's grant, or announces that a node's engine will be
         replaced.
         """
         if isinstance(event.entry, entries.AttributeUpdate):
-            if isinstance(event, ev.Applied) and event.entry.name == RELOAD_ATTRIBUTE and event.entry.value is not None:
+            if (
+                isinstance(event, ev.EntryApplied)
+                and event.entry.name == RELOAD_ATTRIBUTE
+                and event.entry.value is not None
+            ):
                 self.engine_restarts.expect_restart(event.entry.node, now)
             return []
         if not isinstance(event.entry, entries.ArbiterGrant):
             return []
-        if isinstance(event, ev.Applied):
-            return self.arbitration.on_entry_applied(event.entry, now, mine=event.mine, index=event.view_index)
+        if isinstance(event, ev.EntryApplied):
+            return self.arbitration.on_entry_applied(
+                event.entry, now, is_from_this_node=event.is_own, index=event.view_index
+            )
         return self.arbitration.on_entry_lost(event.entry, now)
 
-    def _on_timer(self, name: str, now: int) -> list[Output]:
+    def _on_timer(self, name: str, now: int) -> list[ManagerOutput]:
         if name == VOTERS_TIMER:
-            return self._last_man_standing.advance(now)
-        if name == RETURN_TIMER:
+            return self._last_man_standing.propose_voter_change(now)
+        if name == NODE_RETURN_TIMER:
             return self._check_returning_nodes(now)
         return list(self.arbitration.on_timer(now))
 
-    def leave(self, now: int, *, is_serving: bool) -> list[fx.Effect]:
+    def release_grants(self, now: int, *, is_serving: bool) -> list[fx.Effect]:
         """Release the arbiters' grants when this node leaves the cluster.
 
         A grant under which services keep running is left to expire instead, so that the next holder knows that time has
         passed.
         """
-        return self.arbitration.leave(now, releases=not (is_serving and self.arbitration.needed_token))
+        return self.arbitration.leave(now, release_grants=not (is_serving and self.arbitration.needed_fencing_token))
 
-    def _on_sign_of_life(self, name: str, now: int) -> list[Output]:
+    def _on_sign_of_life(self, name: str, now: int) -> list[ManagerOutput]:
         """Record a sign that a peer's machine is alive although its engine (the membership process) is not."""
         self.engine_restarts.record_sign(name, now)
         return self._check_returning_nodes(now)
 
-    def _check_returning_nodes(self, now: int) -> list[Output]:
+    def _check_returning_nodes(self, now: int) -> list[ManagerOutput]:
         """Update which lost nodes are expected back, report the new ones, and set the timer for the next check."""
         cluster = self._cluster
         lost_nodes = (name for name, presence in cluster.state.presences.items() if presence is Presence.LOST)
         stops_ms = (
             0
             if cluster.options.stonith_enabled
-            else max((all_stops_ms(cluster.state.cib, name) for name in lost_nodes), default=0)
+            else max((sequential_stop_ms(cluster.state.cib, name) for name in lost_nodes), default=0)
         )
         grace_ms = waits.engine_grace_ms(cluster.configuration.grace_ms, stops_ms)
-        until = self.engine_restarts.refresh(cluster.state.presences, grace_ms * MILLISECOND, now)
+        next_check_at = self.engine_restarts.update_spared_nodes(cluster.state.presences, grace_ms * MILLISECOND, now)
         self._awaited_nodes &= set(self.engine_restarts.spared_nodes)
-        known_nodes = self._awaited_nodes | cluster.state.being_fenced  # a node that is being fenced usually reboots
+        known_nodes = (
+            self._awaited_nodes | cluster.state.nodes_being_fenced
+        )  # a node that is being fenced usually reboots
         newly_awaited = [name for name in self.engine_restarts.spared_nodes if name not in known_nodes]
         self._awaited_nodes |= set(newly_awaited)
         option_field = (
             {}
             if cluster.options.stonith_enabled
-            else {"option": f"{option_name(cluster.state.cib, 'stonith-enabled')}=false"}
+            else {"option": f"{effective_option_name(cluster.state.cib, 'stonith-enabled')}=false"}
         )
-        reports: list[Output] = [
+        reports: list[ManagerOutput] = [
             fx.Report(
                 severity="warning",
                 code="engine-awaited",
@@ -288,9 +304,9 @@ class ArbitrationInputs(ManagerPart):
             )
             for name in newly_awaited
         ]
-        return reports if until is None else [*reports, fx.SetTimer(name=RETURN_TIMER, at=until)]
+        return reports if next_check_at is None else [*reports, fx.SetTimer(name=NODE_RETURN_TIMER, at=next_check_at)]
 
-    def update_facts(self, now: int) -> list[Output]:
+    def update_facts(self, now: int) -> list[ManagerOutput]:
         """Pass the current facts about membership and lost nodes to arbitration, and return the resulting outputs."""
         cluster = self._cluster
         outputs = self._check_returning_nodes(now)
@@ -309,7 +325,7 @@ class ArbitrationInputs(ManagerPart):
             self.arbitration.adopt_continuity(replica.hellos[replica.plan.source].continuity_ms)
         voting_nodes = {name for name in electorate.names if presences.get(name) in _VOTING_PRESENCES}
         other_nodes = [name for name in electorate.names if name not in voting_nodes]
-        lost_member_ids = self._last_owners.lost_members
+        lost_member_ids = self._load_tracker.lost_members
         # Nodes that were already offline before the split belong to neither partition.
         other_nodes = [name for name in other_nodes if cluster.state.record(name).id in lost_member_ids] or other_nodes
         lost_nodes = (
@@ -317,7 +333,7 @@ class ArbitrationInputs(ManagerPart):
                 node_name
                 for node_name in electorate.names
                 # the node is absent and not known to be stopped
-                if blocks_takeover(presences.get(node_name, Presence.UNSEEN))
+                if blocks_failover(presences.get(node_name, Presence.UNSEEN))
             )
             if synced
             else []
@@ -327,23 +343,27 @@ class ArbitrationInputs(ManagerPart):
             is_dc=synced and replica.dc == cluster.node,
             votes=present_votes(electorate, presences),
             max_member_votes=max((electorate.votes.get(name, 0) for name in sorted(voting_nodes)), default=0),
-            complete=all(presences.get(name) is Presence.ONLINE for name in electorate.votes),
+            has_all_voters=all(presences.get(name) is Presence.ONLINE for name in electorate.votes),
             members=tuple(sorted(voting_nodes)),
-            lost=tuple(self._lost_node(name) for name in lost_nodes),
+            lost_nodes=tuple(self._lost_node(name) for name in lost_nodes),
             has_most_services=not lost_nodes
-            or partition_weight(cluster.state, sorted(voting_nodes), with_won=True)
-            > partition_weight(cluster.state, other_nodes, with_won=True),
+            or partition_weight(cluster.state, sorted(voting_nodes), include_store_load=True)
+            > partition_weight(cluster.state, other_nodes, include_store_load=True),
             joining=tuple(sorted(replica.hellos.keys() - voting_nodes)),
             known_stopped=tuple(
-                name for name in electorate.votes if settled_by(presences.get(name, Presence.UNSEEN)) is not None
+                name for name in electorate.votes if stop_evidence(presences.get(name, Presence.UNSEEN)) is not None
             ),
-            left_with_services=tuple(name for name in electorate.votes if presences.get(name) is Presence.HOLDING),
+            left_with_services=tuple(
+                name for name in electorate.votes if presences.get(name) is Presence.LEFT_WITH_SERVICES
+            ),
         )
         return [*outputs, *self.arbitration.update_facts(facts, now)]
 
     def _lost_node(self, name: str) -> LostNode:
         record = self._cluster.state.record(name)
-        return LostNode(name=name, boot_id=record.boot_id, decision=record.failover_decision, loss=record.losses)
+        return LostNode(
+            name=name, boot_id=record.boot_id, decision=record.failover_decision, loss_number=record.loss_count
+        )
 
     def arbiter_verdicts(self, now: int) -> ArbiterAnswers:
         """Return the arbiters' current verdicts on this partition: granted votes and objections."""
@@ -353,31 +373,36 @@ class ArbitrationInputs(ManagerPart):
         """Return the lost nodes that must not be fenced or presumed off yet."""
         return waits.postponed_nodes(self.arbitration.postponed_nodes(now), self.engine_restarts.spared_nodes)
 
-    def _on_situation_changed(self, previous: ev.Situation, situation: ev.Situation, now: int) -> list[Output]:
+    def _on_situation_changed(
+        self, previous: ev.ClusterSituation, situation: ev.ClusterSituation, now: int
+    ) -> list[ManagerOutput]:
         """Advance last man standing, and stop the services or reboot if this node has just lost the permission to keep
         them.
         """
         rights = situation.rights
         self.arbitration.note_quorum(now, quorate=situation.synced and rights.quorate)
-        outputs = self._last_man_standing.advance(now)
-        could_keep, self._may_keep = self._may_keep, rights.keep or self._may_keep_demoted(situation, now)
+        outputs = self._last_man_standing.propose_voter_change(now)
+        could_keep_services, self._may_keep_services = (
+            self._may_keep_services,
+            rights.may_keep_services or self._may_keep_demoted(situation, now),
+        )
         # `self_fences` is true if the nodes of this cluster promise to self-fence
-        if self._may_keep or not (
-            could_keep and previous.synced and situation.synced and self._cluster.configuration.self_fences
+        if self._may_keep_services or not (
+            could_keep_services and previous.synced and situation.synced and self._cluster.configuration.can_self_fence
         ):
             return outputs
         if objection := self.arbitration.self_fence_objection(self.arbiter_verdicts(now)):
-            return [fx.StopNode(how="reboot", cause=f"an arbiter objects to this node ({objection})")]
+            return [fx.StopNode(mode="reboot", cause=f"an arbiter objects to this node ({objection})")]
         if rights.policy not in ("stop", "suicide"):
             # An arbiter objects, and with this policy the scheduler would not stop the services.
             outputs += self._executor.stop_all(now)
         return outputs
 
-    def _may_keep_demoted(self, situation: ev.Situation, now: int) -> bool:
+    def _may_keep_demoted(self, situation: ev.ClusterSituation, now: int) -> bool:
         """Return whether `no-quorum-policy=demote` lets this node keep its services.
 
         Without quorum, that policy keeps unpromoted resources running, and the scheduler handles the rest. An arbiter's
         objection overrides it.
         """
-        has_objection = self.arbitration.facts.lost and self.arbiter_verdicts(now).objections
+        has_objection = self.arbitration.facts.lost_nodes and self.arbiter_verdicts(now).objections
         return situation.synced and situation.rights.policy == "demote" and not has_objection

@@ -2,7 +2,7 @@
 it, and the outputs of the current event.
 
 The manager is a node's main cluster process. This module makes no decisions. Each part of the manager gets the
-`KnownCluster`, plus references to those other parts that it needs.
+`ClusterKnowledge`, plus references to those other parts that it needs.
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ from collections.abc import Iterable
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.effects import Output
-from quorate.core.promises.choice import Timing
+from quorate.core.effects import ManagerOutput
+from quorate.core.promises.choice import PromiseTiming
 from quorate.core.promises.table import PromiseTable
-from quorate.core.quorum.agreement import electorate_in
+from quorate.core.quorum.agreement import electorate_from_cib
 from quorate.core.quorum.rights import NO_RIGHTS, Electorate
-from quorate.core.replication.machine import Replication
+from quorate.core.replication.machine import ReplicationMachine
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import parsed_options_at
 from quorate.model.options import ClusterOptions
@@ -32,7 +32,7 @@ class InvariantError(Exception):
     """An internal error. The manager exits, so that fencing protects the data."""
 
 
-class KnownCluster:
+class ClusterKnowledge:
     """The values that the parts of a manager share.
 
     The `settings` package keeps `configuration` in line with the most recently agreed settings. The manager and its
@@ -45,15 +45,15 @@ class KnownCluster:
         # A summary for the other parts: the members, the DC, and the permissions (`rights`) of this partition.
         self.situation = initial_situation(configuration.node, incarnation=0)
         # this node's replica of the log; None until the manager has started
-        self.replica: Replication | None = None
+        self.replica: ReplicationMachine | None = None
         self.boot_id = ""
-        self.wall = 0  # in seconds
+        self.wall_time = 0  # in seconds
         self.local_time = LocalTime(0, UTC)  # the same time with its time zone, for date rules
         self.promises = PromiseTable()  # each node's promise to self-fence when it is cut off
         # Members that have not been released from their promise to self-fence yet, although the options no longer ask
         # for it.
-        self.still_bound: tuple[str, ...] = ()
-        self.still_bound_since = 0  # the index in this view's log since which `still_bound` is not empty
+        self.unreleased_nodes: tuple[str, ...] = ()
+        self.unreleased_since_index = 0  # the index in this view's log since which `unreleased_nodes` is not empty
         # The last report of the feeder, the process that enforces the promise and feeds the watchdog.
         self.feeder_report: FeederReport | None = None
         self.optional_parts = OptionalParts()
@@ -65,7 +65,7 @@ class KnownCluster:
         return self.configuration.node
 
     @property
-    def log(self) -> Replication:
+    def log(self) -> ReplicationMachine:
         """The replica, for code that runs only after the manager has started."""
         if self.replica is None:
             raise InvariantError("an event before Started")
@@ -74,7 +74,7 @@ class KnownCluster:
     @property
     def electorate(self) -> Electorate:
         """The nodes that vote, according to the configuration that this node has applied."""
-        return electorate_in(self.state.cib, self._electorate)
+        return electorate_from_cib(self.state.cib, self._electorate)
 
     @property
     def options(self) -> ClusterOptions:
@@ -82,31 +82,31 @@ class KnownCluster:
         return parsed_options_at(self.state.cib, self.local_time).options
 
     @property
-    def timing(self) -> Timing:
+    def timing(self) -> PromiseTiming:
         """The settings from which the nodes' promises are computed."""
-        return self.configuration.timing(shares_quorum=self.electorate.shares_quorum)
+        return self.configuration.timing(shares_quorum=self.electorate.allows_dual_quorum)
 
-    def policy_key(self) -> tuple[int, int, ClusterOptions]:
+    def configuration_cache_key(self) -> tuple[int, int, ClusterOptions]:
         """Return a cache key that changes whenever the configuration or the effective options change.
 
         The replica's counter is included because a snapshot can replace the CIB object. The options are included
         because a date rule can change them.
         """
-        changes = self.replica.changes if self.replica is not None else 0
+        changes = self.replica.change_counter if self.replica is not None else 0
         return (changes, self.state.cib.configuration_changes, self.options)
 
 
-def initial_situation(node: str, *, incarnation: int) -> ev.Situation:
+def initial_situation(node: str, *, incarnation: int) -> ev.ClusterSituation:
     """Return the situation of a node that has no view (agreed membership) yet: no members are known, and nothing is
     permitted.
     """
-    return ev.Situation(
+    return ev.ClusterSituation(
         view=None,
         synced=False,
         node=node,
         dc=None,
         online=(),
-        graced=(),
+        nodes_in_grace_period=(),
         absent=(),
         rights=NO_RIGHTS,
         boot_ids=(),
@@ -114,20 +114,20 @@ def initial_situation(node: str, *, incarnation: int) -> ev.Situation:
     )
 
 
-class Outputs:
+class OutputCollector:
     """Collects the outputs that the manager produces for one event."""
 
     def __init__(self) -> None:
         self.effects: list[fx.Effect] = []  # for the driver (the program that runs the manager), in order
         # The inner queue. The manager routes each item to the log, to other parts or to the driver, after the items
         # before it.
-        self.inner_queue: deque[Output] = deque()
+        self.inner_queue: deque[ManagerOutput] = deque()
 
     def emit(self, *effects: fx.Effect) -> None:
         """Add effects for the driver."""
         self.effects.extend(effects)
 
-    def enqueue(self, outputs: Iterable[Output]) -> None:
+    def enqueue(self, outputs: Iterable[ManagerOutput]) -> None:
         """Append outputs to the inner queue."""
         self.inner_queue.extend(outputs)
 

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.promises.choice import Timing
-from quorate.core.quorum.agreement import arbiters_of, incoming_arbiters, leaving_arbiters
+from quorate.core.promises.choice import PromiseTiming
+from quorate.core.quorum.agreement import arbiters_to_ask, incoming_arbiters, leaving_arbiters
 from quorate.core.quorum.rights import Electorate
 from quorate.model.arbiters import Arbiter
 from quorate.model.promises import has_feeder
 from quorate.model.settings import Settings
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 
 
 class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
@@ -39,7 +39,7 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     leaving_arbiters: frozenset[str] = frozenset()
     # During a change of the settings: the arbiters that count only for the next settings. They are polled in addition
     # to `arbiters`.
-    coming_arbiters: tuple[Arbiter, ...] = ()
+    incoming_arbiters: tuple[Arbiter, ...] = msgspec.field(default=(), name="coming_arbiters")
     tie_breakers: tuple[str, ...] = ()  # node names, in order of precedence
     last_man_standing_ms: int = -1  # -1 disables last man standing: no node stops being a voter
     token_ms: int = 1_000  # the silence after which a node is declared lost, as in Corosync
@@ -47,18 +47,18 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     version: str = "0.1.0"
     engine: str = "heartbeat"  # the membership and messaging layer: "heartbeat" or "corosync"
     # The cluster-wide settings as this node's file has them. If None, the nodes do not agree on settings.
-    file: Agreed | None = None
+    file_settings: AgreedSettings | None = msgspec.field(default=None, name="file")
     # Whether the cluster wrote the file. If so, it may lag behind the agreed settings, but nobody has edited it.
-    is_file_written: bool = False
+    is_file_generated: bool = msgspec.field(default=False, name="is_file_written")
     # The content of an edited file that a later cluster-wide change has superseded.
-    obsolete_edit: Agreed | None = msgspec.field(default=None, name="passed")
+    obsolete_edit: AgreedSettings | None = msgspec.field(default=None, name="passed")
     # The former and the next engine, if an engine change may not have finished on all nodes.
     engine_change: tuple[str, ...] = msgspec.field(default=(), name="between")
 
     @classmethod
     def from_settings(cls, settings: Settings, version: str) -> ManagerConfiguration:
         """Return the configuration for the node with these settings from quorate.toml."""
-        file_settings = Agreed.from_settings(settings)
+        file_settings = AgreedSettings.from_settings(settings)
         local_configuration = cls(
             cluster=settings.cluster,
             node=settings.node,
@@ -67,18 +67,18 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             grace_ms=settings.manager_grace_ms,
             stall_ms=settings.manager_stall_ms,
             version=version,
-            file=file_settings,
+            file_settings=file_settings,
         )
         return local_configuration.with_agreed(file_settings)
 
-    def with_agreed(self, agreed: Agreed) -> ManagerConfiguration:
+    def with_agreed(self, agreed: AgreedSettings) -> ManagerConfiguration:
         """Return a copy in which the agreed settings replace those of the file.
 
         While a change is in progress, the longer value of each timeout counts. The arbiters are then the former ones,
         plus those that the next settings need.
         """
-        versions = (agreed,) if agreed.former is None else (agreed, agreed.former)
-        times = agreed.with_times_of(agreed.former or agreed)
+        versions = (agreed,) if agreed.previous_settings is None else (agreed, agreed.previous_settings)
+        timeout_settings = agreed.with_longer_timeouts(agreed.previous_settings or agreed)
         windows = [
             settings.quorum.last_man_standing_window_ms for settings in versions if settings.quorum.last_man_standing
         ]
@@ -88,13 +88,13 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             nodes=tuple((node.name, node.id, node.votes) for node in agreed.nodes),
             two_node=agreed.quorum.two_node,
             wait_for_all=agreed.quorum.wait_for_all,
-            watchdog_ms=times.watchdog_ms,
-            arbiters=arbiters_of(agreed),
+            watchdog_ms=timeout_settings.watchdog_ms,
+            arbiters=arbiters_to_ask(agreed),
             leaving_arbiters=leaving_arbiters(agreed),
-            coming_arbiters=incoming_arbiters(agreed),
+            incoming_arbiters=incoming_arbiters(agreed),
             tie_breakers=agreed.quorum.tie_breakers(agreed.nodes),
             last_man_standing_ms=max(windows) if len(windows) == len(versions) else -1,
-            token_ms=times.token_ms,
+            token_ms=timeout_settings.token_ms,
             engine=agreed.engine,
         )
 
@@ -109,26 +109,26 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             votes={name: votes for name, _, votes in self.nodes},
             two_node=self.two_node,
             wait_for_all=self.wait_for_all,
-            arbiter_votes=sum(arbiter.weight for arbiter in self.arbiters),
+            arbiter_votes=sum(arbiter.quorum_votes for arbiter in self.arbiters),
             tie_breakers=self.tie_breakers,
             last_man_standing=self.last_man_standing_ms >= 0,
         )
 
     @property
-    def self_fences(self) -> bool:
+    def can_self_fence(self) -> bool:
         """Whether the nodes run a feeder, the process that resets a node that is cut off, and so can promise to
         self-fence.
         """
-        return has_feeder(self.watchdog_ms, (*self.arbiters, *self.coming_arbiters))
+        return has_feeder(self.watchdog_ms, (*self.arbiters, *self.incoming_arbiters))
 
-    def timing(self, *, shares_quorum: bool) -> Timing:
+    def timing(self, *, shares_quorum: bool) -> PromiseTiming:
         """Return the settings from which promises are computed. `shares_quorum` says whether two partitions can be
         quorate at once.
         """
-        return Timing(
+        return PromiseTiming(
             token_ms=self.token_ms,
             watchdog_ms=self.watchdog_ms,
-            arbiters=(*self.arbiters, *self.coming_arbiters),
+            arbiters=(*self.arbiters, *self.incoming_arbiters),
             stall_ms=self.stall_ms,
             grace_ms=self.grace_ms,
             engine=self.engine,

@@ -18,42 +18,42 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.attributes import Attributes
-from quorate.core.effects import Output
+from quorate.core.attributes import AttributeDampener
+from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
-from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.replication.outbox import QUEUE_FULL
+from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.replication.outbox import QUEUE_FULL_CAUSE
 from quorate.core.scheduler.outcome import filter_unmanaged
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
 
 from .arbitration_inputs import ArbitrationInputs
-from .cluster import KnownCluster, Outputs
+from .cluster import ClusterKnowledge, OutputCollector
 from .own_promise import OwnPromise
 from .restart_facts import RestartFacts
 
 DEPARTURE_TIMER = "node-departure"
-RECORDING_TIMER = "node-departure-recording"
+PROMISE_RECORDING_TIMER = "node-departure-recording"
 # If this node's departure costs the other nodes their quorum, they extend their promised time so that they can stop
 # cleanly. They need this node's vote to record the new promise, so it stays for at most this long.
-RECORDING_NS = 3_000 * MILLISECOND
+PROMISE_RECORDING_WAIT_NS = 3_000 * MILLISECOND
 
 
-class Departure(ManagerPart):
+class NodeDeparture(ManagerPart):
     """The component of the manager (the node's main cluster process) that takes this node out of the cluster when it is
     asked to stop.
     """
 
-    EVENTS = (ev.StopRequested, ev.Applied, ev.EntryLost, ev.LeaveGranted, ev.Drained)
-    TIMERS = (DEPARTURE_TIMER, RECORDING_TIMER)
+    EVENTS = (ev.StopRequested, ev.EntryApplied, ev.EntryLost, ev.LeaveGranted, ev.QueueDrained)
+    TIMERS = (DEPARTURE_TIMER, PROMISE_RECORDING_TIMER)
 
     def __init__(
         self,
-        cluster: KnownCluster,
-        outputs: Outputs,
+        cluster: ClusterKnowledge,
+        outputs: OutputCollector,
         *,
-        attributes: Attributes,
+        attributes: AttributeDampener,
         executor: Executor,
         arbitration_inputs: ArbitrationInputs,
         restart_facts: RestartFacts,
@@ -73,32 +73,32 @@ class Departure(ManagerPart):
         # `is_stop_requested`: this manager was asked to stop. `has_left`: it was let go and has left.
         self.is_stop_requested = self.has_left = False
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
             case ev.StopRequested():
-                self._on_stop_asked(event, moment.now)
-            case ev.Applied() | ev.EntryLost():
+                self._on_stop_requested(event, moment.now)
+            case ev.EntryApplied() | ev.EntryLost():
                 self._on_log_event(event, moment.now)
             case ev.LeaveGranted():
-                self._leave_deadline = moment.now + RECORDING_NS
+                self._leave_deadline = moment.now + PROMISE_RECORDING_WAIT_NS
                 self._leave_when_recorded(moment.now)
-                return () if self.has_left else [fx.SetTimer(name=RECORDING_TIMER, at=self._leave_deadline)]
-            case ev.Drained() | ev.TimerFired() if self._leave_deadline is not None:
+                return () if self.has_left else [fx.SetTimer(name=PROMISE_RECORDING_TIMER, at=self._leave_deadline)]
+            case ev.QueueDrained() | ev.TimerFired() if self._leave_deadline is not None:
                 self._leave_when_recorded(moment.now)
             # `Drained` means that the manager has no other work left
-            case ev.Drained() if self._awaits_release:
+            case ev.QueueDrained() if self._awaits_release:
                 self._request_shutdown(moment.now)
             case ev.TimerFired() if event.name == DEPARTURE_TIMER:
                 self._on_escalation_timeout()
         return ()
 
-    def _on_stop_asked(self, event: ev.StopRequested, now: int) -> None:
+    def _on_stop_requested(self, event: ev.StopRequested, now: int) -> None:
         """Begin the shutdown, or exit immediately if the request says so."""
         if event.at_once:
-            is_emptied = not self._executor.active_services()
+            is_drained = not self._executor.active_services()
             # `restart_facts` is what the next manager in this boot must know
             self._outputs.emit(self._restart_facts.save_at_exit(is_expected=False))
-            self._outputs.emit(fx.StopNode(how="exit", cause="asked to stop at once", is_emptied=is_emptied))
+            self._outputs.emit(fx.StopNode(mode="exit", cause="asked to stop at once", is_drained=is_drained))
             return
         self.is_stop_requested, self._signal = True, event.signal
         self._outputs.enqueue(self._attributes.flush())
@@ -113,16 +113,16 @@ class Departure(ManagerPart):
         self._awaits_release = self._request_release(now)
         if not self._awaits_release:
             request = entries.ShutdownAsked(
-                node=self._cluster.node, at=self._cluster.wall, signal=self._signal or msgspec.UNSET
+                node=self._cluster.node, at=self._cluster.wall_time, signal=self._signal or msgspec.UNSET
             )
-            self._outputs.enqueue([fx.Log(entry=request)])
+            self._outputs.enqueue([fx.SubmitEntry(entry=request)])
 
     def _request_release(self, now: int) -> bool:
         """Ask for release from the promise if services will keep running. Return whether the node has to wait for that
         release.
         """
         is_needed = self._own_promise.is_bound(now) and bool(self.unmanaged_services())
-        self._own_promise.leaves_with_services |= is_needed
+        self._own_promise.is_leaving_with_services |= is_needed
         return is_needed
 
     def unmanaged_services(self) -> tuple[str, ...]:
@@ -140,8 +140,8 @@ class Departure(ManagerPart):
         """Return whether no DC can let this node go, because the nodes' settings files differ or its state belongs to
         another cluster.
         """
-        # an outcast's state belongs to another cluster; `is_disputed` means that the files differ
-        return self._cluster.log.is_outcast or self._cluster.situation.rights.is_disputed
+        # an outcast's state belongs to another cluster; `are_voters_disputed` means that the files differ
+        return self._cluster.log.is_outcast or self._cluster.situation.rights.are_voters_disputed
 
     def intercept_shutdown(self, entry: entries.Entry, now: int) -> bool:
         """Execute this node's shutdown request locally if no DC could execute it.
@@ -157,15 +157,18 @@ class Departure(ManagerPart):
         """Stop the managed services and leave without the DC's permission."""
         # The unmanaged services keep running. The other nodes do not know of them, so an armed watchdog stays armed and
         # will fire.
-        spared = self.unmanaged_services()
-        save_facts = self._restart_facts.save_at_exit(is_expected=True, spared=spared)
+        unmanaged_services = self.unmanaged_services()
+        save_facts = self._restart_facts.save_at_exit(is_expected=True, spared_services=unmanaged_services)
         stop_after_success = fx.StopNode(
-            how="left", cause="asked to stop; nobody can let this node go", is_emptied=not spared
+            mode="left", cause="asked to stop; nobody can let this node go", is_drained=not unmanaged_services
         )
-        stop_after_failure = fx.StopNode(how="exit", cause="asked to stop; not all could be stopped")
+        stop_after_failure = fx.StopNode(mode="exit", cause="asked to stop; not all could be stopped")
         self._outputs.enqueue(
             self._executor.stop_all(
-                now, on_success=(save_facts, stop_after_success), on_failure=(stop_after_failure,), spared=spared
+                now,
+                on_success=(save_facts, stop_after_success),
+                on_failure=(stop_after_failure,),
+                spared=unmanaged_services,
             )
         )
 
@@ -183,9 +186,9 @@ class Departure(ManagerPart):
         """Leave although the cluster has not let this node go in time."""
         self._outputs.report("critical", "departure-late")
         self._outputs.emit(self._restart_facts.save_at_exit(is_expected=False))
-        self._outputs.emit(fx.StopNode(how="left", cause="the cluster did not let this node go in time"))
+        self._outputs.emit(fx.StopNode(mode="left", cause="the cluster did not let this node go in time"))
 
-    def _on_log_event(self, event: ev.Applied | ev.EntryLost, now: int) -> None:
+    def _on_log_event(self, event: ev.EntryApplied | ev.EntryLost, now: int) -> None:
         """Handle a request to shut this node down, which may come from the node itself or from a command on any node.
 
         An applied request starts the escalation timer. If the log has lost this node's own request, for example in a
@@ -194,25 +197,26 @@ class Departure(ManagerPart):
         entry = event.entry
         if not isinstance(entry, entries.ShutdownAsked) or entry.node != self._cluster.node:
             return
-        if isinstance(event, ev.Applied):
+        if isinstance(event, ev.EntryApplied):
             self._start_escalation_timer(now)
             self._request_release(now)
             if self._is_without_a_dc():
                 self._leave_alone(now)
-        elif self.is_stop_requested and event.cause != QUEUE_FULL:
-            self._outputs.enqueue([fx.Log(entry=entry)])
+        elif self.is_stop_requested and event.cause != QUEUE_FULL_CAUSE:
+            self._outputs.enqueue([fx.SubmitEntry(entry=entry)])
 
     def _leave_when_recorded(self, now: int) -> None:
-        """Leave once the promises that this node waits for are recorded, or when `RECORDING_NS` have passed since it
+        """Leave once the promises that this node waits for are recorded, or when `PROMISE_RECORDING_WAIT_NS` have passed since it
         was let go.
         """
         if self._leave_deadline is not None and (
-            now >= self._leave_deadline or not (self._own_promise.awaits_others(now) or self._awaits_lineage(now))
+            now >= self._leave_deadline
+            or not (self._own_promise.must_stay_for_other_member(now) or self._awaits_departure_record(now))
         ):
             self._leave_deadline, self.has_left = None, True
             self._leave(now)
 
-    def _awaits_lineage(self, now: int) -> bool:
+    def _awaits_departure_record(self, now: int) -> bool:
         """Return whether an assumed promise still binds this node, because a majority of the votes has not recorded its
         departure yet.
 
@@ -227,14 +231,18 @@ class Departure(ManagerPart):
         An assumed promise no longer binds it if a majority of the votes knew of the shutdown request.
         """
         return (
-            self._cluster.promises.is_stated or self._own_promise.leaves_with_services
+            self._cluster.promises.is_stated or self._own_promise.is_leaving_with_services
         ) and self._own_promise.is_bound(now)
 
     def _leave(self, now: int) -> None:
         """Leave the cluster. Reboot instead if services still run and the other nodes may rely on this node's promise."""
         is_bound = self._is_still_bound(now)
-        self._outputs.emit(*self._arbitration_inputs.leave(now, is_serving=bool(self._executor.active_services())))
-        self._outputs.emit(self._restart_facts.save_at_exit(is_expected=True), fx.ToEngine(request=group.Leave()))
+        self._outputs.emit(
+            *self._arbitration_inputs.release_grants(now, is_serving=bool(self._executor.active_services()))
+        )
+        self._outputs.emit(
+            self._restart_facts.save_at_exit(is_expected=True), fx.ToEngine(request=group.LeaveRequest())
+        )
         # These services are left running, and the other nodes remember them. The watchdog must not reset the node for
         # them.
         running_services = " ".join(self._executor.active_services())
@@ -243,7 +251,7 @@ class Departure(ManagerPart):
         if running_services and is_bound and not majority_knows:
             self._outputs.emit(
                 fx.StopNode(
-                    how="reboot",
+                    mode="reboot",
                     cause=f"this node leaves while {running_services} runs, and the others count on its promise",
                 )
             )
@@ -251,4 +259,4 @@ class Departure(ManagerPart):
         if running_services:
             self._outputs.emit(*self._own_promise.withdraw())
         cause = f"let go by the DC; {running_services} runs on" if running_services else "emptied and let go by the DC"
-        self._outputs.emit(fx.StopNode(how="left", cause=cause, is_emptied=True))
+        self._outputs.emit(fx.StopNode(mode="left", cause=cause, is_drained=True))

@@ -14,14 +14,14 @@ from quorate.model.ids import SECOND
 TRANSITION_NS = 60 * SECOND  # by then each engine uses the agreed token, or has reported that it does not
 
 
-class EffectiveToken:
+class EffectiveTokenTimeout:
     """Holds the effective token, `token_ms`: the longest one that a node may still be using."""
 
     def __init__(self, token_ms: int) -> None:
         self.token_ms = self._agreed_ms = token_ms
         self._longer_token_until = 0  # a former, longer token counts at least until this time, in ns
 
-    def on_agreed(self, token_ms: int, now: int) -> None:
+    def on_token_agreed(self, token_ms: int, now: int) -> None:
         """Record that the cluster has agreed on this token."""
         if token_ms < self._agreed_ms:
             self._longer_token_until = now + TRANSITION_NS

@@ -18,18 +18,22 @@ from collections.abc import Mapping
 import msgspec
 
 from quorate.core.arbitration import lost_node_waits as waits
-from quorate.core.quorum.conditions import Presence, is_present, settled_by
+from quorate.core.quorum.conditions import Presence, is_present, stop_evidence
 
-REFUSED = "refused"  # the `Diagnosis` code for a peer whose kernel refuses heartbeats
+HEARTBEAT_REFUSED_CODE = "refused"  # the `Diagnosis` code for a peer whose kernel refuses heartbeats
 
 
-class _Engine(msgspec.Struct):
+class _EngineLossHistory(msgspec.Struct):
     """The loss history of one node's engine. Times are in ns."""
 
-    sign_at: int | None = None  # the last sign that the machine is alive without its engine
+    last_sign_at: int | None = msgspec.field(
+        default=None, name="sign_at"
+    )  # the last sign that the machine is alive without its engine
     lost_at: int | None = None  # when the current loss began; None while the node is not lost
-    back_at: int | None = None  # when the node last came back
-    spent_ns: int = 0  # the total length of its past losses since it was last stable
+    returned_at: int | None = msgspec.field(default=None, name="back_at")  # when the node last came back
+    total_lost_ns: int = msgspec.field(
+        default=0, name="spent_ns"
+    )  # the total length of its past losses since it was last stable
     loss_count: int = msgspec.field(default=0, name="ends")  # the number of losses since it was last stable
     engine_change_until: int = msgspec.field(
         default=0, name="changes_until"
@@ -48,86 +52,92 @@ class EngineRestarts:
         self.spared_nodes: tuple[str, ...] = ()  # the nodes that are spared now
         self.version = 0  # grows whenever `spared_nodes` changes
         self.latest_deadlines: dict[str, int] = {}  # until when each is spared if the signs keep coming, in ns
-        self._engines: dict[str, _Engine] = {}
+        self._history_by_node: dict[str, _EngineLossHistory] = {}
 
     def record_sign(self, node: str, at: int) -> None:
         """Record a sign that the node's machine is alive without its engine."""
-        engine = self._engines.setdefault(node, _Engine())
-        engine.sign_at = max(engine.sign_at or 0, at)
+        engine = self._history_by_node.setdefault(node, _EngineLossHistory())
+        engine.last_sign_at = max(engine.last_sign_at or 0, at)
 
-    def expect_restart(self, node: str, until: int) -> None:
+    def expect_restart(self, node: str, expected_at: int) -> None:
         """Expect the loss of a member whose engine is about to be replaced.
 
         The loss is planned, so the node's earlier losses are forgotten. A deadline from `expect_engine_change` stays in
         effect.
         """
-        previous = self._engines.get(node, _Engine())
-        self._engines[node] = _Engine(sign_at=until, engine_change_until=previous.engine_change_until)
+        previous_history = self._history_by_node.get(node, _EngineLossHistory())
+        self._history_by_node[node] = _EngineLossHistory(
+            last_sign_at=expected_at, engine_change_until=previous_history.engine_change_until
+        )
 
     def expect_engine_change(self, node: str, until: int) -> None:
         """Expect the loss of a node, as `expect_restart` does, because all nodes change to another engine.
 
         Until `until` the node may be without a membership and keep its services.
         """
-        self._engines[node] = _Engine(engine_change_until=until)
+        self._history_by_node[node] = _EngineLossHistory(engine_change_until=until)
 
     def engine_change_deadlines(self) -> tuple[tuple[str, int], ...]:
         """Return the deadlines given to `expect_engine_change`, by node, so that a restarted manager can restore them."""
         return tuple(
             (name, engine.engine_change_until)
-            for name, engine in sorted(self._engines.items())
+            for name, engine in sorted(self._history_by_node.items())
             if engine.engine_change_until
         )
 
-    def refresh(self, presences: Mapping[str, Presence], grace_ns: int, now: int) -> int | None:
+    def update_spared_nodes(self, presences: Mapping[str, Presence], grace_ns: int, now: int) -> int | None:
         """Update `spared_nodes` and `latest_deadlines`. Return the time of the next check, or None if no node is
         spared.
         """
-        for name, engine in list(self._engines.items()):
+        for name, engine in list(self._history_by_node.items()):
             presence = presences.get(name, Presence.UNSEEN)
             if presence is Presence.LOST and engine.lost_at is None:
                 self._record_loss(engine, now)
             elif is_present(presence) and engine.lost_at is not None:
-                engine.spent_ns += now - engine.lost_at if engine.lost_at >= engine.engine_change_until else 0
+                engine.total_lost_ns += now - engine.lost_at if engine.lost_at >= engine.engine_change_until else 0
                 # a sign explains only one loss
-                engine.lost_at, engine.back_at, engine.sign_at = None, now, None
-            elif settled_by(presence) is not None:
-                self._engines[name] = _Engine()  # the node is known to have stopped, so reset its history
+                engine.lost_at, engine.returned_at, engine.last_sign_at = None, now, None
+            elif stop_evidence(presence) is not None:
+                self._history_by_node[name] = (
+                    _EngineLossHistory()
+                )  # the node is known to have stopped, so reset its history
         deadlines = {
             name: self._current_deadline(engine, grace_ns)
-            for name, engine in sorted(self._engines.items())
+            for name, engine in sorted(self._history_by_node.items())
             if presences.get(name) is Presence.LOST and engine.loss_count <= waits.LOSSES_MAX
         }
-        names = tuple(name for name, end in deadlines.items() if now < end)
-        self.latest_deadlines = {name: self._latest_deadline(self._engines[name], grace_ns) for name in names}
-        if names != self.spared_nodes:
-            self.spared_nodes = names
+        spared_names = tuple(name for name, end in deadlines.items() if now < end)
+        self.latest_deadlines = {
+            name: self._latest_deadline(self._history_by_node[name], grace_ns) for name in spared_names
+        }
+        if spared_names != self.spared_nodes:
+            self.spared_nodes = spared_names
             self.version += 1
-        return min((deadlines[name] for name in names), default=None)
+        return min((deadlines[name] for name in spared_names), default=None)
 
     @staticmethod
-    def _record_loss(engine: _Engine, now: int) -> None:
+    def _record_loss(engine: _EngineLossHistory, now: int) -> None:
         """Record a new loss. Reset the counters first if the node has been stable for long enough."""
-        if engine.back_at is None or now - engine.back_at >= waits.STABLE_UPTIME_NS:
-            engine.spent_ns = engine.loss_count = 0
+        if engine.returned_at is None or now - engine.returned_at >= waits.STABLE_UPTIME_NS:
+            engine.total_lost_ns = engine.loss_count = 0
         engine.lost_at = now
         engine.loss_count += 1
 
     @staticmethod
-    def _latest_deadline(engine: _Engine, grace_ns: int) -> int:
+    def _latest_deadline(engine: _EngineLossHistory, grace_ns: int) -> int:
         """Return the time until which a node is spared if the signs keep coming."""
-        if engine.lost_at is None or engine.sign_at is None:
+        if engine.lost_at is None or engine.last_sign_at is None:
             return engine.spared_by_change_until
         return max(
-            engine.spared_by_change_until, waits.engine_restart_latest(engine.lost_at, grace_ns, engine.spent_ns)
+            engine.spared_by_change_until, waits.engine_restart_deadline(engine.lost_at, grace_ns, engine.total_lost_ns)
         )
 
     @staticmethod
-    def _current_deadline(engine: _Engine, grace_ns: int) -> int:
+    def _current_deadline(engine: _EngineLossHistory, grace_ns: int) -> int:
         """Return the time until which a node is spared, given the signs so far."""
-        if engine.lost_at is None or engine.sign_at is None:
+        if engine.lost_at is None or engine.last_sign_at is None:
             return engine.spared_by_change_until
         return max(
             engine.spared_by_change_until,
-            waits.engine_restart_until(engine.lost_at, grace_ns, engine.spent_ns, engine.sign_at),
+            waits.engine_restart_until(engine.lost_at, grace_ns, engine.total_lost_ns, engine.last_sign_at),
         )

@@ -20,10 +20,10 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
 from quorate.core.executor.activity import ACTIVATING_OPERATIONS
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.coverage import covered_services, needs_quorum
 from quorate.core.promises.feeding import start_refusal
 from quorate.core.quorum.rights import Electorate
@@ -33,20 +33,20 @@ from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
 from quorate.model.promises import FeederState, FeederTerms, Renewals, VoteRule
 
-from .cluster import KnownCluster
+from .cluster import ClusterKnowledge
 from .own_promise import OwnPromise
-from .settings import AgreedSettings
+from .settings import SettingsTracker
 
 PING_TIMER = "renewal-ping"
 PING_NS = 500 * MILLISECOND
 
 
-def is_start(effect: fx.Effect) -> bool:
+def is_promise_covered_start(effect: fx.Effect) -> bool:
     """Return whether the effect starts or promotes a service that is covered by the promise."""
     return isinstance(effect, fx.RunAgent) and effect.operation in ACTIVATING_OPERATIONS and needs_quorum(effect.meta)
 
 
-def refusal_event(
+def start_refusal_event(
     key: str, terms: FeederTerms, renewals: Renewals, feeder: FeederState | None, now: int
 ) -> ev.AgentExited | None:
     """Return the event that the driver gives the manager instead of running the start with this key, or None if the
@@ -61,16 +61,16 @@ class FeederLink(ManagerPart):
     Corosync.
     """
 
-    EVENTS = (ev.AgentExited, ev.Applied, ev.EntryLost, ev.Drained, group.ViewChanged, group.EngineGone)
+    EVENTS = (ev.AgentExited, ev.EntryApplied, ev.EntryLost, ev.QueueDrained, group.ViewChanged, group.EngineDied)
     TIMERS = (PING_TIMER,)
 
     def __init__(
         self,
-        cluster: KnownCluster,
+        cluster: ClusterKnowledge,
         own_promise: OwnPromise,
         arbitration: Arbitration,
         executor: Executor,
-        settings: AgreedSettings,
+        settings: SettingsTracker,
     ) -> None:
         self._cluster = cluster
         self._own_promise = own_promise
@@ -79,27 +79,29 @@ class FeederLink(ManagerPart):
         self._settings = settings
         # When services were found that the cluster did not start under the current promise, in BOOTTIME ns; 0 if none
         # were. It is None until this run of the cluster software has sent the feeder any terms.
-        self.found_at: int | None = None
+        self.services_found_at: int | None = None
         self.had_quorum = False  # this node has had quorum at least once
         self._terms: FeederTerms | None = None  # the terms that were sent last
         self._has_services = False
         self._activity_cache_key: object = None  # the cache key for `_has_services`
-        self._ping: tuple[entries.Noted, int] | None = None  # the ping, and when it was sent
+        self._ping_in_flight: tuple[entries.Noted, int] | None = None  # the ping, and when it was sent
         self._returned_ping_at = 0  # the send time of the last ping that came back in this view
         self._next_ping_at = 0
-        self._peers: tuple[tuple[int, int], ...] = ()  # (node id, send time of the last ping it answered)
+        self._peer_answers: tuple[tuple[int, int], ...] = ()  # (node id, send time of the last ping it answered)
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
             case ev.AgentExited():
                 self._activity_cache_key = None
-            case group.ViewChanged() | group.EngineGone():
-                self._ping, self._returned_ping_at, self._next_ping_at = None, 0, 0
-            case ev.Applied(mine=True) if self._ping is not None and event.entry == self._ping[0]:
-                self._on_ping_returned(self._ping[1])
-            case ev.EntryLost() if self._ping is not None and event.entry == self._ping[0]:
-                self._ping = None
-            case ev.Drained():
+            case group.ViewChanged() | group.EngineDied():
+                self._ping_in_flight, self._returned_ping_at, self._next_ping_at = None, 0, 0
+            case ev.EntryApplied(is_own=True) if (
+                self._ping_in_flight is not None and event.entry == self._ping_in_flight[0]
+            ):
+                self._on_ping_returned(self._ping_in_flight[1])
+            case ev.EntryLost() if self._ping_in_flight is not None and event.entry == self._ping_in_flight[0]:
+                self._ping_in_flight = None
+            case ev.QueueDrained():
                 return self._send_ping(moment.now)
         return ()
 
@@ -108,24 +110,26 @@ class FeederLink(ManagerPart):
         the same event.
         """
         cluster, previous_terms = self._cluster, self._terms
-        if (cache_key := (self._executor.activity_changes, cluster.policy_key())) != self._activity_cache_key:
+        if (
+            cache_key := (self._executor.activity_change_count, cluster.configuration_cache_key())
+        ) != self._activity_cache_key:
             self._activity_cache_key, self._has_services = (
                 cache_key,
-                any(covered_services(cluster.state.cib, self._executor.activities())),
+                any(covered_services(cluster.state.cib, self._executor.activating_requests())),
             )
         self.had_quorum = self.had_quorum or cluster.situation.rights.quorate
         owed_promise, requested_promise = cluster.promises.owed, self._own_promise.requested_promise
         # with `stonith-watchdog-timeout`, a node is reset even if it runs no service
         is_serving = self._has_services or (requested_promise.resets_when_idle and self.had_quorum)
-        if self.found_at is None or (
+        if self.services_found_at is None or (
             previous_terms is not None
             and owed_promise.off_ms
             and not previous_terms.owed.off_ms
             and not previous_terms.requested.off_ms
         ):
-            self.found_at = now
+            self.services_found_at = now
         if previous_terms is not None and is_serving and not previous_terms.is_serving:
-            self.found_at = 0 if any(is_start(effect) for effect in effects) else now
+            self.services_found_at = 0 if any(is_promise_covered_start(effect) for effect in effects) else now
         electorate, view = cluster.electorate, cluster.log.view
         old_grants, new_grants = self._arbitration.grant_times()
         rules = [
@@ -137,12 +141,12 @@ class FeederLink(ManagerPart):
             owed=owed_promise,
             requested=requested_promise,
             needs_watchdog=cluster.options.stonith_enabled,
-            fresh_ms=cluster.timing.fresh_ms_under(owed_promise),
+            fresh_ms=cluster.timing.fresh_ms_for_promise(owed_promise),
             is_serving=is_serving,
-            found_at=self.found_at,
+            found_at=self.services_found_at,
             rules=tuple(rules),
             view=view.id if view is not None and not self._uses_pings else None,
-            peers=self._peers,
+            peers=self._peer_answers,
         )
         return [] if self._terms == previous_terms else [fx.SetFeederTerms(terms=self._terms)]
 
@@ -151,8 +155,8 @@ class FeederLink(ManagerPart):
         ids = {name: record.id for name, record in self._cluster.state.nodes.items() if record.id}
         ids |= {name: node_id for name, node_id, _ in self._cluster.configuration.nodes}
         return VoteRule(
-            votes=tuple((ids.get(name, -1), electorate.count((name,))) for name in electorate.votes),
-            needed=electorate.needed,
+            votes=tuple((ids.get(name, -1), electorate.count_votes((name,))) for name in electorate.votes),
+            needed=electorate.needed_votes,
             tie_breaker=ids.get(electorate.tie_breaker or "", 0),
             blocking=electorate.blocking_votes if self._own_promise.requested_promise.resets_when_idle else 0,
             grants=tuple((asked_at, votes, ids.get(holder, 0)) for asked_at, votes, holder in grants),
@@ -163,14 +167,14 @@ class FeederLink(ManagerPart):
         """Whether renewals come from pings through the log, which is the case with Corosync."""
         return self._settings.running_engine == "corosync"
 
-    def _send_ping(self, now: int) -> list[Output]:
-        if not self._uses_pings or self._ping is not None or now < self._next_ping_at:
+    def _send_ping(self, now: int) -> list[ManagerOutput]:
+        if not self._uses_pings or self._ping_in_flight is not None or now < self._next_ping_at:
             return []
         if not self._cluster.log.is_synced or not self._own_promise.requested_promise.off_ms:
             return []
-        self._ping = (entries.Noted(request="", rc=0, message=f"renewal {now}"), now)
+        self._ping_in_flight = (entries.Noted(request="", rc=0, message=f"renewal {now}"), now)
         self._next_ping_at = now + PING_NS if self._returned_ping_at else now
-        return [fx.Log(entry=self._ping[0]), fx.SetTimer(name=PING_TIMER, at=now + PING_NS)]
+        return [fx.SubmitEntry(entry=self._ping_in_flight[0]), fx.SetTimer(name=PING_TIMER, at=now + PING_NS)]
 
     def _on_ping_returned(self, sent_at: int) -> None:
         """Count the previous ping as answered by every node of the view.
@@ -180,5 +184,5 @@ class FeederLink(ManagerPart):
         """
         view = self._cluster.log.view
         if self._returned_ping_at and view is not None:
-            self._peers = tuple((node, self._returned_ping_at) for node in view.nodes)
-        self._ping, self._returned_ping_at = None, sent_at
+            self._peer_answers = tuple((node, self._returned_ping_at) for node in view.nodes)
+        self._ping_in_flight, self._returned_ping_at = None, sent_at

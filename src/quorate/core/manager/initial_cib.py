@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.replication.guard import refusal_element
+from quorate.core.replication.guard import two_node_refusal_element
 from quorate.model.cib import Cib
 from quorate.model.promises import AUTO
 
@@ -34,7 +34,7 @@ def initial_cib(configuration: ManagerConfiguration) -> Cib:
         etree.SubElement(options, "nvpair", {"id": f"cib-bootstrap-options-{name}", "name": name, "value": value})
     # Only fencing would prevent split brain here, so add `two-nodes-without-defence=refused`.
     if relies_on_fencing(configuration, "stop"):
-        options.append(refusal_element()[0])
+        options.append(two_node_refusal_element()[0])
     nodes = cib.configuration.find("nodes")
     assert nodes is not None
     for name, node_id, _ in configuration.nodes:

@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorate.core import events as ev
-from quorate.core.effects import Output
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.effects import ManagerOutput
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model.engine import group
 
-from .cluster import KnownCluster, Outputs
+from .cluster import ClusterKnowledge, OutputCollector
 
 
-class LinkFacts(ManagerPart):
+class EngineLinkReports(ManagerPart):
     """The part of the manager that keeps the engine's latest reports on links and keys."""
 
     EVENTS = (
@@ -25,23 +25,23 @@ class LinkFacts(ManagerPart):
         group.EngineStatus,
         group.KeyState,
         group.ViewChanged,
-        group.EngineGone,
+        group.EngineDied,
     )
 
-    def __init__(self, cluster: KnownCluster, outputs: Outputs) -> None:
+    def __init__(self, cluster: ClusterKnowledge, outputs: OutputCollector) -> None:
         self._cluster = cluster
         self._outputs = outputs
         self.links: dict[tuple[int, str], group.LinkChanged] = {}  # the last event, by (peer id, link name)
-        self.link_changes = 0  # how often a link has gone up or down
-        self.status: group.EngineStatus | None = None  # None until the engine has reported it
-        self.keys: group.KeyState | None = None  # None until the engine has reported it
+        self.link_change_count = 0  # how often a link has gone up or down
+        self.engine_status: group.EngineStatus | None = None  # None until the engine has reported it
+        self.key_state: group.KeyState | None = None  # None until the engine has reported it
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         name_of, report = moment.name_of, self._outputs.report
         match event:
             case group.LinkChanged(peer=peer, link=link, up=is_up, cause=cause):
                 self.links[(peer, link)] = event
-                self.link_changes += 1
+                self.link_change_count += 1
                 report(
                     "info" if is_up else "warning",
                     "link-up" if is_up else "link-down",
@@ -55,13 +55,13 @@ class LinkFacts(ManagerPart):
                 peer_name = "" if event.peer is None else name_of(event.peer)
                 report("warning", "wire-" + event.code, peer=peer_name, link=event.link or "", **event.fields)
             case group.EngineStatus():
-                self.status = event
+                self.engine_status = event
             case group.KeyState():
-                self.keys = event
+                self.key_state = event
             case group.ViewChanged():
                 self._report_view(event.view)
-            case group.EngineGone():
-                self.keys = None
+            case group.EngineDied():
+                self.key_state = None
         return ()
 
     def _report_view(self, view: group.View) -> None:

@@ -1,7 +1,7 @@
 """Two parts of the manager (the node's main cluster process) that work directly with the replicated log.
 
 `LogInput` passes the events of the engine (the membership and messaging process) and of the disk to the log.
-`OwnerRecorder` records which node runs which services at each entry.
+`NodeLoadRecorder` records which node runs which services at each entry.
 """
 
 from __future__ import annotations
@@ -10,49 +10,56 @@ from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
-from quorate.core.fencing.last_owners import LastOwners
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.fencing.last_owners import SharedLoadTracker
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
 from quorate.model.engine import group
 
-from .cluster import KnownCluster
-from .departure import Departure
+from .cluster import ClusterKnowledge
+from .departure import NodeDeparture
 from .restart_facts import RestartFacts
 
 
 class LogInput(ManagerPart):
     """Passes engine events, disk results and timers to this node's replica of the log (`core/replication`)."""
 
-    EVENTS = (group.ViewChanged, group.Delivered, group.SubmissionLost, group.FlowControl, group.EngineGone, ev.Saved)
+    EVENTS = (
+        group.ViewChanged,
+        group.MessageDelivered,
+        group.SubmissionLost,
+        group.FlowControl,
+        group.EngineDied,
+        ev.SaveFinished,
+    )
     TIMERS = ("replication-",)
 
     def __init__(
-        self, cluster: KnownCluster, *, departure: Departure, executor: Executor, restart_facts: RestartFacts
+        self, cluster: ClusterKnowledge, *, departure: NodeDeparture, executor: Executor, restart_facts: RestartFacts
     ) -> None:
         self._cluster = cluster
         self._departure = departure
         self._executor = executor
         self._restart_facts = restart_facts
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
             case (
-                group.Delivered()
+                group.MessageDelivered()
                 | group.ViewChanged()
                 | group.SubmissionLost()
                 | group.FlowControl()
-                | group.EngineGone()
+                | group.EngineDied()
             ):
                 return self._on_engine_event(event, moment.now)
-            case ev.Saved():
+            case ev.SaveFinished():
                 return self._cluster.log.handle_saved(event)
             case ev.TimerFired():
                 return self._cluster.log.handle_timer(event.name, moment.now)
         return ()
 
-    def _on_engine_event(self, event: group.EngineEvent, now: int) -> Sequence[Output]:
+    def _on_engine_event(self, event: group.EngineEvent, now: int) -> Sequence[ManagerOutput]:
         """Pass an engine event to the replica.
 
         If the node's state turns out to belong to another cluster (it becomes an "outcast"), the node stops its
@@ -65,52 +72,55 @@ class LogInput(ManagerPart):
             return outputs
         self._restart_facts.save()
         incarnation = self._cluster.situation.incarnation
-        rejoin = (fx.ToEngine(request=group.Leave()), fx.ToEngine(request=group.Join(incarnation=incarnation)))
-        after_stop = rejoin if self._executor.active_services() else ()
+        rejoin = (
+            fx.ToEngine(request=group.LeaveRequest()),
+            fx.ToEngine(request=group.JoinRequest(incarnation=incarnation)),
+        )
+        effects_after_stop = rejoin if self._executor.active_services() else ()
         return [
             *outputs,
-            *self._executor.stop_all(now, on_success=after_stop, spared=self._departure.unmanaged_services()),
+            *self._executor.stop_all(now, on_success=effects_after_stop, spared=self._departure.unmanaged_services()),
         ]
 
 
-class OwnerRecorder(ManagerPart):
+class NodeLoadRecorder(ManagerPart):
     """Keeps the fencer's record of what each node runs (`fencing/last_owners`) in step with the log.
 
     That record decides which partition wins if both try to fence each other.
     """
 
-    EVENTS = (ev.Applied, group.ViewChanged, group.EngineGone, ev.Handled)
+    EVENTS = (ev.EntryApplied, group.ViewChanged, group.EngineDied, ev.DriverEventHandled)
 
-    def __init__(self, cluster: KnownCluster, last_owners: LastOwners) -> None:
+    def __init__(self, cluster: ClusterKnowledge, last_owners: SharedLoadTracker) -> None:
         self._cluster = cluster
         self._last_owners = last_owners
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
-            case ev.Handled():
-                self._record_owners()
-            case ev.Applied():
+            case ev.DriverEventHandled():
+                self._record_loads()
+            case ev.EntryApplied():
                 self._last_owners.on_entry_applied(event.entry)
             case group.ViewChanged():
                 self._last_owners.leave_view(self._cluster.log.have_all_received)
                 self._last_owners.enter_view(event.view.members)
-            case group.EngineGone():
+            case group.EngineDied():
                 self._last_owners.leave_view(self._cluster.log.have_all_received)
         return ()
 
-    def _record_owners(self) -> None:
+    def _record_loads(self) -> None:
         """Record what each node runs now. This is needed only where two partitions may both fence."""
         cluster, replica = self._cluster, self._cluster.replica
         if (
             replica is not None
             and replica.is_synced
-            and (cluster.electorate.shares_quorum or cluster.options.policy == "ignore")
+            and (cluster.electorate.allows_dual_quorum or cluster.options.effective_no_quorum_policy == "ignore")
         ):
             self._last_owners.record_loads(
                 # the two-node key-value store counts only if the quorate versions of all members count it
-                replica.index,
+                replica.applied_index,
                 cluster.state,
-                with_won=not replica.members_older_than(entries.WON_KEYS),
+                include_store_load=not replica.members_older_than(entries.WON_KEYS),
             )
             if len(replica.hellos) > 1:  # `hellos` has the members of the view
-                self._last_owners.has_earlier_release = bool(replica.members_older_than(entries.PROMISES))
+                self._last_owners.has_older_version = bool(replica.members_older_than(entries.PROMISES))

@@ -13,45 +13,45 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.effects import Output
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.effects import ManagerOutput
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
 from quorate.model.ids import SECOND
-from quorate.model.messages.protocol import Loss
+from quorate.model.messages.protocol import NodeLoss
 
-from .cluster import KnownCluster
+from .cluster import ClusterKnowledge
 
 LOSSES_KEPT_MAX = 32
 
 
-class Losses(ManagerPart):
+class NodeLossHistory(ManagerPart):
     """The part of the manager that records node losses as this member sees them."""
 
-    EVENTS = (ev.Applied, ev.SituationChanged)
+    EVENTS = (ev.EntryApplied, ev.SituationChanged)
 
-    def __init__(self, cluster: KnownCluster, arbitration: Arbitration) -> None:
+    def __init__(self, cluster: ClusterKnowledge, arbitration: Arbitration) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
-        self._losses: dict[tuple[str, str, int], Loss] = {}  # by (node, boot id, number of the loss)
+        self._losses: dict[tuple[str, str, int], NodeLoss] = {}  # by (node, boot id, number of the loss)
 
     @property
-    def history(self) -> tuple[Loss, ...]:
+    def history(self) -> tuple[NodeLoss, ...]:
         """The recorded losses, oldest first."""
         return tuple(self._losses.values())
 
-    def restore(self, losses: Iterable[Loss]) -> None:
+    def restore(self, losses: Iterable[NodeLoss]) -> None:
         """Restore the losses that a previous manager has recorded."""
         self._losses = {(loss.node, loss.boot_id, loss.loss_number): loss for loss in losses}
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
-            case ev.Applied():
+            case ev.EntryApplied():
                 self._on_applied(event, moment.now)
             case ev.SituationChanged():
                 self._on_situation_changed(moment.now)
         return ()
 
-    def _on_applied(self, event: ev.Applied, now: int) -> None:
+    def _on_applied(self, event: ev.EntryApplied, now: int) -> None:
         """Record an operator's failover decision, or that a lost node is now presumed off."""
         entry = event.entry
         if event.rc or event.message:
@@ -59,30 +59,33 @@ class Losses(ManagerPart):
         if isinstance(entry, entries.TakeoverWord):  # an operator's failover decision
             self._record_loss(entry.node, now, decision=entry.word, decided_by=entry.user, decided_at=entry.at)
         elif isinstance(entry, entries.PeerLapsed):  # the node is presumed off without fencing
-            self._record_loss(entry.node, now, presumed_off_at=self._cluster.wall)
+            self._record_loss(entry.node, now, presumed_off_at=self._cluster.wall_time)
 
     def _on_situation_changed(self, now: int) -> None:
         """Record new losses, and the return of lost nodes."""
-        present_nodes = {*self._cluster.situation.online, *self._cluster.situation.graced}
+        present_nodes = {*self._cluster.situation.online, *self._cluster.situation.nodes_in_grace_period}
         for name, _ in self._arbitration.lost_at:
             self._record_loss(name, now)
         for key, loss in self._losses.items():
-            if loss.node in present_nodes and not loss.back_at:
-                self._losses[key] = msgspec.structs.replace(loss, back_at=self._cluster.wall)
+            if loss.node in present_nodes and not loss.returned_at:
+                self._losses[key] = msgspec.structs.replace(loss, returned_at=self._cluster.wall_time)
 
     def _record_loss(self, name: str, now: int, **updates: str | int) -> None:
         """Create or update the record of a node's current loss. A node that has never been a member does not count as
         lost.
         """
-        record, wall = self._cluster.state.record(name), self._cluster.wall
-        key = name, record.boot_id, record.losses
+        record, wall_time = self._cluster.state.record(name), self._cluster.wall_time
+        key = name, record.boot_id, record.loss_count
         lost_at = self._arbitration.lost_at.get((name, record.boot_id))
         loss = self._losses.get(key)
         if loss is None:
-            if lost_at is None or not record.losses:
+            if lost_at is None or not record.loss_count:
                 return
-            loss = Loss(
-                node=name, boot_id=record.boot_id, loss_number=record.losses, lost_at=wall + (lost_at - now) // SECOND
+            loss = NodeLoss(
+                node=name,
+                boot_id=record.boot_id,
+                loss_number=record.loss_count,
+                lost_at=wall_time + (lost_at - now) // SECOND,
             )
         self._losses[key] = msgspec.structs.replace(loss, **updates)
         while len(self._losses) > LOSSES_KEPT_MAX:

@@ -24,61 +24,61 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
-from quorate.core.attributes import Attributes
+from quorate.core.attributes import AttributeDampener
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer
 from quorate.core.manager.initial_cib import initial_cib
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.table import PromiseTable
 from quorate.core.quorum.rights import Electorate
-from quorate.core.quorum.stop_timeouts import stop_ms
-from quorate.core.remotes import OfflineRemotePoller, RemoteHosts
+from quorate.core.quorum.stop_timeouts import stop_timeout_ms
+from quorate.core.remotes import OfflineRemotePoller, RemoteConnections
 from quorate.core.remotes.rights import is_result_acceptable
-from quorate.core.replication.machine import Replication
-from quorate.core.replication.replica import Identity
+from quorate.core.replication.machine import ReplicationMachine
+from quorate.core.replication.replica import ReplicaIdentity
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.slowness import is_report_only
 from quorate.model import entries
 from quorate.model.cib import bundles
-from quorate.model.cib.recovery import Recovery, predict_recovery
+from quorate.model.cib.recovery import RecoveryKind, predict_recovery
 from quorate.model.cib.remotes import is_connection
 from quorate.model.engine import group
 from quorate.model.messages import remote
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.zones import LocalTime
 
 from .arbitration_inputs import ArbitrationInputs
-from .clients import Requests
-from .clients.status_page import StatusPage
-from .cluster import InvariantError, KnownCluster, Outputs, initial_situation
+from .clients import ClientRequestHandler
+from .clients.status_page import StatusReplyBuilder
+from .cluster import ClusterKnowledge, InvariantError, OutputCollector, initial_situation
 from .configuration import ManagerConfiguration
-from .departure import Departure
-from .effective_token import EffectiveToken
-from .engine_restarts import REFUSED
-from .feeder_terms import FeederLink, is_start
-from .link_facts import LinkFacts
-from .log_input import LogInput, OwnerRecorder
-from .losses import Losses
-from .no_view import NoView
-from .node_elements import Members
+from .departure import NodeDeparture
+from .effective_token import EffectiveTokenTimeout
+from .engine_restarts import HEARTBEAT_REFUSED_CODE
+from .feeder_terms import FeederLink, is_promise_covered_start
+from .link_facts import EngineLinkReports
+from .log_input import LogInput, NodeLoadRecorder
+from .losses import NodeLossHistory
+from .no_view import NoViewTimeout
+from .node_elements import NodeElementUpkeep
 from .own_promise import OwnPromise
 from .promise_records import PromiseRecords
-from .restart_facts import RestartFacts, restore
+from .restart_facts import RestartFacts, restore_configuration
 from .router import receivers
-from .safety import Safety
-from .settings import AgreedSettings
+from .safety import SplitBrainGuard
+from .settings import SettingsTracker
 from .signs_of_life import SignsOfLife
-from .situation import OptionDates, current_situation
-from .updating import Updating
-from .waiting_for import WaitingFor
+from .situation import OptionChangeTimer, current_situation
+from .updating import RollingUpdateCoordinator
+from .waiting_for import WaitReporter
 from .watchdog_waits import WatchdogWaits
 
 INNER_STEPS_MAX = 100_000  # the most steps for one event of the driver; more means an internal loop
-_DRAINED, _ANSWERS_DUE, _HANDLED = ev.Drained(), ev.AnswersDue(), ev.Handled()
+_DRAINED, _ANSWERS_DUE, _HANDLED = ev.QueueDrained(), ev.AnswersDue(), ev.DriverEventHandled()
 
 
-def truncate_at_stop(effects: list[fx.Effect]) -> list[fx.Effect]:
+def truncate_at_stop_node(effects: list[fx.Effect]) -> list[fx.Effect]:
     """Drop the effects that follow a `StopNode`, except reports. A manager that exits must not begin anything."""
     for i, effect in enumerate(effects):
         if isinstance(effect, fx.StopNode):
@@ -95,28 +95,28 @@ class Manager:
 
     def __init__(self, configuration: ManagerConfiguration) -> None:
         node, token_ms = configuration.node, configuration.token_ms
-        self._cluster = cluster = KnownCluster(configuration, ReplicatedState(cib=initial_cib(configuration)))
-        self._outputs = outputs = Outputs()
-        self.link_facts = LinkFacts(cluster, outputs)
+        self._cluster = cluster = ClusterKnowledge(configuration, ReplicatedState(cib=initial_cib(configuration)))
+        self._outputs = outputs = OutputCollector()
+        self.link_facts = EngineLinkReports(cluster, outputs)
         # the longest token timeout that a node may still be using
-        self.effective_token = EffectiveToken(token_ms)
-        self.attributes = Attributes()  # delays updates of transient attributes
+        self.effective_token = EffectiveTokenTimeout(token_ms)
+        self.attributes = AttributeDampener()  # delays updates of transient attributes
         self.executor = Executor(
             node, self._stop_ms, self._outdated_members, self._only_reports_slowness, self._predict_recovery
         )
-        self.hosts = RemoteHosts(  # this node's connections to remote nodes
-            node, self._epoch, self.executor.allocate_call_id, self.executor.activities, self._predict_recovery
+        self.hosts = RemoteConnections(  # this node's connections to remote nodes
+            node, self._epoch, self.executor.allocate_call_id, self.executor.activating_requests, self._predict_recovery
         )
         self.absent = OfflineRemotePoller(node, self.hosts)  # polls remote nodes that are offline
         self.fencer = Fencer(node, token_ms=token_ms)
         self.controller = Controller(node, grace_ms=configuration.grace_ms, token_ms=token_ms, fencer=self.fencer)
         self.alerts = Alerts(node, _node_ids(configuration))
-        self.arbitration_inputs = ArbitrationInputs(cluster, self.executor, self.fencer.last_owners)
+        self.arbitration_inputs = ArbitrationInputs(cluster, self.executor, self.fencer.load_tracker)
         arbitration, engine_restarts = self.arbitration_inputs.arbitration, self.arbitration_inputs.engine_restarts
         signs = SignsOfLife(cluster, arbitration)  # evidence that an absent node is still running
         # all nodes' promises, and who has recorded them
         self.promise_records = PromiseRecords(cluster, arbitration, self.executor)
-        self.settings = AgreedSettings(
+        self.settings = SettingsTracker(
             cluster, arbitration, engine_restarts, self.executor, signs, self.promise_records
         )
         self.own_promise = OwnPromise(cluster, self.promise_records, arbitration, self.settings)
@@ -124,11 +124,11 @@ class Manager:
         # when lost nodes have certainly self-fenced
         self.watchdog_waits = WatchdogWaits(cluster, self.promise_records, arbitration)
         # what the cluster is waiting for, for the status
-        self.waiting_for = WaitingFor(cluster, arbitration, engine_restarts, self.fencer, signs)
-        self.safety = Safety(cluster)  # maintains the option `two-nodes-without-defence`
-        self.members = Members(cluster)  # adds missing members to the CIB's `nodes` section
-        self.updating = Updating(cluster, self.controller)  # rolling updates
-        self.losses = Losses(cluster, arbitration)  # the history of node losses
+        self.waiting_for = WaitReporter(cluster, arbitration, engine_restarts, self.fencer, signs)
+        self.safety = SplitBrainGuard(cluster)  # maintains the option `two-nodes-without-defence`
+        self.members = NodeElementUpkeep(cluster)  # adds missing members to the CIB's `nodes` section
+        self.updating = RollingUpdateCoordinator(cluster, self.controller)  # rolling updates
+        self.losses = NodeLossHistory(cluster, arbitration)  # the history of node losses
         self.restart_facts = RestartFacts(  # what the next manager in this boot must know
             cluster,
             outputs,
@@ -140,7 +140,7 @@ class Manager:
             feeder_link=self.feeder_link,
             watchdog_waits=self.watchdog_waits,
         )
-        self.departure = Departure(
+        self.departure = NodeDeparture(
             cluster,
             outputs,
             attributes=self.attributes,
@@ -149,7 +149,7 @@ class Manager:
             restart_facts=self.restart_facts,
             own_promise=self.own_promise,
         )
-        page = StatusPage(
+        page = StatusReplyBuilder(
             cluster,
             arbitration=arbitration,
             controller=self.controller,
@@ -162,7 +162,7 @@ class Manager:
             updating=self.updating,
             link_facts=self.link_facts,
         )
-        self.requests = Requests(
+        self.requests = ClientRequestHandler(
             cluster,
             page,
             alerts=self.alerts,
@@ -177,9 +177,9 @@ class Manager:
             link_facts=self.link_facts,
         )
         # records what each node runs, for a fence race
-        self.owner_notes = OwnerRecorder(cluster, self.fencer.last_owners)
-        self.option_dates = OptionDates(cluster, outputs)
-        self.no_view = NoView(  # stops the services if the node has no membership for too long
+        self.owner_notes = NodeLoadRecorder(cluster, self.fencer.load_tracker)
+        self.option_dates = OptionChangeTimer(cluster, outputs)
+        self.no_view = NoViewTimeout(  # stops the services if the node has no membership for too long
             cluster, outputs, departure=self.departure, executor=self.executor, settings=self.settings
         )
         self.log_input = LogInput(
@@ -197,7 +197,7 @@ class Manager:
         return self._cluster.state
 
     @property
-    def situation(self) -> ev.Situation:
+    def situation(self) -> ev.ClusterSituation:
         return self._cluster.situation
 
     @property
@@ -205,7 +205,7 @@ class Manager:
         return self._cluster.electorate
 
     @property
-    def replication(self) -> Replication | None:
+    def replication(self) -> ReplicationMachine | None:
         """This node's replica of the log, or None until the manager has started."""
         return self._cluster.replica
 
@@ -223,10 +223,12 @@ class Manager:
         BOOTTIME in ns.
         """
         self.arbitration_inputs.advance_time(now)
-        if self.effective_token.advance_time(now, has_lost_node=bool(self.arbitration_inputs.arbitration.facts.lost)):
+        if self.effective_token.advance_time(
+            now, has_lost_node=bool(self.arbitration_inputs.arbitration.facts.lost_nodes)
+        ):
             self._apply_effective_token()
         self._on_driver_event(event, now)
-        self._drain(now)
+        self._drain_inner_queue(now)
         self._route(_HANDLED, now)
         parts = self._cluster.optional_parts
         effects = [*self._outputs.take(), *parts.take_reports()]
@@ -235,7 +237,7 @@ class Manager:
         if not effects:
             return effects
         alerts = parts.call("alerts", (), self._alerts_for_reports, effects, now)
-        return truncate_at_stop([*alerts, *effects, *parts.take_reports()])
+        return truncate_at_stop_node([*alerts, *effects, *parts.take_reports()])
 
     def _with_feeder_terms(self, effects: list[fx.Effect], now: int) -> list[fx.Effect]:
         """Prepend the effects that inform the feeder (the process that feeds the watchdog) and the next manager of this
@@ -244,16 +246,20 @@ class Manager:
         Both must know of a start before the agent runs.
         """
         # when services were found that the cluster did not start under the current promise
-        found_at = self.feeder_link.found_at
+        previous_found_at = self.feeder_link.services_found_at
         terms = self.feeder_link.terms_effects(effects, now)
         if any(isinstance(effect, fx.StopNode) for effect in effects):
             return [*terms, *effects]
-        if self.feeder_link.found_at == found_at and not (
-            self.own_promise.requested_promise.off_ms and any(map(is_start, effects))
+        if self.feeder_link.services_found_at == previous_found_at and not (
+            self.own_promise.requested_promise.off_ms and any(map(is_promise_covered_start, effects))
         ):
             return [*terms, *effects]
-        facts = self.restart_facts.save_before_start()
-        return [*facts, *terms, *(effect for effect in effects if not (facts and isinstance(effect, fx.SaveFacts)))]
+        save_facts_effects = self.restart_facts.save_before_start()
+        return [
+            *save_facts_effects,
+            *terms,
+            *(effect for effect in effects if not (save_facts_effects and isinstance(effect, fx.SaveRestartFacts))),
+        ]
 
     def _alerts_for_reports(self, effects: list[fx.Effect], now: int) -> Sequence[fx.Effect]:
         """Return the alert effects for the reports among `effects`. The caller puts them first, so that the alerts are
@@ -262,7 +268,8 @@ class Manager:
         cluster = self._cluster
         reports = [effect for effect in effects if isinstance(effect, fx.Report)]
         effect_lists = [
-            self.alerts.on_report(report, cluster.situation, now, cluster.wall, cluster.state) for report in reports
+            self.alerts.on_report(report, cluster.situation, now, cluster.wall_time, cluster.state)
+            for report in reports
         ]
         return [effect for alert_effects in effect_lists for effect in alert_effects]
 
@@ -270,29 +277,31 @@ class Manager:
         """Route an event of the driver, converted to the form in which the parts expect it."""
         cluster = self._cluster
         match event:
-            case ev.FromEngine(event=group.Diagnosis(code=code, peer=peer)) if code == REFUSED and peer is not None:
+            case ev.FromEngine(event=group.Diagnosis(code=code, peer=peer)) if (
+                code == HEARTBEAT_REFUSED_CODE and peer is not None
+            ):
                 self._route(ev.HeartbeatRefused(peer=peer), now)
             case ev.FromEngine():
                 self._route(event.event, now)
             case ev.WallClock():
-                cluster.wall, cluster.local_time = event.wall, LocalTime(event.wall, event.zone)
+                cluster.wall_time, cluster.local_time = event.wall_time, LocalTime(event.wall_time, event.zone)
                 self._route(event, now)
-            case ev.Started():
+            case ev.ManagerStarted():
                 self._start(event, now)
             case ev.ServiceStopHint():
                 cluster.optional_parts.call("events", None, self._route, event, now)
             case ev.RemoteHeard(message=remote.ActionOutcome(entry=result)):
-                if is_result_acceptable(cluster.state.cib, cluster.state.pending, event.node, result):
+                if is_result_acceptable(cluster.state.cib, cluster.state.pending_actions, event.node, result):
                     self._route(event, now)
             case _:
                 self._route(event, now)
 
-    def _route(self, event: ev.Routed, now: int) -> None:
+    def _route(self, event: ev.RoutedEvent, now: int) -> None:
         """Pass an event to each part that receives it, and queue their outputs. An exception in an optional part only
         disables that part.
         """
         cluster = self._cluster
-        moment = ClusterMoment(now, cluster.wall, cluster.state, cluster.configuration.name_of)
+        moment = ClusterEventContext(now, cluster.wall_time, cluster.state, cluster.configuration.name_of)
         for name in receivers(event):
             part: ManagerPart = getattr(self, name)
             if part.OPTIONAL is None:
@@ -302,24 +311,24 @@ class Manager:
             if outputs:
                 self._outputs.enqueue(outputs)
 
-    def _start(self, event: ev.Started, now: int) -> None:
+    def _start(self, event: ev.ManagerStarted, now: int) -> None:
         """Restore the stored state, create the replica, and join the group."""
         cluster, stored = self._cluster, event.stored
-        cluster.wall, cluster.local_time = event.wall, LocalTime(event.wall, event.zone)
+        cluster.wall_time, cluster.local_time = event.wall_time, LocalTime(event.wall_time, event.zone)
         cluster.boot_id = event.boot_id
-        restore(cluster.state, stored, self._outputs)
+        restore_configuration(cluster.state, stored, self._outputs)
         cluster.replica = self._create_replica(event)
         self.settings.start()
-        cluster.replica.restore(dirty=stored.dirty, forked=stored.forked)
+        cluster.replica.restore(dirty=stored.is_dirty, forked=stored.fork_name)
         self.restart_facts.load(event, now)
         self._reconfigure(now)
         cluster.situation = initial_situation(cluster.node, incarnation=event.incarnation)
         self._route(event, now)
-        self._outputs.emit(fx.ToEngine(request=group.Join(incarnation=event.incarnation)))
+        self._outputs.emit(fx.ToEngine(request=group.JoinRequest(incarnation=event.incarnation)))
 
-    def _create_replica(self, event: ev.Started) -> Replication:
+    def _create_replica(self, event: ev.ManagerStarted) -> ReplicationMachine:
         configuration = self._cluster.configuration
-        identity = Identity(
+        identity = ReplicaIdentity(
             node=configuration.node,
             node_id=configuration.node_id,
             boot_id=event.boot_id,
@@ -328,31 +337,31 @@ class Manager:
             settings_digest=configuration.settings_digest,
             nodes=_node_ids(configuration),
         )
-        replica = Replication(
+        replica = ReplicationMachine(
             # `promised` is the highest epoch (membership number) that this node has agreed to take part in
             identity,
             configuration.electorate,
             self._cluster.state,
-            event.stored.promised,
+            event.stored.promised_epoch,
             self._running_keys,
         )
-        replica.file_settings = configuration.file
-        replica.is_serving = self._has_services
+        replica.file_settings = configuration.file_settings
+        replica.is_running_services = self._has_services
         replica.active_resources = self._active_resources
-        replica.uses_agreed_settings = configuration.file is not None
+        replica.uses_agreed_settings = configuration.file_settings is not None
         replica.proposed_settings = self._proposal
         return replica
 
     # The callbacks below are methods and not closures, because a checkpoint (`core/recording`) stores them by name.
 
     def _stop_ms(self, resource: str) -> int:
-        return stop_ms(self._cluster.state.cib, resource)
+        return stop_timeout_ms(self._cluster.state.cib, resource)
 
     def _only_reports_slowness(self, resource: str) -> bool:
         """Return whether the resource has `on-slow=tell`."""
         return is_report_only(self._cluster.state.cib, resource)
 
-    def _predict_recovery(self, monitor: entries.ActionRequest) -> Recovery:
+    def _predict_recovery(self, monitor: entries.ActionRequest) -> RecoveryKind:
         return predict_recovery(self._cluster.state.cib, monitor)
 
     def _outdated_members(self) -> tuple[str, ...]:
@@ -368,10 +377,10 @@ class Manager:
     def _active_resources(self) -> tuple[str, ...]:
         """Return the resources that may be active on this node."""
         return tuple(
-            activity.resource for activity in self.executor.activities() if activity.node == self._cluster.node
+            activity.resource for activity in self.executor.activating_requests() if activity.node == self._cluster.node
         )
 
-    def _proposal(self) -> Agreed | None:
+    def _proposal(self) -> AgreedSettings | None:
         """Return the settings in this node's file if they differ from the agreed ones."""
         return self.settings.proposal
 
@@ -382,14 +391,14 @@ class Manager:
         return tuple(
             sorted(
                 (
-                    *self.executor.running_keys(),
+                    *self.executor.in_flight_transition_keys(),
                     *self.hosts.running_action_keys(),
                     *(f"fence:{key}" for key in self.fencer.unfinished_requests()),
                 )
             )
         )
 
-    def _drain(self, now: int) -> None:
+    def _drain_inner_queue(self, now: int) -> None:
         """Route the outputs in the inner queue until it is empty and the situation is stable."""
         cluster, outputs = self._cluster, self._outputs
         for _ in range(INNER_STEPS_MAX):
@@ -399,35 +408,35 @@ class Manager:
                 continue
             output = outputs.inner_queue.popleft()
             match output:
-                case fx.Log(entry=entry):
+                case fx.SubmitEntry(entry=entry):
                     if self.departure.intercept_shutdown(entry, now):
                         continue
                     if isinstance(entry, entries.ActionResult):
                         outputs.emit(
                             *cluster.optional_parts.call(
-                                "alerts", [], self.alerts.on_result, entry, now, cluster.wall, cluster.state
+                                "alerts", [], self.alerts.on_result, entry, now, cluster.wall_time, cluster.state
                             )
                         )
                     outputs.enqueue(cluster.log.submit(entry))
-                case ev.Committed(entry=entries.ShutdownDone(node=cluster.node)):
+                case ev.EntryCommitted(entry=entries.ShutdownDone(node=cluster.node)):
                     self._route(ev.LeaveGranted(), now)
                     if self.departure.has_left:
                         outputs.inner_queue.clear()
                         return
                 # an `AgentExited` here is the result of a connection to a remote node
-                case ev.Applied() | ev.Committed() | ev.EntryLost() | ev.AgentExited():
+                case ev.EntryApplied() | ev.EntryCommitted() | ev.EntryLost() | ev.AgentExited():
                     self._route(output, now)
-                case ev.Situation():
+                case ev.ClusterSituation():
                     self._route(output, now)
                 case fx.RunAgent() if is_connection(output):
-                    outputs.enqueue(self.hosts.run(output, now))
+                    outputs.enqueue(self.hosts.run_operation(output, now))
                 case fx.RunScheduler() if bundles.has_guest_nodes(output.cib) and (
                     older_members := self._cluster.log.members_older_than(entries.BUNDLES)
                 ):
                     outputs.emit(
                         fx.RunScheduler(key=output.key, cib=bundles.copy_with_old_members(output.cib, older_members))
                     )
-                case fx.KillAgent() if (kill_outputs := self.hosts.kill(output.key)) is not None:
+                case fx.KillAgent() if (kill_outputs := self.hosts.kill_operation(output.key)) is not None:
                     outputs.enqueue(kill_outputs)
                 case _:
                     outputs.emit(output)
@@ -437,19 +446,19 @@ class Manager:
         """Recompute the situation, and pass it to the parts if it has changed. Otherwise let the parts do their
         deferred work.
 
-        Return whether `_drain` has to continue.
+        Return whether `_drain_inner_queue` has to continue.
         """
         cluster, enqueue = self._cluster, self._outputs.enqueue
         if cluster.replica is None:
             return False
-        previous = situation = cluster.situation
+        previous_situation = situation = cluster.situation
         if self.settings.refresh():
             self._reconfigure(now)
         # all nodes are changing their engine, and this node's old one has not exited yet
-        awaits_engine = self.settings.awaits_engine
+        awaits_engine = self.settings.is_engine_switch_pending
         if self._situation_inputs(awaits_engine) != self._last_situation_inputs:
             # the other nodes may be running on the other engine, so this node must check there first
-            seeks_engine = self.settings.seeks_engine
+            seeks_engine = self.settings.is_searching_engines
             enqueue(self.arbitration_inputs.update_facts(now))
             self._last_situation_inputs = self._situation_inputs(awaits_engine)
             situation = current_situation(
@@ -457,26 +466,26 @@ class Manager:
                 self.arbitration_inputs,
                 self.watchdog_waits,
                 now,
-                seeks_engine=seeks_engine,
-                awaits_engine=awaits_engine,
+                is_searching_engines=seeks_engine,
+                is_engine_switch_pending=awaits_engine,
             )
-        if situation == previous:
+        if situation == previous_situation:
             # values that a restarted manager must know
-            saved_values = (self.settings.engine_change_until, self.promise_records.served_in)
+            saved_values = (self.settings.engine_change_until, self.promise_records.serving_since_term)
             self._route(_DRAINED, now)
-            if (self.settings.engine_change_until, self.promise_records.served_in) != saved_values:
+            if (self.settings.engine_change_until, self.promise_records.serving_since_term) != saved_values:
                 # If the manager restarts during an engine change, it must not consider the other nodes lost.
                 self.restart_facts.save()
             self._route(_ANSWERS_DUE, now)
-            return bool(self._outputs.inner_queue) or self.settings.awaits_engine != awaits_engine
+            return bool(self._outputs.inner_queue) or self.settings.is_engine_switch_pending != awaits_engine
         cluster.situation = situation
-        if situation.synced and not previous.synced:
-            self.restart_facts.resume()
+        if situation.synced and not previous_situation.synced:
+            self.restart_facts.resume_running_services()
         self._write_situation_to_cib(situation)
-        self._report_situation(previous, situation)
+        self._report_situation(previous_situation, situation)
         enqueue([situation])
-        self._route(ev.SituationChanged(before=previous, after=situation), now)
-        if situation.synced or previous.synced:
+        self._route(ev.SituationChanged(before=previous_situation, after=situation), now)
+        if situation.synced or previous_situation.synced:
             self.restart_facts.save()
         return True
 
@@ -484,42 +493,42 @@ class Manager:
         """Return the values on which the situation depends. It is recomputed only when they change."""
         cluster = self._cluster
         return (
-            cluster.log.changes,
+            cluster.log.change_counter,
             cluster.options,
             self.arbitration_inputs.version,
             self.promise_records.version,
             awaits_engine,
         )
 
-    def _write_situation_to_cib(self, situation: ev.Situation) -> None:
+    def _write_situation_to_cib(self, situation: ev.ClusterSituation) -> None:
         """Write the quorum state and the DC into the CIB, where Pacemaker's tools expect them."""
         root = self._cluster.state.cib.root
         # an arbiter's answer, for example, is still awaited
-        is_undecided = situation.rights.deliberating and not situation.rights.is_disputed
+        is_undecided = situation.rights.is_decision_pending and not situation.rights.are_voters_disputed
         root.set("have-quorum", "1" if situation.rights.quorate or is_undecided else "0")
         if situation.dc is not None:
             root.set("dc-uuid", str(self._cluster.state.record(situation.dc).id))
         elif "dc-uuid" in root.attrib:
             del root.attrib["dc-uuid"]
 
-    def _report_situation(self, previous: ev.Situation, situation: ev.Situation) -> None:
+    def _report_situation(self, previous: ev.ClusterSituation, situation: ev.ClusterSituation) -> None:
         """Report a new DC, and the gain or loss of quorum."""
         if situation.dc != previous.dc and situation.dc is not None:
             self._outputs.report("notice", "dc", node=situation.dc)
-        is_decided = situation.synced and not situation.rights.deliberating
+        is_decided = situation.synced and not situation.rights.is_decision_pending
         if is_decided and situation.rights.quorate != self._reported_quorate:
             self._reported_quorate = situation.rights.quorate
             self._outputs.report(
                 "notice" if situation.rights.quorate else "warning",
                 "quorum-gained" if situation.rights.quorate else "quorum-lost",
-                why=" ".join(f"{right}:{reason}" for right, reason in situation.rights.why),
+                why=" ".join(f"{right}:{reason}" for right, reason in situation.rights.denial_reasons),
             )
 
     def _reconfigure(self, now: int) -> None:
         """Update everything that is derived from the cluster settings after they have changed."""
         configuration = self._cluster.configuration
         self.arbitration_inputs.reconfigure(now)
-        self.effective_token.on_agreed(configuration.token_ms, now)
+        self.effective_token.on_token_agreed(configuration.token_ms, now)
         self._apply_effective_token()
         self._cluster.optional_parts.call("alerts", None, self.alerts.set_nodes, _node_ids(configuration))
 

@@ -8,36 +8,36 @@ from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 
-from .cluster import KnownCluster, Outputs
-from .departure import Departure
-from .settings import AgreedSettings
+from .cluster import ClusterKnowledge, OutputCollector
+from .departure import NodeDeparture
+from .settings import SettingsTracker
 
 NO_VIEW_STOP_NS = 5 * SECOND  # how long the node may be without a view before it stops its services
 NO_VIEW_TIMER = "node-no-view"
 
 
-class NoView(ManagerPart):
+class NoViewTimeout(ManagerPart):
     """The part of the manager that times how long this node has had no view, and stops its services when that is too
     long.
     """
 
-    EVENTS = (ev.Started, group.ViewChanged, group.EngineGone, ev.Handled)
+    EVENTS = (ev.ManagerStarted, group.ViewChanged, group.EngineDied, ev.DriverEventHandled)
     TIMERS = (NO_VIEW_TIMER,)
 
     def __init__(
         self,
-        cluster: KnownCluster,
-        outputs: Outputs,
+        cluster: ClusterKnowledge,
+        outputs: OutputCollector,
         *,
-        departure: Departure,
+        departure: NodeDeparture,
         executor: Executor,
-        settings: AgreedSettings,
+        settings: SettingsTracker,
     ) -> None:
         self._cluster = cluster
         self._outputs = outputs
@@ -47,15 +47,15 @@ class NoView(ManagerPart):
         self._no_view_since: int | None = None  # since when there is no view, in ns; None while there is one
         self._timer_at: int | None = None
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
-            case ev.Handled():
+            case ev.DriverEventHandled():
                 self._set_timer()
-            case ev.Started():
+            case ev.ManagerStarted():
                 self._no_view_since = moment.now
             case group.ViewChanged():
                 self._no_view_since = None
-            case group.EngineGone() if self._no_view_since is None:
+            case group.EngineDied() if self._no_view_since is None:
                 # An engine that exits repeatedly does not restart the clock, because the other nodes do not wait longer
                 # either.
                 self._no_view_since = moment.now
@@ -67,20 +67,20 @@ class NoView(ManagerPart):
         """Set or cancel the timer. While all nodes switch to another engine (the membership layer), the timeout is
         extended, and the other nodes know that.
         """
-        at = (
+        stop_at = (
             None
             if self._no_view_since is None
             else max(self._no_view_since + NO_VIEW_STOP_NS, self._settings.engine_change_until)
         )
-        if at != self._timer_at:
-            self._timer_at = at
+        if stop_at != self._timer_at:
+            self._timer_at = stop_at
             self._outputs.emit(
-                fx.CancelTimer(name=NO_VIEW_TIMER) if at is None else fx.SetTimer(name=NO_VIEW_TIMER, at=at)
+                fx.CancelTimer(name=NO_VIEW_TIMER) if stop_at is None else fx.SetTimer(name=NO_VIEW_TIMER, at=stop_at)
             )
 
-    def _stop_services(self, now: int) -> Sequence[Output]:
+    def _stop_services(self, now: int) -> Sequence[ManagerOutput]:
         """Stop the managed services, unless there is a view again or `no-quorum-policy` lets them run."""
-        replica, policy = self._cluster.log, self._cluster.options.policy
+        replica, policy = self._cluster.log, self._cluster.options.effective_no_quorum_policy
         if replica.is_synced or replica.view is not None or policy in ("ignore", "freeze"):
             return ()
         after_ns = NO_VIEW_STOP_NS if self._no_view_since is None else now - self._no_view_since

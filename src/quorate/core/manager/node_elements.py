@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.effects import Output
-from quorate.core.manager.upkeep import Upkeep
-from quorate.core.quorum.conditions import is_present, settled_by
+from quorate.core.effects import ManagerOutput
+from quorate.core.manager.upkeep import ConfigurationUpkeep
+from quorate.core.quorum.conditions import is_present, stop_evidence
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib.remotes import remote_names
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import is_configured_node
 
 
@@ -26,13 +26,13 @@ def node_element(state: ReplicatedState, name: str) -> bytes | None:
     return None
 
 
-def removal_refusal(state: ReplicatedState, name: str) -> Said:
+def removal_refusal(state: ReplicatedState, name: str) -> LocalizedText:
     """Return why a node may not be removed, or "" if it may."""
     record = state.nodes.get(name)
     if name in remote_names(state.cib):
         return say("refusals.is-remote", node=name)
-    # `settled_by` is not None if the node is known to be stopped
-    if record is None or not record.id or settled_by(record.presence) is not None:
+    # `stop_evidence` is not None if the node is known to be stopped
+    if record is None or not record.id or stop_evidence(record.presence) is not None:
         return ""
     if is_present(record.presence):
         return say("refusals.is-member", node=name)
@@ -43,7 +43,7 @@ def _element(id: str, name: str) -> bytes:
     return etree.tostring(etree.Element("node", {"id": id, "uname": name}))
 
 
-class Members(Upkeep):
+class NodeElementUpkeep(ConfigurationUpkeep):
     """Adds each online member that is missing from the CIB's `nodes` section.
 
     The base class calls `_corrections` on the DC whenever something has changed and nothing else is to be done.
@@ -51,7 +51,7 @@ class Members(Upkeep):
 
     name = "members"
 
-    def _corrections(self) -> list[Output]:
+    def _corrections(self) -> list[ManagerOutput]:
         state = self._cluster.state
         missing_nodes = [
             name

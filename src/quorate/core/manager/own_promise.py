@@ -24,8 +24,8 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.lost_node_waits import CHANGE_GRACE_NS
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.effects import Output
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.effects import ManagerOutput
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.choice import desired_promise, promise_before_quorum_loss
 from quorate.model import entries
 from quorate.model.engine import group
@@ -34,9 +34,9 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import COMPATIBLE, NOTHING, Promise, describe_promise, strongest
 from quorate.model.words import in_words
 
-from .cluster import KnownCluster
+from .cluster import ClusterKnowledge
 from .promise_records import PromiseRecords
-from .settings import AgreedSettings
+from .settings import SettingsTracker
 
 RETRY_TIMER = "promise-retry"
 RETRY_NS = 200 * MILLISECOND  # the delay before a statement that the log has lost is sent again
@@ -47,11 +47,11 @@ class OwnPromise(ManagerPart):
     feeder must enforce.
     """
 
-    EVENTS = (ev.FeederReported, ev.Applied, ev.EntryLost, ev.Drained, group.ViewChanged, group.EngineGone)
+    EVENTS = (ev.FeederReported, ev.EntryApplied, ev.EntryLost, ev.QueueDrained, group.ViewChanged, group.EngineDied)
     TIMERS = (RETRY_TIMER,)
 
     def __init__(
-        self, cluster: KnownCluster, records: PromiseRecords, arbitration: Arbitration, settings: AgreedSettings
+        self, cluster: ClusterKnowledge, records: PromiseRecords, arbitration: Arbitration, settings: SettingsTracker
     ) -> None:
         self._cluster = cluster
         self._records = records
@@ -66,29 +66,29 @@ class OwnPromise(ManagerPart):
         )
         # the last statement in this view (an agreed membership)
         self._statement: entries.PromiseStated | None = None
-        self._is_sent = self._is_applied = False
+        self._is_statement_sent = self._is_statement_applied = False
         self._serial = 0
         self._retry_at = 0
         # the node is about to leave with running services, so it asks to promise nothing
-        self.leaves_with_services = False
+        self.is_leaving_with_services = False
 
     @property
     def requested_promise(self) -> Promise:
         """The promise that the feeder is to enforce."""
         return strongest(self._desired_promise, self._cluster.promises.owed)
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
             case ev.FeederReported():
                 self._cluster.feeder_report = event.report
-            case group.ViewChanged() | group.EngineGone():
+            case group.ViewChanged() | group.EngineDied():
                 self._statement = None
-            case ev.Applied(mine=True) if event.entry == self._statement:
-                self._is_applied = True
+            case ev.EntryApplied(is_own=True) if event.entry == self._statement:
+                self._is_statement_applied = True
             case ev.EntryLost() if event.entry == self._statement:
-                self._is_sent, self._retry_at = False, moment.now + RETRY_NS
+                self._is_statement_sent, self._retry_at = False, moment.now + RETRY_NS
                 return [fx.SetTimer(name=RETRY_TIMER, at=self._retry_at)]
-            case ev.Drained() if self._cluster.situation.synced and self._records.is_in_use:
+            case ev.QueueDrained() if self._cluster.situation.synced and self._records.is_in_use:
                 return self._advance(moment.now)
         return ()
 
@@ -108,7 +108,7 @@ class OwnPromise(ManagerPart):
             cluster.node
         )
 
-    def awaits_others(self, now: int) -> bool:
+    def must_stay_for_other_member(self, now: int) -> bool:
         """Return whether this node, which is shutting down, should stay for another member.
 
         If the shutdowns will cost a remaining member its quorum, that member first extends its promise, so that it has
@@ -127,8 +127,8 @@ class OwnPromise(ManagerPart):
             ):
                 continue
             needed_promise = promise_before_quorum_loss(cluster.state.cib, cluster.options, cluster.timing, name)
-            is_shorter = record.promise.off_ms > 0 and not 0 < needed_promise.off_ms <= record.promise.off_ms
-            if is_shorter or self._records.is_unrecorded(name, now):
+            is_promise_too_short = record.promise.off_ms > 0 and not 0 < needed_promise.off_ms <= record.promise.off_ms
+            if is_promise_too_short or self._records.is_unrecorded(name, now):
                 return True
         return False
 
@@ -139,7 +139,7 @@ class OwnPromise(ManagerPart):
         remaining ones have no quorum without `node`.
         """
         electorate = self._cluster.electorate
-        if electorate.count((node,)) + electorate.arbiter_votes >= electorate.needed:
+        if electorate.count_votes((node,)) + electorate.arbiter_votes >= electorate.needed_votes:
             return False
         shut_down_nodes = [name for name in electorate.votes if name != node and self._records.is_shut_down(name)]
         return bool(shut_down_nodes) and electorate.denies_others_quorum((node, *shut_down_nodes))
@@ -154,15 +154,20 @@ class OwnPromise(ManagerPart):
         table.owed, table.is_stated, self._desired_promise = Promise(reason="left-serving"), False, NOTHING
         return self._records.save()
 
-    def _advance(self, now: int) -> list[Output]:
+    def _advance(self, now: int) -> list[ManagerOutput]:
         """Update the promise that binds this node, save it, and send a pending statement."""
         cluster, table = self._cluster, self._cluster.promises
         record = table.records.get(cluster.node)
-        outputs: list[Output] = []
-        if self.leaves_with_services and table.owed.off_ms and not table.is_stated and cluster.situation.rights.quorate:
+        outputs: list[ManagerOutput] = []
+        if (
+            self.is_leaving_with_services
+            and table.owed.off_ms
+            and not table.is_stated
+            and cluster.situation.rights.quorate
+        ):
             outputs += self._records.open_lineage(cluster.log.hellos, now)
         if record is None or (
-            cluster.state.record(cluster.node).leaving and not (self.leaves_with_services and table.is_stated)
+            cluster.state.record(cluster.node).leaving and not (self.is_leaving_with_services and table.is_stated)
         ):
             return outputs
         previous_promise = table.owed
@@ -171,16 +176,16 @@ class OwnPromise(ManagerPart):
             table.owed, table.is_stated = strongest(table.owed, record.promise), True
         elif not table.is_stated:
             self._desired_promise = NOTHING
-            if record.promise.covers(table.owed) or self._is_configuration_known(now):
+            if record.promise.covers(table.owed) or self._is_configuration_known_to_majority(now):
                 table.owed = record.promise
             elif cluster.situation.rights.quorate:
                 outputs += self._records.open_lineage(cluster.situation.online, now)
-        outputs += self._negotiate(now) if cluster.situation.rights.quorate else []
-        is_bound = (
+        outputs += self._step_towards_desired_promise(now) if cluster.situation.rights.quorate else []
+        has_any_promise = (
             any(self._records.promise_of(name).off_ms for name in cluster.situation.online) or table.owed.off_ms > 0
         )
         self._arbitration.renewal_interval_ns = (
-            (SECOND if len(cluster.situation.online) == 1 else SECOND // 2) if is_bound else 0
+            (SECOND if len(cluster.situation.online) == 1 else SECOND // 2) if has_any_promise else 0
         )
         if table.owed != previous_promise and (previous_promise.off_ms or table.owed.off_ms):
             fields = {
@@ -191,7 +196,7 @@ class OwnPromise(ManagerPart):
             outputs.append(fx.Report(severity="notice", code="promise-changed", fields=fields))
         return [*self._records.save(), *outputs, *self._send_statement(now)]
 
-    def _is_configuration_known(self, now: int) -> bool:
+    def _is_configuration_known_to_majority(self, now: int) -> bool:
         """Return whether every later quorate partition will know the current options. This node's assumed promise is
         derived from them.
         """
@@ -199,13 +204,13 @@ class OwnPromise(ManagerPart):
             self._cluster.situation.online, now
         )
 
-    def _negotiate(self, now: int) -> list[Output]:
+    def _step_towards_desired_promise(self, now: int) -> list[ManagerOutput]:
         """Take the next step towards the promise that the options ask for."""
         cluster, table = self._cluster, self._cluster.promises
         desired_value, assumed_value = self._choose_promises(now)
         # `failover-time=compatible` asks for assumed promises
         is_compatible = cluster.options.failover_time_ms == COMPATIBLE
-        if not table.is_stated and (is_compatible or not self._all_know_promises()):
+        if not table.is_stated and (is_compatible or not self._all_voters_support_promises()):
             return []
         # A member of an older release could not read a statement, and waits only for the assumed time.
         if cluster.log.members_older_than(PROMISES):
@@ -222,7 +227,7 @@ class OwnPromise(ManagerPart):
             promise,
             not is_compatible,
         )
-        if is_done and (statement is None or self._is_applied):
+        if is_done and (statement is None or self._is_statement_applied):
             return []
         if statement is None or (statement.promise, statement.is_assumed) != (promise, is_compatible):
             table.owed, table.is_stated = strongest(promise, table.owed), True
@@ -230,21 +235,21 @@ class OwnPromise(ManagerPart):
             self._statement = entries.PromiseStated(
                 node=cluster.node, promise=promise, is_assumed=is_compatible, serial=self._serial
             )
-            self._is_sent = self._is_applied = False
-        elif self._is_applied and self._records.is_recorded(cluster.node, now):
+            self._is_statement_sent = self._is_statement_applied = False
+        elif self._is_statement_applied and self._records.is_recorded(cluster.node, now):
             table.owed, table.is_stated = promise, not is_compatible
-        elif self._is_applied:
+        elif self._is_statement_applied:
             return self._records.open_lineage(cluster.situation.online, now)
         return []
 
-    def _send_statement(self, now: int) -> list[Output]:
+    def _send_statement(self, now: int) -> list[ManagerOutput]:
         """Submit the pending statement to the log, once the promise table is on disk."""
-        if self._statement is None or self._is_sent or not self._records.is_durable or now < self._retry_at:
+        if self._statement is None or self._is_statement_sent or not self._records.is_durable or now < self._retry_at:
             return []
-        self._is_sent = True
-        return [fx.Log(entry=self._statement)]
+        self._is_statement_sent = True
+        return [fx.SubmitEntry(entry=self._statement)]
 
-    def _all_know_promises(self) -> bool:
+    def _all_voters_support_promises(self) -> bool:
         """Return whether every voter is known to run a release that supports promises."""
         records = self._cluster.promises.records
         return all(name in records and not records[name].is_older_release for name in self._cluster.electorate.votes)
@@ -255,13 +260,13 @@ class OwnPromise(ManagerPart):
         The first is extended while all nodes change their engine, because no renewals arrive then.
         """
         cluster = self._cluster
-        key = (cluster.policy_key(), self._records.version, self._is_last_before_quorum_loss(cluster.node))
+        key = (cluster.configuration_cache_key(), self._records.version, self._is_last_before_quorum_loss(cluster.node))
         if key != self._choice_cache[0]:
-            choose = promise_before_quorum_loss if key[-1] else desired_promise
-            desired = choose(cluster.state.cib, cluster.options, cluster.timing, cluster.node)
+            compute_promise = promise_before_quorum_loss if key[-1] else desired_promise
+            desired = compute_promise(cluster.state.cib, cluster.options, cluster.timing, cluster.node)
             self._choice_cache = (key, desired, self._records.assumed_promise_of(cluster.node))
         _, desired, assumed = self._choice_cache
-        if desired.off_ms and self.leaves_with_services:
+        if desired.off_ms and self.is_leaving_with_services:
             desired = Promise(reason="left-serving")
         if desired.off_ms and now < self._settings.engine_change_until:
             desired = msgspec.structs.replace(

@@ -22,33 +22,41 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
-from quorate.core.fencing.watchdog_fencing import UNARMED, WATCHDOG, may_be_armed
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE, WATCHDOG_UNARMED_ATTRIBUTE, may_be_armed
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.promises.choice import assumed_promise, no_promise_reason
 from quorate.core.promises.coverage import covered_services
-from quorate.core.promises.table import PromiseTable, Term, decode_table
+from quorate.core.promises.table import PromiseTable, QuorumTerm, decode_table
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.rights import QuorumFacts, is_quorate
+from quorate.core.quorum.rights import QuorumFacts, check_quorum
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
 from quorate.core.replication.establish import SyncPlan
 from quorate.model import entries
-from quorate.model.cib.holdings import possibly_active
+from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.cib.status import get_attribute
 from quorate.model.engine import group
 from quorate.model.entries import MAJORITY_STEP, PROMISES
 from quorate.model.promises import Promise, PromiseRecord
 
-from .cluster import KnownCluster
+from .cluster import ClusterKnowledge
 
 
 class PromiseRecords(ManagerPart):
-    """The part of the manager that maintains `KnownCluster.promises`."""
+    """The part of the manager that maintains `ClusterKnowledge.promises`."""
 
-    EVENTS = (ev.Started, ev.Applied, ev.EntryLost, ev.Saved, ev.Drained, group.ViewChanged, group.EngineGone)
+    EVENTS = (
+        ev.ManagerStarted,
+        ev.EntryApplied,
+        ev.EntryLost,
+        ev.SaveFinished,
+        ev.QueueDrained,
+        group.ViewChanged,
+        group.EngineDied,
+    )
 
-    def __init__(self, cluster: KnownCluster, arbitration: Arbitration, executor: Executor) -> None:
+    def __init__(self, cluster: ClusterKnowledge, arbitration: Arbitration, executor: Executor) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
         self._executor = executor
@@ -56,43 +64,43 @@ class PromiseRecords(ManagerPart):
         self.version = 0
         # The term (period of quorum) since which this node has run services without a break, or the current term if it
         # runs none.
-        self.served_in: Term | None = None
+        self.serving_since_term: QuorumTerm | None = None
         self._saved_table = b""  # the encoded table as it was last saved
         # The keys of the latest write of the table, and of the latest write that has reached the disk. They count
         # downwards from 0, so that they differ from the keys of the log's disk writes.
         self._write_key = self._durable_key = 0
         self._assumed_cache_key: tuple[object, ...] = ()  # the cache key of `_assume_for_members`
-        self._to_release: tuple[str, ...] = ()  # members that should promise nothing under the options
-        self._is_merged = False  # the members' tables have been merged in this view
-        self._stated_at: dict[str, int] = {}  # by member: the index of its last promise in this view's log
+        self._exempt_members: tuple[str, ...] = ()  # members that should promise nothing under the options
+        self._are_tables_merged = False  # the members' tables have been merged in this view
+        self._statement_indexes: dict[str, int] = {}  # by member: the index of its last promise in this view's log
         self._stored_indexes: dict[str, int] = {}  # by member: up to which index it has the promises on disk
         self._acknowledged_index = 0  # up to which index this node has reported them as stored
-        self._is_opening = False  # a `LineageOpened` entry has been submitted in this view
+        self._is_opening_lineage = False  # a `LineageOpened` entry has been submitted in this view
         self._leaving_members: set[str] = set()  # members that have asked to shut down
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
-            case ev.Started():
+            case ev.ManagerStarted():
                 return self._load(event.stored)
-            case group.ViewChanged() | group.EngineGone():
-                self._is_merged = self._is_opening = False
-                self._stated_at, self._stored_indexes, self._acknowledged_index = {}, {}, 0
-            case ev.Applied():
+            case group.ViewChanged() | group.EngineDied():
+                self._are_tables_merged = self._is_opening_lineage = False
+                self._statement_indexes, self._stored_indexes, self._acknowledged_index = {}, {}, 0
+            case ev.EntryApplied():
                 self._on_applied(event)
             case ev.EntryLost(entry=entries.PromisesStored()):
                 self._acknowledged_index = 0
             case ev.EntryLost(entry=entries.LineageOpened()):
-                self._is_opening = False
-            case ev.Saved() if not event.error:
+                self._is_opening_lineage = False
+            case ev.SaveFinished() if not event.error:
                 self._durable_key = min(self._durable_key, event.key)
-            case ev.Drained() if self.is_in_use:  # `Drained`: the manager has handled all queued events
+            case ev.QueueDrained() if self.is_in_use:  # `Drained`: the manager has handled all queued events
                 return self._update(moment.now)
         return ()
 
     @property
     def is_in_use(self) -> bool:
         """Whether this cluster uses promises, or has used them."""
-        return bool(self._saved_table) or self._cluster.configuration.self_fences
+        return bool(self._saved_table) or self._cluster.configuration.can_self_fence
 
     @property
     def is_durable(self) -> bool:
@@ -115,18 +123,21 @@ class PromiseRecords(ManagerPart):
 
     def is_recorded(self, node: str, now: int) -> bool:
         """Return whether the node has stated a promise in this view that every later quorate partition will know."""
-        index = self._stated_at.get(node)
+        index = self._statement_indexes.get(node)
         return index is not None and self.is_known_to_majority(
             [name for name, stored_index in self._stored_indexes.items() if stored_index >= index], now
         )
 
     def is_unrecorded(self, node: str, now: int) -> bool:
         """Return whether the node has stated a promise in this view that is not recorded yet."""
-        return node in self._stated_at and not self.is_recorded(node, now)
+        return node in self._statement_indexes and not self.is_recorded(node, now)
 
     def is_shut_down(self, node: str) -> bool:
         """Return whether the node has left cleanly, or has asked to."""
-        return node in self._leaving_members or self._cluster.state.presence(node) in (Presence.LEFT, Presence.HOLDING)
+        return node in self._leaving_members or self._cluster.state.presence(node) in (
+            Presence.LEFT,
+            Presence.LEFT_WITH_SERVICES,
+        )
 
     def is_known_to_majority(self, nodes: Collection[str], now: int) -> bool:
         """Return whether every later quorate partition is certain to know what these members have on disk.
@@ -142,46 +153,46 @@ class PromiseRecords(ManagerPart):
         other_nodes = tuple(name for name in electorate.names if name not in nodes)
         return not electorate.has_majority(other_nodes) and self._have_quorum(nodes, now, lineage=replica.epoch)
 
-    def open_lineage(self, nodes: Collection[str], now: int) -> list[Output]:
+    def open_lineage(self, nodes: Collection[str], now: int) -> list[ManagerOutput]:
         """Open a new lineage in this view, so that an arbiter can confirm it. This is done only if these members need
         an arbiter for a majority, and the view has not opened one yet.
         """
         replica = self._cluster.log
         if (
-            self._is_opening
+            self._is_opening_lineage
             or not replica.is_lineage_due
             # `PROMISES` is the first version of the log's rules that supports promises
             or replica.members_older_than(PROMISES)
             or self._have_quorum(nodes, now, lineage=-1)
         ):
             return []
-        self._is_opening = True
-        return [fx.Log(entry=entries.LineageOpened())]
+        self._is_opening_lineage = True
+        return [fx.SubmitEntry(entry=entries.LineageOpened())]
 
     def _have_quorum(self, nodes: Collection[str], now: int, lineage: int) -> bool:
         """Return whether these nodes have quorum together with the arbiters that have confirmed this lineage."""
         facts = QuorumFacts(
             presences=dict.fromkeys(nodes, Presence.ONLINE),
-            seen_all=True,
+            has_seen_all_nodes=True,
             synced=True,
             writable=True,
             policy="stop",
             arbiter_answers=self._arbitration.status(now, lineage=lineage),
         )
-        return is_quorate(self._cluster.electorate, facts)[0]
+        return check_quorum(self._cluster.electorate, facts)[0]
 
-    def _load(self, stored: ev.StoredState) -> list[Output]:
+    def _load(self, stored: ev.StoredState) -> list[ManagerOutput]:
         """Load the table from the stored state.
 
         If it is damaged, the node enforces the shortest promise that it can have made, until it has stated another.
         """
         cluster = self._cluster
         cluster.promises.trusted_lineage = cluster.state.position.lineage
-        if not stored.promises:
+        if not stored.self_fence_promises:
             return []
-        self._saved_table = cluster.log.promises = stored.promises
+        self._saved_table = cluster.log.self_fence_promises = stored.self_fence_promises
         try:
-            cluster.promises = decode_table(stored.promises)
+            cluster.promises = decode_table(stored.self_fence_promises)
         except msgspec.MsgspecError as error:
             timing = cluster.timing
             # `owed` is the strongest promise of this node on which another node may still rely
@@ -207,12 +218,14 @@ class PromiseRecords(ManagerPart):
         data = table.encode()
         if data == self._saved_table:
             return []
-        self._saved_table = self._cluster.log.promises = data
+        self._saved_table = self._cluster.log.self_fence_promises = data
         self._write_key -= 1
         self.version += 1
-        return [fx.SavePromiseTable(key=self._write_key, data=data, binds_release=table.binds_release)]
+        return [
+            fx.SaveSelfFencePromises(key=self._write_key, data=data, refuses_older_versions=table.forbids_downgrade)
+        ]
 
-    def _on_applied(self, event: ev.Applied) -> None:
+    def _on_applied(self, event: ev.EntryApplied) -> None:
         cluster, entry = self._cluster, event.entry
         match entry:
             case entries.PromiseStated():
@@ -220,9 +233,12 @@ class PromiseRecords(ManagerPart):
                 cluster.promises.records[entry.node] = PromiseRecord(
                     promise=entry.promise, version=version, is_assumed=entry.is_assumed
                 )
-                self._stated_at[entry.node] = event.view_index
+                self._statement_indexes[entry.node] = event.view_index
                 self.version += 1
-            case entries.AttributeUpdate() if entry.pattern or entry.name in (UNARMED, "maintenance"):
+            case entries.AttributeUpdate() if entry.pattern or entry.name in (
+                WATCHDOG_UNARMED_ATTRIBUTE,
+                "maintenance",
+            ):
                 self.version += 1
             case entries.ShutdownAsked():
                 self._leaving_members.add(entry.node)
@@ -230,13 +246,13 @@ class PromiseRecords(ManagerPart):
                 self._stored_indexes[entry.node] = entry.index
             # the DC has declared that the wait for an absent node's promise is over
             case entries.PeerLapsed(cause="lapse"):
-                cluster.promises.expire(entry.node, self._term())
-            case entries.FenceResult(confirmed=True) if entry.device in (SELF_FENCING_DEVICE, WATCHDOG):
-                cluster.promises.expire(entry.target, self._term())
-            case entries.ShutdownDone() if self.is_in_use and possibly_active(cluster.state.cib, entry.node):
-                self._assume(entry.node, Promise(reason="left-serving"))
+                cluster.promises.record_expiry(entry.node, self._current_term())
+            case entries.FenceResult(confirmed=True) if entry.device in (SELF_FENCING_DEVICE, WATCHDOG_DEVICE):
+                cluster.promises.record_expiry(entry.target, self._current_term())
+            case entries.ShutdownDone() if self.is_in_use and possibly_active_resources(cluster.state.cib, entry.node):
+                self._record_assumed_promise(entry.node, Promise(reason="left-serving"))
 
-    def _term(self) -> Term:
+    def _current_term(self) -> QuorumTerm:
         """Return the current term: the number of the last majority's epoch, and the fencing token of the arbiter's
         grant.
 
@@ -245,16 +261,16 @@ class PromiseRecords(ManagerPart):
         """
         return max(
             self._cluster.log.epoch, self._arbitration.recorded_epoch
-        ) // MAJORITY_STEP, self._arbitration.needed_token
+        ) // MAJORITY_STEP, self._arbitration.needed_fencing_token
 
-    def _update(self, now: int) -> list[Output]:
+    def _update(self, now: int) -> list[ManagerOutput]:
         """Bring the table up to date, save it, present the lineage to the arbiters, and acknowledge the promises that
         are on disk.
         """
         cluster = self._cluster
-        outputs: list[Output] = []
-        if not self._is_merged and (plan := cluster.log.plan) is not None:
-            self._is_merged = True
+        outputs: list[ManagerOutput] = []
+        if not self._are_tables_merged and (plan := cluster.log.plan) is not None:
+            self._are_tables_merged = True
             outputs += self._merge(plan)
             self._leaving_members = {
                 name
@@ -264,41 +280,41 @@ class PromiseRecords(ManagerPart):
         if cluster.situation.synced:
             self._assume_for_members()
             self._trust_lineage(now)
-        term = self._term() if cluster.situation.rights.quorate else None
-        if self.served_in != term and (self.served_in is None or not any(self._services())):
-            self.served_in = term
-        self._update_still_bound(now)
+        term = self._current_term() if cluster.situation.rights.quorate else None
+        if self.serving_since_term != term and (self.serving_since_term is None or not any(self._covered_services())):
+            self.serving_since_term = term
+        self._update_bound_members(now)
         outputs += self.save()
         lineage = cluster.state.position.lineage
         outputs += self._arbitration.set_lineages(
             min(lineage, cluster.promises.trusted_lineage), cluster.log.durable_lineage, now
         )
-        index = max(self._stated_at.values(), default=0)
+        index = max(self._statement_indexes.values(), default=0)
         if index > self._acknowledged_index and self.is_durable and cluster.log.is_synced:
             self._acknowledged_index = index
-            outputs.append(fx.Log(entry=entries.PromisesStored(node=cluster.node, index=index)))
+            outputs.append(fx.SubmitEntry(entry=entries.PromisesStored(node=cluster.node, index=index)))
         return outputs
 
-    def _update_still_bound(self, now: int) -> None:
-        """Update `KnownCluster.still_bound`. It lists the members that should promise nothing under the current
+    def _update_bound_members(self, now: int) -> None:
+        """Update `ClusterKnowledge.unreleased_nodes`. It lists the members that should promise nothing under the current
         options, but are still bound by an earlier promise.
         """
         cluster, records = self._cluster, self._cluster.promises.records
-        stated_names = (name for name in self._to_release if name in records and not records[name].is_assumed)
+        stated_names = (name for name in self._exempt_members if name in records and not records[name].is_assumed)
         bound_names = tuple(
             name for name in stated_names if records[name].promise.off_ms or self.is_unrecorded(name, now)
         )
-        if not cluster.still_bound:
-            cluster.still_bound_since = cluster.log.index
-        cluster.still_bound = bound_names if cluster.situation.synced else ()
+        if not cluster.unreleased_nodes:
+            cluster.unreleased_since_index = cluster.log.applied_index
+        cluster.unreleased_nodes = bound_names if cluster.situation.synced else ()
 
-    def _merge(self, plan: SyncPlan) -> list[Output]:
+    def _merge(self, plan: SyncPlan) -> list[ManagerOutput]:
         """Merge the members' tables into this one. If this node now learns that it was presumed off while it ran
         services, it self-fences.
         """
         cluster, table = self._cluster, self._cluster.promises
-        outputs: list[Output] = []
-        known_expiry = table.expired.get(cluster.node)
+        outputs: list[ManagerOutput] = []
+        known_expiry = table.expired_in_term.get(cluster.node)
         for name, hello in sorted(cluster.log.hellos.items()):
             try:
                 other_table = (
@@ -315,27 +331,35 @@ class PromiseRecords(ManagerPart):
             # In a two-node cluster, the node that gives up its configuration knows everything that both nodes have
             # done.
             if name == plan.source != cluster.node:
-                gives_way = cluster.node in plan.needs_snapshot and len(cluster.electorate.names) == 2
+                adopts_peer_configuration = cluster.node in plan.needs_snapshot and len(cluster.electorate.names) == 2
                 table.trusted_lineage = max(
-                    table.trusted_lineage, hello.position.lineage if gives_way else other_table.trusted_lineage
+                    table.trusted_lineage,
+                    hello.position.lineage if adopts_peer_configuration else other_table.trusted_lineage,
                 )
-        expiry = table.expired.get(cluster.node)
-        if expiry is not None and expiry != known_expiry and self.served_in is not None and self.served_in <= expiry:
+        expiry = table.expired_in_term.get(cluster.node)
+        if (
+            expiry is not None
+            and expiry != known_expiry
+            and self.serving_since_term is not None
+            and self.serving_since_term <= expiry
+        ):
             outputs += self._self_fence()
         return outputs
 
-    def _services(self) -> Iterator[str]:
+    def _covered_services(self) -> Iterator[str]:
         """Yield the services on this node that the promise covers."""
-        return covered_services(self._cluster.state.cib, self._executor.activities())
+        return covered_services(self._cluster.state.cib, self._executor.activating_requests())
 
-    def _self_fence(self) -> list[Output]:
+    def _self_fence(self) -> list[ManagerOutput]:
         """Return the effects that report the problem and reboot this node, or nothing if it runs no covered service."""
-        services = " ".join(self._services())
+        services = " ".join(self._covered_services())
         if not services:
             return []
         return [
             fx.Report(severity="critical", code="taken-for-off", fields={"resources": services}),
-            fx.StopNode(how="reboot", cause=f"the other nodes have taken this node for off, and {services} still runs"),
+            fx.StopNode(
+                mode="reboot", cause=f"the other nodes have taken this node for off, and {services} still runs"
+            ),
         ]
 
     def _assume_for_members(self) -> None:
@@ -344,11 +368,11 @@ class PromiseRecords(ManagerPart):
         """
         cluster, records = self._cluster, self._cluster.promises.records
         online, names = cluster.situation.online, cluster.electorate.names
-        key = (cluster.policy_key(), online, self.version)
+        key = (cluster.configuration_cache_key(), online, self.version)
         if key == self._assumed_cache_key:
             return
         self._assumed_cache_key = key
-        self._to_release = tuple(
+        self._exempt_members = tuple(
             name for name in online if no_promise_reason(cluster.state.cib, cluster.options, cluster.timing, name)
         )
         older_members = cluster.log.members_older_than(PROMISES)
@@ -356,18 +380,21 @@ class PromiseRecords(ManagerPart):
             if (name in older_members or name not in records or records[name].is_assumed) and not cluster.state.record(
                 name
             ).leaving:
-                self._assume(name, self.assumed_promise_of(name))
+                self._record_assumed_promise(name, self.assumed_promise_of(name))
         if cluster.log.are_settings_committed:
-            for by_node in (records, cluster.promises.expired):
+            for by_node in (records, cluster.promises.expired_in_term):
                 for name in by_node.keys() - names:
                     del by_node[name]
 
-    def _assume(self, node: str, promise: Promise) -> None:
+    def _record_assumed_promise(self, node: str, promise: Promise) -> None:
         """Record an assumed promise for a node, unless the same one is already recorded for this epoch."""
         replica, records = self._cluster.log, self._cluster.promises.records
         is_older = node in replica.members_older_than(PROMISES)
         record = PromiseRecord(
-            promise=promise, version=(replica.epoch, replica.index, 1), is_assumed=True, is_older_release=is_older
+            promise=promise,
+            version=(replica.epoch, replica.applied_index, 1),
+            is_assumed=True,
+            is_older_release=is_older,
         )
         existing_record = records.get(node)
         if (

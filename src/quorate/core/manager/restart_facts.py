@@ -1,7 +1,7 @@
 """Restores what a manager (a node's main cluster process) knows from before its start, and saves what the next manager
 will need.
 
-There are two sources: the configuration on disk (`restore`), and the "facts" that a previous manager saved during the
+There are two sources: the configuration on disk (`restore_configuration`), and the "facts" that a previous manager saved during the
 same boot (`RestartFacts`), such as which nodes are lost or fenced and which services may be running here.
 
 Terms:
@@ -19,10 +19,10 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
-from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.promises.table import Term
+from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.promises.table import QuorumTerm
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.quorum.file_comparison import VotingSettingsByNode
 from quorate.core.replication.apply import write_node_state
@@ -33,14 +33,14 @@ from quorate.model.cib import CibError
 from quorate.model.cib.handovers import active_on, highest_call_id, is_reloading
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages.protocol import Loss
+from quorate.model.messages.protocol import NodeLoss
 from quorate.model.untrusted import decode_msgpack
 
 from .arbitration_inputs import ArbitrationInputs
-from .cluster import InvariantError, KnownCluster, Outputs
-from .effective_token import EffectiveToken
+from .cluster import ClusterKnowledge, InvariantError, OutputCollector
+from .effective_token import EffectiveTokenTimeout
 from .feeder_terms import FeederLink
-from .losses import Losses
+from .losses import NodeLossHistory
 from .promise_records import PromiseRecords
 from .watchdog_waits import WatchdogWaits
 
@@ -54,8 +54,8 @@ class _AbsentNode(msgspec.Struct, frozen=True, array_like=True):
 
     presence: Presence
     boot_id: str
-    losses: int  # how often the node has been lost
-    decision: str = msgspec.field(name="word")  # the operator's decision about its failover: "now", "no" or ""
+    loss_count: int = msgspec.field(name="losses")  # how often the node has been lost
+    failover_decision: str = msgspec.field(name="word")  # the operator's decision about its failover: "now", "no" or ""
     lost_at: int | None  # BOOTTIME ns; None once the loss has been dealt with
     is_unpromised: bool = msgspec.field(
         name="unmoved"
@@ -67,24 +67,26 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
 
     boot_id: str
     seen_all: bool  # all nodes have been seen, for `wait_for_all`
-    absent: dict[str, _AbsentNode]
+    absent_nodes: dict[str, _AbsentNode] = msgspec.field(name="absent")
     ring: tuple[int, int]  # the id of the view in which the losses were timed
     quorate: bool
     last_dc: str | None = None
     activities: tuple[entries.ActionRequest, ...] = ()  # what this node may be running
-    counts: VotingSettingsByNode = ()  # the nodes' voting settings, as in `Replica.voting_settings_by_node`
+    voting_settings: VotingSettingsByNode = msgspec.field(
+        default=(), name="counts"
+    )  # the nodes' voting settings, as in `Replica.voting_settings_by_node`
     is_outcast: bool = False  # this node's state belongs to another cluster
     token_ms: int = 0  # the effective (longest) token timeout
-    losses: tuple[Loss, ...] = ()  # the history of node losses, as in `Losses.history`
+    losses: tuple[NodeLoss, ...] = ()  # the history of node losses, as in `NodeLossHistory.history`
     # The nodes that change to another engine, and until when they may be offline (BOOTTIME ns).
-    changing: tuple[tuple[str, int], ...] = ()
+    engine_change_deadlines: tuple[tuple[str, int], ...] = msgspec.field(default=(), name="changing")
     # When this node found running services that the cluster had not started under the current promise. This field and
     # the next are restored into `FeederLink`.
-    found_at: int | None = None
+    services_found_at: int | None = msgspec.field(default=None, name="found_at")
     had_quorum: bool = False  # this node has had quorum at least once
     # the period of quorum since which this node has run services without a break (see `PromiseRecords`)
-    served_in: Term | None = None
-    # The time up to which no other partition can have had quorum (BOOTTIME ns, see `Continuity`). It is -1 if an
+    serving_since_term: QuorumTerm | None = msgspec.field(default=None, name="served_in")
+    # The time up to which no other partition can have had quorum (BOOTTIME ns, see `QuorumContinuity`). It is -1 if an
     # earlier release saved the facts.
     exclusive_until: int | None = -1
     # the last view; this field and the next are restored into `WatchdogWaits`
@@ -92,18 +94,18 @@ class _Facts(msgspec.Struct, frozen=True, kw_only=True):
     left_at: dict[int, int] = {}  # by node id: when the node left the view
 
 
-def restore(state: ReplicatedState, stored: ev.StoredState, outputs: Outputs) -> None:
+def restore_configuration(state: ReplicatedState, stored: ev.StoredState, outputs: OutputCollector) -> None:
     """Load the stored configuration and its journal into `state`.
 
     The log position reflects what was really loaded: the node claims a lineage (an epoch of the configuration's
     history) only if it has all of its changes.
     """
-    if stored.report:
-        outputs.report("error", "stored-state", text=stored.report)
+    if stored.damage_report:
+        outputs.report("error", "stored-state", text=stored.damage_report)
     if stored.cib is None:
         state.position = stored.position
         return
-    position = stored.position if not stored.journal else stored.base
+    position = stored.position if not stored.journal else stored.cib_position
     try:
         replay = replay_journal(stored.cib, stored.journal)
     except CibError as error:
@@ -125,18 +127,18 @@ class RestartFacts(ManagerPart):
     Call `load` at the start, and `save` whenever one of the facts may have changed.
     """
 
-    EVENTS = (ev.Applied, ev.EntryLost, ev.Handled)
+    EVENTS = (ev.EntryApplied, ev.EntryLost, ev.DriverEventHandled)
     TIMERS = (FACTS_TIMER,)
 
     def __init__(
         self,
-        cluster: KnownCluster,
-        outputs: Outputs,
+        cluster: ClusterKnowledge,
+        outputs: OutputCollector,
         *,
         executor: Executor,
         arbitration_inputs: ArbitrationInputs,
-        losses: Losses,
-        effective_token: EffectiveToken,
+        losses: NodeLossHistory,
+        effective_token: EffectiveTokenTimeout,
         records: PromiseRecords,
         feeder_link: FeederLink,
         watchdog_waits: WatchdogWaits,
@@ -156,23 +158,25 @@ class RestartFacts(ManagerPart):
         self._has_resumed = False
         self._activities: tuple[entries.ActionRequest, ...] = ()
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
-            case ev.Handled():
+            case ev.DriverEventHandled():
                 self._schedule_save(moment.now)
             # `TakeoverWord` is an operator's decision to allow or forbid the failover from a lost node
-            case ev.Applied(entry=entries.TakeoverWord()) | ev.EntryLost(entry=entries.TakeoverWord()):
+            case ev.EntryApplied(entry=entries.TakeoverWord()) | ev.EntryLost(entry=entries.TakeoverWord()):
                 # a "no" changes neither the membership nor the permissions, so nothing else would save it
                 self.save()
-            case ev.Applied(entry=entries.ArbiterGrant()) if self._arbitration_inputs.arbitration.needed_token:
+            case ev.EntryApplied(entry=entries.ArbiterGrant()) if (
+                self._arbitration_inputs.arbitration.needed_fencing_token
+            ):
                 self.save()
             case ev.TimerFired():
                 self._is_save_scheduled = False
-                self._activities = self._executor.activities()
+                self._activities = self._executor.activating_requests()
                 self.save()
         return ()
 
-    def load(self, event: ev.Started, now: int) -> None:
+    def load(self, event: ev.ManagerStarted, now: int) -> None:
         """Restore the previous manager's facts: the state of the absent nodes, whether all nodes were seen, and what
         runs here.
 
@@ -189,30 +193,30 @@ class RestartFacts(ManagerPart):
         if facts.boot_id != event.boot_id:
             return
         replica = self._cluster.log
-        replica.seen_all = facts.seen_all
+        replica.has_seen_all_nodes = facts.seen_all
         replica.last_dc = facts.last_dc
-        replica.voting_settings_by_node = facts.counts
+        replica.voting_settings_by_node = facts.voting_settings
         replica.is_outcast = facts.is_outcast
         self._effective_token.restore(facts.token_ms, now)
-        for name, absent_node in sorted(facts.absent.items()):
+        for name, absent_node in sorted(facts.absent_nodes.items()):
             self._restore_absent(name, absent_node)
         self._losses.restore(facts.losses)
-        for name, until in facts.changing:
+        for name, until in facts.engine_change_deadlines:
             self._arbitration_inputs.engine_restarts.expect_engine_change(name, until)
-        self._arbitration_inputs.ring = facts.ring
+        self._arbitration_inputs.ring_id = facts.ring
         exclusive_until = facts.exclusive_until if facts.exclusive_until != -1 else now if facts.quorate else None
         self._arbitration_inputs.arbitration.restore(quorate=facts.quorate, exclusive_until=exclusive_until)
-        self._executor.restore_activities(facts.activities)
+        self._executor.restore_activating_requests(facts.activities)
         self._activities = facts.activities
-        self._feeder_link.found_at, self._feeder_link.had_quorum = facts.found_at, facts.had_quorum
-        self._records.served_in = facts.served_in
+        self._feeder_link.services_found_at, self._feeder_link.had_quorum = facts.services_found_at, facts.had_quorum
+        self._records.serving_since_term = facts.serving_since_term
         self._watchdog_waits.view, self._watchdog_waits.left_at = facts.view, dict(facts.left_at)
 
     def _restore_absent(self, name: str, absent_node: _AbsentNode) -> None:
         state = self._cluster.state
         record = state.record(name)
         record.presence, record.boot_id = absent_node.presence, absent_node.boot_id
-        record.losses, record.failover_decision = absent_node.losses, absent_node.decision
+        record.loss_count, record.failover_decision = absent_node.loss_count, absent_node.failover_decision
         record.id = dict(self._cluster.log.identity.nodes).get(name, record.id)
         # Without a `node_state` element, the scheduler would treat the node as never seen and have it fenced.
         write_node_state(state, name)
@@ -221,7 +225,7 @@ class RestartFacts(ManagerPart):
         if absent_node.is_unpromised:
             self._records.restore_unpromised(name)
 
-    def resume(self) -> None:
+    def resume_running_services(self) -> None:
         """Tell the executor which services still run from a previous manager. This is done once, when this manager
         first has the cluster's state.
         """
@@ -241,16 +245,16 @@ class RestartFacts(ManagerPart):
         The next manager must be able to tell the feeder (the process that feeds the watchdog) about a service that this
         one starts.
         """
-        self._activities = self._executor.activities()
+        self._activities = self._executor.activating_requests()
         return self._changed_facts()
 
     def _changed_facts(self) -> list[fx.Effect]:
         """Return the effect that saves the facts, or nothing if they are unchanged."""
         facts, previous = self._encode_facts(self._activities), self._saved_facts
         self._saved_facts = facts
-        return [] if facts == previous else [fx.SaveFacts(data=facts)]
+        return [] if facts == previous else [fx.SaveRestartFacts(data=facts)]
 
-    def save_at_exit(self, *, is_expected: bool, spared: Collection[str] | None = None) -> fx.SaveFacts:
+    def save_at_exit(self, *, is_expected: bool, spared_services: Collection[str] | None = None) -> fx.SaveRestartFacts:
         """Return the effect that saves the facts when the cluster software stops on this node.
 
         The node will not hear what happens to the other nodes, so after its next start it has to find out again which
@@ -260,9 +264,13 @@ class RestartFacts(ManagerPart):
         services that keep running while all others are stopped. If it is None, all keep running.
         """
         remaining_activities = tuple(
-            activity for activity in self._executor.activities() if spared is None or activity.resource in spared
+            activity
+            for activity in self._executor.activating_requests()
+            if spared_services is None or activity.resource in spared_services
         )
-        return fx.SaveFacts(data=self._encode_facts(remaining_activities, is_exiting=True, is_expected=is_expected))
+        return fx.SaveRestartFacts(
+            data=self._encode_facts(remaining_activities, is_exiting=True, is_expected=is_expected)
+        )
 
     def _encode_facts(
         self, activities: tuple[entries.ActionRequest, ...], *, is_exiting: bool = False, is_expected: bool = False
@@ -278,7 +286,7 @@ class RestartFacts(ManagerPart):
             name: _AbsentNode(
                 record.presence,
                 record.boot_id,
-                record.losses,
+                record.loss_count,
                 record.failover_decision,
                 lost_at.get(boot),
                 name in unpromised,
@@ -290,20 +298,22 @@ class RestartFacts(ManagerPart):
         return msgspec.msgpack.encode(
             _Facts(
                 boot_id=cluster.boot_id,
-                seen_all=replica.seen_all and not is_exiting,
-                absent={} if is_exiting else absent_nodes,
-                ring=arbitration_inputs.ring,
+                seen_all=replica.has_seen_all_nodes and not is_exiting,
+                absent_nodes={} if is_exiting else absent_nodes,
+                ring=arbitration_inputs.ring_id,
                 quorate=cluster.situation.rights.quorate,
                 last_dc=cluster.situation.dc or replica.last_dc,
                 activities=activities,
-                counts=() if is_exiting else replica.voting_settings_by_node,
+                voting_settings=() if is_exiting else replica.voting_settings_by_node,
                 is_outcast=replica.is_outcast and not is_exiting,
                 token_ms=self._effective_token.token_ms,
                 losses=self._losses.history,
-                changing=() if is_exiting else arbitration_inputs.engine_restarts.engine_change_deadlines(),
-                found_at=None if is_expected else self._feeder_link.found_at,
+                engine_change_deadlines=()
+                if is_exiting
+                else arbitration_inputs.engine_restarts.engine_change_deadlines(),
+                services_found_at=None if is_expected else self._feeder_link.services_found_at,
                 had_quorum=self._feeder_link.had_quorum and not is_expected,
-                served_in=None if is_expected else self._records.served_in,
+                serving_since_term=None if is_expected else self._records.serving_since_term,
                 exclusive_until=None
                 if is_exiting or exclusive_until is None
                 else exclusive_until - exclusive_until % LEASE_STEP_NS,
@@ -316,10 +326,10 @@ class RestartFacts(ManagerPart):
         """Schedule a save if the running services have changed. A restarted manager must know them even if it finds no
         cluster to join.
         """
-        if self._is_save_scheduled or self._executor.activity_changes == self._last_activity_changes:
+        if self._is_save_scheduled or self._executor.activity_change_count == self._last_activity_changes:
             return
-        self._last_activity_changes = self._executor.activity_changes
-        if self._executor.activities() == self._activities:
+        self._last_activity_changes = self._executor.activity_change_count
+        if self._executor.activating_requests() == self._activities:
             return
         self._is_save_scheduled = True
         self._outputs.emit(fx.SetTimer(name=FACTS_TIMER, at=now + FACTS_DELAY_NS))

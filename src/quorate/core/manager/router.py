@@ -15,70 +15,72 @@ from typing import get_args
 
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
-from quorate.core.attributes import Attributes
+from quorate.core.attributes import AttributeDampener
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer
 from quorate.core.parts import ManagerPart
-from quorate.core.remotes import OfflineRemotePoller, RemoteHosts
+from quorate.core.remotes import OfflineRemotePoller, RemoteConnections
 
 from .arbitration_inputs import ArbitrationInputs
-from .clients import Requests
-from .departure import Departure
+from .clients import ClientRequestHandler
+from .departure import NodeDeparture
 from .feeder_terms import FeederLink
-from .link_facts import LinkFacts
-from .log_input import LogInput, OwnerRecorder
-from .losses import Losses
-from .no_view import NoView
-from .node_elements import Members
+from .link_facts import EngineLinkReports
+from .log_input import LogInput, NodeLoadRecorder
+from .losses import NodeLossHistory
+from .no_view import NoViewTimeout
+from .node_elements import NodeElementUpkeep
 from .own_promise import OwnPromise
 from .promise_records import PromiseRecords
 from .restart_facts import RestartFacts
-from .safety import Safety
-from .settings import AgreedSettings
-from .situation import OptionDates
-from .updating import Updating
-from .waiting_for import WaitingFor
+from .safety import SplitBrainGuard
+from .settings import SettingsTracker
+from .situation import OptionChangeTimer
+from .updating import RollingUpdateCoordinator
+from .waiting_for import WaitReporter
 from .watchdog_waits import WatchdogWaits
 
 PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `Manager`
-    "link_facts": LinkFacts,
-    "requests": Requests,
+    "link_facts": EngineLinkReports,
+    "requests": ClientRequestHandler,
     "arbitration_inputs": ArbitrationInputs,
     "watchdog_waits": WatchdogWaits,
     "promise_records": PromiseRecords,
     "own_promise": OwnPromise,  # after the records, on which it depends
     "feeder_link": FeederLink,
-    "safety": Safety,
-    "members": Members,
-    "settings": AgreedSettings,
-    "updating": Updating,
-    "departure": Departure,
-    "attributes": Attributes,
+    "safety": SplitBrainGuard,
+    "members": NodeElementUpkeep,
+    "settings": SettingsTracker,
+    "updating": RollingUpdateCoordinator,
+    "departure": NodeDeparture,
+    "attributes": AttributeDampener,
     "executor": Executor,
-    "hosts": RemoteHosts,  # after the executor, which reports at the start what was connected
+    "hosts": RemoteConnections,  # after the executor, which reports at the start what was connected
     "absent": OfflineRemotePoller,
-    "owner_notes": OwnerRecorder,
+    "owner_notes": NodeLoadRecorder,
     "fencer": Fencer,  # before the controller, which asks it for fencings while handling the same event
     "controller": Controller,
     "alerts": Alerts,
-    "waiting_for": WaitingFor,
-    "losses": Losses,
+    "waiting_for": WaitReporter,
+    "losses": NodeLossHistory,
     "restart_facts": RestartFacts,  # after all parts whose facts it saves
-    "option_dates": OptionDates,
-    "no_view": NoView,
+    "option_dates": OptionChangeTimer,
+    "no_view": NoViewTimeout,
     "log_input": LogInput,  # last, because the other parts still need the view that is ending
 }
 
-_BY_EVENT = {kind: tuple(name for name, part in PARTS.items() if kind in part.EVENTS) for kind in get_args(ev.Routed)}
-_BY_TIMER = tuple((part.TIMERS, name) for name, part in PARTS.items() if part.TIMERS)
+_PARTS_BY_EVENT = {
+    kind: tuple(name for name, part in PARTS.items() if kind in part.EVENTS) for kind in get_args(ev.RoutedEvent)
+}
+_PARTS_BY_TIMER_PREFIX = tuple((part.TIMERS, name) for name, part in PARTS.items() if part.TIMERS)
 
 
-def receivers(event: ev.Routed) -> tuple[str, ...]:
+def receivers(event: ev.RoutedEvent) -> tuple[str, ...]:
     """Return the names of the parts that receive the event, in order."""
-    return _timer_receivers(event.name) if type(event) is ev.TimerFired else _BY_EVENT[type(event)]
+    return _timer_receivers(event.name) if type(event) is ev.TimerFired else _PARTS_BY_EVENT[type(event)]
 
 
 @lru_cache(maxsize=1024)
 def _timer_receivers(timer: str) -> tuple[str, ...]:
-    return tuple(name for prefixes, name in _BY_TIMER if timer.startswith(prefixes))
+    return tuple(name for prefixes, name in _PARTS_BY_TIMER_PREFIX if timer.startswith(prefixes))

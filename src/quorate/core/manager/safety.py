@@ -17,19 +17,19 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.effects import Output
-from quorate.core.manager.upkeep import Upkeep
+from quorate.core.effects import ManagerOutput
+from quorate.core.manager.upkeep import ConfigurationUpkeep
 from quorate.core.quorum.rights import can_any_partition_take_over, partitions_may_overlap
-from quorate.core.replication.guard import CLIENT, refusal_element, refusal_xml
-from quorate.core.scheduler import refused_resources
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME, two_node_refusal_element, two_node_refusal_xml
+from quorate.core.scheduler import resources_refused_without_protection
 from quorate.core.scheduler.constraints.defence import ACCEPTED, REFUSED
 from quorate.model.sentences import Sentence, say
 
-from .cluster import KnownCluster
+from .cluster import ClusterKnowledge
 from .configuration import ManagerConfiguration
 from .waiting_for import format_with_commas
 
-SHOWN_MAX = 5  # the most service names that the banner lists
+MAX_SERVICES_SHOWN = 5  # the most service names that the banner lists
 
 
 def relies_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
@@ -43,42 +43,53 @@ def relies_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
         return True
     if len(configuration.nodes) != 2 or not can_any_partition_take_over(electorate, policy):
         return False
-    return not (configuration.self_fences and policy in ("stop", "suicide"))
+    return not (configuration.can_self_fence and policy in ("stop", "suicide"))
 
 
-class Safety(Upkeep):
+class SplitBrainGuard(ConfigurationUpkeep):
     """Adds or deletes `two-nodes-without-defence=refused` as the settings require, and builds the banner about it."""
 
-    name = CLIENT
+    name = INTERNAL_CLIENT_NAME
 
-    def __init__(self, cluster: KnownCluster) -> None:
+    def __init__(self, cluster: ClusterKnowledge) -> None:
         super().__init__(cluster)
         self._blocked_cache: tuple[object, tuple[str, ...]] = (None, ())  # a cache: its key, and the blocked services
 
-    def _corrections(self) -> list[Output]:
+    def _corrections(self) -> list[ManagerOutput]:
         cluster = self._cluster
         value = cluster.options.two_nodes_without_defence
-        if relies_on_fencing(cluster.configuration, cluster.options.policy):
-            return [] if value in (REFUSED, ACCEPTED) else [self._change("modify", "crm_config", refusal_xml())]
-        return [self._change("delete", "crm_config", etree.tostring(refusal_element()[0]))] if value == REFUSED else []
+        if relies_on_fencing(cluster.configuration, cluster.options.effective_no_quorum_policy):
+            return (
+                [] if value in (REFUSED, ACCEPTED) else [self._change("modify", "crm_config", two_node_refusal_xml())]
+            )
+        return (
+            [self._change("delete", "crm_config", etree.tostring(two_node_refusal_element()[0]))]
+            if value == REFUSED
+            else []
+        )
 
-    def banner(self, *, fencing: bool) -> Sentence | None:
+    def banner(self, *, is_fencing_enabled: bool) -> Sentence | None:
         """Return the status banner about the missing protection against split brain, or None if there is nothing to
         report.
         """
         cluster = self._cluster
-        if fencing or not relies_on_fencing(cluster.configuration, cluster.options.policy):
+        if is_fencing_enabled or not relies_on_fencing(
+            cluster.configuration, cluster.options.effective_no_quorum_policy
+        ):
             return None
         count = len(cluster.configuration.nodes)
         if cluster.options.two_nodes_without_defence == ACCEPTED:
             return say("manager.two-accepted") if count == 2 else say("manager.nodes-accepted", count=count)
-        cache_key = cluster.policy_key()
+        cache_key = cluster.configuration_cache_key()
         if self._blocked_cache[0] != cache_key:
-            self._blocked_cache = (cache_key, refused_resources(cluster.state.cib.root, cluster.wall))
+            self._blocked_cache = (
+                cache_key,
+                resources_refused_without_protection(cluster.state.cib.root, cluster.wall_time),
+            )
         names = self._blocked_cache[1]
         if not names:
             return None
-        services = format_with_commas(names, SHOWN_MAX)
+        services = format_with_commas(names, MAX_SERVICES_SHOWN)
         if count == 2:
             return say("manager.two-undefended", services=services)
         return say("manager.nodes-undefended", count=count, services=services)

@@ -16,14 +16,14 @@ from collections.abc import Collection, Iterable, Iterator
 import msgspec
 
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.quorum.conditions import Presence, is_present, settled_by
+from quorate.core.quorum.conditions import Presence, is_present, stop_evidence
 from quorate.model.arbiters import Verdict
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.sentences import Sentence, say
 
-from .cluster import KnownCluster
+from .cluster import ClusterKnowledge
 
-ATTRIBUTE = "#signs-of-life"
+SIGNS_OF_LIFE_ATTRIBUTE = "#signs-of-life"
 # For each kind of sign, the message codes of its description and its remedy. The kinds that say most about the cause
 # come first.
 _MESSAGE_CODES = {
@@ -39,7 +39,7 @@ _MESSAGE_CODES = {
     # its machine answers, but none of its heartbeats arrives
     "answers": ("manager.life-answers", "manager.mend-answers"),
 }
-KINDS = tuple(_MESSAGE_CODES)
+SIGN_KINDS = tuple(_MESSAGE_CODES)
 # the kinds which show that the cluster software runs there but cannot join
 _CANNOT_JOIN_KINDS = ("key", "engine", "packets")
 _KEY_DIAGNOSES = ("wrong-key", "key-epoch")  # the engine's diagnosis codes for a cluster key that does not match
@@ -48,7 +48,7 @@ _KEY_DIAGNOSES = ("wrong-key", "key-epoch")  # the engine's diagnosis codes for 
 class SignOfLife(msgspec.Struct, frozen=True, kw_only=True):
     """A sign that `node`, which is outside the cluster, is alive."""
 
-    kind: str  # one of `KINDS`
+    kind: str  # one of `SIGN_KINDS`
     node: str
     link: str = ""  # the link on which it was seen, or the arbiter that granted the node its vote
     address: str = ""  # the node's address on that link
@@ -64,7 +64,7 @@ class SignOfLife(msgspec.Struct, frozen=True, kw_only=True):
         return say(_MESSAGE_CODES[self.kind][1], node=self.node)
 
 
-def kind_of(code: str) -> str:
+def sign_kind_for_diagnosis(code: str) -> str:
     """Return the kind of sign for packets that the engine could not use, given the code of its diagnosis."""
     return "key" if code in _KEY_DIAGNOSES else "engine" if code == "other-engine" else "packets"
 
@@ -74,7 +74,8 @@ def encode_signs(signs: Iterable[SignOfLife]) -> str | None:
     is kept for a node.
     """
     unique_signs = {
-        (sign.node, KINDS.index(sign.kind)): sign for sign in sorted(signs, key=lambda sign: sign.link, reverse=True)
+        (sign.node, SIGN_KINDS.index(sign.kind)): sign
+        for sign in sorted(signs, key=lambda sign: sign.link, reverse=True)
     }
     return (
         " ".join(f"{sign.kind}|{sign.node}|{sign.link}|{sign.address}" for _, sign in sorted(unique_signs.items()))
@@ -86,14 +87,14 @@ def decode_signs(text: str) -> Iterator[SignOfLife]:
     """Yield the signs in an attribute value. Items that a newer release may add are skipped."""
     for item in text.split():
         kind, *rest = item.split("|")
-        if kind in KINDS and len(rest) == 3:
+        if kind in SIGN_KINDS and len(rest) == 3:
             yield SignOfLife(kind=kind, node=rest[0], link=rest[1], address=rest[2])
 
 
 class SignsOfLife:
     """Looks up the signs of life that the members and the arbiters have reported."""
 
-    def __init__(self, cluster: KnownCluster, arbitration: Arbitration) -> None:
+    def __init__(self, cluster: ClusterKnowledge, arbitration: Arbitration) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
 
@@ -106,27 +107,29 @@ class SignsOfLife:
         """
         presence = self._cluster.state.presence(name)
         # `GRACED`: the node is up, but its manager is gone
-        if name not in self._cluster.state.nodes or (is_present(presence) and presence is not Presence.GRACED):
+        if name not in self._cluster.state.nodes or (is_present(presence) and presence is not Presence.IN_GRACE_PERIOD):
             return None
-        # `settled_by` is None unless the node is known to be stopped
-        kinds: Collection[str] = KINDS if settled_by(presence) is None else _CANNOT_JOIN_KINDS
+        # `stop_evidence` is None unless the node is known to be stopped
+        kinds: Collection[str] = SIGN_KINDS if stop_evidence(presence) is None else _CANNOT_JOIN_KINDS
         candidates = (sign for sign in self._all_signs() if sign.node == name and sign.kind in kinds)
-        return min(candidates, key=lambda sign: KINDS.index(sign.kind), default=None)
+        return min(candidates, key=lambda sign: SIGN_KINDS.index(sign.kind), default=None)
 
-    def has_sign(self, name: str) -> bool:
+    def shows_sign_of_life(self, name: str) -> bool:
         """Return whether a lost node shows any sign that its machine is running.
 
         This includes a node that is only presumed off (`LAPSED`), because it may still be running. It excludes nodes
         that a fence device, an operator or a clean shutdown has declared off.
         """
         presence = self._cluster.state.presence(name)
-        return presence in (Presence.LOST, Presence.LAPSED) and any(sign.node == name for sign in self._all_signs())
+        return presence in (Presence.LOST, Presence.PRESUMED_OFF) and any(
+            sign.node == name for sign in self._all_signs()
+        )
 
     def _all_signs(self) -> Iterator[SignOfLife]:
         """Yield the signs that this node and the online members have published, and those from arbiters' grants."""
         situation, cib = self._cluster.situation, self._cluster.state.cib
         for member in dict.fromkeys((self._cluster.node, *situation.online)):
-            yield from decode_signs(get_any_attribute(cib, member, ATTRIBUTE) or "")
+            yield from decode_signs(get_any_attribute(cib, member, SIGNS_OF_LIFE_ATTRIBUTE) or "")
         for arbiter_state in self._arbitration.states:
             if (
                 arbiter_state.is_voter

@@ -1,6 +1,6 @@
-"""Computes the node's current `Situation`: which nodes are present, which is the DC, and what this partition may do.
+"""Computes the node's current `ClusterSituation`: which nodes are present, which is the DC, and what this partition may do.
 
-The partition's `rights` are its permissions to keep services, to fence, to change the configuration and to take over
+The partition's `compute_rights` are its permissions to keep services, to fence, to change the configuration and to take over
 services. This module also has the timer that wakes the manager when a date rule changes the cluster options.
 
 Terms:
@@ -17,113 +17,119 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.effects import Output
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.effects import ManagerOutput
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.quorum.conditions import Presence, is_present
-from quorate.core.quorum.rights import QuorumFacts, rights
+from quorate.core.quorum.rights import QuorumFacts, compute_rights
 from quorate.model.cib import parsed_options_at
 from quorate.model.ids import SECOND
 
 from .arbitration_inputs import ArbitrationInputs
-from .cluster import KnownCluster, Outputs, initial_situation
-from .waiting_for import is_accounted_for
+from .cluster import ClusterKnowledge, OutputCollector, initial_situation
+from .waiting_for import are_all_voters_accounted_for
 from .watchdog_waits import WatchdogWaits
 
 OPTION_CHANGE_TIMER = "node-options"
 
 
 def current_situation(
-    cluster: KnownCluster,
+    cluster: ClusterKnowledge,
     arbitration_inputs: ArbitrationInputs,
     watchdog_waits: WatchdogWaits,
     now: int,
     *,
-    seeks_engine: bool = False,
-    awaits_engine: bool = False,
-) -> ev.Situation:
+    is_searching_engines: bool = False,
+    is_engine_switch_pending: bool = False,
+) -> ev.ClusterSituation:
     """Return the situation that follows from the replicated state, the arbiters' verdicts and the lost nodes' promises.
 
-    `seeks_engine` says that this node has yet to search for the others on another engine. `awaits_engine` says that all
+    `is_searching_engines` says that this node has yet to search for the others on another engine. `is_engine_switch_pending` says that all
     nodes are changing their engine and this node has not switched yet.
     """
     replica, electorate, presences = cluster.log, cluster.electorate, cluster.state.presences
-    policy = cluster.options.policy
+    policy = cluster.options.effective_no_quorum_policy
     # A DC is chosen once a majority (or every member) is synced. Before that, the permissions would flap as each member
     # finishes its disk write.
     synced = replica.is_synced and replica.dc is not None
     if not synced or replica.view is None:
-        no_rights = rights(
-            electorate, QuorumFacts(presences={}, seen_all=False, synced=False, writable=False, policy=policy)
+        no_rights = compute_rights(
+            electorate, QuorumFacts(presences={}, has_seen_all_nodes=False, synced=False, writable=False, policy=policy)
         )
         return msgspec.structs.replace(
             initial_situation(cluster.node, incarnation=cluster.situation.incarnation),
             view=replica.view,
             rights=no_rights,
         )
-    accounted_for = is_accounted_for(electorate, presences)
-    granted_rights = rights(
+    accounted_for = are_all_voters_accounted_for(electorate, presences)
+    granted_rights = compute_rights(
         electorate,
         QuorumFacts(
             presences=presences,
-            seen_all=replica.view_seen_all or replica.seen_all or accounted_for,
+            has_seen_all_nodes=replica.any_member_has_seen_all_nodes or replica.has_seen_all_nodes or accounted_for,
             synced=True,
             writable=replica.writable,
             policy=policy,
-            vetoed=replica.view.vetoed,
+            is_vetoed_by_engine=replica.view.is_quorum_vetoed,
             arbiter_answers=arbitration_inputs.arbiter_verdicts(now),
-            disputed=bool(replica.differing_voting_settings),
-            seeks_engine=seeks_engine and not accounted_for,
+            do_voting_settings_differ=bool(replica.differing_voting_settings),
+            is_searching_engines=is_searching_engines and not accounted_for,
             # With self-fencing the node cannot wait for the engine change, because the others rely on its promise.
-            awaits_engine=awaits_engine and not cluster.configuration.self_fences,
+            is_engine_switch_pending=is_engine_switch_pending and not cluster.configuration.can_self_fence,
         ),
     )
     expiries = watchdog_waits.expiries(granted_rights, now)
     unproven_nodes = watchdog_waits.unproven_nodes(expiries)
-    return ev.Situation(
+    return ev.ClusterSituation(
         view=replica.view,
         synced=True,
         node=cluster.node,
         dc=replica.dc,
         online=tuple(name for name, presence in presences.items() if presence is Presence.ONLINE),
         # nodes that are up, but whose manager is gone and within its grace period
-        graced=tuple(name for name, presence in presences.items() if presence is Presence.GRACED),
+        nodes_in_grace_period=tuple(
+            name for name, presence in presences.items() if presence is Presence.IN_GRACE_PERIOD
+        ),
         absent=tuple(
             name for name, presence in presences.items() if not is_present(presence) and name in electorate.names
         ),
         rights=granted_rights,
         boot_ids=tuple(cluster.state.boot_ids.items()),
         incarnation=cluster.situation.incarnation,
-        exclusive=granted_rights.quorate and not electorate.shares_quorum and granted_rights.policy != "ignore",
-        postponed=arbitration_inputs.postponed_nodes(now),
+        has_exclusive_fencing=granted_rights.quorate
+        and not electorate.allows_dual_quorum
+        and granted_rights.policy != "ignore",
+        postponed_nodes=arbitration_inputs.postponed_nodes(now),
         # how long this partition waits for each lost node's promise to expire
-        lapses=tuple((expiry.node, expiry.wait_ms) for expiry in expiries),
-        lapsed_at=tuple((expiry.node, expiry.at) for expiry in expiries),  # when each of those waits ends
+        self_fence_waits_ms=tuple((expiry.node, expiry.wait_ms) for expiry in expiries),
+        self_fence_deadlines=tuple(
+            (expiry.node, expiry.expires_at) for expiry in expiries
+        ),  # when each of those waits ends
         # lost nodes that do not count as stopped although fencing is disabled, because no wait proves it
-        unproven=unproven_nodes,
-        presumed_off=watchdog_waits.presumed_off(expiries, unproven_nodes),
-        watchdogs=watchdog_waits.watchdog_fenceable_nodes(),
+        unproven_off_nodes=unproven_nodes,
+        presumed_off=watchdog_waits.presumed_off_nodes(expiries, unproven_nodes),
+        watchdog_nodes=watchdog_waits.watchdog_fenceable_nodes(),
     )
 
 
-class OptionDates(ManagerPart):
+class OptionChangeTimer(ManagerPart):
     """Wakes the manager at the next date on which a rule changes the cluster options.
 
     The situation is then recomputed even if nothing else happens.
     """
 
-    EVENTS = (ev.Handled,)
+    EVENTS = (ev.DriverEventHandled,)
     TIMERS = (OPTION_CHANGE_TIMER,)
 
-    def __init__(self, cluster: KnownCluster, outputs: Outputs) -> None:
+    def __init__(self, cluster: ClusterKnowledge, outputs: OutputCollector) -> None:
         self._cluster = cluster
         self._outputs = outputs
         self._next_change_at: int | None = None  # the date for which the timer is set, in wall-clock seconds
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         if isinstance(event, ev.TimerFired):
             self._next_change_at = None  # the wall clock may not have reached the date; then the timer is set again
             return ()
-        next_change = parsed_options_at(moment.state.cib, self._cluster.local_time).next_change
+        next_change = parsed_options_at(moment.state.cib, self._cluster.local_time).next_change_at
         if next_change != self._next_change_at:
             self._next_change_at = next_change
             if next_change is not None:

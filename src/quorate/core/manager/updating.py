@@ -18,28 +18,28 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import Controller
-from quorate.core.effects import Output
-from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.replication.guard import CLIENT
+from quorate.core.effects import ManagerOutput
+from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.core.update import requests, status_text, steps
 from quorate.core.update.facts import UpdateFacts, collect_facts, updater_results
 from quorate.model import entries
 from quorate.model.cib.remotes import remote_nodes
-from quorate.model.cib.update_marks import property_set_xml, updates_in
+from quorate.model.cib.update_marks import property_set_xml, read_update_state
 from quorate.model.ids import SECOND
 from quorate.model.messages.update import UpdateChange
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.state.optional_parts import format_parts
 from quorate.model.update import CHANGE_ID_PREFIX, PAUSED_STEPS, RESULT_ATTRIBUTE, UpdateRun, Updates, UpdateStep
 from quorate.model.words import in_words
 
-from .cluster import KnownCluster
+from .cluster import ClusterKnowledge
 
-TIMER = "update-look"
-CHECK_NS = SECOND  # the interval between checks
-SLOW_CHECK_NS = 10 * SECOND  # the interval while the update waits for an operator or its time window
+UPDATE_CHECK_TIMER = "update-look"
+CHECK_INTERVAL_NS = SECOND  # the interval between checks
+SLOW_CHECK_INTERVAL_NS = 10 * SECOND  # the interval while the update waits for an operator or its time window
 RETRY_NS = 5 * SECOND  # a step that the log has not applied after this time is written again
-_REPORTS = {
+_SEVERITY_AND_CODE_BY_STEP = {
     UpdateStep.STOPPED: ("error", "update-stopped"),
     UpdateStep.HELD: ("notice", "update-held"),
     UpdateStep.DONE: ("notice", "update-done"),
@@ -47,30 +47,30 @@ _REPORTS = {
 }
 
 
-class Updating(ManagerPart):
+class RollingUpdateCoordinator(ManagerPart):
     """The part of the manager that drives an update on the DC, and reports its steps on every member."""
 
-    EVENTS = (ev.Applied, ev.Committed, ev.Drained)
-    TIMERS = (TIMER,)
+    EVENTS = (ev.EntryApplied, ev.EntryCommitted, ev.QueueDrained)
+    TIMERS = (UPDATE_CHECK_TIMER,)
     OPTIONAL = "updates"  # the name under which this part can be disabled
 
-    def __init__(self, cluster: KnownCluster, controller: Controller) -> None:
+    def __init__(self, cluster: ClusterKnowledge, controller: Controller) -> None:
         self._cluster = cluster
         self._controller = controller
         self._last_inputs: tuple[object, ...] = ()  # the inputs of the last check
-        self._is_due = False  # check again even if the inputs are unchanged
-        self._step: tuple[object, ...] = ()  # identifies the current step, to time it
-        self._step_since = 0
+        self._is_check_due = False  # check again even if the inputs are unchanged
+        self._current_step_key: tuple[object, ...] = ()  # identifies the current step, to time it
+        self._step_started_at = 0
         # for the last written step: the serial of the state that it replaces, and when it was written
         self._last_write = (-1, 0)
-        self._number = 0  # counts the written steps, to make their request ids unique
+        self._write_count = 0  # counts the written steps, to make their request ids unique
         # identifies the last reported step; None before the first check
         self._reported_step: tuple[object, ...] | None = None
 
     @property
     def updates(self) -> Updates | None:
         """The state of the updates in the CIB, or None if a later release has written it and it cannot be read."""
-        return updates_in(self._cluster.state.cib)
+        return read_update_state(self._cluster.state.cib)
 
     @property
     def is_actionable(self) -> bool:
@@ -79,9 +79,9 @@ class Updating(ManagerPart):
         if cluster.replica is None or updates is None or self._outdated_members():
             return False
         return (
-            cluster.situation.rights.write
+            cluster.situation.rights.may_write
             and cluster.replica.writable
-            and cluster.replica.is_committed(updates.request)
+            and cluster.replica.is_committed(updates.request_id)
         )
 
     def banner(self) -> Sentence | None:
@@ -91,7 +91,7 @@ class Updating(ManagerPart):
             return say("update.awaits-release", nodes=older_members)
         return None if updates is None else status_text.format_banner(updates)
 
-    def on_request(self, request: UpdateChange, user: str) -> entries.Change | Said:
+    def on_request(self, request: UpdateChange, user: str) -> entries.Change | LocalizedText:
         """Return the log entry for a user's update command, or the reason to refuse it.
 
         A run can be abandoned even while this part is disabled.
@@ -100,37 +100,37 @@ class Updating(ManagerPart):
         if answer is not None:
             return answer
         if request.verb == "abandon":
-            return self._change(request.request, None)
+            return self._cib_change_entry(request.request, None)
         return next(format_parts(self._cluster.node, ["updates"]))
 
-    def _evaluate_request(self, request: UpdateChange, user: str) -> entries.Change | Said:
+    def _evaluate_request(self, request: UpdateChange, user: str) -> entries.Change | LocalizedText:
         updates, older_members = self.updates, self._outdated_members()
         if request.verb == "abandon" and (updates is None or (older_members and updates.run is not None)):
-            return self._change(request.request, None)
+            return self._cib_change_entry(request.request, None)
         if updates is None or older_members:
             return say("update.too-old", nodes=older_members or (self._cluster.node,))
-        result = requests.apply_request(updates, request, self._facts(is_idle=True), user)
-        return self._change(request.request, result) if isinstance(result, Updates) else result
+        result = requests.apply_request(updates, request, self._update_facts(is_idle=True), user)
+        return self._cib_change_entry(request.request, result) if isinstance(result, Updates) else result
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
-            case ev.Drained():  # the manager has handled all queued events
+            case ev.QueueDrained():  # the manager has handled all queued events
                 return self._check(moment.now)
-            case ev.Applied(entry=entries.AttributeUpdate(name=name)) if name == RESULT_ATTRIBUTE:
-                self._is_due = True
-            case ev.Committed(entry=entries.Change(request=request)) if request.startswith(CHANGE_ID_PREFIX):
-                self._is_due = True
+            case ev.EntryApplied(entry=entries.AttributeUpdate(name=name)) if name == RESULT_ATTRIBUTE:
+                self._is_check_due = True
+            case ev.EntryCommitted(entry=entries.Change(request=request)) if request.startswith(CHANGE_ID_PREFIX):
+                self._is_check_due = True
             case ev.TimerFired():
-                self._is_due = True
+                self._is_check_due = True
         return ()
 
-    def _check(self, now: int) -> list[Output]:
+    def _check(self, now: int) -> list[ManagerOutput]:
         """If anything relevant has changed, report a new step, and on the DC take the next one."""
         cluster, situation = self._cluster, self._cluster.situation
         inputs = (cluster.state.cib.configuration_changes, situation)
-        if inputs == self._last_inputs and not self._is_due:
+        if inputs == self._last_inputs and not self._is_check_due:
             return []
-        self._last_inputs, self._is_due = inputs, False
+        self._last_inputs, self._is_check_due = inputs, False
         updates = self.updates
         if updates is None or not situation.synced:
             return []
@@ -141,49 +141,54 @@ class Updating(ManagerPart):
         if self._outdated_members():
             return self._drop_history(updates, now)
         if not self.is_actionable:
-            return [fx.SetTimer(name=TIMER, at=now + CHECK_NS)] if situation.rights.write else []
+            return (
+                [fx.SetTimer(name=UPDATE_CHECK_TIMER, at=now + CHECK_INTERVAL_NS)] if situation.rights.may_write else []
+            )
         reports = self._report_step(updates, is_dc=is_dc)
         if not is_dc:
-            self._step = ()
+            self._current_step_key = ()
             return reports
         return [*reports, *self._advance(updates, now)]
 
-    def _advance(self, updates: Updates, now: int) -> list[Output]:
+    def _advance(self, updates: Updates, now: int) -> list[ManagerOutput]:
         """On the DC, write the next step if one is due, and set the timer for the next check."""
         run = updates.run
-        if run is None and updates.rebooting is None and not self._is_reboot_wanted():
+        if run is None and updates.reboot_permit is None and not self._is_reboot_wanted():
             return []
-        step = (updates.rebooting, run.key if run is not None else "")
-        if step != self._step:
-            self._step, self._step_since = step, now
+        step = (updates.reboot_permit, run.order_key if run is not None else "")
+        if step != self._current_step_key:
+            self._current_step_key, self._step_started_at = step, now
         is_slow = (
             run is not None
             and run.step in (*PAUSED_STEPS, UpdateStep.PLANNED, UpdateStep.WAITING)
-            and now - self._step_since > SLOW_CHECK_NS
+            and now - self._step_started_at > SLOW_CHECK_INTERVAL_NS
         )
-        outputs: list[Output] = [fx.SetTimer(name=TIMER, at=now + (SLOW_CHECK_NS if is_slow else CHECK_NS))]
+        outputs: list[ManagerOutput] = [
+            fx.SetTimer(name=UPDATE_CHECK_TIMER, at=now + (SLOW_CHECK_INTERVAL_NS if is_slow else CHECK_INTERVAL_NS))
+        ]
         next_state = steps.next_state(
-            updates, self._facts(is_idle=self._controller.is_idle, waited_s=(now - self._step_since) // SECOND)
+            updates,
+            self._update_facts(is_idle=self._controller.is_idle, waited_s=(now - self._step_started_at) // SECOND),
         )
         return outputs if next_state is None else [*outputs, *self._write(updates, next_state, now)]
 
-    def _write(self, updates: Updates, next_state: Updates | None, now: int) -> list[Output]:
+    def _write(self, updates: Updates, next_state: Updates | None, now: int) -> list[ManagerOutput]:
         """Submit the next state to the log, unless a successor of the same state was submitted within `RETRY_NS`."""
-        serial, at = self._last_write
-        if serial == updates.serial and now < at + RETRY_NS:
+        serial, written_at = self._last_write
+        if serial == updates.serial and now < written_at + RETRY_NS:
             return []
         self._last_write = (updates.serial, now)
-        self._number += 1
+        self._write_count += 1
         return [
-            fx.Log(
-                entry=self._change(
-                    f"{CHANGE_ID_PREFIX}{self._cluster.node}:{self._cluster.situation.incarnation}:{self._number}",
+            fx.SubmitEntry(
+                entry=self._cib_change_entry(
+                    f"{CHANGE_ID_PREFIX}{self._cluster.node}:{self._cluster.situation.incarnation}:{self._write_count}",
                     next_state,
                 )
             )
         ]
 
-    def _drop_history(self, updates: Updates, now: int) -> list[Output]:
+    def _drop_history(self, updates: Updates, now: int) -> list[ManagerOutput]:
         """Delete the history of earlier runs while a member's release is too old for it. An active run waits instead.
 
         Such a member would lose the property set the next time the configuration is replaced, and the replicas would
@@ -195,12 +200,12 @@ class Updating(ManagerPart):
             updates.run is not None
             or not updates.serial
             or writer != cluster.node
-            or not cluster.situation.rights.write
+            or not cluster.situation.rights.may_write
         ):
             return []
-        return [fx.SetTimer(name=TIMER, at=now + RETRY_NS), *self._write(updates, None, now)]
+        return [fx.SetTimer(name=UPDATE_CHECK_TIMER, at=now + RETRY_NS), *self._write(updates, None, now)]
 
-    def _change(self, request: str, next_state: Updates | None) -> entries.Change:
+    def _cib_change_entry(self, request: str, next_state: Updates | None) -> entries.Change:
         """Return the CIB change that stores `next_state` with the next serial. If `next_state` is None, the change
         deletes the property set.
         """
@@ -210,19 +215,19 @@ class Updating(ManagerPart):
         else:
             current_state = self.updates
             numbered_state = msgspec.structs.replace(
-                next_state, serial=(current_state.serial if current_state is not None else 0) + 1, request=request
+                next_state, serial=(current_state.serial if current_state is not None else 0) + 1, request_id=request
             )
             kind, xml = "modify", b"<crm_config>" + property_set_xml(numbered_state) + b"</crm_config>"
         return entries.Change(
             request=request,
             origin=cluster.node,
-            client=CLIENT,
+            client=INTERNAL_CLIENT_NAME,
             user="",
             kind=kind,
             section="crm_config",
             xml=xml,
             allow_create=True,
-            at=cluster.wall,
+            at=cluster.wall_time,
         )
 
     def _outdated_members(self) -> tuple[str, ...]:
@@ -235,15 +240,15 @@ class Updating(ManagerPart):
         results = updater_results(cluster.state, (*cluster.situation.online, *remote_nodes(cluster.state.cib)))
         return any(result.wants_reboot for result in results.values())
 
-    def _facts(self, *, is_idle: bool, waited_s: int = 0) -> UpdateFacts:
+    def _update_facts(self, *, is_idle: bool, waited_s: int = 0) -> UpdateFacts:
         """Return the snapshot of the cluster from which `core/update` decides."""
         cluster, situation = self._cluster, self._cluster.situation
         members = [name for name, _, _ in cluster.configuration.nodes]
         return collect_facts(
-            cluster.state, members, situation.online, cluster.local_time, is_idle=is_idle, waited_s=waited_s
+            cluster.state, members, situation.online, cluster.local_time, is_idle=is_idle, step_elapsed_s=waited_s
         )
 
-    def _report_step(self, updates: Updates, *, is_dc: bool) -> list[Output]:
+    def _report_step(self, updates: Updates, *, is_dc: bool) -> list[ManagerOutput]:
         """Report each step once. A new DC reports a stopped update again, because the previous DC may have failed
         before it did.
         """
@@ -251,10 +256,13 @@ class Updating(ManagerPart):
         if run is None or not run.is_approved:
             self._reported_step = self._reported_step or ()
             return []
-        previous_step, self._reported_step = self._reported_step, (run.key, is_dc and run.step is UpdateStep.STOPPED)
+        previous_step, self._reported_step = (
+            self._reported_step,
+            (run.order_key, is_dc and run.step is UpdateStep.STOPPED),
+        )
         if previous_step == self._reported_step or (previous_step is None and updates.run is None):
             return []
-        severity, code = _REPORTS.get(run.step, ("notice", "update-step"))
+        severity, code = _SEVERITY_AND_CODE_BY_STEP.get(run.step, ("notice", "update-step"))
         if run.step is UpdateStep.FETCHING:
             code = "update-begun"
         return [fx.Report(severity=severity, code=code, fields={"text": in_words(status_text.format_status(run))})]

@@ -10,56 +10,56 @@ from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.effects import Output
-from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.replication.guard import CLIENT
+from quorate.core.effects import ManagerOutput
+from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.model import entries
 
-from .cluster import KnownCluster
+from .cluster import ClusterKnowledge
 
 
-class Upkeep(ManagerPart):
+class ConfigurationUpkeep(ManagerPart):
     """The base class of manager parts that keep something in the configuration correct.
 
     On the DC, `_corrections` is called when the manager has nothing else to do and something has changed.
     """
 
-    EVENTS = (ev.Drained,)
+    EVENTS = (ev.QueueDrained,)
     name = ""  # the prefix of the part's request ids
 
-    def __init__(self, cluster: KnownCluster) -> None:
+    def __init__(self, cluster: ClusterKnowledge) -> None:
         self._cluster = cluster
         self._last_inputs: tuple[object, ...] = ()  # the inputs of the last check
-        self._number = 0  # counts the logged changes, to make their request ids unique
+        self._change_count = 0  # counts the logged changes, to make their request ids unique
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         cluster, situation = self._cluster, self._cluster.situation
-        if situation.dc != cluster.configuration.node or not situation.rights.write:
+        if situation.dc != cluster.configuration.node or not situation.rights.may_write:
             return []
-        inputs = (*cluster.policy_key(), situation.view, situation.online)
+        inputs = (*cluster.configuration_cache_key(), situation.view, situation.online)
         if inputs == self._last_inputs:
             return []
         self._last_inputs = inputs
         return self._corrections()
 
-    def _corrections(self) -> list[Output]:
+    def _corrections(self) -> list[ManagerOutput]:
         """Return the effects that log the changes that are needed now."""
         return []
 
-    def _change(self, kind: str, section: str, xml: bytes) -> fx.Log:
+    def _change(self, kind: str, section: str, xml: bytes) -> fx.SubmitEntry:
         """Return the effect that logs a CIB change in the name of the cluster itself."""
         cluster, node = self._cluster, self._cluster.node
-        self._number += 1
-        return fx.Log(
+        self._change_count += 1
+        return fx.SubmitEntry(
             entry=entries.Change(
-                request=f"{self.name}:{node}:{cluster.situation.incarnation}:{self._number}",
+                request=f"{self.name}:{node}:{cluster.situation.incarnation}:{self._change_count}",
                 origin=node,
-                client=CLIENT,
+                client=INTERNAL_CLIENT_NAME,
                 user="",
                 kind=kind,
                 section=section,
                 xml=xml,
                 allow_create=True,
-                at=cluster.wall,
+                at=cluster.wall_time,
             )
         )

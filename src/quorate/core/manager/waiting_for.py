@@ -24,10 +24,10 @@ from quorate.core import events as ev
 from quorate.core.arbitration.lost_node_waits import NEVER
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.controller import scheduler_runs
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.core.fencing import Fencer
-from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.quorum.conditions import Presence, settled_by
+from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.quorum.file_comparison import describe_conflict
 from quorate.core.quorum.rights import Electorate
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
@@ -35,16 +35,16 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model.agents.error_output import shorten
 from quorate.model.arbiters import Verdict
 from quorate.model.cib.failures import describe_failure, failed_resource
-from quorate.model.cib.holdings import possibly_active
+from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import WaitReason
 from quorate.model.promises import describe_promise
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.store import won
 from quorate.model.words import in_words
 
-from .cluster import KnownCluster
+from .cluster import ClusterKnowledge
 from .engine_restarts import EngineRestarts
 from .signs_of_life import SignOfLife, SignsOfLife
 
@@ -55,13 +55,19 @@ class ClusterWait(msgspec.Struct, frozen=True, kw_only=True):
     code: str  # the kind of wait, such as "fencing" or "votes"
     said: Sentence  # the localized message for the operator
     command: str = ""  # the command that ends the wait, if there is one
-    stops_all: bool = False  # nothing at all is started in this partition meanwhile
+    blocks_all_starts: bool = msgspec.field(
+        default=False, name="stops_all"
+    )  # nothing at all is started in this partition meanwhile
 
     @property
     def for_client(self) -> WaitReason:
         """This wait in the form that is sent to clients."""
         return WaitReason(
-            code=self.code, text=in_words(self.said), command=self.command, stops_all=self.stops_all, said=self.said
+            code=self.code,
+            text=in_words(self.said),
+            command=self.command,
+            blocks_all_starts=self.blocks_all_starts,
+            said=self.said,
         )
 
 
@@ -70,12 +76,12 @@ def format_with_spaces(names: Sequence[str], limit: int) -> Sentence:
     return _format_list("manager.names", names, limit)
 
 
-def format_with_commas(names: Sequence[Said], limit: int) -> Sentence:
+def format_with_commas(names: Sequence[LocalizedText], limit: int) -> Sentence:
     """Return a message that lists at most `limit` of the names, separated by commas."""
     return _format_list("manager.row", names, limit)
 
 
-def _format_list(code: str, names: Sequence[Said], limit: int) -> Sentence:
+def _format_list(code: str, names: Sequence[LocalizedText], limit: int) -> Sentence:
     more = say("manager.and-more", count=len(names) - limit) if len(names) > limit else ""
     return say(code, names=tuple(names[:limit]), more=more)
 
@@ -92,45 +98,49 @@ _REASON_CHARACTERS_MAX = 200
 
 
 def lost_node_wait(
-    state: ReplicatedState, online: Collection[str], fencer: Fencer, name: str, sign: SignOfLife | None
+    state: ReplicatedState, online: Collection[str], fencer: Fencer, node: str, sign: SignOfLife | None
 ) -> ClusterWait:
     """Describe the wait for the fencing of a lost node.
 
     `sign` is a sign that the node is alive, if there is one. A manual confirmation does not help then; the operator has
     to fix what keeps the node out of the cluster.
     """
-    running_elsewhere = {resource for other in online for resource in possibly_active(state.cib, other)}
-    names = tuple(resource for resource in possibly_active(state.cib, name) if resource not in running_elsewhere)
-    last_failure = fencer.last_failure(name, state)
+    running_elsewhere = {resource for member in online for resource in possibly_active_resources(state.cib, member)}
+    waiting_services = tuple(
+        resource for resource in possibly_active_resources(state.cib, node) if resource not in running_elsewhere
+    )
+    last_failure = fencer.last_failure(node, state)
     # The operator is asked only after all devices have failed.
-    if last_failure is None and (devices := fencer.devices_in_use(name, state)):
-        return ClusterWait(code="device", said=say("manager.being-fenced", node=name, devices=devices))
-    hint = _fencing_hint(state, fencer, name, last_failure[1] if last_failure else "")
+    if last_failure is None and (devices := fencer.devices_in_use(node, state)):
+        return ClusterWait(code="device", said=say("manager.being-fenced", node=node, devices=devices))
+    hint = _fencing_hint(state, fencer, node, last_failure[1] if last_failure else "")
     if sign is not None:
         services = (
-            say("manager.alive-serving", services=format_with_spaces(names, LISTED_SERVICES_MAX)) if names else ""
+            say("manager.alive-serving", services=format_with_spaces(waiting_services, LISTED_SERVICES_MAX))
+            if waiting_services
+            else ""
         )
         message = say(
-            "manager.alive-lost", node=name, sign=sign.description, services=services, look=hint, remedy=sign.remedy
+            "manager.alive-lost", node=node, sign=sign.description, services=services, look=hint, remedy=sign.remedy
         )
         return ClusterWait(code="fencing", said=message)
     # What the lost node held in the key-value store: leader keys (such as Patroni's), and claims from `quorate claim`.
-    store_holdings = won.parse_attribute(get_any_attribute(state.cib, name, won.ATTRIBUTE))
-    if store_holdings.keys:
-        hint = say("manager.primary-by-store", node=name, look=hint)
+    store_holdings = won.parse_attribute(get_any_attribute(state.cib, node, won.ATTRIBUTE))
+    if store_holdings.won_keys:
+        hint = say("manager.primary-by-store", node=node, look=hint)
     elif store_holdings.claims:
-        hint = say("manager.claims-by-store", node=name, look=hint)
-    command = f"{CONFIRM_COMMAND} {name}"
-    if names:
+        hint = say("manager.claims-by-store", node=node, look=hint)
+    command = f"{CONFIRM_COMMAND} {node}"
+    if waiting_services:
         message = say(
             "manager.unfenced",
-            node=name,
-            services=format_with_spaces(names, LISTED_SERVICES_MAX),
+            node=node,
+            services=format_with_spaces(waiting_services, LISTED_SERVICES_MAX),
             look=hint,
             command=command,
         )
     else:
-        message = say("manager.unfenced-idle", node=name, look=hint, command=command)
+        message = say("manager.unfenced-idle", node=node, look=hint, command=command)
     return ClusterWait(code="fencing", said=message, command=command)
 
 
@@ -141,7 +151,7 @@ def member_fencing_waits(state: ReplicatedState, fencer: Fencer) -> Iterator[Clu
         resource = failed_resource(last_failure[0]) if last_failure else ""
         cause = (
             describe_failure(state.cib, name, resource)
-            if resource and resource in possibly_active(state.cib, name)
+            if resource and resource in possibly_active_resources(state.cib, name)
             else ""
         )
         if last_failure is None or not cause:
@@ -152,10 +162,10 @@ def member_fencing_waits(state: ReplicatedState, fencer: Fencer) -> Iterator[Clu
         yield ClusterWait(code="fencing", said=message, command=command)
 
 
-def _fencing_hint(state: ReplicatedState, fencer: Fencer, name: str, reason: Said) -> Said:
+def _fencing_hint(state: ReplicatedState, fencer: Fencer, node: str, reason: LocalizedText) -> LocalizedText:
     """Return a hint that says what is wrong with the node's fencing, and which device to check first."""
-    devices = fencer.devices(state)
-    usable_devices = [device for device in fencer.devices(state, name) if device in devices]
+    devices = fencer.device_ids(state)
+    usable_devices = [device for device in fencer.device_ids(state, node) if device in devices]
     if not usable_devices:
         return say("manager.no-device")
     if not reason:
@@ -163,65 +173,65 @@ def _fencing_hint(state: ReplicatedState, fencer: Fencer, name: str, reason: Sai
     return say("manager.fencing-fails", reason=_shorten_reason(reason), device=usable_devices[0])
 
 
-def _shorten_reason(reason: Said) -> Said:
+def _shorten_reason(reason: LocalizedText) -> LocalizedText:
     """Return the reason unchanged, or as plain text with its middle cut out if it is too long."""
     text = in_words(reason)
     return reason if len(text) <= _REASON_CHARACTERS_MAX else shorten(text, _REASON_CHARACTERS_MAX)
 
 
-TIMER = "node-standstill"
+WAIT_REPORT_TIMER = "node-standstill"
 REPORT_AFTER_NS = 10 * SECOND  # how long a wait lasts before it is logged and alerted
-SHOWN_MAX = 4  # the most differences between two settings files that a message lists
+MAX_DIFFERENCES_SHOWN = 4  # the most differences between two settings files that a message lists
 # `GRACED`: the node is up, but its manager is gone and within its grace period
-_PRESENT_STATES = (Presence.ONLINE, Presence.JOINING, Presence.GRACED)
+_PRESENT_STATES = (Presence.ONLINE, Presence.JOINING, Presence.IN_GRACE_PERIOD)
 
 
-def is_accounted_for(electorate: Electorate, presences: Mapping[str, Presence]) -> bool:
+def are_all_voters_accounted_for(electorate: Electorate, presences: Mapping[str, Presence]) -> bool:
     """Return whether every voter is present or confirmed off by a device or an operator, so that no other node can be
     running services.
     """
     return all(presences.get(name) in (*_PRESENT_STATES, Presence.DOWN) for name in electorate.votes)
 
 
-def lacks_votes(situation: ev.Situation) -> bool:
+def lacks_votes(situation: ev.ClusterSituation) -> bool:
     """Return whether this partition has too few votes to fence. It then takes nothing over, whatever an operator
     confirms about absent nodes.
     """
-    return dict(situation.rights.why).get("fence") == "votes"
+    return dict(situation.rights.denial_reasons).get("fence") == "votes"
 
 
-class WaitingFor(ManagerPart):
+class WaitReporter(ManagerPart):
     """The part of the manager that finds what the cluster is waiting for.
 
     `current_waits` gives the list for the status. Waits that last are also reported to the system log and to alerts.
     """
 
     EVENTS = (ev.SituationChanged,)
-    TIMERS = (TIMER,)
+    TIMERS = (WAIT_REPORT_TIMER,)
 
     def __init__(
         self,
-        cluster: KnownCluster,
+        cluster: ClusterKnowledge,
         arbitration: Arbitration,
         engine_restarts: EngineRestarts,
         fencer: Fencer,
-        signs: SignsOfLife,
+        signs_of_life: SignsOfLife,
     ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
         self._engine_restarts = engine_restarts
         self._fencer = fencer
-        self._signs = signs
-        self._began_at: dict[str, int] = {}  # when each wait began, in ns, by `_key`
-        self._reported_waits: dict[str, ClusterWait] = {}  # the waits that have been reported, by `_key`
+        self._signs_of_life = signs_of_life
+        self._began_at: dict[str, int] = {}  # when each wait began, in ns, by `_wait_key`
+        self._reported_waits: dict[str, ClusterWait] = {}  # the waits that have been reported, by `_wait_key`
 
     def current_waits(self, now: int) -> tuple[ClusterWait, ...]:
         """Return everything that the cluster is waiting for now."""
         situation = self._cluster.situation
-        if situation.synced and situation.rights.is_disputed:
+        if situation.synced and situation.rights.are_voters_disputed:
             return (self._differing_files_wait(),)
         # `deliberating`: a decision is pending, such as an arbiter's
-        if not situation.synced or situation.rights.deliberating:
+        if not situation.synced or situation.rights.is_decision_pending:
             return ()
         member_waits = member_fencing_waits(self._cluster.state, self._fencer)
         lost_waits, holding_waits = self._lost_node_waits(now), self._left_with_services_waits()
@@ -242,19 +252,19 @@ class WaitingFor(ManagerPart):
     def reported_waits(self, now: int) -> tuple[ClusterWait, ...]:
         """Return the current waits that have already been reported."""
         return (
-            tuple(wait for wait in self.current_waits(now) if _key(wait) in self._reported_waits)
+            tuple(wait for wait in self.current_waits(now) if _wait_key(wait) in self._reported_waits)
             if self._reported_waits
             else ()
         )
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         return self._on_timer(moment.now) if isinstance(event, ev.TimerFired) else self._track_waits(moment.now)
 
     def _track_waits(self, now: int) -> list[fx.Effect]:
         """Record the current waits, report those that have ended, and set the timer for the next one that is due to be
         reported.
         """
-        waits_by_key = {_key(wait): wait for wait in self.current_waits(now)}
+        waits_by_key = {_wait_key(wait): wait for wait in self.current_waits(now)}
         self._began_at = {key: self._began_at.get(key, now) for key in waits_by_key}
         effects: list[fx.Effect] = []
         for key in [key for key in self._reported_waits if key not in waits_by_key]:
@@ -264,24 +274,26 @@ class WaitingFor(ManagerPart):
         report_times = [
             since + REPORT_AFTER_NS for key, since in self._began_at.items() if key not in self._reported_waits
         ]
-        return [*effects, fx.SetTimer(name=TIMER, at=min(report_times))] if report_times else effects
+        return [*effects, fx.SetTimer(name=WAIT_REPORT_TIMER, at=min(report_times))] if report_times else effects
 
     def _on_timer(self, now: int) -> list[fx.Effect]:
         """Report the waits that have now lasted long enough."""
         effects: list[fx.Effect] = []
         for wait in self.current_waits(now):
-            key = _key(wait)
+            key = _wait_key(wait)
             if key not in self._reported_waits and now >= self._began_at.get(key, now) + REPORT_AFTER_NS:
                 self._reported_waits[key] = wait
                 fields = {"what": wait.code, "text": in_words(wait.said), "command": wait.command}
-                code = "waiting" if wait.stops_all else "waiting-for-one"  # a lost node has alerts of its own
+                code = "waiting" if wait.blocks_all_starts else "waiting-for-one"  # a lost node has alerts of its own
                 effects.append(fx.Report(severity="warning", code=code, fields=fields))
         return [*effects, *self._track_waits(now)]
 
     def _scheduler_waits(self) -> Iterator[ClusterWait]:
         """Yield a wait if the scheduler is holding the cluster up."""
-        if (message := scheduler_runs.failure_message(self._cluster.state.cib, self._cluster.situation.dc)) is not None:
-            yield ClusterWait(code="scheduler", said=message, command="quorate history", stops_all=True)
+        if (
+            message := scheduler_runs.scheduler_failure_message(self._cluster.state.cib, self._cluster.situation.dc)
+        ) is not None:
+            yield ClusterWait(code="scheduler", said=message, command="quorate history", blocks_all_starts=True)
 
     def _differing_files_wait(self) -> ClusterWait:
         """Describe the wait that is caused by settings files that differ between the nodes."""
@@ -289,51 +301,51 @@ class WaitingFor(ManagerPart):
         assert cluster.replica is not None
         node = cluster.node
         other_node, differences = describe_conflict(cluster.replica.differing_voting_settings, node)
-        seems_off = other_node not in cluster.situation.online and self._signs.best_sign(other_node) is None
+        seems_off = other_node not in cluster.situation.online and self._signs_of_life.best_sign(other_node) is None
         remedy = (
             say("manager.if-off-for-good", node=other_node, command=f"{CONFIRM_COMMAND} {other_node}")
             if seems_off
             else ""
         )
-        summary = format_with_commas(differences, SHOWN_MAX)
+        summary = format_with_commas(differences, MAX_DIFFERENCES_SHOWN)
         return ClusterWait(
             code="files",
             said=say("manager.files-differ", node=node, other=other_node, differences=summary, remedy=remedy),
             command="quorate stop",
-            stops_all=True,
+            blocks_all_starts=True,
         )
 
     def _quorum_waits(self, now: int) -> Iterator[ClusterWait]:
         """Yield the waits that explain why this partition may not fence."""
         cluster = self._cluster
         rights = cluster.situation.rights
-        reason = dict(rights.why).get("fence", "")  # why this partition may not fence; "" if it may
+        reason = dict(rights.denial_reasons).get("fence", "")  # why this partition may not fence; "" if it may
         if not reason:
             return
         electorate, presences = cluster.electorate, cluster.state.presences
         missing_nodes = [
             name for name in electorate.votes if presences.get(name) not in (*_PRESENT_STATES, Presence.DOWN)
         ]
-        signs = {name: sign for name in missing_nodes if (sign := self._signs.best_sign(name)) is not None}
+        signs = {name: sign for name in missing_nodes if (sign := self._signs_of_life.best_sign(name)) is not None}
         silent_nodes = [name for name in missing_nodes if name not in signs]
         if reason in ("wait-for-all", "votes"):
             for name, sign in signs.items():
                 # The sign "holds" means that the node has an arbiter's vote. The message about the arbiter covers that.
                 if reason == "wait-for-all" or sign.kind != "holds":
                     message = say("manager.alive-awaited", node=name, sign=sign.description, remedy=sign.remedy)
-                    yield ClusterWait(code="nodes", said=message, stops_all=True)
+                    yield ClusterWait(code="nodes", said=message, blocks_all_starts=True)
         if reason == "wait-for-all" and missing_nodes:
             if silent_nodes:
                 command = f"{CONFIRM_COMMAND} {silent_nodes[0]}"
                 message = say("manager.waiting-for-nodes", nodes=tuple(silent_nodes), command=command)
-                yield ClusterWait(code="nodes", said=message, command=command, stops_all=True)
+                yield ClusterWait(code="nodes", said=message, command=command, blocks_all_starts=True)
         elif reason == "engine" and missing_nodes:
             command = f"{CONFIRM_COMMAND} {silent_nodes[0]}" if silent_nodes else ""
             yield ClusterWait(
                 code="nodes",
                 said=say("manager.seeking-nodes", nodes=tuple(missing_nodes)),
                 command=command,
-                stops_all=True,
+                blocks_all_starts=True,
             )
         elif reason == "votes":
             yield from self._vote_waits(now)
@@ -346,21 +358,21 @@ class WaitingFor(ManagerPart):
         electorate, presences = cluster.electorate, cluster.state.presences
         arbiter_verdicts = self._arbitration.status(now)
         # The votes of leaving arbiters count only under the former settings.
-        leaving_votes = arbiter_verdicts.leaving if electorate.former is not None else 0
-        votes = self._arbitration.facts.votes + arbiter_verdicts.granted - leaving_votes
-        votes_message = say("manager.votes-here", votes=votes, needed=electorate.needed)
-        stops_all = cluster.situation.rights.policy not in ("ignore", "freeze")
+        leaving_votes = arbiter_verdicts.leaving_votes if electorate.former is not None else 0
+        votes = self._arbitration.facts.votes + arbiter_verdicts.granted_votes - leaving_votes
+        votes_message = say("manager.votes-here", votes=votes, needed=electorate.needed_votes)
+        blocks_all_starts = cluster.situation.rights.policy not in ("ignore", "freeze")
         offline_nodes = tuple(name for name in electorate.votes if presences.get(name) not in _PRESENT_STATES)
         voting_arbiters = [
             arbiter_state
             for arbiter_state in self._arbitration.states
-            if arbiter_state.is_voter and arbiter_state.last is not None
+            if arbiter_state.is_voter and arbiter_state.last_answer is not None
         ]
         for arbiter_state in voting_arbiters:
-            assert arbiter_state.last is not None
-            if arbiter_state.last.verdict is Verdict.SILENT:
+            assert arbiter_state.last_answer is not None
+            if arbiter_state.last_answer.verdict is Verdict.SILENT:
                 start_hint = say("manager.or-start", nodes=offline_nodes) if offline_nodes else ""
-                detail = arbiter_state.last.detail or say("manager.no-answer")
+                detail = arbiter_state.last_answer.detail or say("manager.no-answer")
                 yield ClusterWait(
                     code="arbiter",
                     said=say(
@@ -371,22 +383,25 @@ class WaitingFor(ManagerPart):
                         detail=detail,
                     ),
                     command="quorate arbiters --try",
-                    stops_all=stops_all,
+                    blocks_all_starts=blocks_all_starts,
                 )
                 return
-            if arbiter_state.last.verdict is Verdict.HELD:  # another node holds the arbiter's vote
-                holder = arbiter_state.last.holder
-                if arbiter_state.last.detail and (
-                    not holder or holder == cluster.node or settled_by(presences.get(holder, Presence.UNSEEN))
+            if arbiter_state.last_answer.verdict is Verdict.HELD:  # another node holds the arbiter's vote
+                holder = arbiter_state.last_answer.holder
+                if arbiter_state.last_answer.detail and (
+                    not holder or holder == cluster.node or stop_evidence(presences.get(holder, Presence.UNSEEN))
                 ):
                     message = say(
                         "manager.arbiter-not-yet",
                         name=arbiter_state.arbiter.name,
-                        detail=arbiter_state.last.detail,
+                        detail=arbiter_state.last_answer.detail,
                         count=votes_message,
                     )
                     yield ClusterWait(
-                        code="arbiter", said=message, command="quorate arbiters --try", stops_all=stops_all
+                        code="arbiter",
+                        said=message,
+                        command="quorate arbiters --try",
+                        blocks_all_starts=blocks_all_starts,
                     )
                     return
                 yield ClusterWait(
@@ -398,7 +413,7 @@ class WaitingFor(ManagerPart):
                         count=votes_message,
                     ),
                     command="quorate links",
-                    stops_all=stops_all,
+                    blocks_all_starts=blocks_all_starts,
                 )
                 return
         if offline_nodes:
@@ -406,31 +421,31 @@ class WaitingFor(ManagerPart):
                 code="votes",
                 said=say("manager.waiting-for-quorum", count=votes_message, nodes=offline_nodes),
                 command="quorate links",
-                stops_all=stops_all,
+                blocks_all_starts=blocks_all_starts,
             )
 
     def _lost_node_waits(self, now: int) -> Iterator[ClusterWait]:
         """Yield for each lost node the wait that keeps its services from failing over."""
         cluster = self._cluster
         situation = cluster.situation
-        promise_expiries = dict(situation.lapsed_at)  # by lost node: when the wait for its promise ends
+        promise_expiries = dict(situation.self_fence_deadlines)  # by lost node: when the wait for its promise ends
         is_outvoted = lacks_votes(situation)
         for name, presence in cluster.state.presences.items():
             if presence is not Presence.LOST:
                 continue
-            sign = self._signs.best_sign(name)
+            sign = self._signs_of_life.best_sign(name)
             if name in self._engine_restarts.spared_nodes:
                 seconds = max(0, -(-(self._engine_restarts.latest_deadlines[name] - now) // SECOND))
                 yield ClusterWait(code="engine", said=say("manager.engine-expected", node=name, seconds=seconds))
             elif is_outvoted:
                 continue  # without the votes, no confirmation would start anything
-            elif name in situation.postponed:
+            elif name in situation.postponed_nodes:
                 if sign is not None:
                     message = say("manager.alive-postponed", node=name, sign=sign.description, remedy=sign.remedy)
                     yield ClusterWait(code="takeover", said=message)
                     continue
                 yield self._postponed_failover_wait(name, now)
-            elif promise_expiries.get(name, 0) > now and not {*self._fencer.devices(cluster.state, name)} - {
+            elif promise_expiries.get(name, 0) > now and not {*self._fencer.device_ids(cluster.state, name)} - {
                 SELF_FENCING_DEVICE
             }:
                 seconds = -(-(promise_expiries[name] - now) // SECOND)
@@ -449,7 +464,7 @@ class WaitingFor(ManagerPart):
                 )
             elif (
                 # fencing is disabled, but no wait proves that the node has stopped
-                name in situation.unproven
+                name in situation.unproven_off_nodes
                 and (record := cluster.promises.records.get(name)) is not None
                 and not record.promise.off_ms
             ):
@@ -462,12 +477,12 @@ class WaitingFor(ManagerPart):
     def _postponed_failover_wait(self, name: str, now: int) -> ClusterWait:
         """Describe a failover that is postponed or that an operator has denied."""
         command = f"quorate takeover now {name}"
-        lost_node = next((node for node in self._arbitration.facts.lost if node.name == name), None)
+        lost_node = next((node for node in self._arbitration.facts.lost_nodes if node.name == name), None)
         until = NEVER if lost_node is None else self._arbitration.postponed_until(lost_node)
         if lost_node is not None and lost_node.decision == "no":
             message = say("manager.takeover-refused", node=name, command=command)
         elif until >= NEVER:
-            names = tuple(possibly_active(self._cluster.state.cib, name))
+            names = tuple(possibly_active_resources(self._cluster.state.cib, name))
             services = say("manager.lost-with", names=names) if names else ""
             message = say("manager.takeover-asked", node=name, held=services, command=command)
         else:
@@ -478,10 +493,10 @@ class WaitingFor(ManagerPart):
         """Yield a wait for each node that has left the cluster while services kept running on it."""
         state = self._cluster.state
         for name, presence in state.presences.items():
-            if presence is not Presence.HOLDING:
+            if presence is not Presence.LEFT_WITH_SERVICES:
                 continue
-            services = format_with_spaces(possibly_active(state.cib, name), LISTED_SERVICES_MAX)
-            if self._signs.best_sign(name) is not None:
+            services = format_with_spaces(possibly_active_resources(state.cib, name), LISTED_SERVICES_MAX)
+            if self._signs_of_life.best_sign(name) is not None:
                 yield ClusterWait(code="left", said=say("manager.alive-holding", node=name, services=services))
                 continue
             command = f"{CONFIRM_COMMAND} {name}"
@@ -496,14 +511,14 @@ class WaitingFor(ManagerPart):
         joined.
         """
         for name, presence in self._cluster.state.presences.items():
-            # `settled_by` is None unless the node is known to be stopped
-            if settled_by(presence) is not None and (sign := self._signs.best_sign(name)) is not None:
+            # `stop_evidence` is None unless the node is known to be stopped
+            if stop_evidence(presence) is not None and (sign := self._signs_of_life.best_sign(name)) is not None:
                 yield ClusterWait(
                     code="outside",
                     said=say("manager.alive-outside", node=name, sign=sign.description, remedy=sign.remedy),
                 )
 
 
-def _key(wait: ClusterWait) -> str:
+def _wait_key(wait: ClusterWait) -> str:
     """Return a key that identifies a wait, and stays the same while only the remaining time in its message changes."""
     return f"{wait.code} {wait.command or wait.said.fields.get('node', '')}"

@@ -19,26 +19,26 @@ import msgspec
 from quorate.core import events as ev
 from quorate.core.arbitration import lost_node_waits as waits
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.effects import Output
-from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.quorum.conditions import Presence, blocks_takeover
-from quorate.core.quorum.rights import QuorumFacts, is_quorate
+from quorate.core.effects import ManagerOutput
+from quorate.core.parts import ClusterEventContext, ManagerPart
+from quorate.core.quorum.conditions import Presence, blocks_failover
+from quorate.core.quorum.rights import QuorumFacts, check_quorum
 from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
 from quorate.model.promises import Promise, wait_ms
 
-from .cluster import KnownCluster
+from .cluster import ClusterKnowledge
 from .promise_records import PromiseRecords
 from .safety import relies_on_fencing
 
 
-class Expiry(msgspec.Struct, frozen=True):
+class PromiseExpiry(msgspec.Struct, frozen=True):
     """The expiry of a lost node's promise."""
 
     node: str
     wait_ms: int  # the length of the whole wait
-    at: int  # BOOTTIME ns
+    expires_at: int  # BOOTTIME ns
 
 
 class WatchdogWaits(ManagerPart):
@@ -48,15 +48,15 @@ class WatchdogWaits(ManagerPart):
 
     EVENTS = (group.ViewChanged,)
 
-    def __init__(self, cluster: KnownCluster, records: PromiseRecords, arbitration: Arbitration) -> None:
+    def __init__(self, cluster: ClusterKnowledge, promise_records: PromiseRecords, arbitration: Arbitration) -> None:
         self._cluster = cluster
-        self._records = records
+        self._promise_records = promise_records
         self._arbitration = arbitration
         self.view: group.View | None = None
         # By node id: when its manager left the view, or when its engine did if that was later.
         self.left_at: dict[int, int] = {}
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         assert isinstance(event, group.ViewChanged)
         previous_view, view = self.view, event.view
         self.view = view
@@ -68,25 +68,28 @@ class WatchdogWaits(ManagerPart):
                 self.left_at[node] = moment.now
         return ()
 
-    def expiries(self, rights: ev.Rights, now: int) -> tuple[Expiry, ...]:
+    def expiries(self, rights: ev.PartitionRights, now: int) -> tuple[PromiseExpiry, ...]:
         """Return the expiry of each lost node for which waiting proves that it runs no services."""
-        lost_nodes = self._arbitration.facts.lost
+        lost_nodes = self._arbitration.facts.lost_nodes
         if (
             not lost_nodes
-            or not self._records.is_in_use
-            or not (rights.quorate and rights.fence and self._knows_all_promises(now))
+            or not self._promise_records.is_in_use
+            or not (rights.quorate and rights.may_fence and self._knows_all_promises(now))
         ):
             return ()
         cluster, expiries = self._cluster, []
         for lost_node in lost_nodes:
-            promise, lost_at = self._records.promise_of(lost_node.name), self._arbitration.lost_at.get(lost_node.boot)
+            promise, lost_at = (
+                self._promise_records.promise_of(lost_node.name),
+                self._arbitration.lost_at.get(lost_node.node_and_boot_id),
+            )
             is_enforced = promise.off_ms > 0 and (promise.has_watchdog or not cluster.options.stonith_enabled)
-            if not is_enforced or lost_at is None or not blocks_takeover(cluster.state.presence(lost_node.name)):
+            if not is_enforced or lost_at is None or not blocks_failover(cluster.state.presence(lost_node.name)):
                 continue
-            if (renewed_until := self._renewed_until(lost_node.name, promise, lost_at)) is not None:
+            if (renewed_until := self._last_possible_renewal_at(lost_node.name, promise, lost_at)) is not None:
                 duration_ms = wait_ms(promise.off_ms, cluster.timing.drift_ppm)
                 expiries.append(
-                    Expiry(
+                    PromiseExpiry(
                         lost_node.name,
                         duration_ms,
                         waits.promise_expiry_until(renewed_until, self._arbitration.granted_at, duration_ms),
@@ -94,7 +97,7 @@ class WatchdogWaits(ManagerPart):
                 )
         return tuple(expiries)
 
-    def unproven_nodes(self, expiries: Sequence[Expiry]) -> tuple[str, ...]:
+    def unproven_nodes(self, expiries: Sequence[PromiseExpiry]) -> tuple[str, ...]:
         """Return the lost nodes that must not be presumed off although fencing is disabled.
 
         There are none in a cluster whose partitions could run the same services anyway. There, `stonith-enabled=false`
@@ -102,40 +105,43 @@ class WatchdogWaits(ManagerPart):
         """
         cluster, options = self._cluster, self._cluster.options
         # `shares_quorum`: two partitions can be quorate at the same time
-        if options.stonith_enabled or not cluster.configuration.self_fences or cluster.electorate.shares_quorum:
+        if options.stonith_enabled or not cluster.configuration.can_self_fence or cluster.electorate.allows_dual_quorum:
             return ()
         is_accepted = options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(
-            cluster.configuration, options.policy
+            cluster.configuration, options.effective_no_quorum_policy
         )
         expiring_nodes = {expiry.node for expiry in expiries}
-        lost_nodes = (node.name for node in self._arbitration.facts.lost if node.name not in expiring_nodes)
+        lost_nodes = (node.name for node in self._arbitration.facts.lost_nodes if node.name not in expiring_nodes)
         return tuple(
             name
             for name in lost_nodes
-            if not is_accepted or (self._records.promise_of(name).off_ms and options.policy != "ignore")
+            if not is_accepted
+            or (self._promise_records.promise_of(name).off_ms and options.effective_no_quorum_policy != "ignore")
         )
 
-    def presumed_off(self, expiries: Sequence[Expiry], unproven: Sequence[str]) -> tuple[str, ...] | None:
+    def presumed_off_nodes(
+        self, expiries: Sequence[PromiseExpiry], unproven_nodes: Sequence[str]
+    ) -> tuple[str, ...] | None:
         """Return the lost nodes that are presumed off without proof, or None if the nodes of this cluster do not
         self-fence.
 
-        The controller sees a log entry before it sees the `Situation` that follows from the entry, so its list of
+        The controller sees a log entry before it sees the `ClusterSituation` that follows from the entry, so its list of
         unproven nodes may be out of date. It therefore presumes a node off only if the node is listed here.
         """
         cluster = self._cluster
-        if not cluster.configuration.self_fences:
+        if not cluster.configuration.can_self_fence:
             return None
-        awaited_nodes = {*unproven, *(expiry.node for expiry in expiries)}
-        lost_nodes = (name for name, presence in cluster.state.presences.items() if blocks_takeover(presence))
+        awaited_nodes = {*unproven_nodes, *(expiry.node for expiry in expiries)}
+        lost_nodes = (name for name, presence in cluster.state.presences.items() if blocks_failover(presence))
         return (
             () if cluster.options.stonith_enabled else tuple(name for name in lost_nodes if name not in awaited_nodes)
         )
 
     def watchdog_fenceable_nodes(self) -> tuple[str, ...]:
         """Return the nodes whose watchdog may count as a fence device, because it resets them whether or not they run services."""
-        if not self._cluster.options.watchdog_wait_ms or not self._records.is_in_use:
+        if not self._cluster.options.watchdog_wait_ms or not self._promise_records.is_in_use:
             return ()
-        promises = ((name, self._records.promise_of(name)) for name in self._cluster.electorate.names)
+        promises = ((name, self._promise_records.promise_of(name)) for name in self._cluster.electorate.names)
         return tuple(name for name, promise in promises if promise.has_watchdog and promise.resets_when_idle)
 
     def _knows_all_promises(self, now: int) -> bool:
@@ -150,15 +156,15 @@ class WatchdogWaits(ManagerPart):
         arbiter_verdicts = self._arbitration.status(now)
         facts = QuorumFacts(
             presences=online_presences,
-            seen_all=True,
+            has_seen_all_nodes=True,
             synced=True,
             writable=True,
             policy="stop",
             arbiter_answers=arbiter_verdicts,
         )
-        return not cluster.electorate.shares_quorum and is_quorate(cluster.electorate, facts)[0]
+        return not cluster.electorate.allows_dual_quorum and check_quorum(cluster.electorate, facts)[0]
 
-    def _renewed_until(self, node: str, promise: Promise, lost_at: int) -> int | None:
+    def _last_possible_renewal_at(self, node: str, promise: Promise, lost_at: int) -> int | None:
         """Return the last moment at which this partition can have renewed a lost node's promise, or None while it still
         renews it.
         """

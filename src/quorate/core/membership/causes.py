@@ -24,10 +24,10 @@ import enum
 import msgspec
 
 
-class LinkCause(enum.Enum):
-    OWN_PORT = "own-port"
-    OWN_ADDRESS_TWICE = "own-address-twice"
-    PEER_ADDRESS_TWICE = "peer-address-twice"
+class LinkFailureCause(enum.Enum):
+    OWN_NIC_DOWN = "own-port"
+    OWN_ADDRESS_DUPLICATED = "own-address-twice"
+    PEER_ADDRESS_DUPLICATED = "peer-address-twice"
     ONE_WAY_BLOCKED = "one-way-blocked"
     ONE_WAY_LOSS = "one-way-loss"
     BLOCKED = "blocked"
@@ -41,8 +41,8 @@ class LinkEvidence(msgspec.Struct, frozen=True, kw_only=True):
     """The results of the network checks for one peer on one link."""
 
     is_heard: bool  # the peer's heartbeats arrive here, so the problem is that ours do not arrive there
-    carrier: bool | None  # whether our NIC has a carrier
-    own_macs: frozenset[str] = frozenset()  # MAC addresses of other machines that claim our address
+    has_carrier: bool | None  # whether our NIC has a carrier
+    macs_claiming_own_address: frozenset[str] = frozenset()  # MAC addresses of other machines that claim our address
     # MAC addresses that claim the peer's address; None if the network cannot be queried directly
     peer_macs: frozenset[str] | None = None
     nic_count: int = 1  # our NICs on that network (two links may share a switch); the peer may answer from as many
@@ -51,25 +51,25 @@ class LinkEvidence(msgspec.Struct, frozen=True, kw_only=True):
     others_answer: bool | None = None
 
 
-def cause_of(evidence: LinkEvidence) -> LinkCause:
-    if evidence.carrier is False:
-        return LinkCause.OWN_PORT
-    if evidence.own_macs:
-        return LinkCause.OWN_ADDRESS_TWICE
+def diagnose_link_failure(evidence: LinkEvidence) -> LinkFailureCause:
+    if evidence.has_carrier is False:
+        return LinkFailureCause.OWN_NIC_DOWN
+    if evidence.macs_claiming_own_address:
+        return LinkFailureCause.OWN_ADDRESS_DUPLICATED
     if evidence.peer_macs is not None and len(evidence.peer_macs) > evidence.nic_count:
-        return LinkCause.PEER_ADDRESS_TWICE
+        return LinkFailureCause.PEER_ADDRESS_DUPLICATED
     if evidence.is_heard:
         return (
-            LinkCause.ONE_WAY_BLOCKED
+            LinkFailureCause.ONE_WAY_BLOCKED
             if evidence.answers_ping
-            else LinkCause.ONE_WAY_LOSS
+            else LinkFailureCause.ONE_WAY_LOSS
             if evidence.answers_ping is False
-            else LinkCause.UNKNOWN
+            else LinkFailureCause.UNKNOWN
         )
     if evidence.answers_ping or evidence.peer_macs:
-        return LinkCause.BLOCKED
+        return LinkFailureCause.BLOCKED
     if evidence.answers_ping is None and evidence.peer_macs is None:
-        return LinkCause.UNKNOWN
+        return LinkFailureCause.UNKNOWN
     if evidence.others_answer is None:
-        return LinkCause.NO_ANSWER
-    return LinkCause.PEER_MISSING if evidence.others_answer else LinkCause.NETWORK_DEAD
+        return LinkFailureCause.NO_ANSWER
+    return LinkFailureCause.PEER_MISSING if evidence.others_answer else LinkFailureCause.NETWORK_DEAD

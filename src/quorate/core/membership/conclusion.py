@@ -18,29 +18,31 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from quorate.model.engine.wire import NO_KEY, Install, StatePacket, ViewCut, ViewKey
+from quorate.model.engine.wire import NO_VIEW_KEY, InstallView, StatePacket, ViewCut, ViewKey
 
 MARKS_PER_NODE = 4
 
-Marks = dict[tuple[int, int], tuple[int, int]]  # (node, run) -> (highest submission, view counter of the last change)
+SubmissionMarks = dict[
+    tuple[int, int], tuple[int, int]
+]  # (node, run) -> (highest submission, view counter of the last change)
 
 
-def conclude_round(round_key: ViewKey, states: Mapping[int, StatePacket]) -> Install:
-    """Return the `Install` packet that ends a round. `states` must contain the reply of every member."""
+def conclude_round(round_key: ViewKey, states: Mapping[int, StatePacket]) -> InstallView:
+    """Return the `InstallView` packet that ends a round. `states` must contain the reply of every member."""
     by_view: dict[ViewKey, list[int]] = {}
     for node in sorted(states):
         by_view.setdefault(states[node].view, []).append(node)
     sections = []
-    marks: Marks = {}
+    marks: SubmissionMarks = {}
     for view in sorted(by_view):
         group = {node: states[node] for node in by_view[view]}
-        cut = cut_of(group)
+        cut = cut_block_number(group)
         merge_marks(marks, group, cut)
-        if view != NO_KEY:
-            sections.append(_section(view, cut, group))
-    members = tuple((node, states[node].run, states[node].manager) for node in sorted(states))
+        if view != NO_VIEW_KEY:
+            sections.append(_build_section(view, cut, group))
+    members = tuple((node, states[node].run, states[node].manager_incarnation) for node in sorted(states))
     packed_marks = pack_marks(marks, {(member, run) for member, run, _ in members})
-    return Install(round_key, members, tuple(sections), packed_marks, common_version(states))
+    return InstallView(round_key, members, tuple(sections), packed_marks, common_version(states))
 
 
 def common_version(states: Mapping[int, StatePacket]) -> int:
@@ -49,31 +51,31 @@ def common_version(states: Mapping[int, StatePacket]) -> int:
     Such a version exists: any two nodes that hear each other share a version, and ranges that overlap pairwise have a
     common point.
     """
-    return min(state.newest for state in states.values())
+    return min(state.newest_version for state in states.values())
 
 
-def is_in_largest_section(install: Install, views: Collection[ViewKey]) -> bool:
+def is_in_largest_section(install: InstallView, views: Collection[ViewKey]) -> bool:
     """Return whether the members that come from one of `views` form the core of the new view, which the others join.
 
     `views` are a node's own view and those that it agreed to but never saw installed. The core is the largest section
     or, in a tie, the one from the older view. Only its members keep their seniority (`since` in a `Heartbeat`).
     """
     largest = max(
-        install.sections, key=lambda section: (len(section.sources), (-section.view[0], -section.view[1])), default=None
+        install.cuts, key=lambda section: (len(section.sources), (-section.view[0], -section.view[1])), default=None
     )
     return largest is not None and largest.view in views
 
 
-def cut_of(group: Mapping[int, StatePacket]) -> int:
+def cut_block_number(group: Mapping[int, StatePacket]) -> int:
     """Return the highest number up to which the members of `group` together hold every block."""
-    cut = max(state.received for state in group.values())
+    cut = max(state.received_up_to for state in group.values())
     later_blocks = {entry[0] for state in group.values() for entry in state.out_of_order_blocks}
     while cut + 1 in later_blocks:
         cut += 1
     return cut
 
 
-def merge_marks(marks: Marks, group: Mapping[int, StatePacket], cut: int) -> None:
+def merge_marks(marks: SubmissionMarks, group: Mapping[int, StatePacket], cut: int) -> None:
     """Raise `marks` to cover every submission that the members of `group` have ordered up to `cut`."""
     for state in group.values():
         for node, run, mark, changed_in in state.submission_marks:
@@ -83,7 +85,7 @@ def merge_marks(marks: Marks, group: Mapping[int, StatePacket], cut: int) -> Non
                 _raise_mark(marks, sender, run, submission, state.view[0])
 
 
-def pack_marks(marks: Marks, live_runs: set[tuple[int, int]]) -> tuple[tuple[int, int, int, int], ...]:
+def pack_marks(marks: SubmissionMarks, live_runs: set[tuple[int, int]]) -> tuple[tuple[int, int, int, int], ...]:
     """Return the marks, sorted, with at most MARKS_PER_NODE runs per node. Live runs are preferred, then the most
     recently changed.
     """
@@ -97,20 +99,22 @@ def pack_marks(marks: Marks, live_runs: set[tuple[int, int]]) -> tuple[tuple[int
     )
 
 
-def _raise_mark(marks: Marks, node: int, run: int, mark: int, changed_in: int) -> None:
+def _raise_mark(marks: SubmissionMarks, node: int, run: int, mark: int, changed_in: int) -> None:
     old_mark, old_changed_in = marks.get((node, run), (0, 0))
     marks[node, run] = (max(mark, old_mark), max(changed_in, old_changed_in))
 
 
-def _section(view: ViewKey, cut: int, group: Mapping[int, StatePacket]) -> ViewCut:
+def _build_section(view: ViewKey, cut: int, group: Mapping[int, StatePacket]) -> ViewCut:
     """Return the section for one old view: its cut, the blocks that each member can supply, and the members whose
     manager process stays the same through the change.
     """
     sources = tuple(
-        (node, state.received, tuple(entry[0] for entry in state.out_of_order_blocks if entry[0] <= cut))
+        (node, state.received_up_to, tuple(entry[0] for entry in state.out_of_order_blocks if entry[0] <= cut))
         for node, state in group.items()
     )
     transitional = tuple(
-        member for member, state in group.items() if state.manager and state.manager == state.manager_before
+        member
+        for member, state in group.items()
+        if state.manager_incarnation and state.manager_incarnation == state.old_manager_incarnation
     )
     return ViewCut(view, cut, sources, transitional)

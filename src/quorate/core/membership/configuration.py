@@ -22,13 +22,13 @@ import msgspec
 from quorate.model import settings
 from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.options import SETTABLE_KEY_NAMES
 
 TOKEN_MS_MIN = 200
 TOKEN_MS_MAX = 30_000
 NODES_MAX = 32
-LARGE_BYTES = 7800  # the payload of a large block; including headers, it fits into wire.PACKET_BYTES_MAX
+LARGE_BLOCK_BYTES = 7800  # the payload of a large block; including headers, it fits into wire.PACKET_BYTES_MAX
 
 
 class LinkKind(Enum):
@@ -61,9 +61,9 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     is_leaving: bool = False
 
     @property
-    def method(self) -> int:
+    def kind_wire_code(self) -> int:
         """The number that stands for this link's `kind` in heartbeats. The wire format calls a kind a "method"."""
-        return wire.METHODS.index(self.kind.value) + 1
+        return wire.LINK_METHODS.index(self.kind.value) + 1
 
     @property
     def is_slow(self) -> bool:
@@ -77,7 +77,11 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         only the sender's own state. A proposal, in contrast, would be refused by nodes that are not in it.
         """
         is_shared = self.kind in (LinkKind.MULTICAST, LinkKind.BROADCAST)
-        if is_shared and len(peers) > 1 and isinstance(packet, (wire.Heartbeat, wire.Ordered, wire.OrderProgress)):
+        if (
+            is_shared
+            and len(peers) > 1
+            and isinstance(packet, (wire.Heartbeat, wire.OrderedBlocks, wire.OrderProgress))
+        ):
             return tuple(peer for peer, _ in self.peers)
         return peers
 
@@ -97,10 +101,10 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     more messages before it reads the latest event, and those must not be lost. So the engine accepts twice
     `queue_bytes` before it refuses a submission.
 
-    `pace_ms` and `leaving` are used only during a changeover.
+    `pace_ms` and `leaving_nodes` are used only during a changeover.
     """
 
-    agreed: Agreed
+    agreed: AgreedSettings
     node: NodeId
     nodes: tuple[NodeConfiguration, ...]
     links: tuple[LinkConfiguration, ...]
@@ -108,7 +112,7 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     submit_window_blocks: int = 64  # blocks of one sender that may be in flight
     fragment_bytes: int = 1200  # payload of one block
     # payload of a large message's blocks, if the view's protocol version allows it
-    fragment_large_bytes: int = LARGE_BYTES
+    fragment_large_bytes: int = LARGE_BLOCK_BYTES
     fragment_slow_bytes: int = 200  # payload of one block if a member is reachable only over slow links
     queue_bytes: int = 32 * 1024 * 1024  # queue space offered to the manager
     queue_slow_bytes: int = 4096  # the same if a member is reachable only over slow links
@@ -117,9 +121,11 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         default=(wire.VERSION_OLDEST, wire.VERSION_NEWEST), name="speaks"
     )
     # The timeout from which the heartbeat rate is derived: the shortest token that any node uses. 0 means that this
-    # node's own `shortest_ms` applies.
+    # node's own `shortest_token_ms` applies.
     pace_ms: int = 0
-    leaving: tuple[NodeId, ...] = ()  # the `nodes` that the new settings no longer contain
+    leaving_nodes: tuple[NodeId, ...] = msgspec.field(
+        default=(), name="leaving"
+    )  # the `nodes` that the new settings no longer contain
 
     def __post_init__(self) -> None:
         if not TOKEN_MS_MIN <= self.token_ms <= TOKEN_MS_MAX:
@@ -131,8 +137,10 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             raise ValueError("two nodes have the same id; give each node an id of its own")
         if self.node not in ids:
             raise ValueError(f"this node's id {self.node} is not among the configured nodes {ids}")
-        if len(ids) - len(self.leaving) > NODES_MAX:
-            raise ValueError(f"{len(ids) - len(self.leaving)} nodes are configured; at most {NODES_MAX} are supported")
+        if len(ids) - len(self.leaving_nodes) > NODES_MAX:
+            raise ValueError(
+                f"{len(ids) - len(self.leaving_nodes)} nodes are configured; at most {NODES_MAX} are supported"
+            )
         if len({link.name for link in self.links}) != len(self.links):
             raise ValueError("two links have the same name; give each link a name of its own")
         if len({link.number for link in self.links}) != len(self.links):
@@ -143,7 +151,7 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
                 raise ValueError(f"link {link.name} names peers {unknown_peers} that are not other configured nodes")
 
     @property
-    def essentials(self) -> tuple[object, ...]:
+    def changeover_settings(self) -> tuple[object, ...]:
         """The settings that all nodes must switch together, as a tuple for comparison. Changing any of them needs a
         changeover.
         """
@@ -184,14 +192,14 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         return self.submit_window_blocks * self.fragment_bytes
 
     @property
-    def shortest_ms(self) -> int:
+    def shortest_token_ms(self) -> int:
         """The shortest failure detection timeout: the shortest silence after which a node may be declared lost."""
         return self.token_min_ms or self.token_ms
 
     @property
     def pace_ns(self) -> int:
         """The timeout from which the heartbeat intervals are derived (see `pace_ms`)."""
-        return (self.pace_ms or self.shortest_ms) * MILLISECOND
+        return (self.pace_ms or self.shortest_token_ms) * MILLISECOND
 
     @property
     def heartbeat_interval_ns(self) -> int:
@@ -214,7 +222,7 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         return self.token_ns // 500
 
     @property
-    def hold_ns(self) -> int:
+    def hold_down_ns(self) -> int:
         """The hold-down time: how long a membership change is delayed, so that further changes can be handled with it.
         There is no delay if all remaining nodes already agree.
         """
@@ -265,24 +273,26 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 # The functions below derive the engine's configuration from the agreed settings. A node identifies itself by its ID. It
 # may be renamed while it runs, but neither its ID nor the cluster's name may change, because every packet carries both.
 
-_SERIAL_BYTES_PER_SECOND = 0.85  # share of the line's byte rate; leaves room for framing and the last stop bits
+_SERIAL_USABLE_RATE_SHARE = 0.85  # share of the line's byte rate; leaves room for framing and the last stop bits
 _SERIAL_MTU = 320
 
 
-class NotForThisNode(ValueError):
+class SettingsNotApplicableError(ValueError):
     """Raised for settings that this node cannot adopt while it is running, because they omit the node or rename the
     cluster. The message is one sentence.
     """
 
 
-def configuration_of(agreed: Agreed, node: NodeId) -> EngineConfiguration:
+def engine_configuration_for(agreed: AgreedSettings, node: NodeId) -> EngineConfiguration:
     """Return the engine configuration of `node` for the agreed settings.
 
-    Raises NotForThisNode, or ValueError if the settings are invalid.
+    Raises SettingsNotApplicableError, or ValueError if the settings are invalid.
     """
     own_name = agreed.name_of(node)
     if own_name is None:
-        raise NotForThisNode(f"this node (id {node}) is not in these settings; it goes on with those that it had")
+        raise SettingsNotApplicableError(
+            f"this node (id {node}) is not in these settings; it goes on with those that it had"
+        )
     return EngineConfiguration(
         agreed=agreed,
         node=node,
@@ -290,30 +300,35 @@ def configuration_of(agreed: Agreed, node: NodeId) -> EngineConfiguration:
         links=tuple(
             _link_configuration(agreed, link, own_name) for link in agreed.links if _is_attached(link, own_name)
         ),
-        fragment_large_bytes=0 if any(isinstance(link, settings.SerialLink) for link in agreed.links) else LARGE_BYTES,
+        fragment_large_bytes=0
+        if any(isinstance(link, settings.SerialLink) for link in agreed.links)
+        else LARGE_BLOCK_BYTES,
     )
 
 
-def next_configuration(current: EngineConfiguration, agreed: Agreed) -> EngineConfiguration:
+def next_configuration(current: EngineConfiguration, agreed: AgreedSettings) -> EngineConfiguration:
     """Return the configuration that follows `current` under the agreed settings, keeping the limits of `current`.
 
-    Return `current` itself if nothing that matters to the engine differs. Raises as `configuration_of`.
+    Return `current` itself if nothing that matters to the engine differs. Raises as `engine_configuration_for`.
     """
     if agreed.cluster != current.cluster:
-        raise NotForThisNode(
+        raise SettingsNotApplicableError(
             f"the cluster is {current.cluster} to this node's engine and {agreed.cluster} in these settings; a cluster gets another "
             "name only while all its nodes are stopped"
         )
-    derived = configuration_of(agreed, current.node)
+    derived = engine_configuration_for(agreed, current.node)
     updated = msgspec.structs.replace(
         current,
         nodes=derived.nodes,
         links=derived.links,
         fragment_large_bytes=derived.fragment_large_bytes,
         pace_ms=0,
-        leaving=(),
+        leaving_nodes=(),
     )
-    is_same = updated == current and (derived.epoch, derived.essentials) == (current.epoch, current.essentials)
+    is_same = updated == current and (derived.epoch, derived.changeover_settings) == (
+        current.epoch,
+        current.changeover_settings,
+    )
     return current if is_same else msgspec.structs.replace(updated, agreed=agreed)
 
 
@@ -324,7 +339,7 @@ def _is_attached(link: settings.Link, name: str) -> bool:
     return not isinstance(link, settings.SerialLink) or name in link.devices
 
 
-def _link_configuration(agreed: Agreed, link: settings.Link, own_name: str) -> LinkConfiguration:
+def _link_configuration(agreed: AgreedSettings, link: settings.Link, own_name: str) -> LinkConfiguration:
     is_serial = isinstance(link, settings.SerialLink)
     endpoints = link.devices if isinstance(link, settings.SerialLink) else link.addresses
     link_fields = msgspec.structs.astuple(link)[1:]  # all but the name: port, group, speed
@@ -342,5 +357,7 @@ def _link_configuration(agreed: Agreed, link: settings.Link, own_name: str) -> L
         ),
         local_endpoint=local_endpoint,
         mtu_bytes=_SERIAL_MTU if is_serial else 1400,
-        bytes_per_second=int(link.baud / 10 * _SERIAL_BYTES_PER_SECOND) if isinstance(link, settings.SerialLink) else 0,
+        bytes_per_second=int(link.baud / 10 * _SERIAL_USABLE_RATE_SHARE)
+        if isinstance(link, settings.SerialLink)
+        else 0,
     )

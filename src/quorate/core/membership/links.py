@@ -39,7 +39,7 @@ from .steadiness import CALM_AFTER_INSTABILITY_NS, CALM_NS, AdaptiveTimeout
 PROBATION_BEATS = 3
 SUSPECT_BEATS = 3  # a link that is silent for this many heartbeat intervals is suspect
 # a link that was up for this many token timeouts is stable, so its loss restarts the flap count
-STEADY_TOKENS = 60
+STABLE_AFTER_TOKENS = 60
 NO_CARRIER_BEATS = 2
 CAUSE_REMOVED = "not in the settings any more"
 CAUSE_RENAMED = "it has another name"
@@ -65,20 +65,22 @@ class PeerLink(msgspec.Struct):
     probation_since: int = msgspec.field(
         default=0, name="proving_since"
     )  # the start of the probation; -1 if the link needs none
-    beats: int = 0  # the heartbeats counted during the probation
+    probation_beats: int = msgspec.field(default=0, name="beats")  # the heartbeats counted during the probation
     flaps: int = 0  # the number of losses in quick succession
-    flaps_before: int = 0  # `flaps` without the last loss, which may turn out to be the peer's fault
+    flaps_before_last_loss: int = msgspec.field(
+        default=0, name="flaps_before"
+    )  # `flaps` without the last loss, which may turn out to be the peer's fault
     up_since: int = 0
     is_heard_by_peer: bool = msgspec.field(
         default=False, name="heard_there"
     )  # the peer reports that it hears us on this link
     # the start of the period in which the link is suspected of working in one direction only
     one_way_since: int = 0
-    received: int = 0  # packets received
-    lost: int = 0  # heartbeats that were lost
+    packets_received: int = msgspec.field(default=0, name="received")  # packets received
+    beats_lost: int = msgspec.field(default=0, name="lost")  # heartbeats that were lost
     beat_number: int = 0  # the sequence number of the peer's last beat on this link
     # consecutive large beats (padded to a full packet) that were lost while all others arrived
-    large_lost: int = 0
+    large_beats_lost: int = msgspec.field(default=0, name="large_lost")
     peer_loses_large_beats: bool = msgspec.field(
         default=False, name="loses_large_there"
     )  # the peer misses large beats on this link, perhaps ours
@@ -89,7 +91,7 @@ class PeerLink(msgspec.Struct):
     peer_timestamp_at: int = msgspec.field(default=0, name="stamp_at")  # when that beat arrived
     rtt_us: int | None = None
     # the link's adaptive timeout; set while the link is up, if the token adapts
-    steadiness: AdaptiveTimeout | None = None
+    adaptive_timeout: AdaptiveTimeout | None = msgspec.field(default=None, name="steadiness")
 
 
 class Peer(msgspec.Struct):
@@ -117,9 +119,9 @@ class FailureDetector:
         self.check_timeouts_after = 0  # no timeout is checked before this time
         self.awake_since = 0  # when this node's last stall ended
         self._no_carrier_since: dict[str, int] = {}  # links whose local NIC has no carrier
-        self.adopt(configuration)
+        self.apply_configuration(configuration)
 
-    def adopt(self, configuration: EngineConfiguration) -> list[LinkChange]:
+    def apply_configuration(self, configuration: EngineConfiguration) -> list[LinkChange]:
         """Switch to a new configuration, and return the resulting link changes.
 
         A link is identified by its number, regardless of its name, address or kind. A peer that is heard must lose its
@@ -130,14 +132,16 @@ class FailureDetector:
         peers: dict[NodeId, Peer] = {}
         for node in sorted(member.id for member in configuration.nodes if member.id != configuration.node):
             peer = peers[node] = self.peers.get(node) or Peer(node, {})
-            links = [(link, address) for link in configuration.links for other, address in link.peers if other == node]
+            links = [
+                (link, address) for link in configuration.links for peer_id, address in link.peers if peer_id == node
+            ]
             changes += self._replace_links(peer, links)
         self.peers = peers
         for peer in peers.values():
-            self._update_heard(peer)
+            self._update_heard_peers(peer)
             for link in peer.links.values():
                 if link.up:
-                    self._update_steadiness_tracking(link, link.heard_at)
+                    self._update_adaptive_timeout(link, link.heard_at)
         self.heard_peers = tuple(node for node, peer in peers.items() if peer.is_heard)
         self.version += 1
         return changes
@@ -176,36 +180,36 @@ class FailureDetector:
             changes += self._take_all_links_down(peer, "the peer restarted", now)
             peer.run, peer.protocol_versions, peer.epoch, peer.token_ms = run, None, 0, 0
             for peer_link in peer.links.values():
-                peer_link.beats, peer_link.beat_number, peer_link.peer_timestamp = 0, 0, 0
-                peer_link.flaps = peer_link.flaps_before
+                peer_link.probation_beats, peer_link.beat_number, peer_link.peer_timestamp = 0, 0, 0
+                peer_link.flaps = peer_link.flaps_before_last_loss
                 peer_link.probation_since = -1
         link = peer.links[link_name]
-        link.received += 1
-        link.flaps_before = link.flaps
-        if link.steadiness is not None:
-            link.steadiness.on_packet(
+        link.packets_received += 1
+        link.flaps_before_last_loss = link.flaps
+        if link.adaptive_timeout is not None:
+            link.adaptive_timeout.on_packet(
                 now - link.heard_at, self._configuration.token_min_ns, self._configuration.token_ns, now
             )
         if not link.up:
             if is_beat and self._count_probation_beat(link, now):
                 link.up, link.up_since = True, now
-                self._update_steadiness_tracking(link, now)
+                self._update_adaptive_timeout(link, now)
                 changes.append(LinkChange(node, link_name, True, "beats heard"))
-                self._update_heard(peer)
+                self._update_heard_peers(peer)
         link.heard_at = now
         link.is_suspect = False
         return changes
 
     def _count_probation_beat(self, link: PeerLink, now: int) -> bool:
         """Count a beat on a link that is down, and return whether the link has passed its probation."""
-        if link.beats and now - link.heard_at > self._configuration.token_ns // 2:
-            link.beats = 0
+        if link.probation_beats and now - link.heard_at > self._configuration.token_ns // 2:
+            link.probation_beats = 0
             if link.probation_since != -1:
                 link.probation_since = now
-        if link.beats == 0 and link.probation_since != -1:
+        if link.probation_beats == 0 and link.probation_since != -1:
             link.probation_since = now
-        link.beats += 1
-        if link.beats < PROBATION_BEATS:
+        link.probation_beats += 1
+        if link.probation_beats < PROBATION_BEATS:
             return False
         return link.probation_since == -1 or now - link.probation_since >= self.probation_ns(link)
 
@@ -218,7 +222,7 @@ class FailureDetector:
         """Return how much longer a link that is heard again must stay steady. Return 0 if it is up, silent, or needs no
         probation.
         """
-        is_heard = link.beats >= PROBATION_BEATS and now - link.heard_at <= self._configuration.token_ns // 2
+        is_heard = link.probation_beats >= PROBATION_BEATS and now - link.heard_at <= self._configuration.token_ns // 2
         if link.up or not is_heard or link.probation_since == -1:
             return 0
         return max(0, link.probation_since + self.probation_ns(link) - now)
@@ -233,19 +237,19 @@ class FailureDetector:
         if now < self.check_timeouts_after:
             return []
         changes: list[LinkChange] = []
-        wait = self.wait_ns
+        timeout_ns = self.silence_timeout_ns
         for peer in self.peers.values():
             for link in peer.links.values():
                 link.is_suspect = now - link.heard_at > SUSPECT_BEATS * self._configuration.token_ns // 10
                 if link.up and now - link.heard_at >= self._configuration.token_ns:
                     changes.append(self._record_loss(peer, link, "no heartbeat within the token time-out", now))
-            if self._is_silent(peer, wait, now):
+            if self._is_silent(peer, timeout_ns, now):
                 silence = min(
-                    wait, now - max(link.heard_at for link in peer.links.values())
-                )  # shorter than `wait` if a cable has no carrier
+                    timeout_ns, now - max(link.heard_at for link in peer.links.values())
+                )  # shorter than `timeout_ns` if a cable has no carrier
                 cause = f"silent for {silence // MILLISECOND} ms, as are all links to the peer"
                 changes += [self._record_loss(peer, link, cause, now) for link in peer.links.values() if link.up]
-            self._update_heard(peer)
+            self._update_heard_peers(peer)
             if peer.token_ms and not peer.is_heard and not self._was_heard_lately(peer, now):
                 peer.token_ms = 0
         return changes
@@ -260,27 +264,27 @@ class FailureDetector:
             for link in peer.links.values()
             if link.up
         ]
-        self._update_heard(peer)
+        self._update_heard_peers(peer)
         return changes
 
     def _record_loss(self, peer: Peer, link: PeerLink, cause: str, now: int) -> LinkChange:
-        was_stable = now - link.up_since >= STEADY_TOKENS * self._configuration.token_ns
-        link.flaps_before = 0 if was_stable else link.flaps
-        link.flaps = link.flaps_before + 1
+        was_stable = now - link.up_since >= STABLE_AFTER_TOKENS * self._configuration.token_ns
+        link.flaps_before_last_loss = 0 if was_stable else link.flaps
+        link.flaps = link.flaps_before_last_loss + 1
         self._take_down(link, now)
         return LinkChange(peer.node, link.link.name, False, cause)
 
     @property
-    def own_wait_ns(self) -> int:
+    def own_silence_timeout_ns(self) -> int:
         """The longest timeout that any of this node's links needs. It is the token if the token does not adapt."""
         if not self._configuration.token_min_ms:
             return self._configuration.token_ns
         links = [link for peer in self.peers.values() for link in peer.links.values()]
-        waits = [link.steadiness.wait_ns for link in links if link.steadiness is not None]
-        return max(waits, default=self._configuration.token_ns)
+        link_timeouts = [link.adaptive_timeout.timeout_ns for link in links if link.adaptive_timeout is not None]
+        return max(link_timeouts, default=self._configuration.token_ns)
 
     @property
-    def wait_ns(self) -> int:
+    def silence_timeout_ns(self) -> int:
         """How long all links to a peer must be silent before it is lost. A peer that announces no timeout is assumed to
         need the token.
         """
@@ -288,35 +292,35 @@ class FailureDetector:
         if not self._configuration.token_min_ms:
             return token
         announced_timeouts = [peer.token_ms * MILLISECOND or token for peer in self.peers.values() if peer.is_heard]
-        return min(token, max([self.own_wait_ns, *announced_timeouts]))
+        return min(token, max([self.own_silence_timeout_ns, *announced_timeouts]))
 
-    def _update_steadiness_tracking(self, link: PeerLink, now: int) -> None:
+    def _update_adaptive_timeout(self, link: PeerLink, now: int) -> None:
         if not self._configuration.token_min_ms:
-            link.steadiness = None
-        elif link.steadiness is None:
+            link.adaptive_timeout = None
+        elif link.adaptive_timeout is None:
             calm_ns = CALM_AFTER_INSTABILITY_NS if link.flaps else CALM_NS
-            link.steadiness = AdaptiveTimeout(self._configuration.token_ns, now, calm_ns)
+            link.adaptive_timeout = AdaptiveTimeout(self._configuration.token_ns, now, calm_ns)
 
-    def _is_silent(self, peer: Peer, wait: int, now: int) -> bool:
+    def _is_silent(self, peer: Peer, timeout_ns: int, now: int) -> bool:
         """Return whether the adaptive timeout has expired, so that the peer is lost before a whole token has passed."""
         if not self._configuration.token_min_ms:
             return False
-        deadline = self._silent_at(peer, wait)
+        deadline = self._silence_deadline(peer, timeout_ns)
         return deadline is not None and now >= deadline
 
-    def _silent_at(self, peer: Peer, wait: int) -> int | None:
+    def _silence_deadline(self, peer: Peer, timeout_ns: int) -> int | None:
         """Return the time at which the peer is lost if nothing more is heard, or None if it is not heard at all."""
         up_links = [link for link in peer.links.values() if link.up]
         carrier_deadlines = [
-            self._carrier_deadline(link) if wait < self._configuration.token_ns else None for link in up_links
+            self._carrier_deadline(link) if timeout_ns < self._configuration.token_ns else None for link in up_links
         ]
         without_carrier = [at for at in carrier_deadlines if at is not None]
         last_heard = [link.heard_at for link, at in zip(up_links, carrier_deadlines, strict=True) if at is None]
         if not last_heard:
             return max(without_carrier, default=None)
         if without_carrier:
-            return max(*without_carrier, max(self.awake_since, *last_heard) + wait // 2)
-        return max(self.awake_since, *last_heard) + wait
+            return max(*without_carrier, max(self.awake_since, *last_heard) + timeout_ns // 2)
+        return max(self.awake_since, *last_heard) + timeout_ns
 
     def _carrier_deadline(self, link: PeerLink) -> int | None:
         """Return the time from which the link's missing carrier counts as silence, or None."""
@@ -346,8 +350,8 @@ class FailureDetector:
 
     def _next_silence_deadline(self) -> int:
         """Return the earliest time at which `_is_silent` may become true. At least one link must be up."""
-        wait = self.wait_ns
-        return min(due for peer in self.peers.values() if (due := self._silent_at(peer, wait)) is not None)
+        timeout_ns = self.silence_timeout_ns
+        return min(due for peer in self.peers.values() if (due := self._silence_deadline(peer, timeout_ns)) is not None)
 
     def restart_timeouts(self, now: int) -> None:
         """Restart the timeouts of all links after this node was paused, because the pause may have caused the silence."""
@@ -360,7 +364,7 @@ class FailureDetector:
     def hears(self, node: NodeId) -> bool:
         return self.peers[node].is_heard
 
-    def version_for(self, node: NodeId) -> int:
+    def protocol_version_for(self, node: NodeId) -> int:
         """Return the protocol version for packets to a peer that belong to no view: the oldest version that both nodes
         support.
         """
@@ -378,7 +382,7 @@ class FailureDetector:
         if (
             path is None
             or peer.protocol_versions is None
-            or min(peer.protocol_versions[1], self._configuration.protocol_versions[1]) < wire.LARGE_BLOCKS_SINCE
+            or min(peer.protocol_versions[1], self._configuration.protocol_versions[1]) < wire.LARGE_BLOCKS_MIN_VERSION
         ):
             return 0
         return path.mtu.datagram_bytes
@@ -395,8 +399,8 @@ class FailureDetector:
         links = self.peers[node].links
         if not links:
             return ()
-        best = min(links, key=lambda name: _rank(links[name]))
-        if _rank(links[best])[:2] == (False, False):
+        best = min(links, key=lambda name: _send_preference_key(links[name]))
+        if _send_preference_key(links[best])[:2] == (False, False):
             return (best,)
         if not self.peers[node].is_heard:
             return (best,)
@@ -406,7 +410,7 @@ class FailureDetector:
         """Return whether packets for the peer may have to use a slow link."""
         return any(self.peers[node].links[name].link.is_slow for name in self.send_links(node))
 
-    def heard_on(self, link_name: str) -> tuple[NodeId, ...]:
+    def peers_heard_on(self, link_name: str) -> tuple[NodeId, ...]:
         return tuple(node for node, peer in self.peers.items() if link_name in peer.links and peer.links[link_name].up)
 
     def _take_all_links_down(self, peer: Peer, cause: str, now: int) -> list[LinkChange]:
@@ -418,18 +422,18 @@ class FailureDetector:
             if link.up:
                 self._take_down(link, now)
                 changes.append(LinkChange(peer.node, name, False, cause))
-        self._update_heard(peer)
+        self._update_heard_peers(peer)
         return changes
 
     @staticmethod
     def _take_down(link: PeerLink, now: int) -> None:
         link.up = False
-        link.steadiness = None
+        link.adaptive_timeout = None
         link.is_heard_by_peer = False
-        link.beats = 0
+        link.probation_beats = 0
         link.probation_since = now
 
-    def _update_heard(self, peer: Peer) -> None:
+    def _update_heard_peers(self, peer: Peer) -> None:
         is_heard = any(link.up for link in peer.links.values())
         if is_heard != peer.is_heard:
             peer.is_heard = is_heard
@@ -437,6 +441,6 @@ class FailureDetector:
             self.heard_peers = tuple(node for node, other in self.peers.items() if other.is_heard)
 
 
-def _rank(link: PeerLink) -> tuple[bool, bool, bool, bool]:
+def _send_preference_key(link: PeerLink) -> tuple[bool, bool, bool, bool]:
     """Return a sort key by which the best link for sending comes first."""
     return (not link.up, link.is_suspect or not link.is_heard_by_peer, link.link.is_slow, link.mtu.limit_bytes > 0)

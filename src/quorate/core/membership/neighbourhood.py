@@ -17,7 +17,14 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from quorate.core.membership.links import FailureDetector
-from quorate.model.engine.wire import FLAG_REFORM, NO_KEY, NODE_FLAGS_MASK, Heartbeat, RelayedRow, ViewKey
+from quorate.model.engine.wire import (
+    FLAG_NEW_ROUND_REQUESTED,
+    NO_VIEW_KEY,
+    NODE_FLAGS_MASK,
+    Heartbeat,
+    RelayedNodeState,
+    ViewKey,
+)
 from quorate.model.ids import NodeId
 
 
@@ -26,7 +33,7 @@ class _PeerReport(msgspec.Struct):
 
     connectivity: Connectivity
     beat: Heartbeat
-    at: int
+    received_at: int
 
 
 class Neighbourhood:
@@ -40,15 +47,15 @@ class Neighbourhood:
         self._token_ns = token_ns
         self._direct_reports: dict[int, _PeerReport] = {}
         # like `_direct_reports`, but also with the peers that were lost less than a token ago
-        self._reporters: dict[int, _PeerReport] = {}
-        self._shunned: dict[int, int] = {}  # by node: the time until which it is shunned
+        self._recent_reports: dict[int, _PeerReport] = {}
+        self._shunned_until: dict[int, int] = {}  # by node: the time until which it is shunned
         # the shunned nodes that have resumed from a pause; never iterated over
-        self._set_aside: set[int] = set()
+        self._shunned_after_pause: set[int] = set()
         self._cache_key: object = None
         self._cached_members: tuple[int, ...] = (own_id,)
         self.version = 0
 
-    def adopt(self, token_ns: int) -> None:
+    def apply_token_timeout(self, token_ns: int) -> None:
         """Adjust to new settings. The failure detector must already use them."""
         self._token_ns = token_ns
         for peer in [peer for peer in self._direct_reports if peer not in self._detector.peers]:
@@ -61,12 +68,14 @@ class Neighbourhood:
 
     def on_beat(self, peer: NodeId, beat: Heartbeat, now: int) -> bool:
         """Record a peer's beat, and return whether the peer's report about itself has changed."""
-        previous = self._reporters.get(peer)
-        if previous is None or not _has_same_own_state(previous.beat, beat):
-            # `FLAG_REFORM`: the peer is resuming from a pause
-            connectivity = Connectivity(frozenset(beat.hears), beat.view, bool(beat.flags & FLAG_REFORM), beat.since)
+        previous_report = self._recent_reports.get(peer)
+        if previous_report is None or not _has_same_own_state(previous_report.beat, beat):
+            # `FLAG_NEW_ROUND_REQUESTED`: the peer is resuming from a pause
+            connectivity = Connectivity(
+                frozenset(beat.heard_peers), beat.view, bool(beat.flags & FLAG_NEW_ROUND_REQUESTED), beat.seniority
+            )
         else:
-            connectivity = previous.connectivity
+            connectivity = previous_report.connectivity
         direct_report = self._direct_reports.get(peer)
         has_changed = (
             direct_report is None
@@ -75,18 +84,20 @@ class Neighbourhood:
         )
         # If this node hears all others, relayed reports do not matter.
         hears_all = len(self._detector.heard_peers) + 1 >= self._node_count
-        if has_changed or not (hears_all or (previous is not None and _has_same_relayed_reports(previous.beat, beat))):
+        if has_changed or not (
+            hears_all or (previous_report is not None and _has_same_relayed_reports(previous_report.beat, beat))
+        ):
             self.version += 1
-        self._direct_reports[peer] = self._reporters[peer] = _PeerReport(connectivity, beat, now)
+        self._direct_reports[peer] = self._recent_reports[peer] = _PeerReport(connectivity, beat, now)
         return has_changed
 
-    def forget(self, peer: NodeId) -> None:
+    def forget_peer(self, peer: NodeId) -> None:
         if self._direct_reports.pop(peer, None) is not None:
             self.version += 1
 
     def view_of(self, peer: NodeId) -> ViewKey:
         report = self._direct_reports.get(peer)
-        return report.connectivity.view if report else NO_KEY
+        return report.connectivity.view if report else NO_VIEW_KEY
 
     def flags_of(self, peer: NodeId) -> int:
         report = self._direct_reports.get(peer)
@@ -94,14 +105,14 @@ class Neighbourhood:
 
     def shun(self, peer: int, until: int) -> None:
         """Leave a peer out of the choice of members until the time `until`."""
-        self._shunned[peer] = until
-        self._set_aside.discard(peer)
+        self._shunned_until[peer] = until
+        self._shunned_after_pause.discard(peer)
         self.version += 1
 
-    def set_aside(self, peer: int, until: int) -> None:
+    def shun_resumed_peer(self, peer: int, until: int) -> None:
         """Shun a node that has resumed from a pause and is waiting for other members of its former view."""
         self.shun(peer, until)
-        self._set_aside.add(peer)
+        self._shunned_after_pause.add(peer)
 
     def readmit(self, peers: Iterable[int]) -> bool:
         """Stop shunning those of `peers` that were shunned after a pause, and return whether there were any.
@@ -109,33 +120,35 @@ class Neighbourhood:
         `peers` are the nodes that another resumed node is waiting for, so two nodes that wait for each other return
         together.
         """
-        readmitted_peers = [peer for peer in peers if peer in self._set_aside]
+        readmitted_peers = [peer for peer in peers if peer in self._shunned_after_pause]
         for peer in readmitted_peers:
             self._unshun(peer)
         return bool(readmitted_peers)
 
     def _unshun(self, peer: int) -> None:
-        del self._shunned[peer]
-        self._set_aside.discard(peer)
+        del self._shunned_until[peer]
+        self._shunned_after_pause.discard(peer)
         self.version += 1
 
     def expire_entries(self, now: int) -> None:
         """End the shunning that has expired, and drop the reports that are older than a token."""
-        for node in [node for node, until in self._shunned.items() if until <= now]:
+        for node in [node for node, until in self._shunned_until.items() if until <= now]:
             self._unshun(node)
-        for node in [node for node, report in self._reporters.items() if report.at + self._token_ns <= now]:
-            del self._reporters[node]
+        for node in [
+            node for node, report in self._recent_reports.items() if report.received_at + self._token_ns <= now
+        ]:
+            del self._recent_reports[node]
             self.version += 1
 
-    def choose_members(self, my_view: ViewKey, is_rejoining: bool, my_since: int) -> tuple[int, ...]:
+    def choose_members(self, own_view: ViewKey, is_rejoining: bool, own_member_since: int) -> tuple[int, ...]:
         """Return the sorted members of the view that this node should be in."""
-        state = (self.version, self._detector.version, my_view, is_rejoining)
-        if state != self._cache_key:
-            self._cache_key = state
+        cache_key = (self.version, self._detector.version, own_view, is_rejoining)
+        if cache_key != self._cache_key:
+            self._cache_key = cache_key
             connectivities = self._connectivities(
-                Connectivity(frozenset(self._detector.heard_peers), my_view, is_rejoining, my_since)
+                Connectivity(frozenset(self._detector.heard_peers), own_view, is_rejoining, own_member_since)
             )
-            self._cached_members = wanted_members(self._own_id, connectivities, self._node_count)
+            self._cached_members = choose_clique_members(self._own_id, connectivities, self._node_count)
         return self._cached_members
 
     def _connectivities(self, own_connectivity: Connectivity) -> dict[int, Connectivity]:
@@ -145,26 +158,28 @@ class Neighbourhood:
             connectivities.update(self._relayed_connectivities(frozenset(heard_peers) | {self._own_id}))
         for peer in heard_peers:
             report = self._direct_reports.get(peer)
-            if report is not None and peer not in self._shunned:
+            if report is not None and peer not in self._shunned_until:
                 connectivities[peer] = report.connectivity
         return connectivities
 
     def _relayed_connectivities(self, known_nodes: frozenset[int]) -> dict[int, Connectivity]:
         """Return the latest relayed report about each node that is not in `known_nodes`."""
         relayed: dict[int, Connectivity] = {}
-        for peer, reporter in sorted(self._reporters.items(), key=lambda item: (item[1].at, item[0])):
+        for peer, reporter in sorted(self._recent_reports.items(), key=lambda item: (item[1].received_at, item[0])):
             beat = reporter.beat
-            reporter_group = reporter.connectivity.hears | {peer}
+            reporter_group = reporter.connectivity.heard_nodes | {peer}
             if not known_nodes >= reporter_group:
-                for node, since in beat.matching_peers_with_since():
+                for node, since in beat.matching_peers_with_seniority():
                     if node not in known_nodes:
-                        relayed[node] = Connectivity(reporter_group - {node}, beat.view, since=since)
-            for row in beat.rows:
+                        relayed[node] = Connectivity(reporter_group - {node}, beat.view, member_since=since)
+            for row in beat.relayed_states:
                 if row.node not in known_nodes:
-                    relayed[row.node] = Connectivity(frozenset(row.hears), row.view, row.is_rejoining, row.since)
+                    relayed[row.node] = Connectivity(
+                        frozenset(row.heard_peers), row.view, row.is_rejoining, row.seniority
+                    )
         return dict(sorted(relayed.items()))
 
-    def is_agreed(self, members: tuple[int, ...]) -> bool:
+    def do_members_agree(self, members: tuple[int, ...]) -> bool:
         """Return whether each member reports that it hears exactly the other members, so that there is nothing more to
         wait for.
         """
@@ -172,12 +187,12 @@ class Neighbourhood:
         if frozenset(self._detector.heard_peers) | {self._own_id} != member_set:
             return False
         return all(
-            node in self._direct_reports and self._direct_reports[node].connectivity.hears | {node} == member_set
+            node in self._direct_reports and self._direct_reports[node].connectivity.heard_nodes | {node} == member_set
             for node in members
             if node != self._own_id
         )
 
-    def reports_to_relay(self, my_view: ViewKey) -> tuple[tuple[tuple[int, int], ...], tuple[RelayedRow, ...]]:
+    def reports_to_relay(self, own_view: ViewKey) -> tuple[tuple[tuple[int, int], ...], tuple[RelayedNodeState, ...]]:
         """Return what this node relays about the peers that it hears.
 
         The first item lists the peers whose view and connectivity equal this node's, each with its seniority (the
@@ -192,18 +207,18 @@ class Neighbourhood:
                 continue
             connectivity = report.connectivity
             if (
-                connectivity.view == my_view
-                and connectivity.hears | {peer} == own_group
+                connectivity.view == own_view
+                and connectivity.heard_nodes | {peer} == own_group
                 and not connectivity.is_rejoining
             ):
-                matching_peers.append((int(peer), connectivity.since))
+                matching_peers.append((int(peer), connectivity.member_since))
             else:
                 rows.append(
-                    RelayedRow(
+                    RelayedNodeState(
                         peer,
                         connectivity.view,
-                        tuple(sorted(connectivity.hears)),
-                        connectivity.since,
+                        tuple(sorted(connectivity.heard_nodes)),
+                        connectivity.member_since,
                         connectivity.is_rejoining,
                     )
                 )
@@ -211,19 +226,19 @@ class Neighbourhood:
 
 
 def _has_same_own_state(previous: Heartbeat, beat: Heartbeat) -> bool:
-    return (previous.hears, previous.view, previous.flags & FLAG_REFORM, previous.since) == (
-        beat.hears,
+    return (previous.heard_peers, previous.view, previous.flags & FLAG_NEW_ROUND_REQUESTED, previous.seniority) == (
+        beat.heard_peers,
         beat.view,
-        beat.flags & FLAG_REFORM,
-        beat.since,
+        beat.flags & FLAG_NEW_ROUND_REQUESTED,
+        beat.seniority,
     )
 
 
 def _has_same_relayed_reports(previous: Heartbeat, beat: Heartbeat) -> bool:
-    return (previous.matching_peers, previous.rows, previous.matching_since) == (
+    return (previous.matching_peers, previous.relayed_states, previous.matching_seniority_offsets) == (
         beat.matching_peers,
-        beat.rows,
-        beat.matching_since,
+        beat.relayed_states,
+        beat.matching_seniority_offsets,
     )
 
 
@@ -247,12 +262,12 @@ def _has_same_relayed_reports(previous: Heartbeat, beat: Heartbeat) -> bool:
 # to wait and displaces none of them, however often it tries. A partition without a majority may lose a member to a
 # larger one, because it could do nothing anyway.
 #
-# The search for each clique takes at most `STEPS_MAX` steps (nodes that all hear each other need one step each). After
+# The search for each clique takes at most `SEARCH_STEPS_MAX` steps (nodes that all hear each other need one step each). After
 # that, the best clique found so far is used.
 
-STEPS_MAX = 2048
+SEARCH_STEPS_MAX = 2048
 # stands in for the joining view counter of a node without a view; later than any view counter
-NEWCOMER = 1 << 63
+NEWCOMER_SENIORITY = 1 << 63
 
 _Rank = tuple[int, int, tuple[int, ...], tuple[int, ...]]
 
@@ -260,14 +275,14 @@ _Rank = tuple[int, int, tuple[int, ...], tuple[int, ...]]
 class Connectivity(msgspec.Struct, frozen=True):
     """One node's report of its connectivity."""
 
-    hears: frozenset[int]  # the nodes that it hears, excluding itself
+    heard_nodes: frozenset[int]  # the nodes that it hears, excluding itself
     view: ViewKey
     is_rejoining: bool = False  # it is resuming from a pause
     # the counter of the view in which it joined the other current members; 0 if it has no view
-    since: int = 0
+    member_since: int = 0
 
 
-def wanted_members(own_id: int, connectivities: Mapping[int, Connectivity], node_count: int) -> tuple[int, ...]:
+def choose_clique_members(own_id: int, connectivities: Mapping[int, Connectivity], node_count: int) -> tuple[int, ...]:
     """Return the sorted members of the clique that contains the node `own_id`.
 
     `connectivities` must include `own_id`. `node_count` is the total number of configured nodes.
@@ -293,18 +308,18 @@ class _CliqueSearch:
         hears = dict.fromkeys(nodes, 0)
         heard_by = dict.fromkeys(nodes, 0)
         for node in nodes:
-            for other in connectivities[node].hears:
-                if other in bits and other != node:
-                    hears[node] |= bits[other]
-                    heard_by[other] |= bits[node]
+            for heard_node in connectivities[node].heard_nodes:
+                if heard_node in bits and heard_node != node:
+                    hears[node] |= bits[heard_node]
+                    heard_by[heard_node] |= bits[node]
         self._neighbours = [hears[node] & heard_by[node] for node in nodes]
-        self._rejoining = sum(bits[node] for node in nodes if connectivities[node].is_rejoining)
-        self._views: dict[ViewKey, int] = {}
+        self._rejoining_mask = sum(bits[node] for node in nodes if connectivities[node].is_rejoining)
+        self._masks_by_view: dict[ViewKey, int] = {}
         for node in nodes:
-            if (view := connectivities[node].view) != NO_KEY:
-                self._views[view] = self._views.get(view, 0) | bits[node]
-        self._ages = [connectivities[node].since or NEWCOMER for node in nodes]
-        self._best = self._steps = 0
+            if (view := connectivities[node].view) != NO_VIEW_KEY:
+                self._masks_by_view[view] = self._masks_by_view.get(view, 0) | bits[node]
+        self._joined_in_view = [connectivities[node].member_since or NEWCOMER_SENIORITY for node in nodes]
+        self._best_clique_mask = self._steps = 0
         self._best_score = -1
         self._best_rank: _Rank | None = None
 
@@ -312,26 +327,26 @@ class _CliqueSearch:
         return tuple(node for index, node in enumerate(self._nodes) if clique >> index & 1)
 
     def best_clique(self, candidates: int) -> int:
-        self._best, self._best_score, self._steps = candidates & -candidates, -1, 0
+        self._best_clique_mask, self._best_score, self._steps = candidates & -candidates, -1, 0
         self._search(0, candidates, 0)
-        return self._best
+        return self._best_clique_mask
 
     def _score(self, clique: int) -> int:
         """Return the primary score, which nearly always decides: the number of incumbents if they are a majority, then
         the size.
         """
-        incumbents = self._incumbents(clique & ~self._rejoining)
+        incumbents = self._incumbent_count(clique & ~self._rejoining_mask)
         majority = incumbents if 2 * incumbents > self._node_count else 0
         return majority << 16 | clique.bit_count()
 
     def _rank(self, clique: int) -> _Rank:
         """Return the tie-breaker for cliques with equal scores. The lowest rank is the best."""
-        ages = tuple(sorted(age for index, age in enumerate(self._ages) if clique >> index & 1))
-        rejoining = (clique & self._rejoining).bit_count()
-        return rejoining, -self._incumbents(clique), ages, self.members(clique)
+        ages = tuple(sorted(age for index, age in enumerate(self._joined_in_view) if clique >> index & 1))
+        rejoining = (clique & self._rejoining_mask).bit_count()
+        return rejoining, -self._incumbent_count(clique), ages, self.members(clique)
 
-    def _incumbents(self, clique: int) -> int:
-        return max([(clique & view).bit_count() for view in self._views.values()], default=0)
+    def _incumbent_count(self, clique: int) -> int:
+        return max([(clique & view).bit_count() for view in self._masks_by_view.values()], default=0)
 
     def _search(self, clique: int, candidates: int, excluded: int) -> None:
         """Run the Bron-Kerbosch algorithm with a pivot, in an order that depends only on the node IDs.
@@ -339,18 +354,18 @@ class _CliqueSearch:
         Branches that cannot beat the best clique so far are pruned.
         """
         self._steps += 1
-        if self._steps > STEPS_MAX or self._score(clique | candidates) < self._best_score:
+        if self._steps > SEARCH_STEPS_MAX or self._score(clique | candidates) < self._best_score:
             return
         if not candidates:
             if not excluded:
                 self._keep_if_best(clique)
             return
-        count = -1
+        most_neighbours = -1
         pivot = 0
         for index in _bit_indices(candidates | excluded):
             neighbours = (self._neighbours[index] & candidates).bit_count()
-            if neighbours > count:
-                count, pivot = neighbours, index
+            if neighbours > most_neighbours:
+                most_neighbours, pivot = neighbours, index
         for index in _bit_indices(candidates & ~self._neighbours[pivot]):
             neighbours = self._neighbours[index]
             self._search(clique | 1 << index, candidates & neighbours, excluded & neighbours)
@@ -360,13 +375,13 @@ class _CliqueSearch:
     def _keep_if_best(self, clique: int) -> None:
         score = self._score(clique)
         if score > self._best_score:
-            self._best, self._best_score, self._best_rank = clique, score, None
+            self._best_clique_mask, self._best_score, self._best_rank = clique, score, None
         elif score == self._best_score:
             rank = self._rank(clique)
             if self._best_rank is None:
-                self._best_rank = self._rank(self._best)
+                self._best_rank = self._rank(self._best_clique_mask)
             if rank < self._best_rank:
-                self._best, self._best_rank = clique, rank
+                self._best_clique_mask, self._best_rank = clique, rank
 
 
 def _bit_indices(mask: int) -> list[int]:

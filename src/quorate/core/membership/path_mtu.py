@@ -30,11 +30,13 @@ class PathMtu(msgspec.Struct):
 
     limit_bytes: int = 0  # the largest probe that was answered; 0 if full packets get through
     is_confirmed: bool = False  # ordinary packet loss is ruled out as the cause of the limit
-    search: int = 0  # the number of the latest search; answers to earlier ones are ignored
+    search_number: int = msgspec.field(
+        default=0, name="search"
+    )  # the number of the latest search; answers to earlier ones are ignored
     searched_at: int = 0
     rounds_left: int = 0
     # the number of replies in the latest search, by size
-    answers: dict[int, int] = msgspec.field(default_factory=dict)
+    answers_by_size: dict[int, int] = msgspec.field(name="answers", default_factory=dict)
 
     @property
     def datagram_bytes(self) -> int:
@@ -42,19 +44,19 @@ class PathMtu(msgspec.Struct):
         return self.limit_bytes and max(self.limit_bytes, DATAGRAM_BYTES_MIN)
 
     def begin_search(self, now: int) -> None:
-        self.search += 1
+        self.search_number += 1
         self.searched_at = now
         self.rounds_left = ROUNDS_MAX
-        self.answers = {}
+        self.answers_by_size = {}
 
     def on_answer(self, size: int, full_bytes: int) -> None:
         """Count the answer to a probe of the latest search. `full_bytes` is the size of a full packet on the link."""
-        self.answers[size] = self.answers.get(size, 0) + 1
-        largest_size = max(self.answers)
+        self.answers_by_size[size] = self.answers_by_size.get(size, 0) + 1
+        largest_size = max(self.answers_by_size)
         if largest_size >= full_bytes:
             self.limit_bytes, self.is_confirmed, self.rounds_left = 0, False, 0
             return
-        count = self.answers[largest_size]
+        count = self.answers_by_size[largest_size]
         if count >= ANSWERS_TO_LOWER or 0 < self.limit_bytes < largest_size:
             self.limit_bytes = largest_size
         if count >= ANSWERS_TO_CONFIRM:

@@ -21,22 +21,22 @@ CALM_AFTER_INSTABILITY_NS = 600 * SECOND
 class AdaptiveTimeout(msgspec.Struct):
     """How long a link that is up may be silent, adapted to the gaps between its packets."""
 
-    wait_ns: int  # the current timeout
+    timeout_ns: int = msgspec.field(name="wait_ns")  # the current timeout
     calm_since: int
     calm_ns: int = CALM_NS  # how long the link must stay calm before the timeout is halved
 
-    def on_packet(self, gap: int, shortest: int, longest: int, now: int) -> None:
-        """Adapt the timeout to a packet that arrived `gap` ns after the previous one, keeping it between `shortest` and
-        `longest`.
+    def on_packet(self, gap_ns: int, shortest_ns: int, longest_ns: int, now: int) -> None:
+        """Adapt the timeout to a packet that arrived `gap_ns` ns after the previous one, keeping it between `shortest_ns` and
+        `longest_ns`.
         """
-        required = GAP_FACTOR * gap
-        if required > self.wait_ns:
-            while required > self.wait_ns < longest:
-                self.wait_ns *= 2
+        required_ns = GAP_FACTOR * gap_ns
+        if required_ns > self.timeout_ns:
+            while required_ns > self.timeout_ns < longest_ns:
+                self.timeout_ns *= 2
             self.calm_since, self.calm_ns = now, CALM_AFTER_INSTABILITY_NS
-        elif 2 * required > self.wait_ns > shortest:
+        elif 2 * required_ns > self.timeout_ns > shortest_ns:
             self.calm_since = now
         elif now - self.calm_since >= self.calm_ns:
-            self.wait_ns //= 2
+            self.timeout_ns //= 2
             self.calm_since = now
-        self.wait_ns = min(max(self.wait_ns, shortest), longest)
+        self.timeout_ns = min(max(self.timeout_ns, shortest_ns), longest_ns)

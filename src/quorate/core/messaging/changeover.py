@@ -26,7 +26,7 @@ import msgspec
 from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration, NodeConfiguration
 from quorate.model.ids import SECOND, NodeId
 
-LATE_NS = 10 * SECOND  # after this time, the nodes that delay a change are reported
+REPORT_DELAY_AFTER_NS = 10 * SECOND  # after this time, the nodes that delay a change are reported
 
 
 class Changeover:
@@ -36,34 +36,34 @@ class Changeover:
         self.target = self.current = configuration
         self._former: EngineConfiguration | None = None
         # removed nodes, kept without links until no view contains them
-        self._departing: tuple[NodeConfiguration, ...] = ()
+        self._departing_nodes: tuple[NodeConfiguration, ...] = ()
         self._peer_tokens_ms: tuple[int, ...] = ()
         self._began_at = 0
         self._ready_since: int | None = None
         self._is_delay_reported = False
 
     @property
-    def is_over(self) -> bool:
+    def is_finished(self) -> bool:
         """Whether the old settings are no longer in use."""
         return self._former is None
 
     @property
-    def changes_nodes(self) -> bool:
+    def is_changing_nodes(self) -> bool:
         former = self._former
-        return former is not None and _ids(former.nodes) != _ids(self.target.nodes)
+        return former is not None and _node_ids(former.nodes) != _node_ids(self.target.nodes)
 
     def begin(self, target: EngineConfiguration, now: int) -> None:
         former = self.current
-        is_new = target.essentials != former.essentials
+        is_new = target.changeover_settings != former.changeover_settings
         self.target = target
         self._former = former if is_new else None
-        self._departing = ()
+        self._departing_nodes = ()
         self._began_at = now
         self._ready_since = None
         self._is_delay_reported = False
         self._recompute_current()
 
-    def update_pace(self, tokens_ms: Iterable[int]) -> bool:
+    def update_peer_tokens(self, tokens_ms: Iterable[int]) -> bool:
         """Record the tokens that the peers use, and return whether `current` has changed."""
         peer_tokens = tuple(sorted(set(tokens_ms)))
         if peer_tokens == self._peer_tokens_ms:
@@ -86,36 +86,38 @@ class Changeover:
                 self._ready_since = now
             if now - self._ready_since < min(self.target.token_ns, self._former.token_ns):
                 return False
-            self._departing = tuple(node for node in self.current.nodes if node.id in self.current.leaving)
+            self._departing_nodes = tuple(node for node in self.current.nodes if node.id in self.current.leaving_nodes)
             self._former = None
             self._recompute_current()
             return True
-        if self._departing and not any(node.id in nodes_in_use for node in self._departing):
-            self._departing = ()
+        if self._departing_nodes and not any(node.id in nodes_in_use for node in self._departing_nodes):
+            self._departing_nodes = ()
             return self._recompute_current()
         return False
 
     def should_report_delay(self, now: int) -> bool:
         """Return True, once per change, when the change has taken long enough to be reported."""
-        if self._former is None or self._is_delay_reported or now - self._began_at < LATE_NS:
+        if self._former is None or self._is_delay_reported or now - self._began_at < REPORT_DELAY_AFTER_NS:
             return False
         self._is_delay_reported = True
         return True
 
     def _recompute_current(self) -> bool:
         """Recompute `current`, and return whether it has changed."""
-        tokens = [self.target.shortest_ms, *self._peer_tokens_ms]
+        tokens = [self.target.shortest_token_ms, *self._peer_tokens_ms]
         if self._former is not None:
             configuration = merge_configurations(self._former, self.target)
-            tokens.append(self._former.pace_ms or self._former.shortest_ms)
+            tokens.append(self._former.pace_ms or self._former.shortest_token_ms)
         else:
             configuration = msgspec.structs.replace(
                 self.target,
-                nodes=self.target.nodes + self._departing,
-                leaving=tuple(node.id for node in self._departing),
+                nodes=self.target.nodes + self._departing_nodes,
+                leaving_nodes=tuple(node.id for node in self._departing_nodes),
             )
         pace = min(tokens)
-        configuration = msgspec.structs.replace(configuration, pace_ms=pace if pace < configuration.shortest_ms else 0)
+        configuration = msgspec.structs.replace(
+            configuration, pace_ms=pace if pace < configuration.shortest_token_ms else 0
+        )
         has_changed = configuration != self.current
         self.current = configuration
         return has_changed
@@ -125,7 +127,7 @@ def merge_configurations(former: EngineConfiguration, target: EngineConfiguratio
     """Return a configuration with the nodes and links of both arguments, and the longer token. Links are matched by
     number.
     """
-    staying_ids = _ids(target.nodes)
+    staying_ids = _node_ids(target.nodes)
     leaving_nodes = tuple(node for node in former.nodes if node.id not in staying_ids)
     numbers = {link.number for link in target.links}
     names = {link.name for link in target.links}
@@ -133,16 +135,16 @@ def merge_configurations(former: EngineConfiguration, target: EngineConfiguratio
     return msgspec.structs.replace(
         target,
         nodes=target.nodes + leaving_nodes,
-        leaving=tuple(node.id for node in leaving_nodes),
+        leaving_nodes=tuple(node.id for node in leaving_nodes),
         links=(
             *(_with_peers_of(former_links.get(link.number), link) for link in target.links),
             *(_as_leaving(link, names) for link in former.links if link.number not in numbers),
         ),
-        agreed=target.agreed.with_times_of(former.agreed),
+        agreed=target.agreed.with_longer_timeouts(former.agreed),
     )
 
 
-def _ids(nodes: Iterable[NodeConfiguration]) -> frozenset[NodeId]:
+def _node_ids(nodes: Iterable[NodeConfiguration]) -> frozenset[NodeId]:
     return frozenset(node.id for node in nodes)
 
 

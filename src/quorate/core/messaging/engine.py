@@ -36,12 +36,12 @@ from quorate.core.messaging.interface import (
     CarrierChanged,
     Effect,
     Event,
-    LinkFault,
-    LinkProblem,
-    ManagerBack,
+    LinkSendFailed,
     ManagerGone,
     ManagerRequest,
+    ManagerRevived,
     PacketReceived,
+    PacketRefused,
     Priority,
     Started,
     StopRequested,
@@ -50,10 +50,10 @@ from quorate.core.messaging.interface import (
 from quorate.core.messaging.ordered_delivery import OrderedDelivery
 from quorate.core.messaging.outbox import Outbox
 from quorate.core.messaging.renewals import HeartbeatRenewals
-from quorate.core.messaging.rounds import STAY_TOGETHER_NS, ViewChanges
+from quorate.core.messaging.rounds import KEEP_HEARD_MEMBERS_NS, ViewChangeProtocol
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.model.settings.agreed import Agreed, AgreedError
+from quorate.model.settings.agreed import AgreedSettings, AgreedSettingsError
 
 ENGINE_NAME = "heartbeat"
 GOODBYE_COPIES = 3
@@ -74,48 +74,48 @@ class HeartbeatEngine:
     def __init__(self, configuration: EngineConfiguration) -> None:
         self.configuration = configuration  # the configuration in use; changeover.py describes how it changes
         self._changeover = Changeover(configuration)
-        self._agreed: Agreed | None = None  # the settings that the manager supplied last
+        self._agreed_settings: AgreedSettings | None = None  # the settings that the manager supplied last
         self._settings_sent_at: dict[NodeId, int] = {}  # by peer
         self._own_id = configuration.node
         self.detector = FailureDetector(configuration)
         self._outbox = Outbox(configuration, self.detector)
         self._neighbourhood = Neighbourhood(configuration.node, self.detector, configuration.token_ns)
         self._delivery = OrderedDelivery(configuration, self.detector, self._outbox)
-        self._view_changes = ViewChanges(
+        self._view_changes = ViewChangeProtocol(
             configuration, self.detector, self._neighbourhood, self._delivery, self._outbox
         )
-        self._probes = mtu_probes.MtuProbes(configuration, self.detector, self._outbox)
+        self._probes = mtu_probes.MtuProber(configuration, self.detector, self._outbox)
         # the evidence that peers still hear this node, which renews its promise to self-fence
         self.renewals = HeartbeatRenewals(self._delivery)
         self._started = False
         self._stopped = False
         self._last_now = 0
         self._beat_numbers: dict[int, int] = {}  # by link number
-        self._beat_at: dict[int, int] = {}  # when the last heartbeat was sent, by link number
+        self._beat_sent_at: dict[int, int] = {}  # when the last heartbeat was sent, by link number
         self._needs_extra_beat = False
         self._last_beats_at = 0
         self._needs_view_check = False
-        self._announced_view = wire.NO_KEY
-        self._reported_wait_ns = 0
+        self._announced_view = wire.NO_VIEW_KEY
+        self._reported_timeout_ns = 0
         # when each diagnosis was last reported, by (code, peer, link)
         self._diagnosed_at: dict[tuple[str, NodeId | None, str | None], int] = {}
         self._send_faults = 0
         # by peer: since when its packets have had an unsupported protocol version
-        self._unreadable_since: dict[NodeId, int] = {}
+        self._unsupported_version_since: dict[NodeId, int] = {}
         # when each kind of refused packet was first and last seen
         self._refusal_times: dict[tuple[str, NodeId | None, str | None], tuple[int, int]] = {}
 
     @property
-    def is_settled(self) -> bool:
+    def is_changeover_finished(self) -> bool:
         """Whether only the newest settings are in use, so that the driver may close the links that only the old ones
         needed.
         """
-        return self._changeover.is_over
+        return self._changeover.is_finished
 
     @property
-    def protocol(self) -> int | None:
+    def protocol_version(self) -> int | None:
         """The protocol version of the current view."""
-        return self._delivery.version
+        return self._delivery.protocol_version
 
     def handle(self, event: Event, now: int) -> list[Effect]:
         return self.handle_all((event,), now)
@@ -136,7 +136,7 @@ class HeartbeatEngine:
             self._send_extra_beats(now)
             for peer in self._outbox.take_lossy_peers():
                 self._probes.on_large_packet_lost(peer, now)
-        return self._outbox.take(now)
+        return self._outbox.take_effects(now)
 
     def _send_extra_beats(self, now: int) -> None:
         """Send unscheduled beats to announce a change.
@@ -144,8 +144,8 @@ class HeartbeatEngine:
         A new view is announced at once. Link changes are announced no sooner than `extra_beat_gap_ns` after the last
         beat, so that many simultaneous changes do not cost as many beats to each peer.
         """
-        if self._delivery.key != self._announced_view:
-            self._announced_view = self._delivery.key
+        if self._delivery.view_key != self._announced_view:
+            self._announced_view = self._delivery.view_key
         elif not self._needs_extra_beat:
             return
         elif now < self._last_beats_at + self.configuration.extra_beat_gap_ns:
@@ -165,21 +165,21 @@ class HeartbeatEngine:
             case ManagerGone(cause=cause):
                 self._outbox.report("manager-gone", cause=cause)
                 self._delivery.leave(notify=False)
-            case ManagerBack():
-                if not self._delivery.manager:
-                    self._outbox.to_manager(group.EngineGone(cause="the manager stalled and was taken out; join again"))
-            case LinkFault(link=link, cause=cause):
+            case ManagerRevived():
+                if not self._delivery.manager_incarnation:
+                    self._outbox.to_manager(group.EngineDied(cause="the manager stalled and was taken out; join again"))
+            case LinkSendFailed(link=link, cause=cause):
                 self._send_faults += 1
-                self._diagnose("send-error", None, link, {"cause": cause}, now)
+                self._report_diagnosis_throttled("send-error", None, link, {"cause": cause}, now)
             case CarrierChanged(link=link, has_carrier=has_carrier):
                 self.detector.on_carrier_changed(link, has_carrier, now)
-                self._arm_detection(now)
-            case LinkProblem(code="version"):
-                self._on_unreadable(event, now)
-            case LinkProblem() if _may_be_settings_mismatch(event) and not self._is_persistent(event, now):
+                self._set_detection_timer(now)
+            case PacketRefused(code="version"):
+                self._on_unsupported_version(event, now)
+            case PacketRefused() if _may_be_settings_mismatch(event) and not self._is_persistent(event, now):
                 pass  # one of the two nodes may have settings that the other is about to receive
-            case LinkProblem(code=code, peer=peer, link=link, fields=fields):
-                self._diagnose(code, peer, link, dict(fields), now)
+            case PacketRefused(code=code, peer=peer, link=link, fields=fields):
+                self._report_diagnosis_throttled(code, peer, link, dict(fields), now)
             case Started():
                 self._on_started(event, now)
             case StopRequested(cause=cause):
@@ -194,7 +194,7 @@ class HeartbeatEngine:
         self._delivery.start(run)
         self._view_changes.start(run, event.counter_floor, now)
         self._outbox.report("started", token_ms=self.configuration.token_ms, run=run)
-        self._tick(now)
+        self._run_periodic_tasks(now)
 
     def _on_stop(self, cause: str) -> None:
         peers = tuple(self.detector.peers)
@@ -224,15 +224,15 @@ class HeartbeatEngine:
     def _on_timer(self, name: str, now: int) -> None:
         self._outbox.on_timer_fired(name)
         if name == "beat":
-            self._tick(now)
+            self._run_periodic_tasks(now)
         elif name == "detect":
             self._check_timeouts(now)
-            self._arm_detection(now)
+            self._set_detection_timer(now)
         elif name == "round":
             self._view_changes.on_round_timer(now)
         elif name == "resend":
             self._delivery.on_resend_timer(now)
-        elif name == mtu_probes.TIMER:
+        elif name == mtu_probes.MTU_PROBE_TIMER:
             self._probes.on_timer(now)
 
     @property
@@ -243,17 +243,17 @@ class HeartbeatEngine:
             else self.configuration.heartbeat_interval_ns
         )
 
-    def _tick(self, now: int) -> None:
+    def _run_periodic_tasks(self, now: int) -> None:
         self._advance_changeover(now)
         self._send_beats(now)
         self._outbox.set_timer("beat", now + self._beat_interval)
         self._check_timeouts(now)
-        self._arm_detection(now)
+        self._set_detection_timer(now)
         self._diagnose_links(now)
         for peer in self._delivery.check_unresponsive(now):
             self._on_link_changes(self.detector.declare_peer_lost(peer, now), now)
         self._report_timeout()
-        self._delivery.is_narrow = self._is_narrow()
+        self._delivery.uses_slow_link = self._uses_slow_link()
         self._view_changes.check_view_change(now)
 
     def _check_timeouts(self, now: int) -> None:
@@ -263,19 +263,21 @@ class HeartbeatEngine:
 
     def _report_timeout(self) -> None:
         """Report the current failure detection timeout if it is adaptive and has changed."""
-        if self.configuration.token_min_ms and self.detector.wait_ns != self._reported_wait_ns:
-            self._reported_wait_ns = self.detector.wait_ns
+        if self.configuration.token_min_ms and self.detector.silence_timeout_ns != self._reported_timeout_ns:
+            self._reported_timeout_ns = self.detector.silence_timeout_ns
             self._outbox.report(
-                "silence-allowed", wait_ms=self._reported_wait_ns // MILLISECOND, token_ms=self.configuration.token_ms
+                "silence-allowed",
+                wait_ms=self._reported_timeout_ns // MILLISECOND,
+                token_ms=self.configuration.token_ms,
             )
 
-    def _arm_detection(self, now: int) -> None:
+    def _set_detection_timer(self, now: int) -> None:
         """Set a separate detection timer only if a timeout would expire before the next beat."""
         deadline = self.detector.deadline()
         if deadline is not None and deadline < now + self._beat_interval:
             self._outbox.set_timer("detect", max(deadline, now + MILLISECOND))
 
-    def _is_narrow(self) -> bool:
+    def _uses_slow_link(self) -> bool:
         """Return whether the view's messages to or from this node, or the coordinator's, have to use a slow link."""
         view = self._delivery.view
         if view is None:
@@ -283,8 +285,8 @@ class HeartbeatEngine:
         if self._delivery.is_coordinator:
             return any(self.detector.is_slow(node) for node in view.nodes if node != self._own_id)
         coordinator = NodeId(view.key[1])
-        is_coordinator_narrow = bool(self._neighbourhood.flags_of(coordinator) & wire.FLAG_SLOW_LINKS)
-        return is_coordinator_narrow or self.detector.is_slow(coordinator)
+        coordinator_uses_slow_link = bool(self._neighbourhood.flags_of(coordinator) & wire.FLAG_SLOW_LINKS)
+        return coordinator_uses_slow_link or self.detector.is_slow(coordinator)
 
     def _send_beats(self, now: int) -> None:
         self._needs_extra_beat = False
@@ -296,58 +298,58 @@ class HeartbeatEngine:
         if not peers:
             return
         number = self._beat_numbers[link.number] = self._beat_numbers.get(link.number, 0) + 1
-        self._beat_at[link.number] = now
+        self._beat_sent_at[link.number] = now
         delivery = self._delivery
-        matching_peers, rows = self._neighbourhood.reports_to_relay(delivery.key)
+        matching_peers, rows = self._neighbourhood.reports_to_relay(delivery.view_key)
         sequencer = delivery.sequencer
-        heard_peers, heard_on_link = self.detector.heard_peers, self.detector.heard_on(link.name)
-        ages = [since - delivery.since for _, since in matching_peers]
+        heard_peers, heard_on_link = self.detector.heard_peers, self.detector.peers_heard_on(link.name)
+        ages = [since - delivery.member_since for _, since in matching_peers]
         beat = wire.Heartbeat(
             number=number,
             timestamp_us=now // 1000,
-            view=delivery.key,
-            counter=self._view_changes.counter,
-            flags=self._flags() | self._link_flags(link, heard_on_link),
-            hears=heard_peers,
-            hears_here=None if heard_on_link == heard_peers else heard_on_link,
+            view=delivery.view_key,
+            counter=self._view_changes.view_counter,
+            flags=self._node_flags() | self._link_flags(link, heard_on_link),
+            heard_peers=heard_peers,
+            heard_peers_on_link=None if heard_on_link == heard_peers else heard_on_link,
             matching_peers=None
             if len(matching_peers) == len(heard_peers)
             else tuple(node for node, _ in matching_peers),
-            rows=rows,
+            relayed_states=rows,
             echoes=self._echoes(link, now),
-            received=delivery.log.received,
+            received_up_to=delivery.log.received_up_to,
             # the highest message block number that the coordinator has assigned
-            top=sequencer.top if sequencer else 0,
+            highest_assigned=sequencer.highest_number if sequencer else 0,
             # the highest block number that all members have received
-            stable=sequencer.stable if sequencer else 0,
-            since=delivery.since,
-            matching_since=tuple(ages) if any(ages) else (),
+            stable_up_to=sequencer.stable_up_to if sequencer else 0,
+            seniority=delivery.member_since,
+            matching_seniority_offsets=tuple(ages) if any(ages) else (),
             version_range=self.configuration.protocol_versions,
-            epoch=self._changeover.target.epoch,
-            token_ms=-(-self.detector.own_wait_ns // MILLISECOND),
+            settings_epoch=self._changeover.target.epoch,
+            token_ms=-(-self.detector.own_silence_timeout_ns // MILLISECOND),
         )
         if beat.number % self.configuration.padded_heartbeat_period == 0 and not link.is_slow:
             # the length prefix of a long padding takes one more byte
-            room = link.mtu_bytes - wire.datagram_size(beat) - 1
-            beat = msgspec.structs.replace(beat, padding=bytes(max(0, room)))
+            padding_bytes = link.mtu_bytes - wire.datagram_size(beat) - 1
+            beat = msgspec.structs.replace(beat, padding=bytes(max(0, padding_bytes)))
         self._outbox.send(link.name, peers, beat, Priority.BEAT)
 
     def _link_flags(self, link: LinkConfiguration, heard_peers: tuple[NodeId, ...]) -> int:
         large_beats_lost = max(
-            (self.detector.peers[peer].links[link.name].large_lost for peer in heard_peers), default=0
+            (self.detector.peers[peer].links[link.name].large_beats_lost for peer in heard_peers), default=0
         )
-        return link.method << wire.METHOD_SHIFT | (
+        return link.kind_wire_code << wire.METHOD_SHIFT | (
             wire.FLAG_LARGE_LOST if large_beats_lost >= mtu_probes.LARGE_BEATS_TO_SUSPECT else 0
         )
 
-    def _flags(self) -> int:
+    def _node_flags(self) -> int:
         delivery = self._delivery
         return (
             (wire.FLAG_STARTING if delivery.view is None else 0)
             # this node asks for a new view even if the members stay the same
-            | (wire.FLAG_REFORM if self._view_changes.wants_reform else 0)
-            | (wire.FLAG_SLOW_LINKS if delivery.is_narrow else 0)
-            | (wire.FLAG_FROZEN if delivery.frozen else 0)  # this node is in the middle of a view change
+            | (wire.FLAG_NEW_ROUND_REQUESTED if self._view_changes.wants_new_round else 0)
+            | (wire.FLAG_SLOW_LINKS if delivery.uses_slow_link else 0)
+            | (wire.FLAG_FROZEN if delivery.is_frozen else 0)  # this node is in the middle of a view change
         )
 
     def _echoes(self, link: LinkConfiguration, now: int) -> tuple[tuple[int, int, int], ...]:
@@ -365,7 +367,7 @@ class HeartbeatEngine:
             links = self.detector.peers[node].links
             source_link = links.get(link.name)
             if source_link is not None and source_link.peer_timestamp_at < fresh_since:
-                source_link = max(links.values(), key=lambda other: other.peer_timestamp_at)
+                source_link = max(links.values(), key=lambda peer_link: peer_link.peer_timestamp_at)
             if (
                 source_link is not None
                 and source_link.peer_timestamp
@@ -379,10 +381,10 @@ class HeartbeatEngine:
         peer_state = self.detector.peers.get(peer)
         if peer_state is None:
             return
-        self._unreadable_since.pop(peer, None)
+        self._unsupported_version_since.pop(peer, None)
         run = event.incarnation & wire.RUN_MASK
         if peer_state.run != run:
-            self._neighbourhood.forget(peer)
+            self._neighbourhood.forget_peer(peer)
         is_beat = isinstance(packet, wire.Heartbeat)
         changes = self.detector.on_packet(peer, event.link, run, is_beat, now)
         if changes is None:
@@ -392,28 +394,28 @@ class HeartbeatEngine:
         if changes:
             self._on_link_changes(changes, now)
         match packet:
-            case wire.Ordered():
+            case wire.OrderedBlocks():
                 self._delivery.on_ordered(packet, now)
-            case wire.Submitted():
-                self._view_changes.on_confirmed(peer, packet.view)
+            case wire.SubmittedBlocks():
+                self._view_changes.on_view_confirmed(peer, packet.view)
                 self._delivery.on_submitted(peer, packet, now)
             case wire.Ack():
-                self._view_changes.on_confirmed(peer, packet.view)
+                self._view_changes.on_view_confirmed(peer, packet.view)
                 self._delivery.on_ack(peer, packet, now)
             case wire.OrderProgress():
-                self._delivery.on_top_packet(packet)
-            case wire.Propose():
+                self._delivery.on_progress_packet(packet)
+            case wire.ViewProposal():
                 self._view_changes.on_propose(peer, packet, now)
             case wire.StatePacket():
                 self._view_changes.on_state(peer, packet, now)
-            case wire.Install():
+            case wire.InstallView():
                 self._view_changes.on_install(peer, packet, now)
-            case wire.Refuse():
+            case wire.ProposalRefusal():
                 self._view_changes.on_refuse(peer, packet, now)
-            case wire.Fetch():
+            case wire.FetchRequest():
                 self._delivery.on_fetch(peer, packet)
             case wire.FetchReply():
-                self._view_changes.on_filled(packet, now)
+                self._view_changes.on_fetch_reply(packet, now)
             case wire.GoodBye():
                 self._on_link_changes(self.detector.on_goodbye(peer, now), now)
             case wire.SettingsPacket():
@@ -429,7 +431,7 @@ class HeartbeatEngine:
         link = self.detector.peers[peer].links[link_name]
         self._track_large_beat_loss(peer, link, beat.number)
         if link.beat_number and beat.number > link.beat_number + 1:
-            link.lost += beat.number - link.beat_number - 1
+            link.beats_lost += beat.number - link.beat_number - 1
         if beat.number <= link.beat_number:
             return  # overtaken by a later beat, so its content is out of date
         link.beat_number = beat.number
@@ -439,26 +441,30 @@ class HeartbeatEngine:
         peer_state = self.detector.peers[peer]
         peer_state.protocol_versions, peer_state.epoch, peer_state.token_ms = (
             beat.version_range,
-            beat.epoch,
+            beat.settings_epoch,
             beat.token_ms,
         )
-        if beat.token_ms and beat.epoch < self._changeover.target.epoch:
+        if beat.token_ms and beat.settings_epoch < self._changeover.target.epoch:
             self._send_settings(peer, now)
-        method = beat.flags >> wire.METHOD_SHIFT & 7
-        if method != link.link.method and 0 < method <= len(wire.METHODS) and self._changeover.is_over:
-            fields = {"theirs": wire.METHODS[method - 1], "ours": link.link.kind.value}
-            self._diagnose("method-differs", peer, link_name, fields, now)
+        link_kind_code = beat.flags >> wire.METHOD_SHIFT & 7
+        if (
+            link_kind_code != link.link.kind_wire_code
+            and 0 < link_kind_code <= len(wire.LINK_METHODS)
+            and self._changeover.is_finished
+        ):
+            fields = {"theirs": wire.LINK_METHODS[link_kind_code - 1], "ours": link.link.kind.value}
+            self._report_diagnosis_throttled("method-differs", peer, link_name, fields, now)
         for node, timestamp_us, held_us in beat.echoes:
             if node == self._own_id:
                 link.rtt_us = max(0, now // 1000 - timestamp_us - held_us)
                 self.renewals.on_echo(peer, beat, timestamp_us * 1000, now)
         self._view_changes.observe_counter(beat.counter)
-        self._view_changes.on_confirmed(peer, beat.view)
+        self._view_changes.on_view_confirmed(peer, beat.view)
         self._delivery.on_beat(peer, beat, now)
         has_report_changed = self._neighbourhood.on_beat(peer, beat, now)
         if (
             beat.flags & wire.FLAG_STARTING
-            and now - self._beat_at.get(link.link.number, 0) >= self.configuration.fast_heartbeat_interval_ns // 2
+            and now - self._beat_sent_at.get(link.link.number, 0) >= self.configuration.fast_heartbeat_interval_ns // 2
         ):
             self._send_beat(link.link, (peer,), now)
         self._needs_view_check |= has_report_changed and not has_link_changed
@@ -470,11 +476,11 @@ class HeartbeatEngine:
         """
         missing_count = number - link.beat_number - 1
         if missing_count == 1 and (number - 1) % self.configuration.padded_heartbeat_period == 0:
-            link.large_lost += 1
+            link.large_beats_lost += 1
         elif missing_count or number % self.configuration.padded_heartbeat_period == 0:
-            if not missing_count and link.large_lost >= LARGE_BEATS_LOST_LIMIT:
+            if not missing_count and link.large_beats_lost >= LARGE_BEATS_LOST_LIMIT:
                 self._report_mtu_restored("large-lost", peer, link)
-            link.large_lost = 0
+            link.large_beats_lost = 0
 
     def _on_probe_answer(self, peer: NodeId, link: PeerLink, answer: wire.ChallengeAnswer) -> None:
         was_confirmed = link.mtu.is_confirmed
@@ -496,26 +502,26 @@ class HeartbeatEngine:
             self._outbox.report(
                 "link-up" if change.up else "link-down", peer=change.peer, link=change.link, cause=change.cause
             )
-            if self._delivery.manager:
+            if self._delivery.manager_incarnation:
                 self._outbox.to_manager(
                     group.LinkChanged(peer=change.peer, link=change.link, up=change.up, cause=change.cause)
                 )
             if not self.detector.hears(change.peer):
-                self._neighbourhood.forget(change.peer)
+                self._neighbourhood.forget_peer(change.peer)
                 self._view_changes.on_peer_lost(change.peer)
         self._needs_extra_beat = self._needs_view_check = True
 
     def _on_request(self, request: group.EngineRequest, now: int) -> None:
         match request:
-            case group.Submit():
+            case group.SubmitRequest():
                 self._delivery.submit(request)
-            case group.Join(incarnation=incarnation):
+            case group.JoinRequest(incarnation=incarnation):
                 self._delivery.join(incarnation)
-            case group.Leave():
+            case group.LeaveRequest():
                 self._delivery.leave(notify=True)
-            case group.StatusAsked():
+            case group.EngineStatusRequest():
                 self._outbox.to_manager(self._status())
-            case group.Reconfigure(agreed=agreed):
+            case group.ReconfigureRequest(settings=agreed):
                 self._reconfigure(agreed, now)
             case _:
                 assert_never(request)
@@ -531,7 +537,7 @@ class HeartbeatEngine:
         )
         counters = {
             **self._delivery.status_counters(),
-            "dropped": self._outbox.dropped,
+            "dropped": self._outbox.dropped_packets,
             "send_faults": self._send_faults,
         }
         return group.EngineStatus(
@@ -552,12 +558,12 @@ class HeartbeatEngine:
             up=link.up,
             kind=link.link.kind.value,
             address=link.address,
-            received=link.received,
-            lost=link.lost,
+            received=link.packets_received,
+            lost=link.beats_lost,
             rtt_us=link.rtt_us,
         )
 
-    def _reconfigure(self, agreed: Agreed, now: int) -> None:
+    def _reconfigure(self, agreed: AgreedSettings, now: int) -> None:
         problem = ""
         former = self._changeover.target
         if agreed.epoch >= former.epoch:
@@ -566,15 +572,15 @@ class HeartbeatEngine:
             except ValueError as error:
                 problem = str(error)
             else:
-                self._agreed = agreed
+                self._agreed_settings = agreed
                 if target != former:
                     self._changeover.begin(target, now)
                     self._outbox.report(
                         "settings", epoch=target.epoch, token_ms=target.token_ms, nodes=len(target.nodes)
                     )
                     self._adopt_configuration(now)
-                    self._tick(now)
-        self._outbox.to_manager(group.Reconfigured(epoch=self._changeover.target.epoch, problem=problem))
+                    self._run_periodic_tasks(now)
+        self._outbox.to_manager(group.ReconfigureReply(epoch=self._changeover.target.epoch, problem=problem))
 
     def _send_settings(self, peer: NodeId, now: int) -> None:
         """Send the current settings to a peer that has returned with older ones. Members of the view get them from
@@ -582,34 +588,34 @@ class HeartbeatEngine:
         """
         view = self._delivery.view
         if (
-            self._agreed is None
+            self._agreed_settings is None
             or (view is not None and peer in view.nodes)
             or now < self._settings_sent_at.get(peer, 0) + SETTINGS_RESEND_NS
         ):
             return
         self._settings_sent_at[peer] = now
-        data = zlib.compress(self._agreed.text.encode())
+        data = zlib.compress(self._agreed_settings.text.encode())
         if len(data) < wire.PACKET_BYTES_MAX - 16:
-            self._outbox.send_control((peer,), wire.SettingsPacket(agreed=data))
+            self._outbox.send_control((peer,), wire.SettingsPacket(compressed_settings=data))
 
     def _on_settings(self, packet: wire.SettingsPacket) -> None:
         """Pass newer settings from a peer to the manager, which checks whether they belong to this cluster."""
         try:
-            agreed = Agreed.parse(zlib.decompress(packet.agreed).decode())
-        except (zlib.error, AgreedError, UnicodeDecodeError):
+            agreed = AgreedSettings.parse(zlib.decompress(packet.compressed_settings).decode())
+        except (zlib.error, AgreedSettingsError, UnicodeDecodeError):
             # The settings come from a newer release. The peer will resend them, and this node's file must be updated by
             # hand.
             return
         if agreed.epoch > self._changeover.target.epoch:
-            self._outbox.to_manager(group.NewerSettingsSeen(agreed=agreed))
+            self._outbox.to_manager(group.NewerSettingsSeen(settings=agreed))
 
     def _advance_changeover(self, now: int) -> None:
         """Advance a change of settings. This is called with each beat."""
         changeover = self._changeover
         peers = self.detector.peers.values()
-        has_pace_changed = changeover.update_pace(peer.token_ms for peer in peers if peer.token_ms)
+        has_pace_changed = changeover.update_peer_tokens(peer.token_ms for peer in peers if peer.token_ms)
         late_peers = (
-            () if changeover.is_over else tuple(peer.node for peer in peers if self._is_delaying_changeover(peer))
+            () if changeover.is_finished else tuple(peer.node for peer in peers if self._is_delaying_changeover(peer))
         )
         if changeover.advance(late_peers, self._view_changes.nodes_in_use(), now) or has_pace_changed:
             self._adopt_configuration(now)
@@ -621,7 +627,7 @@ class HeartbeatEngine:
     def _is_delaying_changeover(self, peer: Peer) -> bool:
         """Return whether the peer is heard but would be lost if this node dropped the old settings now."""
         target = self._changeover.target
-        if not peer.is_heard or peer.node in self.configuration.leaving:
+        if not peer.is_heard or peer.node in self.configuration.leaving_nodes:
             return False
         if peer.epoch < target.epoch:
             return True
@@ -633,18 +639,18 @@ class HeartbeatEngine:
         """Switch all parts to the changeover's current configuration."""
         former, current = self.configuration, self._changeover.current
         self.configuration = current
-        changes = self.detector.adopt(current)
-        self._neighbourhood.adopt(current.token_ns)
-        self._delivery.adopt(current)
-        self._view_changes.adopt(current)
-        self._outbox.adopt(current)
-        self._probes.adopt(current)
-        if self._changeover.changes_nodes:
-            self._view_changes.stay_together(now + STAY_TOGETHER_NS)
+        changes = self.detector.apply_configuration(current)
+        self._neighbourhood.apply_token_timeout(current.token_ns)
+        self._delivery.apply_configuration(current)
+        self._view_changes.apply_configuration(current)
+        self._outbox.apply_configuration(current)
+        self._probes.apply_configuration(current)
+        if self._changeover.is_changing_nodes:
+            self._view_changes.keep_heard_members(now + KEEP_HEARD_MEMBERS_NS)
         elif {node.id for node in former.nodes} != {
             node.id for node in current.nodes
-        } or former.leaving != current.leaving:
-            self._view_changes.stay_together(now + current.token_ns)
+        } or former.leaving_nodes != current.leaving_nodes:
+            self._view_changes.keep_heard_members(now + current.token_ns)
         if changes:
             self._on_link_changes(changes, now)
 
@@ -655,20 +661,22 @@ class HeartbeatEngine:
                 if (remaining_ns := self.detector.remaining_probation_ns(link, now)) > limit:
                     fields = {"times": str(link.flaps), "seconds": str(-(-remaining_ns // SECOND))}
                     # the link is heard again, but is still on probation
-                    self._diagnose("proving", node, name, fields, now)
-                if link.up and link.large_lost >= LARGE_BEATS_LOST_LIMIT:
-                    self._diagnose("large-lost", node, name, {"bytes": str(link.link.mtu_bytes)}, now)
+                    self._report_diagnosis_throttled("proving", node, name, fields, now)
+                if link.up and link.large_beats_lost >= LARGE_BEATS_LOST_LIMIT:
+                    self._report_diagnosis_throttled("large-lost", node, name, {"bytes": str(link.link.mtu_bytes)}, now)
                 if link.up and link.mtu.is_confirmed:
                     parts_fit = self.detector.datagram_bytes(node, name) == link.mtu.limit_bytes
                     fields = {"limit": str(link.mtu.limit_bytes)} if parts_fit else {"bytes": str(link.link.mtu_bytes)}
-                    self._diagnose("small-mtu", node, name, fields, now)
+                    self._report_diagnosis_throttled("small-mtu", node, name, fields, now)
                 self._probes.check_path(link, now)
                 if not link.up or link.is_heard_by_peer:
                     link.one_way_since = now
                 elif now - link.one_way_since >= limit:
-                    self._diagnose("one-way", node, name, {"direction": "we hear the peer, it does not hear us"}, now)
+                    self._report_diagnosis_throttled(
+                        "one-way", node, name, {"direction": "we hear the peer, it does not hear us"}, now
+                    )
 
-    def _on_unreadable(self, event: LinkProblem, now: int) -> None:
+    def _on_unsupported_version(self, event: PacketRefused, now: int) -> None:
         """Handle a packet in a protocol version that this node does not support.
 
         The peer may still hear us and switch to a common version. If it has not done so after one token, report that
@@ -676,7 +684,7 @@ class HeartbeatEngine:
         """
         if event.peer is None or self.detector.hears(event.peer):
             return
-        if now - self._unreadable_since.setdefault(event.peer, now) < self.configuration.token_ns:
+        if now - self._unsupported_version_since.setdefault(event.peer, now) < self.configuration.token_ns:
             return
         header_fields = dict(event.fields)
         version, sender_oldest = int(header_fields["version"]), int(header_fields["oldest"])
@@ -686,9 +694,9 @@ class HeartbeatEngine:
             "ours": f"{oldest} to {newest}" if oldest < newest else f"{newest}",
             "behind": "this node" if sender_oldest > newest else "that node",
         }
-        self._diagnose("version", event.peer, event.link, fields, now)
+        self._report_diagnosis_throttled("version", event.peer, event.link, fields, now)
 
-    def _is_persistent(self, event: LinkProblem, now: int) -> bool:
+    def _is_persistent(self, event: PacketRefused, now: int) -> bool:
         """Record a refused packet, and return whether the problem has lasted longer than new settings need to reach
         every node.
         """
@@ -699,11 +707,13 @@ class HeartbeatEngine:
         self._refusal_times[key] = (first_at, now)
         return now - first_at >= SETTINGS_GRACE_NS
 
-    def _diagnose(self, code: str, peer: NodeId | None, link: str | None, fields: dict[str, str], now: int) -> None:
+    def _report_diagnosis_throttled(
+        self, code: str, peer: NodeId | None, link: str | None, fields: dict[str, str], now: int
+    ) -> None:
         """Report a diagnosis, at most once in ten seconds for each code, peer and link."""
         key = (code, peer, link)
-        at = self._diagnosed_at.get(key)
-        if at is not None and now - at < group.DIAGNOSIS_INTERVAL_NS:
+        last_reported_at = self._diagnosed_at.get(key)
+        if last_reported_at is not None and now - last_reported_at < group.DIAGNOSIS_INTERVAL_NS:
             return
         self._diagnosed_at[key] = now
         self._report_diagnosis(code, peer, link, fields)
@@ -711,11 +721,11 @@ class HeartbeatEngine:
     def _report_diagnosis(self, code: str, peer: NodeId | None, link: str | None, fields: dict[str, str]) -> None:
         truncated_fields = {name: value[:FIELD_CHARACTERS_MAX] for name, value in fields.items()}
         self._outbox.report("diagnosis", **{**truncated_fields, "what": code, "node": peer, "by": link})
-        if self._delivery.manager:
+        if self._delivery.manager_incarnation:
             self._outbox.to_manager(group.Diagnosis(code=code, peer=peer, link=link, fields=truncated_fields))
 
 
-def _may_be_settings_mismatch(problem: LinkProblem) -> bool:
+def _may_be_settings_mismatch(problem: PacketRefused) -> bool:
     """Return whether differing settings could explain a refused packet.
 
     "garbage" from a known peer may have come over a link that this node does not have yet.

@@ -13,9 +13,9 @@ import msgspec
 
 from quorate.core.engine import CancelTimer as CancelTimer
 from quorate.core.engine import EngineReport as EngineReport
-from quorate.core.engine import ManagerBack as ManagerBack
 from quorate.core.engine import ManagerGone as ManagerGone
 from quorate.core.engine import ManagerRequest as ManagerRequest
+from quorate.core.engine import ManagerRevived as ManagerRevived
 from quorate.core.engine import SetTimer as SetTimer
 from quorate.core.engine import TimerFired as TimerFired
 from quorate.core.engine import ToManager as ToManager
@@ -24,7 +24,7 @@ from quorate.model.ids import NodeId
 
 # The driver creates the events below, and passes the current time `now` with each. It has four duties:
 # 1. It passes a packet on only after the header check, the source check, the seal (authenticated encryption) and
-# `replay.Gatekeeper` have accepted it. Challenge and ChallengeAnswer packets do not reach the engine, except for the
+# `replay.ReplayGuard` have accepted it. Challenge and ChallengeAnswer packets do not reach the engine, except for the
 # answers to the engine's MTU probes.
 # 2. It does not decode an authentic packet in an unsupported protocol version, but reports the problem "version" with
 # the header's `version` and `oldest`. It answers a challenge in the version of that challenge.
@@ -36,7 +36,7 @@ class Started(msgspec.Struct, frozen=True, kw_only=True):
     """The first event.
 
     `incarnation` is 128 random bits that identify this run of the engine. `counter_floor` is the highest value that
-    `StoreCounter` has ever stored on this node or, if there is none (a new disk), the wall-clock time in seconds.
+    `StoreViewCounter` has ever stored on this node or, if there is none (a new disk), the wall-clock time in seconds.
     """
 
     incarnation: int
@@ -51,7 +51,7 @@ class PacketReceived(msgspec.Struct, frozen=True, kw_only=True):
     size: int
 
 
-class LinkFault(msgspec.Struct, frozen=True, kw_only=True):
+class LinkSendFailed(msgspec.Struct, frozen=True, kw_only=True):
     """Sending on a link failed (no route, cable unplugged, device gone). This is only reported; only silence causes a
     peer to be lost.
     """
@@ -61,13 +61,13 @@ class LinkFault(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CarrierChanged(msgspec.Struct, frozen=True, kw_only=True):
-    """The local NIC of a link has lost or regained its carrier. A `LinkFault` with a readable cause precedes a loss."""
+    """The local NIC of a link has lost or regained its carrier. A `LinkSendFailed` with a readable cause precedes a loss."""
 
     link: str
     has_carrier: bool
 
 
-class LinkProblem(msgspec.Struct, frozen=True, kw_only=True):
+class PacketRefused(msgspec.Struct, frozen=True, kw_only=True):
     """A packet was refused below the engine (bad seal, replay, foreign cluster, ...). The engine reports it as a
     rate-limited `Diagnosis`.
     """
@@ -92,10 +92,10 @@ Event = Union[
     TimerFired,
     ManagerRequest,
     ManagerGone,
-    ManagerBack,
-    LinkFault,
+    ManagerRevived,
+    LinkSendFailed,
     CarrierChanged,
-    LinkProblem,
+    PacketRefused,
     StopRequested,
 ]
 
@@ -113,7 +113,7 @@ class SendPacket(msgspec.Struct, frozen=True):
     """Send one packet to some peers over one link: encode and seal it once, and send it to each peer.
 
     The packet may be lost. The engine has already paced slow links, so the driver sends at once. It drops a packet that
-    the system refuses, and reports a `LinkFault`.
+    the system refuses, and reports a `LinkSendFailed`.
     """
 
     link: str
@@ -125,21 +125,21 @@ class SendPacket(msgspec.Struct, frozen=True):
     datagram_bytes: int = 0
 
 
-class StoreCounter(msgspec.Struct, frozen=True):
+class StoreViewCounter(msgspec.Struct, frozen=True):
     """Store this number durably. The view counters (which number the memberships) of all later runs must be higher.
 
-    `is_used` is true if a view depends on the stored value. The effects after this one must then wait for the write.
+    `must_wait_for_write` is true if a view depends on the stored value. The effects after this one must then wait for the write.
 
     This effect occurs about once in a thousand views. It also occurs after each start of a node, because the counter
     then begins above all earlier ones.
     """
 
     value: int
-    is_used: bool = True
+    must_wait_for_write: bool = msgspec.field(default=True, name="is_used")
 
 
 # The effects that send no packet.
-LocalEffect = Union[SetTimer, CancelTimer, ToManager, StoreCounter, EngineReport]
+LocalEffect = Union[SetTimer, CancelTimer, ToManager, StoreViewCounter, EngineReport]
 Effect = Union[SendPacket, LocalEffect]
 
 

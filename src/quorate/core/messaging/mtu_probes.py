@@ -20,13 +20,13 @@ from quorate.core.messaging.outbox import Outbox
 from quorate.model.engine import wire
 from quorate.model.ids import SECOND, NodeId
 
-TIMER = "mtu"
-SEARCH_AGAIN_NS = 5 * SECOND
+MTU_PROBE_TIMER = "mtu"
+SEARCH_INTERVAL_NS = 5 * SECOND
 LARGE_BEATS_TO_SUSPECT = 2  # this many large heartbeats missing in a row make a path suspect
 _NONCE_SIZE_RANGE = 1 << 16  # a probe's nonce holds the number of its search and its size
 
 
-class MtuProbes:
+class MtuProber:
     """Searches for the MTU of paths that may lose large packets, sending one round of probes every `retry_ns`."""
 
     def __init__(self, configuration: EngineConfiguration, detector: FailureDetector, outbox: Outbox) -> None:
@@ -34,7 +34,7 @@ class MtuProbes:
         self._detector = detector
         self._outbox = outbox
 
-    def adopt(self, configuration: EngineConfiguration) -> None:
+    def apply_configuration(self, configuration: EngineConfiguration) -> None:
         self._configuration = configuration
 
     def on_large_packet_lost(self, peer: NodeId, now: int) -> None:
@@ -46,15 +46,17 @@ class MtuProbes:
         """Search a path that has a limit or loses large heartbeats, unless it was searched recently. This is called
         with each heartbeat.
         """
-        is_doubtful = path.mtu.limit_bytes or path.peer_loses_large_beats or path.large_lost >= LARGE_BEATS_TO_SUSPECT
-        if is_doubtful and (not path.mtu.search or now - path.mtu.searched_at >= SEARCH_AGAIN_NS):
+        is_doubtful = (
+            path.mtu.limit_bytes or path.peer_loses_large_beats or path.large_beats_lost >= LARGE_BEATS_TO_SUSPECT
+        )
+        if is_doubtful and (not path.mtu.search_number or now - path.mtu.searched_at >= SEARCH_INTERVAL_NS):
             self._begin_search(path, now)
 
     def _begin_search(self, path: PeerLink, now: int) -> None:
         if path.up and not (path.is_suspect or path.link.is_slow or path.mtu.rounds_left):
             path.mtu.begin_search(now)
-            if self._outbox.timer(TIMER) is None:
-                self._outbox.set_timer(TIMER, now)
+            if self._outbox.timer_deadline(MTU_PROBE_TIMER) is None:
+                self._outbox.set_timer(MTU_PROBE_TIMER, now)
 
     def on_timer(self, now: int) -> None:
         """Send the next round of each search."""
@@ -67,19 +69,19 @@ class MtuProbes:
                     path.link.mtu_bytes,
                     *SMALLER_SIZES,
                 ):  # the largest first, because a full queue drops the last
-                    self._outbox.send(name, (node,), _build_probe(path.mtu.search, size), Priority.CONTROL)
-                self._outbox.set_timer(TIMER, now + self._configuration.retry_ns)
+                    self._outbox.send(name, (node,), _build_probe(path.mtu.search_number, size), Priority.CONTROL)
+                self._outbox.set_timer(MTU_PROBE_TIMER, now + self._configuration.retry_ns)
 
     @staticmethod
     def on_answer(path: PeerLink, answer: wire.ChallengeAnswer) -> None:
-        search, size = divmod(-answer.nonce, _NONCE_SIZE_RANGE)
-        if search == path.mtu.search:
+        search_number, size = divmod(-answer.nonce, _NONCE_SIZE_RANGE)
+        if search_number == path.mtu.search_number:
             path.mtu.on_answer(size, path.link.mtu_bytes)
 
 
-def _build_probe(search: int, size: int) -> wire.MtuProbe:
+def _build_probe(search_number: int, size: int) -> wire.MtuProbe:
     """Return a probe whose sealed datagram has `size` bytes."""
-    nonce = -(search * _NONCE_SIZE_RANGE + size)
+    nonce = -(search_number * _NONCE_SIZE_RANGE + size)
     excess = wire.datagram_size(wire.MtuProbe(nonce, bytes(size))) - size
     probe = wire.MtuProbe(nonce, bytes(size - excess))
     shortfall = size - wire.datagram_size(probe)  # the length prefix of a short padding takes one byte less

@@ -28,13 +28,13 @@ from quorate.model.engine.wire import VERSION_OLDEST, Block, ViewKey
 
 RANGES_MAX = 16  # the most ranges that `OrderLog.missing_ranges` returns
 # after this many other blocks a bulk block is served, or its sender would consider the coordinator unresponsive
-BULK_AFTER = 8
+MAX_BLOCKS_BEFORE_BULK = 8
 
 
 class OrderLog:
     """The blocks of one view, by number.
 
-    All blocks up to `received` have arrived, and `delivered` is at most `received`. Blocks up to `stable` have been
+    All blocks up to `received_up_to` have arrived, and `delivered_up_to` is at most `received_up_to`. Blocks up to `stable_up_to` have been
     freed. `version` is the protocol version of the view's packets.
     """
 
@@ -42,43 +42,43 @@ class OrderLog:
         self.view = view
         self.version = version
         self.blocks: dict[int, Block] = {}
-        self.received = 0
-        self.delivered = 0
-        self.stable = 0
-        self.top = 0  # highest number known to exist
+        self.received_up_to = 0
+        self.delivered_up_to = 0
+        self.stable_up_to = 0
+        self.highest_number = 0  # highest number known to exist
 
     def add(self, number: int, block: Block) -> bool:
         """Store a block, and return whether it is new."""
-        if number <= self.received or number in self.blocks:
+        if number <= self.received_up_to or number in self.blocks:
             return False
         self.blocks[number] = block
-        self.top = max(self.top, number)
-        while self.received + 1 in self.blocks:
-            self.received += 1
+        self.highest_number = max(self.highest_number, number)
+        while self.received_up_to + 1 in self.blocks:
+            self.received_up_to += 1
         return True
 
     def next_block(self, up_to: int | None = None) -> Block | None:
         """Return the next block to deliver and count it as delivered. Return None if there is none."""
-        if self.delivered >= self.received or (up_to is not None and self.delivered >= up_to):
+        if self.delivered_up_to >= self.received_up_to or (up_to is not None and self.delivered_up_to >= up_to):
             return None
-        self.delivered += 1
-        return self.blocks[self.delivered]
+        self.delivered_up_to += 1
+        return self.blocks[self.delivered_up_to]
 
-    def free(self, stable: int) -> None:
+    def discard_stable_blocks(self, stable: int) -> None:
         """Discard the blocks up to `stable` that have been delivered."""
-        stable = min(stable, self.delivered)
-        for number in range(self.stable + 1, stable + 1):
+        stable = min(stable, self.delivered_up_to)
+        for number in range(self.stable_up_to + 1, stable + 1):
             del self.blocks[number]
-        self.stable = max(self.stable, stable)
+        self.stable_up_to = max(self.stable_up_to, stable)
 
     def numbers_beyond_gap(self) -> list[int]:
         """Return the sorted numbers of the blocks that are held beyond the first gap."""
-        return sorted(number for number in self.blocks if number > self.received)
+        return sorted(number for number in self.blocks if number > self.received_up_to)
 
     def missing_ranges(self, up_to: int) -> tuple[tuple[int, int], ...]:
         """Return the first RANGES_MAX inclusive ranges of missing numbers up to `up_to`."""
         ranges: list[tuple[int, int]] = []
-        start = self.received + 1
+        start = self.received_up_to + 1
         for number in [*(n for n in self.numbers_beyond_gap() if n <= up_to), up_to + 1]:
             if number > start:
                 ranges.append((start, number - 1))
@@ -88,12 +88,12 @@ class OrderLog:
         return tuple(ranges)
 
 
-class _Stream:
-    """The blocks that one sender has submitted in this view. Blocks that arrive ahead of their turn wait in `early`."""
+class _SenderStream:
+    """The blocks that one sender has submitted in this view. Blocks that arrive ahead of their turn wait in `early_blocks`."""
 
     def __init__(self) -> None:
-        self.expected = 1
-        self.early: dict[int, tuple[Block, bool]] = {}
+        self.next_stream_number = 1
+        self.early_blocks: dict[int, tuple[Block, bool]] = {}
         self.queue: deque[tuple[Block, bool]] = deque()
 
 
@@ -104,7 +104,7 @@ class Sequencer:
         # the highest block number that each member has acknowledged
         self.acked = {member: 0 for member in sorted(members)}
         self.acked_at = {member: 0 for member in self.acked}
-        self._streams = {member: _Stream() for member in self.acked}
+        self._streams = {member: _SenderStream() for member in self.acked}
         self._round_robin = deque(self.acked)
         self._blocks_since_bulk = 0  # blocks numbered since the last bulk block
         self._window = window
@@ -112,42 +112,45 @@ class Sequencer:
         self._submit_window = submit_window
         self._sizes: deque[int] = deque()  # the sizes of the blocks that are not stable yet
         self._unstable_bytes = 0
-        self.top = 0  # the highest number assigned so far
-        self.stable = 0
+        self.highest_number = 0  # the highest number assigned so far
+        self.stable_up_to = 0
 
-    def submit(self, sender: int, first: int, blocks: Iterable[Block], bulk: bool) -> None:
-        """Queue a sender's blocks, whose stream numbers start at `first`. Drop duplicates and blocks that are too far
+    def submit(self, sender: int, first_stream_number: int, blocks: Iterable[Block], is_bulk: bool) -> None:
+        """Queue a sender's blocks, whose stream numbers start at `first_stream_number`. Drop duplicates and blocks that are too far
         ahead.
         """
         stream = self._streams.get(sender)
         if stream is None:
             return
-        for index, block in enumerate(blocks, first):
-            if stream.expected <= index < stream.expected + 2 * self._submit_window:
-                stream.early.setdefault(index, (block, bulk))
-        while stream.expected in stream.early:
-            stream.queue.append(stream.early.pop(stream.expected))
-            stream.expected += 1
+        for index, block in enumerate(blocks, first_stream_number):
+            if stream.next_stream_number <= index < stream.next_stream_number + 2 * self._submit_window:
+                stream.early_blocks.setdefault(index, (block, is_bulk))
+        while stream.next_stream_number in stream.early_blocks:
+            stream.queue.append(stream.early_blocks.pop(stream.next_stream_number))
+            stream.next_stream_number += 1
 
     def next_block(self, window: int | None = None) -> Block | None:
         """Assign the next number to a waiting block and return it, or return None if no block may be numbered.
 
         Senders are served round-robin. A sender whose next block is bulk is served only when no other is waiting, or
-        after `BULK_AFTER` other blocks. `window` overrides the configured window with a smaller one.
+        after `MAX_BLOCKS_BEFORE_BULK` other blocks. `window` overrides the configured window with a smaller one.
         """
-        if self.top >= self.stable + (window or self._window) or self._unstable_bytes >= self._window_bytes:
+        if (
+            self.highest_number >= self.stable_up_to + (window or self._window)
+            or self._unstable_bytes >= self._window_bytes
+        ):
             return None
         sender = self._next_sender()
         if sender is None:
             return None
         block, _ = self._streams[sender].queue.popleft()
-        self.top += 1
+        self.highest_number += 1
         self._sizes.append(block.payload_bytes)
         self._unstable_bytes += self._sizes[-1]
         return block
 
     def _next_sender(self) -> int | None:
-        is_bulk_due = self._blocks_since_bulk >= BULK_AFTER
+        is_bulk_due = self._blocks_since_bulk >= MAX_BLOCKS_BEFORE_BULK
         for wants_bulk in (is_bulk_due, not is_bulk_due):
             for _ in range(len(self._round_robin)):
                 sender = self._round_robin[0]
@@ -159,19 +162,19 @@ class Sequencer:
         return None
 
     def acknowledge(self, member: int, received: int, now: int) -> None:
-        """Record how far a member has received. `stable` advances when the slowest member does."""
-        if member not in self.acked or not self.acked[member] < received <= self.top:
+        """Record how far a member has received. `stable_up_to` advances when the slowest member does."""
+        if member not in self.acked or not self.acked[member] < received <= self.highest_number:
             return
         previous = self.acked[member]
         self.acked[member] = received
         self.acked_at[member] = now
-        if previous == self.stable:
-            self.stable = min(self.acked.values())
-            while len(self._sizes) > self.top - self.stable:
+        if previous == self.stable_up_to:
+            self.stable_up_to = min(self.acked.values())
+            while len(self._sizes) > self.highest_number - self.stable_up_to:
                 self._unstable_bytes -= self._sizes.popleft()
 
     def lagging_members(self) -> tuple[int, ...]:
-        return tuple(member for member, received in self.acked.items() if received < self.top)
+        return tuple(member for member, received in self.acked.items() if received < self.highest_number)
 
 
 # The submission queue holds each message from the manager until its outcome is known. It numbers the submissions, packs
@@ -188,7 +191,7 @@ class _Submission(msgspec.Struct):
     number: int
     token: int | None  # identifies the submission to the manager; None if that manager has left
     payload: bytes
-    bulk: bool
+    is_bulk: bool
 
 
 class SubmissionQueue:
@@ -205,7 +208,7 @@ class SubmissionQueue:
         self._offset = 0  # bytes of the first waiting submission that are in blocks
         self._sent: deque[_Submission] = deque()  # completely put into blocks, not yet delivered
         # (kind, manager's incarnation); sent before everything else
-        self._controls: deque[tuple[int, int]] = deque()
+        self._joins_and_leaves: deque[tuple[int, int]] = deque()
         self.outstanding: deque[tuple[int, wire.Block, bool]] = deque()
         self.outstanding_bytes = 0
         self._last_stream_number = 0
@@ -216,11 +219,11 @@ class SubmissionQueue:
         self._waiting.append(_Submission(self._last_number, token, payload, bulk))
         self.queued_bytes += len(payload)
 
-    def add_control(self, kind: int, incarnation: int) -> None:
+    def add_join_or_leave(self, kind: int, incarnation: int) -> None:
         """Queue the manager's join or leave. It goes ahead of waiting submissions, and cuts off one that is partly
         sent.
         """
-        self._controls.append((kind, incarnation))
+        self._joins_and_leaves.append((kind, incarnation))
 
     def forget_manager(self) -> list[int]:
         """Forget the manager's submissions, and return their tokens in order.
@@ -246,7 +249,7 @@ class SubmissionQueue:
         self._sent.clear()
         self.outstanding.clear()
         self.outstanding_bytes = 0
-        self._controls.clear()
+        self._joins_and_leaves.clear()
         self._last_stream_number = 0
         self._offset = 0
         lost_tokens = []
@@ -270,8 +273,8 @@ class SubmissionQueue:
         `large_bytes` is the block size for a message that does not fit into an ordinary block; 0 means
         `fragment_bytes`.
         """
-        if self._controls:
-            kind, incarnation = self._controls.popleft()
+        if self._joins_and_leaves:
+            kind, incarnation = self._joins_and_leaves.popleft()
             return self._add_outstanding(wire.Block(self._node, 0, kind, (str(incarnation).encode(),)), False)
         if not self._waiting:
             return None
@@ -291,7 +294,7 @@ class SubmissionQueue:
             kind = wire.KIND_MIDDLE if self._offset else wire.KIND_FIRST
             offset, self._offset = self._offset, end
         assert offset or kind != wire.KIND_LAST, "a message of one part is a batch"
-        return self._add_outstanding(wire.Block(self._node, submission.number, kind, (part,)), submission.bulk)
+        return self._add_outstanding(wire.Block(self._node, submission.number, kind, (part,)), submission.is_bulk)
 
     def _take_batch(self, fragment_bytes: int, must_be_full: bool) -> tuple[int, wire.Block, bool] | None:
         first = self._waiting[0]
@@ -299,7 +302,7 @@ class SubmissionQueue:
         is_full = len(first.payload) >= fragment_bytes
         for submission in self._waiting:
             new_size = size + len(submission.payload) + ITEM_OVERHEAD_BYTES
-            if count and (new_size > fragment_bytes or submission.bulk != first.bulk):
+            if count and (new_size > fragment_bytes or submission.is_bulk != first.is_bulk):
                 is_full = True
                 break
             size = new_size
@@ -309,7 +312,7 @@ class SubmissionQueue:
         batch = [self._waiting.popleft() for _ in range(count)]
         self._sent.extend(batch)
         items = tuple(submission.payload for submission in batch)
-        return self._add_outstanding(wire.Block(self._node, first.number, wire.KIND_MESSAGES, items), first.bulk)
+        return self._add_outstanding(wire.Block(self._node, first.number, wire.KIND_MESSAGES, items), first.is_bulk)
 
     def _add_outstanding(self, block: wire.Block, bulk: bool) -> tuple[int, wire.Block, bool]:
         self._last_stream_number += 1
@@ -331,8 +334,8 @@ class SubmissionQueue:
         return submission.token
 
     def pending_tokens(self) -> Iterator[int]:
-        return (s.token for s in (*self._sent, *self._waiting) if s.token is not None)
+        return (submission.token for submission in (*self._sent, *self._waiting) if submission.token is not None)
 
     @property
     def is_idle(self) -> bool:
-        return not self.outstanding and not self._waiting and not self._controls
+        return not self.outstanding and not self._waiting and not self._joins_and_leaves

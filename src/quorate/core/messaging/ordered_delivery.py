@@ -11,7 +11,7 @@ lost.
 
 A round, one attempt to agree on the next view, goes through these steps:
 1. `freeze` suspends the view, and `state_packet` reports what this node has.
-2. An `Install` packet names the *cut*, the last block number of the old view. `prepare` fetches the missing blocks up
+2. An `InstallView` packet names the *cut*, the last block number of the old view. `prepare` fetches the missing blocks up
    to it. No other block is delivered, numbered or accepted meanwhile.
 3. `complete` installs the next view.
 
@@ -26,7 +26,7 @@ from itertools import islice
 
 import msgspec
 
-from quorate.core.membership.conclusion import Marks, is_in_largest_section, pack_marks
+from quorate.core.membership.conclusion import SubmissionMarks, is_in_largest_section, pack_marks
 from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.membership.links import FailureDetector
 from quorate.core.messaging.interface import Priority
@@ -38,15 +38,17 @@ from quorate.model.ids import NodeId, ViewId
 BLOCK_OVERHEAD_BYTES = 12
 ACK_EVERY_BLOCKS = 4
 # with fewer unstable blocks than this, the coordinator sends its own blocks before they are full
-COORDINATOR_UNSTABLE_FREE = 12
-MEMBER_OUTSTANDING_FREE = 4  # the same for a member, counting its outstanding blocks
-RESEND_PACKETS = 4  # the most packets that a member resends at a time
-NARROW_WINDOW_BLOCKS = 16  # more blocks on a slow line would delay a view change by seconds
-NARROW_SUBMIT_BLOCKS = 8
-REPAIR_BLOCKS = 48  # the most blocks that are resent for one request
-BEYOND_MAX = 256  # the most blocks beyond a gap that a state packet lists
+COORDINATOR_PARTIAL_BLOCKS_LIMIT = 12
+MEMBER_PARTIAL_BLOCKS_LIMIT = 4  # the same for a member, counting its outstanding blocks
+RESEND_PACKETS_MAX = 4  # the most packets that a member resends at a time
+SLOW_LINK_WINDOW_BLOCKS = 16  # more blocks on a slow line would delay a view change by seconds
+SLOW_LINK_SUBMIT_BLOCKS = 8
+REPAIR_BLOCKS_MAX = 48  # the most blocks that are resent for one request
+OUT_OF_ORDER_BLOCKS_MAX = 256  # the most blocks beyond a gap that a state packet lists
 ANSWERED_ROUNDS_MAX = 16
-CLEAN_TOKENS = 10  # for this many token timeouts after a loss, large messages are split into small blocks
+SMALL_BLOCKS_AFTER_LOSS_TOKENS = (
+    10  # for this many token timeouts after a loss, large messages are split into small blocks
+)
 UNRESPONSIVE_TOKENS = 2  # a member that acknowledges nothing for this long, despite retransmissions, is unreachable
 UNRESPONSIVE_SLOW_TOKENS = 10  # the same if a slow line carries the messages
 # A coordinator that may be waiting for another member gets a longer timeout, so that it times out that member before it
@@ -77,57 +79,57 @@ class OrderedDelivery:
 
     def __init__(self, configuration: EngineConfiguration, detector: FailureDetector, outbox: Outbox) -> None:
         self._configuration = configuration
-        self._me = configuration.node
+        self._own_id = configuration.node
         self._detector = detector
         self._outbox = outbox
-        self._queue = SubmissionQueue(self._me)
+        self._queue = SubmissionQueue(self._own_id)
         self._run = 0
         self.view: GroupView | None = None
-        self.log = OrderLog(wire.NO_KEY)
+        self.log = OrderLog(wire.NO_VIEW_KEY)
         self._previous_log: OrderLog | None = None
         self.sequencer: Sequencer | None = None
-        self._marks: Marks = {}
+        self._marks: SubmissionMarks = {}
         # for each sender, the number of the submission that is being reassembled, and its fragments so far
-        self._assembly: dict[int, tuple[int, list[bytes]]] = {}
-        self.manager = 0  # the incarnation of the local manager, or 0 if there is none
+        self._reassembly: dict[int, tuple[int, list[bytes]]] = {}
+        self.manager_incarnation = 0  # the incarnation of the local manager, or 0 if there is none
         self._answered_rounds: list[wire.ViewKey] = []  # rounds answered since the view began
-        self.since = 0  # the counter of the view in which this node joined its current fellow members
-        self.renewers: set[int] = (
+        self.member_since = 0  # the counter of the view in which this node joined its current fellow members
+        self.renewing_peers: set[int] = (
             set()
             # The peers whose heartbeats may renew this node's self-fencing promise (renewals.py): those that have
             # shared every view with this node since it last had a manager. The set is never iterated over.
         )
-        self.frozen = True
-        self.is_narrow = False
-        # the `Install` packet that `prepare` has accepted and `complete` has not applied yet
-        self.pending: wire.Install | None = None
+        self.is_frozen = True
+        self.uses_slow_link = False
+        # the `InstallView` packet that `prepare_install` has accepted and `complete_install` has not applied yet
+        self.pending_install: wire.InstallView | None = None
         self._fetch_attempt = 0
         self._acked = 0  # the highest block number that this member has acknowledged
         self._ack_wanted = False
         self._last_requested_gap = -1  # the value of `log.received` when missing blocks were last requested
-        self._lost_at: int | None = None  # when one of our blocks last had to be resent
+        self._last_loss_at: int | None = None  # when one of our blocks last had to be resent
         self._resend_interval_ns = configuration.resend_ns
         self._progress_at_last_resend = (0, 0)
         # the free queue space in bytes that was last reported to the manager
-        self._reported_room: int | None = None
+        self._reported_free_bytes: int | None = None
         self._accepted_since_report = 0
-        self._stalled: dict[
+        self._stalled_members: dict[
             int, tuple[tuple[int, bool], int]
         ] = {}  # by member: its progress, whether a slow line is in use, and since when both are unchanged
         self.counters = {"delivered": 0, "views": 0, "lost": 0, "resent": 0, "repaired": 0}
 
-    def adopt(self, configuration: EngineConfiguration) -> None:
+    def apply_configuration(self, configuration: EngineConfiguration) -> None:
         self._configuration = configuration
 
     def start(self, run: int) -> None:
         self._run = run
 
     @property
-    def key(self) -> wire.ViewKey:
-        return self.view.key if self.view else wire.NO_KEY
+    def view_key(self) -> wire.ViewKey:
+        return self.view.key if self.view else wire.NO_VIEW_KEY
 
     @property
-    def version(self) -> int | None:
+    def protocol_version(self) -> int | None:
         return self.view.version if self.view else None
 
     @property
@@ -136,50 +138,55 @@ class OrderedDelivery:
 
     @property
     def _other_nodes(self) -> tuple[NodeId, ...]:
-        return tuple(node for node in self.view.nodes if node != self._me) if self.view else ()
+        return tuple(node for node in self.view.nodes if node != self._own_id) if self.view else ()
 
     @property
     def _fragment_bytes(self) -> int:
-        return self._configuration.fragment_slow_bytes if self.is_narrow else self._configuration.fragment_bytes
+        return self._configuration.fragment_slow_bytes if self.uses_slow_link else self._configuration.fragment_bytes
 
-    def _large_bytes(self, now: int) -> int:
+    def _large_block_bytes(self, now: int) -> int:
         """Return the block size for large messages, or 0 to use the ordinary size.
 
         A large block spans several network frames and is lost if any of them is lost. So large blocks are avoided for a
         while after a loss.
         """
-        is_clean = self._lost_at is None or now >= self._lost_at + CLEAN_TOKENS * self._configuration.token_ns
-        is_allowed = self.log.version >= wire.LARGE_BLOCKS_SINCE and is_clean and not self.is_narrow
+        is_free_of_recent_loss = (
+            self._last_loss_at is None
+            or now >= self._last_loss_at + SMALL_BLOCKS_AFTER_LOSS_TOKENS * self._configuration.token_ns
+        )
+        is_allowed = (
+            self.log.version >= wire.LARGE_BLOCKS_MIN_VERSION and is_free_of_recent_loss and not self.uses_slow_link
+        )
         return self._configuration.fragment_large_bytes if is_allowed else 0
 
     def join(self, incarnation: int) -> None:
         """Add the local manager to the group, replacing any earlier incarnation of it."""
         manager = (incarnation & wire.RUN_MASK) or 1
-        if manager == self.manager:
+        if manager == self.manager_incarnation:
             return
-        if self.manager:
+        if self.manager_incarnation:
             self.leave(notify=False)
-        self.manager = manager
-        self._reported_room = None
+        self.manager_incarnation = manager
+        self._reported_free_bytes = None
         if self.view is not None:
-            self._queue.add_control(wire.KIND_JOIN, manager)
+            self._queue.add_join_or_leave(wire.KIND_JOIN, manager)
 
     def leave(self, *, notify: bool) -> None:
         """Remove the local manager from the group. With `notify`, report its pending submissions to it as lost."""
-        if not self.manager:
+        if not self.manager_incarnation:
             return
         tokens = self._queue.forget_manager()
         if notify:
             for token in tokens:
                 self._outbox.to_manager(group.SubmissionLost(token=token, cause="left"))
         if self.view is not None:
-            self._queue.add_control(wire.KIND_LEAVE, self.manager)
-        self.manager = 0
+            self._queue.add_join_or_leave(wire.KIND_LEAVE, self.manager_incarnation)
+        self.manager_incarnation = 0
 
-    def submit(self, request: group.Submit) -> None:
+    def submit(self, request: group.SubmitRequest) -> None:
         """Queue a message from the manager, or report it as lost at once if it cannot be accepted."""
         cause = None
-        if not self.manager:
+        if not self.manager_incarnation:
             cause = "left"
         elif len(request.payload) > group.MESSAGE_BYTES_MAX:
             cause = "too-long"
@@ -191,28 +198,28 @@ class OrderedDelivery:
         self._queue.add(request.token, request.payload, request.bulk)
         self._accepted_since_report += len(request.payload)
 
-    def _report_room(self) -> None:
+    def _report_free_space(self) -> None:
         """Send the manager a `FlowControl` event if the free space in the queue has changed significantly."""
-        if not self.manager:
+        if not self.manager_incarnation:
             return
         configuration = self._configuration
-        bound = configuration.queue_slow_bytes if self.is_narrow else configuration.queue_bytes
-        room = max(0, bound - self._queue.queued_bytes)
-        reported_room = self._reported_room
+        capacity_bytes = configuration.queue_slow_bytes if self.uses_slow_link else configuration.queue_bytes
+        free_bytes = max(0, capacity_bytes - self._queue.queued_bytes)
+        reported_free_bytes = self._reported_free_bytes
         if (
-            reported_room is None
-            or (room == 0) != (reported_room == 0)
-            or abs(room - reported_room) * 4 >= bound
-            or self._accepted_since_report * 8 >= bound
+            reported_free_bytes is None
+            or (free_bytes == 0) != (reported_free_bytes == 0)
+            or abs(free_bytes - reported_free_bytes) * 4 >= capacity_bytes
+            or self._accepted_since_report * 8 >= capacity_bytes
         ):
-            self._reported_room = room
+            self._reported_free_bytes = free_bytes
             self._accepted_since_report = 0
-            self._outbox.to_manager(group.FlowControl(room_bytes=room))
+            self._outbox.to_manager(group.FlowControl(room_bytes=free_bytes))
 
     def freeze(self) -> None:
-        """Suspend the current view until `complete`. Blocks that an unfinished `prepare` has fetched are kept."""
-        self.frozen = True
-        self.pending = None
+        """Suspend the current view until `complete_install`. Blocks that an unfinished `prepare_install` has fetched are kept."""
+        self.is_frozen = True
+        self.pending_install = None
 
     def state_packet(self, round_key: wire.ViewKey) -> wire.StatePacket:
         """Return this node's state as its reply to a proposal. Call it only while frozen, so that the state stays true."""
@@ -220,31 +227,31 @@ class OrderedDelivery:
         if round_key not in self._answered_rounds:
             self._answered_rounds = [*self._answered_rounds[-ANSWERED_ROUNDS_MAX:], round_key]
         marks = dict(self._marks)
-        for number in range(log.delivered + 1, log.received + 1):
+        for number in range(log.delivered_up_to + 1, log.received_up_to + 1):
             block = log.blocks[number]
-            if last := _last_submission(block):
-                marks[block.sender, self._run_of(block.sender)] = (last, self.key[0])
-        beyond = tuple(
+            if last_submission := _last_submission(block):
+                marks[block.sender, self._run_of(block.sender)] = (last_submission, self.view_key[0])
+        out_of_order_blocks = tuple(
             (
                 number,
                 log.blocks[number].sender,
                 self._run_of(log.blocks[number].sender),
                 _last_submission(log.blocks[number]),
             )
-            for number in log.numbers_beyond_gap()[:BEYOND_MAX]
+            for number in log.numbers_beyond_gap()[:OUT_OF_ORDER_BLOCKS_MAX]
         )
-        agreed_manager = self.view.managers.get(self._me, 0) if self.view else 0
+        agreed_manager = self.view.managers.get(self._own_id, 0) if self.view else 0
         live_runs = set(self.view.runs.items()) if self.view else set()
         newest_version = self._configuration.protocol_versions[1]
         own_marks = pack_marks(marks, live_runs)
         return wire.StatePacket(
             round_key,
             self._run,
-            self.key,
-            log.received,
-            beyond,
+            self.view_key,
+            log.received_up_to,
+            out_of_order_blocks,
             own_marks,
-            self.manager,
+            self.manager_incarnation,
             agreed_manager,
             newest_version,
         )
@@ -253,42 +260,46 @@ class OrderedDelivery:
         assert self.view is not None
         return self.view.runs[node]
 
-    def prepare(self, install: wire.Install, now: int) -> bool:
+    def prepare_install(self, install: wire.InstallView, now: int) -> bool:
         """Accept the result of a round, and start fetching missing blocks.
 
-        Return True if no block is missing up to the cut, so that `complete` may follow.
+        Return True if no block is missing up to the cut, so that `complete_install` may follow.
         """
-        if self.pending is None or self.pending.round != install.round:
-            self.pending = install
+        if self.pending_install is None or self.pending_install.round != install.round:
+            self.pending_install = install
             self._fetch_attempt = 0
-            self._fetch(now)
-        return self.is_filled
+            self._fetch_missing_blocks(now)
+        return self.has_all_blocks_to_cut
 
     @property
-    def _section(self) -> wire.ViewCut | None:
-        """The part of the pending `Install` that describes how this node's current view ends, or None."""
-        if self.pending is None or self.view is None:
+    def _pending_view_cut(self) -> wire.ViewCut | None:
+        """The part of the pending `InstallView` that describes how this node's current view ends, or None."""
+        if self.pending_install is None or self.view is None:
             return None
-        return next((s for s in self.pending.sections if s.view == self.view.key), None)
+        return next((section for section in self.pending_install.cuts if section.view == self.view.key), None)
 
     @property
-    def is_filled(self) -> bool:
-        """Whether an `Install` is pending and all blocks up to its cut are here."""
-        if self.pending is None:
+    def has_all_blocks_to_cut(self) -> bool:
+        """Whether an `InstallView` is pending and all blocks up to its cut are here."""
+        if self.pending_install is None:
             return False
-        section = self._section
-        return section is None or self.log.received >= section.cut
+        section = self._pending_view_cut
+        return section is None or self.log.received_up_to >= section.last_block
 
-    def _fetch(self, now: int) -> None:
+    def _fetch_missing_blocks(self, now: int) -> None:
         """Request each missing block from one member that has it. Each attempt uses the next such member."""
-        section = self._section
-        if section is None or self.is_filled:
+        section = self._pending_view_cut
+        if section is None or self.has_all_blocks_to_cut:
             return
         ranges_by_source: dict[int, list[tuple[int, int]]] = {}
         requested_count = 0
-        for low, high in self.log.missing_ranges(section.cut):
-            for number in range(low, min(high, low + REPAIR_BLOCKS - requested_count) + 1):
-                sources = [n for n, received, beyond in section.sources if received >= number or number in beyond]
+        for low, high in self.log.missing_ranges(section.last_block):
+            for number in range(low, min(high, low + REPAIR_BLOCKS_MAX - requested_count) + 1):
+                sources = [
+                    member
+                    for member, received, out_of_order_numbers in section.sources
+                    if received >= number or number in out_of_order_numbers
+                ]
                 source = sources[self._fetch_attempt % len(sources)]
                 ranges = ranges_by_source.setdefault(source, [])
                 if ranges and ranges[-1][1] == number - 1:
@@ -296,82 +307,88 @@ class OrderedDelivery:
                 else:
                     ranges.append((number, number))
                 requested_count += 1
-            if requested_count >= REPAIR_BLOCKS:
+            if requested_count >= REPAIR_BLOCKS_MAX:
                 break
         for source, ranges in ranges_by_source.items():
-            self._outbox.send_control((NodeId(source),), wire.Fetch(section.view, tuple(ranges)))
+            self._outbox.send_control((NodeId(source),), wire.FetchRequest(section.view, tuple(ranges)))
         self._fetch_attempt += 1
 
-    def complete(self, now: int) -> None:
+    def complete_install(self, now: int) -> None:
         """Deliver the old view up to the cut, and install the new view."""
-        install = self.pending
-        assert install is not None and self.is_filled
-        section = self._section
+        install = self.pending_install
+        assert install is not None and self.has_all_blocks_to_cut
+        section = self._pending_view_cut
         if section is not None:
-            self._deliver(section.cut)
-        self.pending = None
+            self._deliver(section.last_block)
+        self.pending_install = None
         # the members whose manager moves from the old view to the new one together with this node's
         transitional: tuple[int, ...] = ()
-        if section is not None and self._me in section.transitional:
+        if section is not None and self._own_id in section.transitional:
             transitional = section.transitional
-        if not (self.since and is_in_largest_section(install, [self.key, *self._answered_rounds])):
-            self.since = install.round[0]
-        self.renewers &= {node for node, _, _ in section.sources} if section is not None else set()
+        if not (self.member_since and is_in_largest_section(install, [self.view_key, *self._answered_rounds])):
+            self.member_since = install.round[0]
+        self.renewing_peers &= {node for node, _, _ in section.sources} if section is not None else set()
         self._answered_rounds.clear()
         self._previous_log, self.log = self.log, OrderLog(install.round, install.version)
-        self._assembly.clear()
+        self._reassembly.clear()
         self._acked = 0
         self._ack_wanted = False
         self._last_requested_gap = -1
         self._resend_interval_ns = self._configuration.resend_ns
-        self._stalled.clear()
+        self._stalled_members.clear()
         self.view = GroupView(
             install.round,
             {node: run for node, run, _ in install.members},
             {node: manager for node, _, manager in install.members if manager},
             install.version,
         )
-        self._marks = {(node, run): (mark, touched) for node, run, mark, touched in install.submission_marks}
+        self._marks = {
+            (node, run): (mark, changed_in_view) for node, run, mark, changed_in_view in install.submission_marks
+        }
         self.sequencer = None
-        if install.round[1] == self._me:
+        if install.round[1] == self._own_id:
             self.sequencer = Sequencer(
                 self.view.nodes,
                 self._configuration.window_blocks,
                 self._configuration.submit_window_blocks,
                 self._configuration.window_bytes,
             )
-        self.frozen = False
+        self.is_frozen = False
         self.counters["views"] += 1
-        for token in self._queue.begin_view(self._marks.get((self._me, self._run), (0, 0))[0]):
+        for token in self._queue.begin_view(self._marks.get((self._own_id, self._run), (0, 0))[0]):
             self.counters["lost"] += 1
             self._outbox.to_manager(group.SubmissionLost(token=token, cause="view-change"))
         self._report_view(transitional)
         self._reconcile_manager()
 
     def _reconcile_manager(self) -> None:
-        """Queue a leave or a join if the local manager has changed since this node answered the proposal. The `Install`
+        """Queue a leave or a join if the local manager has changed since this node answered the proposal. The `InstallView`
         names the manager as it was at that time.
         """
         assert self.view is not None
-        agreed_manager = self.view.managers.get(self._me, 0)
-        if agreed_manager == self.manager:
+        agreed_manager = self.view.managers.get(self._own_id, 0)
+        if agreed_manager == self.manager_incarnation:
             return
         if agreed_manager:
-            self._queue.add_control(wire.KIND_LEAVE, agreed_manager)
-        if self.manager:
-            self._queue.add_control(wire.KIND_JOIN, self.manager)
+            self._queue.add_join_or_leave(wire.KIND_LEAVE, agreed_manager)
+        if self.manager_incarnation:
+            self._queue.add_join_or_leave(wire.KIND_JOIN, self.manager_incarnation)
 
     @property
-    def is_member(self) -> bool:
+    def is_manager_member(self) -> bool:
         """Whether the local manager has joined the current view."""
-        return self.manager != 0 and self.view is not None and self.view.managers.get(self._me) == self.manager
+        return (
+            self.manager_incarnation != 0
+            and self.view is not None
+            and self.view.managers.get(self._own_id) == self.manager_incarnation
+        )
 
     def _report_view(self, transitional: Iterable[int]) -> None:
         view = self.view
-        if not self.is_member or view is None:
+        if not self.is_manager_member or view is None:
             return
         members = tuple(NodeId(node) for node in sorted(view.managers))
-        transitional_nodes = {*transitional, self._me}
+        transitional_nodes = {*transitional, self._own_id}
         self._outbox.to_manager(
             group.ViewChanged(
                 view=group.View(
@@ -383,80 +400,84 @@ class OrderedDelivery:
             )
         )
 
-    def on_submitted(self, peer: NodeId, packet: wire.Submitted, now: int) -> None:
-        if self.frozen or self.sequencer is None or packet.view != self.key:
+    def on_submitted(self, peer: NodeId, packet: wire.SubmittedBlocks, now: int) -> None:
+        if self.is_frozen or self.sequencer is None or packet.view != self.view_key:
             return
-        self._on_progress(peer, packet.received, now)
-        self.sequencer.submit(peer, packet.first, packet.blocks, packet.bulk)
+        self._on_member_progress(peer, packet.received_up_to, now)
+        self.sequencer.submit(peer, packet.first_number, packet.blocks, packet.bulk)
 
-    def on_ordered(self, packet: wire.Ordered, now: int) -> None:
-        if self.frozen or packet.view != self.key:
+    def on_ordered(self, packet: wire.OrderedBlocks, now: int) -> None:
+        if self.is_frozen or packet.view != self.view_key:
             return
-        for number, block in enumerate(packet.blocks, packet.first):
+        for number, block in enumerate(packet.blocks, packet.first_number):
             self.log.add(number, block)
-        self.on_top(packet.top, packet.stable)
+        self.on_coordinator_progress(packet.highest_assigned, packet.stable_up_to)
 
-    def on_top(self, top: int, stable: int) -> None:
+    def on_coordinator_progress(self, top: int, stable: int) -> None:
         """Handle the coordinator's highest assigned number (`top`) and highest stable number."""
-        self.log.top = max(self.log.top, top)
+        self.log.highest_number = max(self.log.highest_number, top)
         self._deliver()
-        self.log.free(stable)
+        self.log.discard_stable_blocks(stable)
 
-    def on_top_packet(self, packet: wire.OrderProgress) -> None:
-        if self.frozen or packet.view != self.key:
+    def on_progress_packet(self, packet: wire.OrderProgress) -> None:
+        if self.is_frozen or packet.view != self.view_key:
             return
-        self.on_top(packet.top, packet.stable)
+        self.on_coordinator_progress(packet.highest_assigned, packet.stable_up_to)
         self._ack_wanted = True
 
     def on_ack(self, peer: NodeId, packet: wire.Ack, now: int) -> None:
-        if self.frozen or self.sequencer is None or packet.view != self.key:
+        if self.is_frozen or self.sequencer is None or packet.view != self.view_key:
             return
-        self._on_progress(peer, packet.received, now)
-        if packet.missing:
-            self._lost_at = now
-            self._send_blocks(peer, self.log, packet.missing)
+        self._on_member_progress(peer, packet.received_up_to, now)
+        if packet.missing_ranges:
+            self._last_loss_at = now
+            self._send_blocks(peer, self.log, packet.missing_ranges)
 
     def on_beat(self, peer: NodeId, beat: wire.Heartbeat, now: int) -> None:
-        if self.frozen or beat.view != self.key:
+        if self.is_frozen or beat.view != self.view_key:
             return
         if self.sequencer is not None:
-            self._on_progress(peer, beat.received, now)
-        elif peer == self.key[1]:
-            self.on_top(beat.top, beat.stable)
+            self._on_member_progress(peer, beat.received_up_to, now)
+        elif peer == self.view_key[1]:
+            self.on_coordinator_progress(beat.highest_assigned, beat.stable_up_to)
 
-    def _on_progress(self, peer: NodeId, received: int, now: int) -> None:
+    def _on_member_progress(self, peer: NodeId, received: int, now: int) -> None:
         assert self.sequencer is not None
         self.sequencer.acknowledge(peer, received, now)
-        self.log.free(self.sequencer.stable)
+        self.log.discard_stable_blocks(self.sequencer.stable_up_to)
 
-    def on_fetch(self, peer: NodeId, packet: wire.Fetch) -> None:
+    def on_fetch(self, peer: NodeId, packet: wire.FetchRequest) -> None:
         for log in (self.log, self._previous_log):
-            if log is not None and log.view == packet.view and log.view != wire.NO_KEY:
+            if log is not None and log.view == packet.view and log.view != wire.NO_VIEW_KEY:
                 self._send_blocks(peer, log, packet.ranges)
 
-    def on_filled(self, packet: wire.FetchReply, now: int) -> bool:
-        """Store blocks that were fetched to close a view. Return True if `complete` is now possible."""
-        section = self._section
+    def on_fetch_reply(self, packet: wire.FetchReply, now: int) -> bool:
+        """Store blocks that were fetched to close a view. Return True if `complete_install` is now possible."""
+        section = self._pending_view_cut
         if section is None or packet.view != section.view:
             return False
         has_new_blocks = False
-        for number, block in enumerate(packet.blocks, packet.first):
-            if number <= section.cut:
+        for number, block in enumerate(packet.blocks, packet.first_number):
+            if number <= section.last_block:
                 has_new_blocks = self.log.add(number, block) or has_new_blocks
-        if has_new_blocks and not self.is_filled and not self.log.missing_ranges(section.cut)[0][0] < packet.first:
+        if (
+            has_new_blocks
+            and not self.has_all_blocks_to_cut
+            and not self.log.missing_ranges(section.last_block)[0][0] < packet.first_number
+        ):
             self._fetch_attempt = 0
-            self._fetch(now)
-        return self.is_filled
+            self._fetch_missing_blocks(now)
+        return self.has_all_blocks_to_cut
 
     def _send_blocks(self, peer: NodeId, log: OrderLog, ranges: Iterable[tuple[int, int]]) -> None:
-        """Resend blocks to one peer: as `Ordered` while the view is running, and as `FetchReply` if it is frozen or has
+        """Resend blocks to one peer: as `OrderedBlocks` while the view is running, and as `FetchReply` if it is frozen or has
         ended.
         """
         sent_count = 0
-        is_live = log is self.log and not self.frozen and self.sequencer is not None
+        is_live = log is self.log and not self.is_frozen and self.sequencer is not None
         for low, high in ranges:
             consecutive_blocks: list[wire.Block] = []
-            for number in range(low, min(high, low + REPAIR_BLOCKS - sent_count - 1) + 1):
+            for number in range(low, min(high, low + REPAIR_BLOCKS_MAX - sent_count - 1) + 1):
                 block = log.blocks.get(number)
                 if block is None:
                     break
@@ -465,13 +486,13 @@ class OrderedDelivery:
             for first, blocks in self._pack_blocks(low, consecutive_blocks):
                 if is_live:
                     assert self.sequencer is not None
-                    packet: wire.Ordered | wire.FetchReply = wire.Ordered(
-                        log.view, first, self.sequencer.top, self.sequencer.stable, blocks
+                    packet: wire.OrderedBlocks | wire.FetchReply = wire.OrderedBlocks(
+                        log.view, first, self.sequencer.highest_number, self.sequencer.stable_up_to, blocks
                     )
                 else:
                     packet = wire.FetchReply(log.view, first, blocks)
                 self._outbox.resend(peer, packet, version=log.version)
-            if sent_count >= REPAIR_BLOCKS:
+            if sent_count >= REPAIR_BLOCKS_MAX:
                 break
         self.counters["repaired"] += sent_count
 
@@ -494,12 +515,12 @@ class OrderedDelivery:
 
     def flush(self, now: int) -> None:
         """Send, number and deliver everything that is ready, and arm the retransmission timer."""
-        if self.view is not None and not self.frozen:
+        if self.view is not None and not self.is_frozen:
             while self._submit_blocks(now) | self._order_blocks(now):
                 self._deliver()
             self._acknowledge(now)
-        self._report_room()
-        if self._outbox.timer("resend") is None and self._may_need_repair():
+        self._report_free_space()
+        if self._outbox.timer_deadline("resend") is None and self._may_need_repair():
             self._outbox.set_timer("resend", now + self._resend_interval_ns)
 
     def _submit_blocks(self, now: int) -> bool:
@@ -507,19 +528,21 @@ class OrderedDelivery:
         formed.
         """
         new_entries: list[tuple[int, wire.Block, bool]] = []
-        queue, large_bytes = self._queue, self._large_bytes(now)
-        window = NARROW_SUBMIT_BLOCKS if self.is_narrow else self._configuration.submit_window_blocks
+        queue, large_bytes = self._queue, self._large_block_bytes(now)
+        window = SLOW_LINK_SUBMIT_BLOCKS if self.uses_slow_link else self._configuration.submit_window_blocks
         while len(queue.outstanding) < window and queue.outstanding_bytes < self._configuration.submit_window_bytes:
             if self.sequencer is not None:
-                must_be_full = self.sequencer.top - self.sequencer.stable >= COORDINATOR_UNSTABLE_FREE
+                must_be_full = (
+                    self.sequencer.highest_number - self.sequencer.stable_up_to >= COORDINATOR_PARTIAL_BLOCKS_LIMIT
+                )
             else:
-                must_be_full = len(queue.outstanding) >= MEMBER_OUTSTANDING_FREE
+                must_be_full = len(queue.outstanding) >= MEMBER_PARTIAL_BLOCKS_LIMIT
             entry = queue.next_block(self._fragment_bytes, must_be_full, large_bytes)
             if entry is None:
                 break
             new_entries.append(entry)
             if self.sequencer is not None:
-                self.sequencer.submit(self._me, entry[0], (entry[1],), entry[2])
+                self.sequencer.submit(self._own_id, entry[0], (entry[1],), entry[2])
         if new_entries and self.sequencer is None:
             self._send_submitted(new_entries)
         return bool(new_entries)
@@ -538,13 +561,13 @@ class OrderedDelivery:
             for first, blocks in self._pack_blocks(entries[start][0], [block for _, block, _ in entries[start:end]]):
                 if packets_max is not None and sent_count >= packets_max:
                     break
-                packet = wire.Submitted(self.key, first, self.log.received, bulk, blocks)
+                packet = wire.SubmittedBlocks(self.view_key, first, self.log.received_up_to, bulk, blocks)
                 priority = Priority.BULK if bulk else Priority.NORMAL
                 if packets_max is None:
-                    self._outbox.send_data((NodeId(self.key[1]),), packet, priority, self.version)
+                    self._outbox.send_data((NodeId(self.view_key[1]),), packet, priority, self.protocol_version)
                 else:
-                    self._outbox.resend(NodeId(self.key[1]), packet, priority, self.version)
-                self._acked = self.log.received
+                    self._outbox.resend(NodeId(self.view_key[1]), packet, priority, self.protocol_version)
+                self._acked = self.log.received_up_to
                 sent_count += 1
             start = end
 
@@ -553,60 +576,64 @@ class OrderedDelivery:
         if self.sequencer is None:
             return False
         numbered_blocks: list[wire.Block] = []
-        first = self.sequencer.top + 1
-        window = NARROW_WINDOW_BLOCKS if self.is_narrow else None
+        first = self.sequencer.highest_number + 1
+        window = SLOW_LINK_WINDOW_BLOCKS if self.uses_slow_link else None
         while (block := self.sequencer.next_block(window)) is not None:
-            self.log.add(self.sequencer.top, block)
+            self.log.add(self.sequencer.highest_number, block)
             numbered_blocks.append(block)
             if len(self.sequencer.acked) == 1:
-                self.sequencer.acknowledge(self._me, self.log.received, now)
+                self.sequencer.acknowledge(self._own_id, self.log.received_up_to, now)
         if not numbered_blocks:
             return False
-        self.sequencer.acknowledge(self._me, self.log.received, now)
-        others = self._other_nodes
-        if others:
+        self.sequencer.acknowledge(self._own_id, self.log.received_up_to, now)
+        other_members = self._other_nodes
+        if other_members:
             for number, blocks in self._pack_blocks(first, numbered_blocks):
-                packet = wire.Ordered(self.key, number, number + len(blocks) - 1, self.sequencer.stable, blocks)
-                self._outbox.send_data(others, packet, version=self.version)
+                packet = wire.OrderedBlocks(
+                    self.view_key, number, number + len(blocks) - 1, self.sequencer.stable_up_to, blocks
+                )
+                self._outbox.send_data(other_members, packet, version=self.protocol_version)
         return True
 
     def _deliver(self, up_to: int | None = None) -> None:
         while (block := self.log.next_block(up_to)) is not None:
             self._deliver_block(block)
         if self.sequencer is not None:
-            self.log.free(self.sequencer.stable)
+            self.log.discard_stable_blocks(self.sequencer.stable_up_to)
 
     def _deliver_block(self, block: wire.Block) -> None:
         sender = block.sender
-        if sender == self._me:
+        if sender == self._own_id:
             self._queue.on_block_ordered()
         if block.kind == wire.KIND_MESSAGES:
-            for number, payload in enumerate(block.items, block.start):
+            for number, payload in enumerate(block.items, block.first_submission):
                 self._deliver_message(sender, number, payload)
         elif block.kind == wire.KIND_FIRST:
-            self._assembly[sender] = (block.start, [block.items[0]])
+            self._reassembly[sender] = (block.first_submission, [block.items[0]])
             return
         elif block.kind in (wire.KIND_MIDDLE, wire.KIND_LAST):
-            number, parts = self._assembly[sender]
-            assert number == block.start, "fragments of one sender come in its order"
+            number, parts = self._reassembly[sender]
+            assert number == block.first_submission, "fragments of one sender come in its order"
             parts.append(block.items[0])
             if block.kind == wire.KIND_MIDDLE:
                 return
             self._deliver_message(sender, number, b"".join(parts))
         else:
             self._deliver_control(sender, block.kind, int(block.items[0]))
-        self._assembly.pop(sender, None)
-        if last := _last_submission(block):
-            self._marks[sender, self._run_of(sender)] = (last, self.key[0])
+        self._reassembly.pop(sender, None)
+        if last_submission := _last_submission(block):
+            self._marks[sender, self._run_of(sender)] = (last_submission, self.view_key[0])
 
     def _deliver_message(self, sender: int, number: int, payload: bytes) -> None:
-        token = self._queue.pop_delivered(number) if sender == self._me else None
+        token = self._queue.pop_delivered(number) if sender == self._own_id else None
         view = self.view
         assert view is not None
-        if sender not in view.managers or not self.is_member:
+        if sender not in view.managers or not self.is_manager_member:
             return
         self.counters["delivered"] += 1
-        self._outbox.to_manager(group.Delivered(view=view.id, sender=NodeId(sender), payload=payload, token=token))
+        self._outbox.to_manager(
+            group.MessageDelivered(view=view.id, sender=NodeId(sender), payload=payload, token=token)
+        )
 
     def _deliver_control(self, sender: int, kind: int, incarnation: int) -> None:
         view = self.view
@@ -620,7 +647,7 @@ class OrderedDelivery:
             return
         view.minor += 1
         unchanged_nodes = [node for node, manager in view.managers.items() if previous_managers.get(node) == manager]
-        self._report_view(unchanged_nodes if self._me in unchanged_nodes else ())
+        self._report_view(unchanged_nodes if self._own_id in unchanged_nodes else ())
 
     def _acknowledge(self, now: int) -> None:
         """On a member, send an acknowledgement every few blocks, on request, and at once when a gap appears."""
@@ -628,39 +655,43 @@ class OrderedDelivery:
             return
         log = self.log
         missing: tuple[tuple[int, int], ...] = ()
-        if log.top > log.received and self._last_requested_gap != log.received:
-            self._last_requested_gap = log.received
-            missing = log.missing_ranges(log.top)
-        if missing or self._ack_wanted or log.received - self._acked >= ACK_EVERY_BLOCKS:
+        if log.highest_number > log.received_up_to and self._last_requested_gap != log.received_up_to:
+            self._last_requested_gap = log.received_up_to
+            missing = log.missing_ranges(log.highest_number)
+        if missing or self._ack_wanted or log.received_up_to - self._acked >= ACK_EVERY_BLOCKS:
             self._send_ack(missing)
 
     def _send_ack(self, missing: tuple[tuple[int, int], ...]) -> None:
         self._ack_wanted = False
-        self._acked = self.log.received
+        self._acked = self.log.received_up_to
         self._outbox.send_data(
-            (NodeId(self.key[1]),), wire.Ack(self.key, self.log.received, missing), version=self.version
+            (NodeId(self.view_key[1]),),
+            wire.Ack(self.view_key, self.log.received_up_to, missing),
+            version=self.protocol_version,
         )
 
-    def confirm(self) -> None:
+    def confirm_view_installed(self) -> None:
         """Confirm to the coordinator that its view is installed here."""
-        if self.view is not None and not self.frozen and self.sequencer is None:
-            self._outbox.send_control((NodeId(self.key[1]),), wire.Ack(self.key, self.log.received, ()), self.version)
+        if self.view is not None and not self.is_frozen and self.sequencer is None:
+            self._outbox.send_control(
+                (NodeId(self.view_key[1]),), wire.Ack(self.view_key, self.log.received_up_to, ()), self.protocol_version
+            )
 
     def _may_need_repair(self) -> bool:
-        if self.pending is not None:
+        if self.pending_install is not None:
             return True
-        if self.view is None or self.frozen:
+        if self.view is None or self.is_frozen:
             return False
         if self.sequencer is not None:
-            return self.sequencer.stable < self.sequencer.top
-        return bool(self._queue.outstanding) or self.log.top > self.log.received
+            return self.sequencer.stable_up_to < self.sequencer.highest_number
+        return bool(self._queue.outstanding) or self.log.highest_number > self.log.received_up_to
 
     def on_resend_timer(self, now: int) -> None:
-        if self.pending is not None:
-            self._fetch(now)
+        if self.pending_install is not None:
+            self._fetch_missing_blocks(now)
             self._resend_interval_ns = self._configuration.retry_ns
             return
-        if self.view is None or self.frozen:
+        if self.view is None or self.is_frozen:
             return
         if self.sequencer is not None:
             self._repair_as_coordinator(now)
@@ -680,23 +711,25 @@ class OrderedDelivery:
         )
         if silent_members:
             self._outbox.send_data(
-                silent_members, wire.OrderProgress(self.key, sequencer.top, sequencer.stable), version=self.version
+                silent_members,
+                wire.OrderProgress(self.view_key, sequencer.highest_number, sequencer.stable_up_to),
+                version=self.protocol_version,
             )
-        self._back_off((sequencer.stable, sequencer.top))
+        self._back_off((sequencer.stable_up_to, sequencer.highest_number))
 
     def _repair_as_member(self, now: int) -> None:
-        head = self._queue.outstanding[0][0] if self._queue.outstanding else 0
-        is_stalled = self._progress_at_last_resend == (head, self.log.received)
-        self._back_off((head, self.log.received))
+        oldest_outstanding_number = self._queue.outstanding[0][0] if self._queue.outstanding else 0
+        is_stalled = self._progress_at_last_resend == (oldest_outstanding_number, self.log.received_up_to)
+        self._back_off((oldest_outstanding_number, self.log.received_up_to))
         if not is_stalled:
             return
-        if self.log.top > self.log.received:
-            self._send_ack(self.log.missing_ranges(self.log.top))
+        if self.log.highest_number > self.log.received_up_to:
+            self._send_ack(self.log.missing_ranges(self.log.highest_number))
         if self._queue.outstanding:
             self.counters["resent"] += 1
-            self._lost_at = now
-            entries = list(islice(self._queue.outstanding, RESEND_PACKETS * 4))
-            self._send_submitted(entries, RESEND_PACKETS)
+            self._last_loss_at = now
+            entries = list(islice(self._queue.outstanding, RESEND_PACKETS_MAX * 4))
+            self._send_submitted(entries, RESEND_PACKETS_MAX)
 
     def check_unresponsive(self, now: int) -> tuple[NodeId, ...]:
         """Return the members that do not receive this node's messages. This is called with each heartbeat.
@@ -706,31 +739,35 @@ class OrderedDelivery:
         """
         progress: dict[int, int] = {}
         timeout_ns = (
-            UNRESPONSIVE_SLOW_TOKENS if self.is_narrow else UNRESPONSIVE_TOKENS
+            UNRESPONSIVE_SLOW_TOKENS if self.uses_slow_link else UNRESPONSIVE_TOKENS
         ) * self._configuration.token_ns
-        if self.view is None or self.frozen:
+        if self.view is None or self.is_frozen:
             pass
         elif self.sequencer is not None:
             progress = {
                 member: self.sequencer.acked[member]
                 for member in self.sequencer.lagging_members()
-                if member != self._me
+                if member != self._own_id
             }
         elif self._queue.outstanding:
-            progress = {self.key[1]: self._queue.outstanding[0][0]}
-            timeout_ns *= BUSY_COORDINATOR_FACTOR if self.log.top > self.log.stable else 1
-        previous, self._stalled = self._stalled, {}
+            progress = {self.view_key[1]: self._queue.outstanding[0][0]}
+            timeout_ns *= BUSY_COORDINATOR_FACTOR if self.log.highest_number > self.log.stable_up_to else 1
+        previous, self._stalled_members = self._stalled_members, {}
         for member, number in progress.items():
-            position = (number, self.is_narrow)
+            position = (number, self.uses_slow_link)
             since = previous[member][1] if member in previous and previous[member][0] == position else now
-            self._stalled[member] = (position, since)
-        return tuple(NodeId(member) for member, (_, since) in self._stalled.items() if now - since >= timeout_ns)
+            self._stalled_members[member] = (position, since)
+        return tuple(
+            NodeId(member) for member, (_, since) in self._stalled_members.items() if now - since >= timeout_ns
+        )
 
     def _back_off(self, progress: tuple[int, int]) -> None:
         """Double the retransmission interval if `progress` is unchanged since the last call; otherwise reset it."""
         configuration = self._configuration
-        minimum_ns = configuration.heartbeat_interval_ns if self.is_narrow else configuration.resend_ns
-        maximum_ns = 5 * configuration.heartbeat_interval_ns if self.is_narrow else configuration.heartbeat_interval_ns
+        minimum_ns = configuration.heartbeat_interval_ns if self.uses_slow_link else configuration.resend_ns
+        maximum_ns = (
+            5 * configuration.heartbeat_interval_ns if self.uses_slow_link else configuration.heartbeat_interval_ns
+        )
         self._resend_interval_ns = (
             min(2 * self._resend_interval_ns, maximum_ns) if progress == self._progress_at_last_resend else minimum_ns
         )
@@ -741,14 +778,14 @@ class OrderedDelivery:
         return {
             **self.counters,
             "queued_bytes": self._queue.queued_bytes,
-            "received": self.log.received,
-            "stable": self.sequencer.stable if self.sequencer else self.log.stable,
-            "protocol": self.version or 0,
+            "received": self.log.received_up_to,
+            "stable": self.sequencer.stable_up_to if self.sequencer else self.log.stable_up_to,
+            "protocol": self.protocol_version or 0,
         }
 
 
 def _last_submission(block: wire.Block) -> int:
     """Return the number of the last submission that the block completes, or 0."""
     if block.kind == wire.KIND_MESSAGES:
-        return block.start + len(block.items) - 1
-    return block.start if block.kind == wire.KIND_LAST else 0
+        return block.first_submission + len(block.items) - 1
+    return block.first_submission if block.kind == wire.KIND_LAST else 0

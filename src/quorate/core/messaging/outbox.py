@@ -29,7 +29,7 @@ from quorate.core.messaging.interface import (
     Priority,
     SendPacket,
     SetTimer,
-    StoreCounter,
+    StoreViewCounter,
     ToManager,
 )
 from quorate.model.engine import group, wire
@@ -47,7 +47,7 @@ class _PacedLink:
 
     def __init__(self, link: LinkConfiguration) -> None:
         self.link = link
-        self.free_at = 0  # when all bytes sent so far will have left the line
+        self.line_free_at = 0  # when all bytes sent so far will have left the line
         self.waiting: tuple[deque[SendPacket], ...] = tuple(deque() for _ in Priority)
 
     def put(self, effect: SendPacket) -> bool:
@@ -65,13 +65,13 @@ class _PacedLink:
         """Remove and return the packets that may be sent now."""
         ready = []
         burst_ns = BURST_BYTES * SECOND // self.link.bytes_per_second
-        while self.free_at <= now + burst_ns:
+        while self.line_free_at <= now + burst_ns:
             priority = next((p for p in Priority if self.waiting[p]), None)
             if priority is None:
                 break
             effect = self.waiting[priority].popleft()
             cost = wire.datagram_size(effect.packet) * len(effect.peers) * SECOND // self.link.bytes_per_second
-            self.free_at = max(self.free_at, now) + cost
+            self.line_free_at = max(self.line_free_at, now) + cost
             ready.append(effect)
         return ready
 
@@ -80,34 +80,34 @@ class _PacedLink:
         return any(self.waiting)
 
     def next_send_at(self) -> int:
-        return self.free_at - BURST_BYTES * SECOND // self.link.bytes_per_second
+        return self.line_free_at - BURST_BYTES * SECOND // self.link.bytes_per_second
 
 
 class Outbox:
-    """Collects the effects of one call of the engine's `handle`. The engine empties it with `take`."""
+    """Collects the effects of one call of the engine's `handle`. The engine empties it with `take_effects`."""
 
     def __init__(self, configuration: EngineConfiguration, detector: FailureDetector) -> None:
         self._detector = detector
         self._effects: list[Effect] = []
         self._timers: dict[str, int] = {}
-        self._paced: dict[str, _PacedLink] = {}
+        self._paced_links: dict[str, _PacedLink] = {}
         self._repeats: dict[tuple[NodeId, Hashable], int] = {}  # by receiver and packet
         self._lossy_peers: list[NodeId] = []
-        self.dropped = 0
-        self.adopt(configuration)
+        self.dropped_packets = 0
+        self.apply_configuration(configuration)
 
-    def adopt(self, configuration: EngineConfiguration) -> None:
+    def apply_configuration(self, configuration: EngineConfiguration) -> None:
         """Switch to a new configuration. Links that remain keep their queued packets."""
-        previous_paced = self._paced
-        self._paced = {}
+        previous_paced = self._paced_links
+        self._paced_links = {}
         for link in configuration.links:
             if link.bytes_per_second > 0:
-                paced = self._paced[link.name] = previous_paced.get(link.name) or _PacedLink(link)
+                paced = self._paced_links[link.name] = previous_paced.get(link.name) or _PacedLink(link)
                 paced.link = link
 
-    def take(self, now: int) -> list[Effect]:
+    def take_effects(self, now: int) -> list[Effect]:
         """Return and clear the collected effects, including the paced packets that may be sent now."""
-        for paced in self._paced.values():
+        for paced in self._paced_links.values():
             if paced.is_waiting:
                 self._effects += paced.take(now)
                 if paced.is_waiting:
@@ -128,16 +128,16 @@ class Outbox:
             return
         by_version: dict[int, list[NodeId]] = {}
         for peer in peers:
-            by_version.setdefault(self._detector.version_for(peer), []).append(peer)
+            by_version.setdefault(self._detector.protocol_version_for(peer), []).append(peer)
         for peer_version, recipients in by_version.items():
             self._send(SendPacket(link, tuple(recipients), packet, priority, peer_version))
 
     def _send(self, effect: SendPacket) -> None:
-        paced = self._paced.get(effect.link)
+        paced = self._paced_links.get(effect.link)
         if paced is None:
             self._effects += self._fit_to_paths(effect)
         elif not paced.put(effect):
-            self.dropped += 1
+            self.dropped_packets += 1
 
     def _fit_to_paths(self, effect: SendPacket) -> list[SendPacket]:
         """Give each peer behind a small MTU a separate copy of the effect, with the size of its parts."""
@@ -148,8 +148,8 @@ class Outbox:
         copies = [
             replace(effect, peers=(peer,), datagram_bytes=size) for peer, size in sizes.items() if size < packet_bytes
         ]
-        others = tuple(peer for peer in effect.peers if sizes.get(peer, packet_bytes) >= packet_bytes)
-        return [replace(effect, peers=others), *copies] if others else copies
+        full_size_peers = tuple(peer for peer in effect.peers if sizes.get(peer, packet_bytes) >= packet_bytes)
+        return [replace(effect, peers=full_size_peers), *copies] if full_size_peers else copies
 
     def _count_repeat(self, peer: NodeId, identity: Hashable) -> None:
         if len(self._repeats) >= REPEATS_KEPT_MAX:
@@ -197,7 +197,7 @@ class Outbox:
     def resend(
         self,
         peer: NodeId,
-        packet: wire.Submitted | wire.Ordered | wire.FetchReply,
+        packet: wire.SubmittedBlocks | wire.OrderedBlocks | wire.FetchReply,
         priority: Priority = Priority.NORMAL,
         version: int | None = None,
     ) -> None:
@@ -206,7 +206,7 @@ class Outbox:
         The best link alone is not enough, because it may pass heartbeats and still lose large packets.
         """
         if wire.datagram_size(packet) > DATAGRAM_BYTES_MIN:
-            self._count_repeat(peer, (packet.view, packet.first))
+            self._count_repeat(peer, (packet.view, packet.first_number))
         if self._detector.is_slow(peer):
             self.send_data((peer,), packet, priority, version)
             return
@@ -220,8 +220,8 @@ class Outbox:
     def report(self, code: str, **fields: object) -> None:
         self._effects.append(EngineReport(code, tuple((name, str(value)) for name, value in fields.items())))
 
-    def store_counter(self, value: int, is_used: bool) -> None:
-        self._effects.append(StoreCounter(value, is_used))
+    def store_view_counter(self, value: int, must_wait_for_write: bool) -> None:
+        self._effects.append(StoreViewCounter(value, must_wait_for_write))
 
     def set_timer(self, name: str, at: int) -> None:
         if self._timers.get(name) != at:
@@ -235,6 +235,6 @@ class Outbox:
     def on_timer_fired(self, name: str) -> None:
         self._timers.pop(name, None)
 
-    def timer(self, name: str) -> int | None:
+    def timer_deadline(self, name: str) -> int | None:
         """Return the time for which a timer is set, or None."""
         return self._timers.get(name)

@@ -23,7 +23,7 @@ class HeartbeatRenewals:
     def __init__(self, delivery: OrderedDelivery) -> None:
         self._delivery = delivery
         self._echoed_at: dict[int, int] = {}
-        self._manager_at = 0  # when an echo last arrived while this node's manager was a member of the view
+        self._manager_confirmed_at = 0  # when an echo last arrived while this node's manager was a member of the view
 
     def on_echo(self, peer: int, beat: wire.Heartbeat, sent_at: int, now: int) -> None:
         """Count an echo, unless the peer is in another view or has agreed to leave this one.
@@ -33,12 +33,12 @@ class HeartbeatRenewals:
         only a manager would find that out.
         """
         delivery = self._delivery
-        if delivery.view is None or beat.view != delivery.key or beat.flags & wire.FLAG_FROZEN or sent_at > now:
+        if delivery.view is None or beat.view != delivery.view_key or beat.flags & wire.FLAG_FROZEN or sent_at > now:
             return
-        if delivery.is_member:
-            self._manager_at = now
-            delivery.renewers.add(peer)
-        if peer in delivery.renewers:
+        if delivery.is_manager_member:
+            self._manager_confirmed_at = now
+            delivery.renewing_peers.add(peer)
+        if peer in delivery.renewing_peers:
             self._echoed_at[peer] = max(sent_at, self._echoed_at.get(peer, 0))
 
     @property
@@ -47,4 +47,4 @@ class HeartbeatRenewals:
         return None if view is None else view.id
 
     def snapshot(self) -> Renewals:
-        return Renewals(view=self.view, peers=tuple(self._echoed_at.items()), manager_at=self._manager_at)
+        return Renewals(view=self.view, peers=tuple(self._echoed_at.items()), manager_at=self._manager_confirmed_at)

@@ -31,19 +31,19 @@ WINDOW = 1024
 CANDIDATES_MAX = 4
 RETIRED_MAX = 8
 NONCE_LIFE_NS = 2 * SECOND
-CHALLENGE_GAP_NS = 20 * MILLISECOND  # the shortest interval between two challenges to one incarnation
+CHALLENGE_INTERVAL_MIN_NS = 20 * MILLISECOND  # the shortest interval between two challenges to one incarnation
 
 
 class PacketVerdict(msgspec.Struct, frozen=True):
     """What the driver (the I/O loop around the engine) must do with an opened packet."""
 
-    deliver: bool = False  # pass the packet to the engine
+    should_deliver: bool = False  # pass the packet to the engine
     answers: tuple[wire.Packet, ...] = ()  # packets to send back to the peer on the same link
     code: str | None = None  # a Diagnosis code if something was wrong
-    admitted: bool = False  # the packet has proved a new incarnation to be alive
+    is_newly_admitted: bool = False  # the packet has proved a new incarnation to be alive
 
 
-_DELIVER = PacketVerdict(deliver=True)
+_DELIVER = PacketVerdict(should_deliver=True)
 _DROP = PacketVerdict()
 
 
@@ -57,16 +57,16 @@ class ReplayWindow:
         self.seen = 0
 
     def is_replay(self, sequence: int) -> bool:
-        behind = self.highest - sequence
-        return behind >= 0 and (behind >= WINDOW or bool(self.seen >> behind & 1))
+        distance_behind = self.highest - sequence
+        return distance_behind >= 0 and (distance_behind >= WINDOW or bool(self.seen >> distance_behind & 1))
 
     def accept(self, sequence: int) -> None:
-        ahead = sequence - self.highest
-        if ahead > 0:
-            self.seen = 1 if ahead >= WINDOW else (self.seen << ahead | 1) & _WINDOW_MASK
+        distance_ahead = sequence - self.highest
+        if distance_ahead > 0:
+            self.seen = 1 if distance_ahead >= WINDOW else (self.seen << distance_ahead | 1) & _WINDOW_MASK
             self.highest = sequence
         else:
-            self.seen |= 1 << -ahead
+            self.seen |= 1 << -distance_ahead
 
 
 _WINDOW_MASK = (1 << WINDOW) - 1
@@ -81,13 +81,13 @@ class _Candidate(msgspec.Struct):
 
 
 class _Peer(msgspec.Struct):
-    admitted: int | None = None  # the incarnation whose packets are accepted
+    admitted_incarnation: int | None = None  # the incarnation whose packets are accepted
     windows: dict[int, ReplayWindow] = msgspec.field(default_factory=dict)  # by link number
     candidates: dict[int, _Candidate] = msgspec.field(default_factory=dict)  # by incarnation, oldest first
-    retired: list[int] = msgspec.field(default_factory=list)  # earlier incarnations, oldest first
+    retired_incarnations: list[int] = msgspec.field(default_factory=list)  # earlier incarnations, oldest first
 
 
-class Gatekeeper:
+class ReplayGuard:
     """Checks the freshness of the packets from all peers of one node."""
 
     def __init__(self, peers: tuple[NodeId, ...]) -> None:
@@ -98,14 +98,14 @@ class Gatekeeper:
         self._peers = {peer: self._peers.get(peer) or _Peer() for peer in peers}
 
     def admitted_incarnation(self, peer: NodeId) -> int | None:
-        return self._peers[peer].admitted
+        return self._peers[peer].admitted_incarnation
 
     def is_replay(self, peer: NodeId, link: int, incarnation: int, sequence: int) -> bool:
         """Return whether the sequence number is a known replay. This is a cheap check before the seal is opened, and
         changes nothing.
         """
         state = self._peers[peer]
-        if incarnation != state.admitted:
+        if incarnation != state.admitted_incarnation:
             return False
         window = state.windows.get(link)
         return window is not None and window.is_replay(sequence)
@@ -118,7 +118,7 @@ class Gatekeeper:
         `nonce` is 63 fresh random bits, which are used only if a new challenge is needed.
         """
         state = self._peers[peer]
-        if incarnation != state.admitted:
+        if incarnation != state.admitted_incarnation:
             return self._on_unadmitted_packet(state, incarnation, packet, now, nonce)
         window = state.windows.get(link)
         if window is None:
@@ -142,10 +142,10 @@ class Gatekeeper:
             if candidate is None or packet.nonce != candidate.nonce or now - candidate.made_at > NONCE_LIFE_NS:
                 return PacketVerdict(code="replay")
             del state.candidates[incarnation]
-            if incarnation in state.retired:
+            if incarnation in state.retired_incarnations:
                 return PacketVerdict(code="duplicate-id")
             self._admit(state, incarnation)
-            return PacketVerdict(admitted=True)
+            return PacketVerdict(is_newly_admitted=True)
         answers: list[wire.Packet] = []
         if isinstance(packet, wire.Challenge):
             answers.append(wire.ChallengeAnswer(packet.nonce))
@@ -155,15 +155,17 @@ class Gatekeeper:
                 del state.candidates[next(iter(state.candidates))]
             state.candidates[incarnation] = _Candidate(nonce, now, now)
             answers.append(wire.Challenge(nonce))
-        elif now - candidate.sent_at >= CHALLENGE_GAP_NS:
+        elif now - candidate.sent_at >= CHALLENGE_INTERVAL_MIN_NS:
             candidate.sent_at = now
             answers.append(wire.Challenge(candidate.nonce))
-        return PacketVerdict(answers=tuple(answers), code="replay" if incarnation in state.retired else None)
+        return PacketVerdict(
+            answers=tuple(answers), code="replay" if incarnation in state.retired_incarnations else None
+        )
 
     @staticmethod
     def _admit(state: _Peer, incarnation: int) -> None:
-        if state.admitted is not None:
-            state.retired.append(state.admitted)
-            del state.retired[:-RETIRED_MAX]
-        state.admitted = incarnation
+        if state.admitted_incarnation is not None:
+            state.retired_incarnations.append(state.admitted_incarnation)
+            del state.retired_incarnations[:-RETIRED_MAX]
+        state.admitted_incarnation = incarnation
         state.windows = {}

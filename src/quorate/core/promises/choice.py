@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.quorum.stop_timeouts import clean_stop_ms, stop_limit_ms
+from quorate.core.quorum.stop_timeouts import clean_stop_ms, longest_configured_stop_ms
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.cib import Cib
 from quorate.model.fencing.devices import node_attributes, read_devices
@@ -20,17 +20,17 @@ from quorate.model.options import ClusterOptions
 from quorate.model.promises import AUTO, DRIFT_PPM, GRANT_MS, MARGIN_MS, Promise, failover_ms, has_feeder, off_ms_within
 from quorate.model.values import is_true
 
-from .feeding import WATCHDOG_MS
+from .feeding import DEFAULT_PROMISE_WATCHDOG_MS
 
-FRESH_TOKENS = 2  # a renewal counts as fresh for this many token timeouts
-FRESH_MS_MIN = 2_000  # an arbiter's grant is renewed once a second, regardless of the token timeout
+RENEWAL_FRESH_TOKENS = 2  # a renewal counts as fresh for this many token timeouts
+RENEWAL_FRESH_MS_MIN = 2_000  # an arbiter's grant is renewed once a second, regardless of the token timeout
 WATCHDOG_MS_MIN = 2_000
 WATCHDOG_AGENT = "fence_watchdog"  # Pacemaker's device that represents the watchdogs of the nodes in its list
 # an older quorate version, which has no promises, notices within this many token timeouts that it is cut off
 _DETECTION_TOKENS = 4
 
 
-class Timing(msgspec.Struct, frozen=True, kw_only=True):
+class PromiseTiming(msgspec.Struct, frozen=True, kw_only=True):
     """The settings from which a promise is derived. Times are in milliseconds."""
 
     token_ms: int
@@ -46,13 +46,17 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
         """How long a renewal counts as fresh. With Corosync, renewals come from the managers (the nodes' main cluster
         processes), which are less punctual than heartbeats.
         """
-        return max(FRESH_MS_MIN, FRESH_TOKENS * self.token_ms) * (2 if self.engine == "corosync" else 1)
+        return max(RENEWAL_FRESH_MS_MIN, RENEWAL_FRESH_TOKENS * self.token_ms) * (2 if self.engine == "corosync" else 1)
 
-    def fresh_ms_under(self, owed: Promise) -> int:
-        """Return how long a renewal is fresh while the node is bound by the promise `owed`. That promise may have been
+    def fresh_ms_for_promise(self, owed_promise: Promise) -> int:
+        """Return how long a renewal is fresh while the node is bound by the promise `owed_promise`. That promise may have been
         made when the token timeout was shorter.
         """
-        return max(FRESH_MS_MIN, owed.off_ms - WATCHDOG_MS) if 0 < owed.off_ms < self.shortest_off_ms else self.fresh_ms
+        return (
+            max(RENEWAL_FRESH_MS_MIN, owed_promise.off_ms - DEFAULT_PROMISE_WATCHDOG_MS)
+            if 0 < owed_promise.off_ms < self.shortest_off_ms
+            else self.fresh_ms
+        )
 
     @property
     def drift_ppm(self) -> int:
@@ -77,7 +81,7 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
         return -(-failover_ms(self.shortest_off_ms, self.token_ms, self.drift_ppm) // 1_000) * 1_000
 
 
-def no_promise_reason(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> str:
+def no_promise_reason(cib: Cib, options: ClusterOptions, timing: PromiseTiming, node: str) -> str:
     """Return the reason code if the node should make no promise, or "" if it should make one.
 
     With stonith-watchdog-timeout, the watchdog is a fence device. It then resets a node even in maintenance and under
@@ -87,18 +91,18 @@ def no_promise_reason(cib: Cib, options: ClusterOptions, timing: Timing, node: s
         return "no-feeder"
     if timing.shares_quorum:
         return "two-node"
-    if options.policy == "ignore":
+    if options.effective_no_quorum_policy == "ignore":
         return "ignore"
     if options.stonith_enabled and not timing.watchdog_ms:
         return "no-watchdog"
     if _fences_by_watchdog(options, timing):
         return ""
-    if options.policy in ("freeze", "demote"):
-        return options.policy
+    if options.effective_no_quorum_policy in ("freeze", "demote"):
+        return options.effective_no_quorum_policy
     return "maintenance" if _is_in_maintenance(cib, options, node) else ""
 
 
-def desired_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> Promise:
+def desired_promise(cib: Cib, options: ClusterOptions, timing: PromiseTiming, node: str) -> Promise:
     """Return the promise that the node should make, if its watchdog works as configured."""
     if reason := no_promise_reason(cib, options, timing, node):
         return Promise(reason=reason)
@@ -109,7 +113,7 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str
     elif _fences_by_watchdog(options, timing):
         off_ms, reason = off_ms_within(options.watchdog_wait_ms, timing.drift_ppm), "watchdog-timeout"
     elif options.failover_time_ms == AUTO and not (options.stonith_enabled and _has_fence_device(cib)):
-        off_ms, reason = timing.fresh_ms + WATCHDOG_MS, "auto"
+        off_ms, reason = timing.fresh_ms + DEFAULT_PROMISE_WATCHDOG_MS, "auto"
     else:
         off_ms, reason = _clean_stop_off_ms(cib, timing), "clean-stop"
     if off_ms < timing.shortest_off_ms:
@@ -117,7 +121,7 @@ def desired_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str
     return _make_promise(off_ms, reason, options, timing)
 
 
-def promise_before_quorum_loss(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> Promise:
+def promise_before_quorum_loss(cib: Cib, options: ClusterOptions, timing: PromiseTiming, node: str) -> Promise:
     """Return the promise of a node on which quorum depends, because other nodes were shut down.
 
     No service can fail over from such a node anyway. If one more node shuts down, this node loses quorum. Its promise
@@ -134,7 +138,7 @@ def promise_before_quorum_loss(cib: Cib, options: ClusterOptions, timing: Timing
 
 
 def assumed_promise(
-    cib: Cib, options: ClusterOptions, timing: Timing, node: str, *, is_unarmed: bool = False
+    cib: Cib, options: ClusterOptions, timing: PromiseTiming, node: str, *, is_unarmed: bool = False
 ) -> Promise:
     """Return the promise that is assumed for a node that has not stated one.
 
@@ -152,7 +156,7 @@ def assumed_promise(
     off_ms = (
         _DETECTION_TOKENS * timing.token_ms
         + timing.arbiter_wait_ms
-        + stop_limit_ms(cib)
+        + longest_configured_stop_ms(cib)
         + timing.stall_ms
         + timing.watchdog_ms
     )
@@ -161,7 +165,7 @@ def assumed_promise(
     return _make_promise(max(off_ms, timing.shortest_off_ms), "assumed", options, timing)
 
 
-def _make_promise(off_ms: int, reason: str, options: ClusterOptions, timing: Timing) -> Promise:
+def _make_promise(off_ms: int, reason: str, options: ClusterOptions, timing: PromiseTiming) -> Promise:
     return Promise(
         off_ms=off_ms,
         has_watchdog=timing.watchdog_ms > 0,
@@ -171,7 +175,7 @@ def _make_promise(off_ms: int, reason: str, options: ClusterOptions, timing: Tim
     )
 
 
-def _clean_stop_off_ms(cib: Cib, timing: Timing) -> int:
+def _clean_stop_off_ms(cib: Cib, timing: PromiseTiming) -> int:
     """Return a time that lets a node stop its services, or have a hanging manager replaced, before it is reset."""
     stop_ms = clean_stop_ms(cib)
     return max(
@@ -185,7 +189,7 @@ def _is_in_maintenance(cib: Cib, options: ClusterOptions, node: str) -> bool:
     return options.maintenance_mode or is_true(node_attributes(cib, node).get("maintenance"))
 
 
-def _fences_by_watchdog(options: ClusterOptions, timing: Timing) -> bool:
+def _fences_by_watchdog(options: ClusterOptions, timing: PromiseTiming) -> bool:
     return options.stonith_enabled and options.watchdog_wait_ms > 0 and timing.watchdog_ms > 0
 
 

@@ -21,14 +21,14 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import NOTHING, FeederReport, FeederState, FeederTerms, Promise, Renewals, VoteRule
 from quorate.model.sentences import Sentence, say
 
-CHECK_NS = 500 * MILLISECOND  # between two checks of the feeder
+CHECK_INTERVAL_NS = 500 * MILLISECOND  # between two checks of the feeder
 # the interval while the watchdog is not fed; it is short so that a late renewal can still save the node
-URGENT_CHECK_NS = 100 * MILLISECOND
+URGENT_CHECK_INTERVAL_NS = 100 * MILLISECOND
 FEEDER_SILENT_NS = 3 * SECOND  # a feeder that has not checked for this long is not enforcing anything
-WATCHDOG_MS = 5_000  # the watchdog timeout in the shortest promise that a node makes by default
+DEFAULT_PROMISE_WATCHDOG_MS = 5_000  # the watchdog timeout in the shortest promise that a node makes by default
 
 
-class Verdict(enum.Enum):
+class FeederAction(enum.Enum):
     """What the feeder must do now."""
 
     FEED = "feed"
@@ -36,15 +36,15 @@ class Verdict(enum.Enum):
     SELF_FENCE = "self-fence"
 
 
-def last_renewal(terms: FeederTerms, renewals: Renewals, now: int) -> int:
+def last_renewal_at(terms: FeederTerms, renewals: Renewals, now: int) -> int:
     """Return the latest time since which a majority of every electorate (set of voters) has answered, or 0 if there is
     none.
 
     If this node's manager is absent, heartbeats count only until the manager's grace period is over. The other nodes
     then regard this node as lost.
     """
-    limit = renewals.manager_at + terms.requested.grace_ms * MILLISECOND
-    answered_at = {peer: min(at, limit) for peer, at in renewals.peers}
+    grace_ends_at = renewals.manager_at + terms.requested.grace_ms * MILLISECOND
+    answered_at = {peer: min(at, grace_ends_at) for peer, at in renewals.peers}
     for peer, at in terms.peers:
         answered_at[peer] = max(at, answered_at.get(peer, 0))
     answered_at[terms.node_id] = now
@@ -74,24 +74,24 @@ def _majority_since(rule: VoteRule, answered_at: Mapping[int, int]) -> int:
     return 0
 
 
-def watchdog_timeout_ms(promise: Promise, fresh_ms: int, configured_ms: int, expiries: int = 1) -> int:
+def watchdog_timeout_ms(promise: Promise, fresh_ms: int, configured_ms: int, expiries_before_reset: int = 1) -> int:
     """Return the timeout to give the watchdog: the longest that fits the promise, in whole seconds, and at most the
     configured one.
 
-    `expiries` is how often the device must expire before it resets the node. The timeout is divided by that number, but
-    the division never takes it below `WATCHDOG_MS`. The promise becomes longer instead.
+    `expiries_before_reset` is how often the device must expire before it resets the node. The timeout is divided by that number, but
+    the division never takes it below `DEFAULT_PROMISE_WATCHDOG_MS`. The promise becomes longer instead.
     """
     if not promise.off_ms:
         return configured_ms
-    room_ms = promise.off_ms - fresh_ms
-    fitting_ms = max(room_ms // expiries, min(room_ms, WATCHDOG_MS))
+    available_ms = promise.off_ms - fresh_ms
+    fitting_ms = max(available_ms // expiries_before_reset, min(available_ms, DEFAULT_PROMISE_WATCHDOG_MS))
     return configured_ms if fitting_ms >= configured_ms else max(1_000, fitting_ms // 1_000 * 1_000)
 
 
-class Enforcer:
+class PromiseEnforcer:
     """Enforces one node's promise.
 
-    At each check, call `choose_promise`, set the watchdog's timeout, call `enforce`, and act on `verdict`. The *terms*
+    At each check, call `choose_promise`, set the watchdog's timeout, call `enforce`, and act on `next_action`. The *terms*
     are the manager's instructions to the feeder: the requested and the owed promise, the voting rules, and whether
     services are running.
     """
@@ -109,7 +109,7 @@ class Enforcer:
         because that would reset it needlessly.
         """
         self._terms = terms
-        renewed_at = max(self.renewed_at, last_renewal(terms, renewals, now))
+        renewed_at = max(self.renewed_at, last_renewal_at(terms, renewals, now))
         if renewed_at > self.renewed_at > 0 and self._was_serving and self.report.enforced.off_ms:
             gap_ms = (
                 (now - self._countdown_start(terms)) // SECOND * 1_000
@@ -160,22 +160,28 @@ class Enforcer:
         """
         return terms.found_at if terms.found_at > self.renewed_at + terms.fresh_ms * MILLISECOND else self.renewed_at
 
-    def verdict(self, now: int) -> Verdict:
+    def next_action(self, now: int) -> FeederAction:
         deadline = self.deadline
         if deadline is None:
-            return Verdict.FEED
+            return FeederAction.FEED
         if now >= deadline:
-            return Verdict.SELF_FENCE
+            return FeederAction.SELF_FENCE
         assert self._terms is not None
         reset_by = self._countdown_start(self._terms) + self.report.enforced.off_ms * MILLISECOND
-        return Verdict.FEED if now + self.report.reset_ms * MILLISECOND <= reset_by else Verdict.STARVE
+        return FeederAction.FEED if now + self.report.reset_ms * MILLISECOND <= reset_by else FeederAction.STARVE
 
-    def pause_ns(self, now: int) -> int:
+    def time_to_next_check_ns(self, now: int) -> int:
         """Return the time until the next check."""
         deadline = self.deadline
         if deadline is None:
-            return CHECK_NS
-        return max(MILLISECOND, min(CHECK_NS if self.verdict(now) is Verdict.FEED else URGENT_CHECK_NS, deadline - now))
+            return CHECK_INTERVAL_NS
+        return max(
+            MILLISECOND,
+            min(
+                CHECK_INTERVAL_NS if self.next_action(now) is FeederAction.FEED else URGENT_CHECK_INTERVAL_NS,
+                deadline - now,
+            ),
+        )
 
     def state(self, now: int, pid: int = 0) -> FeederState:
         return FeederState(report=self.report, checked_at=now, renewed_at=self.renewed_at, pid=pid)
@@ -197,4 +203,6 @@ def start_refusal(terms: FeederTerms, renewals: Renewals, feeder: FeederState | 
     if terms.view is not None and terms.view != renewals.view:
         return say("promise.view-over")
     feeding_ms = report.enforced.off_ms - report.reset_ms
-    return None if now <= last_renewal(terms, renewals, now) + feeding_ms * MILLISECOND else say("promise.not-renewed")
+    return (
+        None if now <= last_renewal_at(terms, renewals, now) + feeding_ms * MILLISECOND else say("promise.not-renewed")
+    )

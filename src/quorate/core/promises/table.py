@@ -14,9 +14,9 @@ import msgspec
 from quorate.model.decoding import decoded
 from quorate.model.promises import NOTHING, Promise, PromiseRecord
 
-FORMAT = 1  # docs/upgrade.md, "What is stored"
+TABLE_FORMAT_VERSION = 1  # docs/upgrade.md, "What is stored"
 
-Term = tuple[
+QuorumTerm = tuple[
     int, int
     # A period of quorum: the epoch number of the last majority, and the fencing token of the external tie-breaker's
     # (arbiter's) grant that it needed.
@@ -26,11 +26,11 @@ Term = tuple[
 class PromiseTable(msgspec.Struct, kw_only=True):
     """One node's copy of the promises of all nodes, together with the promise by which it is bound itself."""
 
-    format: int = FORMAT
+    format: int = TABLE_FORMAT_VERSION
     # the latest promise of each node, by node name
     records: dict[str, PromiseRecord] = msgspec.field(default_factory=dict)
-    expired: dict[str, Term] = msgspec.field(
-        default_factory=dict
+    expired_in_term: dict[str, QuorumTerm] = msgspec.field(
+        name="expired", default_factory=dict
     )  # the term in which each node was last presumed off because its promise had expired
     trusted_lineage: int = (
         # The highest lineage (comparable to a Raft term) with which this node may acquire an arbiter's grant: one that
@@ -46,15 +46,15 @@ class PromiseTable(msgspec.Struct, kw_only=True):
         for node, record in other.records.items():
             if node not in self.records or record.version > self.records[node].version:
                 self.records[node] = record
-        for node, term in other.expired.items():
-            self.expire(node, term)
+        for node, term in other.expired_in_term.items():
+            self.record_expiry(node, term)
 
-    def expire(self, node: str, term: Term) -> None:
+    def record_expiry(self, node: str, term: QuorumTerm) -> None:
         """Record that the node's promise expired in `term`, unless a later term is already recorded."""
-        self.expired[node] = max(term, self.expired.get(node, term))
+        self.expired_in_term[node] = max(term, self.expired_in_term.get(node, term))
 
     @property
-    def binds_release(self) -> bool:
+    def forbids_downgrade(self) -> bool:
         """Whether an older quorate version without promises must not run on this node, because it would not keep the
         promise that the node owes.
         """

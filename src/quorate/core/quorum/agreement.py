@@ -23,150 +23,152 @@ from quorate.model import entries
 from quorate.model.arbiters import COMING, Arbiter
 from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import pair_value
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import ConfiguredNode, Quorum
-from quorate.model.settings.agreed import SETTINGS_PAIR_NAME, SETTINGS_SET_ID, Agreed, agreed_settings
+from quorate.model.settings.agreed import SETTINGS_PAIR_NAME, SETTINGS_SET_ID, AgreedSettings, agreed_settings
 
 from .last_man import current_electorate
 from .rights import Electorate
 
 
-def electorate_of(agreed: Agreed) -> Electorate:
+def electorate_of(agreed: AgreedSettings) -> Electorate:
     """Return the electorate that these settings define, ignoring the voters of `last_man_standing`, which are stored
     elsewhere.
 
     An added node gets its vote when it has joined. Until then it is treated as if it were not configured.
     """
-    voting_nodes = tuple(node for node in agreed.nodes if node.name not in agreed.awaited)
-    quorum = _quorum_without_awaited(agreed, voting_nodes) if agreed.awaited else agreed.quorum
+    voting_nodes = tuple(node for node in agreed.nodes if node.name not in agreed.awaited_nodes)
+    quorum = _quorum_without_awaited(agreed, voting_nodes) if agreed.awaited_nodes else agreed.quorum
     return Electorate(
         votes={node.name: node.votes for node in voting_nodes},
         two_node=quorum.two_node,
         wait_for_all=quorum.wait_for_all,
-        arbiter_votes=sum(arbiter.weight for arbiter in agreed.arbiters),
+        arbiter_votes=sum(arbiter.quorum_votes for arbiter in agreed.arbiters),
         tie_breakers=quorum.tie_breakers(voting_nodes),
         last_man_standing=quorum.last_man_standing,
-        former=electorate_of(agreed.former) if agreed.former is not None else None,
-        awaited=agreed.awaited,
+        former=electorate_of(agreed.previous_settings) if agreed.previous_settings is not None else None,
+        awaited_nodes=agreed.awaited_nodes,
     )
 
 
-def _quorum_without_awaited(agreed: Agreed, voting_nodes: Sequence[ConfiguredNode]) -> Quorum:
+def _quorum_without_awaited(agreed: AgreedSettings, voting_nodes: Sequence[ConfiguredNode]) -> Quorum:
     """Return the quorum options for the nodes that already vote. Two nodes that await a third use the options of a
     two-node cluster.
     """
     is_pair = (
         len(voting_nodes) == 2
         and not agreed.quorum.auto_tie_breaker
-        and not any(arbiter.weight for arbiter in agreed.arbiters)
+        and not any(arbiter.quorum_votes for arbiter in agreed.arbiters)
     )
     wait_for_all = is_pair or (agreed.quorum.wait_for_all and len(voting_nodes) > 1)
     return msgspec.structs.replace(agreed.quorum, two_node=is_pair, wait_for_all=wait_for_all)
 
 
-def electorate_in(cib: Cib, local: Electorate) -> Electorate:
-    """Return the electorate of this CIB. `local` comes from this node's file, and is used until settings have been
+def electorate_from_cib(cib: Cib, local_electorate: Electorate) -> Electorate:
+    """Return the electorate of this CIB. `local_electorate` comes from this node's file, and is used until settings have been
     agreed.
     """
-    cached = cib.derived.get("electorate")
+    cached = cib.derived_cache.get("electorate")
     if cached is None or cached[0] != cib.configuration_changes:
         agreed = agreed_settings(cib)
         cached = (cib.configuration_changes, None if agreed is None else current_electorate(electorate_of(agreed), cib))
-        cib.derived["electorate"] = cached
+        cib.derived_cache["electorate"] = cached
     electorate = cached[1]
-    return electorate if isinstance(electorate, Electorate) else current_electorate(local, cib)
+    return electorate if isinstance(electorate, Electorate) else current_electorate(local_electorate, cib)
 
 
-def arbiters_of(agreed: Agreed) -> tuple[Arbiter, ...]:
+def arbiters_to_ask(agreed: AgreedSettings) -> tuple[Arbiter, ...]:
     """Return the arbiters to ask. During a change these are the old ones, whose votes the old settings need."""
-    return agreed.arbiters if agreed.former is None else agreed.former.arbiters
+    return agreed.arbiters if agreed.previous_settings is None else agreed.previous_settings.arbiters
 
 
-def incoming_arbiters(agreed: Agreed) -> tuple[Arbiter, ...]:
+def incoming_arbiters(agreed: AgreedSettings) -> tuple[Arbiter, ...]:
     """Return the additional arbiters to ask during a change, because the new settings need their votes.
 
     A replacement may have the same name as the arbiter that it replaces, so each gets a suffix until the change is
     over. An arbiter whose votes merely change is also included; `core/arbitration` asks it once for both roles.
     """
-    former = agreed.former
+    former = agreed.previous_settings
     if former is None:
         return ()
     new_arbiters = [
         arbiter
         for arbiter in agreed.arbiters
-        if arbiter.weight and not any(arbiter.is_equivalent(other) for other in former.arbiters)
+        if arbiter.quorum_votes and not any(arbiter.is_equivalent(former_arbiter) for former_arbiter in former.arbiters)
     ]
     # `COMING` is the name suffix of an arbiter that the change adds
     return tuple(msgspec.structs.replace(arbiter, name=arbiter.name + COMING) for arbiter in new_arbiters)
 
 
-def leaving_arbiters(agreed: Agreed) -> frozenset[str]:
+def leaving_arbiters(agreed: AgreedSettings) -> frozenset[str]:
     """Return the names of the arbiters that count only under the old settings."""
-    former = agreed.former
+    former = agreed.previous_settings
     if former is None:
         return frozenset()
     return frozenset(
         arbiter.name
         for arbiter in former.arbiters
-        if not any(arbiter.is_equivalent(other) for other in agreed.arbiters)
+        if not any(arbiter.is_equivalent(new_arbiter) for new_arbiter in agreed.arbiters)
     )
 
 
-def begin_change(current_settings: Agreed, next_settings: Agreed) -> Agreed:
+def begin_change(current_settings: AgreedSettings, next_settings: AgreedSettings) -> AgreedSettings:
     """Return the first step of a change from `current_settings` to `next_settings`. Nodes that have never joined are
     marked as awaited.
     """
-    joined_nodes = {node.name for node in current_settings.nodes} - set(current_settings.awaited)
+    joined_nodes = {node.name for node in current_settings.nodes} - set(current_settings.awaited_nodes)
     return msgspec.structs.replace(
         next_settings,
         epoch=current_settings.epoch + 1,
-        identity=current_settings.identity,
-        former=current_settings,
-        awaited=tuple(node.name for node in next_settings.nodes if node.name not in joined_nodes),
+        cluster_id=current_settings.cluster_id,
+        previous_settings=current_settings,
+        awaited_nodes=tuple(node.name for node in next_settings.nodes if node.name not in joined_nodes),
     )
 
 
-def begin_arrival(current_settings: Agreed, names: Collection[str]) -> Agreed:
+def begin_granting_votes(current_settings: AgreedSettings, names: Collection[str]) -> AgreedSettings:
     """Return the first step of the change that gives votes to the awaited nodes `names`, which have now joined."""
-    awaited = tuple(name for name in current_settings.awaited if name not in names)
+    awaited = tuple(name for name in current_settings.awaited_nodes if name not in names)
     return msgspec.structs.replace(
-        current_settings, epoch=current_settings.epoch + 1, former=current_settings, awaited=awaited
+        current_settings, epoch=current_settings.epoch + 1, previous_settings=current_settings, awaited_nodes=awaited
     )
 
 
-def is_arrival(step: Agreed) -> bool:
+def only_grants_votes(step: AgreedSettings) -> bool:
     """Return whether a step does nothing but give votes to awaited nodes."""
-    former = step.former
-    return former is not None and set(step.awaited) < set(former.awaited) and step.is_equivalent(former)
+    former = step.previous_settings
+    return former is not None and set(step.awaited_nodes) < set(former.awaited_nodes) and step.is_equivalent(former)
 
 
-def complete_change(step: Agreed) -> Agreed:
+def complete_change(step: AgreedSettings) -> AgreedSettings:
     """Return the second step of a change, in which the old settings no longer count."""
-    return msgspec.structs.replace(step, former=None)
+    return msgspec.structs.replace(step, previous_settings=None)
 
 
-def revert_change(step: Agreed) -> Agreed:
+def revert_change(step: AgreedSettings) -> AgreedSettings:
     """Return the alternative second step, which restores the old settings because the change's preconditions no longer
     hold.
     """
-    assert step.former is not None
-    return msgspec.structs.replace(step.former, epoch=step.epoch + 1)
+    assert step.previous_settings is not None
+    return msgspec.structs.replace(step.previous_settings, epoch=step.epoch + 1)
 
 
-def change_refusal(current_settings: Agreed | None, next_settings: Agreed) -> Said:
+def change_refusal(current_settings: AgreedSettings | None, next_settings: AgreedSettings) -> LocalizedText:
     """Return the reason why `next_settings` cannot follow `current_settings`, or "" if they can."""
     if current_settings is None:
-        is_first = next_settings.epoch == 1 and next_settings.former is None and bool(next_settings.identity)
+        is_first = (
+            next_settings.epoch == 1 and next_settings.previous_settings is None and bool(next_settings.cluster_id)
+        )
         return "" if is_first else say("refusals.settings-too-early")
-    if next_settings.identity != current_settings.identity:
+    if next_settings.cluster_id != current_settings.cluster_id:
         return say("refusals.settings-foreign")
-    if current_settings.former is not None:
+    if current_settings.previous_settings is not None:
         return (
             ""
             if next_settings in (complete_change(current_settings), revert_change(current_settings))
             else say("refusals.settings-under-way")
         )
-    if next_settings.epoch != current_settings.epoch + 1 or next_settings.former != current_settings:
+    if next_settings.epoch != current_settings.epoch + 1 or next_settings.previous_settings != current_settings:
         return say("refusals.settings-old", epoch=current_settings.epoch)
     return ""
 
@@ -179,7 +181,9 @@ def settings_xml(text: str) -> bytes:
     return etree.tostring(property_set)
 
 
-def settings_change(agreed: Agreed, *, request: str, node: str, at: int, client: str, user: str = "") -> entries.Change:
+def settings_change_entry(
+    agreed: AgreedSettings, *, request: str, node: str, at: int, client: str, user: str = ""
+) -> entries.Change:
     """Return the log entry that writes these settings into the CIB."""
     return entries.Change(
         request=request,
@@ -194,11 +198,11 @@ def settings_change(agreed: Agreed, *, request: str, node: str, at: int, client:
     )
 
 
-def proposed_settings(xml: bytes | None) -> Agreed | None:
-    """Return the settings in the XML of a CIB change, or None if it has none. Raises AgreedError."""
+def proposed_settings(xml: bytes | None) -> AgreedSettings | None:
+    """Return the settings in the XML of a CIB change, or None if it has none. Raises AgreedSettingsError."""
     if not xml or SETTINGS_SET_ID.encode() not in xml:
         return None
     root = etree.fromstring(xml)
     sets = [element for element in root.iter("cluster_property_set") if element.get("id") == SETTINGS_SET_ID]
     text = pair_value(sets, SETTINGS_PAIR_NAME)
-    return Agreed.parse(text) if text else None
+    return AgreedSettings.parse(text) if text else None

@@ -20,16 +20,16 @@ import msgspec
 from quorate.core.quorum.conditions import Presence, has_stopped_writing
 from quorate.model.entries import Hello
 from quorate.model.sentences import Sentence, say
-from quorate.model.settings.agreed import Agreed, AgreedError, differences
+from quorate.model.settings.agreed import AgreedSettings, AgreedSettingsError, describe_differences
 from quorate.model.shared_settings import SHARED_DEFAULTS
 
 VotingSettingsByNode = tuple[tuple[str, str], ...]  # sorted pairs of node and its `voting_settings`
 
 
-def voting_settings(file: Agreed) -> str:
+def voting_settings(file: AgreedSettings) -> str:
     """Return the settings of a file that affect permissions, as one line that is the same for equal values."""
     return msgspec.structs.replace(
-        file.without_bookkeeping, links=(), engine="", token_ms=0, watchdog_ms=0, **SHARED_DEFAULTS
+        file.without_change_state, links=(), engine="", token_ms=0, watchdog_ms=0, **SHARED_DEFAULTS
     ).text
 
 
@@ -73,6 +73,6 @@ def describe_conflict(settings_by_node: VotingSettingsByNode, node: str) -> tupl
     own_text = next((text for name, text in settings_by_node if name == node), "")
     other_node, other_text = next(((name, text) for name, text in settings_by_node if text != own_text), ("", ""))
     try:
-        return other_node, differences(Agreed.parse(own_text), Agreed.parse(other_text))
-    except AgreedError:
+        return other_node, describe_differences(AgreedSettings.parse(own_text), AgreedSettings.parse(other_text))
+    except AgreedSettingsError:
         return other_node, (say("settings.unknown"),)

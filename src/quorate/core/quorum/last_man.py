@@ -3,7 +3,7 @@
 This module decides which nodes are in the electorate, when a node leaves or re-enters it, and how a change is made so
 that two partitions can never both have a majority, no matter which nodes know of the change.
 
-The electorate is stored in its own property set in the CIB (`SET`), and log entries change it like any other
+The electorate is stored in its own property set in the CIB (`ELECTORATE_SET_ID`), and log entries change it like any other
 configuration. It is therefore durable, committed and included in snapshots. The newest version known to any member of a
 view applies, because the member with the greatest log position supplies the configuration.
 
@@ -32,40 +32,40 @@ from quorate.model.values import parse_digits
 if TYPE_CHECKING:
     from .rights import Electorate
 
-SET = "quorate-electorate"
-NAME = "quorate-electorate"
+ELECTORATE_SET_ID = "quorate-electorate"
+ELECTORATE_PAIR_NAME = "quorate-electorate"
 
 
 class Voters(msgspec.Struct, frozen=True, kw_only=True):
     """One version of the list of voting nodes."""
 
-    number: int  # increases with every change
+    version: int  # increases with every change
     names: tuple[str, ...]
     former: tuple[str, ...] = ()  # the previous voters during a change; both lists must then give a majority
 
     @property
     def text(self) -> str:
         former = " / " + " ".join(self.former) if self.former else ""
-        return f"{self.number} {' '.join(self.names)}{former}"
+        return f"{self.version} {' '.join(self.names)}{former}"
 
 
-def parse(text: str) -> Voters | None:
+def parse_voters(text: str) -> Voters | None:
     """Parse a list of voters. Return None if the text is not such a list, in which case all nodes vote."""
     head, _, former = text.partition("/")
     number, *names = head.split() or [""]
     if not number.isdecimal() or not names:
         return None
-    return Voters(number=parse_digits(number), names=tuple(names), former=tuple(former.split()))
+    return Voters(version=parse_digits(number), names=tuple(names), former=tuple(former.split()))
 
 
-def text_in(cib: Cib) -> str:
+def voters_text(cib: Cib) -> str:
     """Return the list of voters from its own property set, ignoring other sets. It is empty if all nodes vote."""
-    return internal_property_value(cib, SET, NAME)
+    return internal_property_value(cib, ELECTORATE_SET_ID, ELECTORATE_PAIR_NAME)
 
 
 def current_electorate(electorate: Electorate, cib: Cib) -> Electorate:
     """Return `electorate` with the voters that the CIB currently names."""
-    voters = parse(text_in(cib)) if electorate.last_man_standing else None
+    voters = parse_voters(voters_text(cib)) if electorate.last_man_standing else None
     if voters is None:
         return electorate
     former = msgspec.structs.replace(electorate, voters=voters.former) if voters.former else electorate.former
@@ -78,9 +78,9 @@ def next_voters(
     """Return the next version of the voters, or None if no change is needed. `outage_ns` is how long each absent node has
     been offline.
     """
-    voters = parse(text_in(cib)) or Voters(number=0, names=tuple(electorate.votes))
+    voters = parse_voters(voters_text(cib)) or Voters(version=0, names=tuple(electorate.votes))
     if voters.former:
-        return Voters(number=voters.number + 1, names=voters.names)
+        return Voters(version=voters.version + 1, names=voters.names)
     names = tuple(
         name
         for name in electorate.votes
@@ -88,17 +88,17 @@ def next_voters(
     )
     if set(names) == set(voters.names):
         return None
-    return Voters(number=voters.number + 1, names=names, former=voters.names)
+    return Voters(version=voters.version + 1, names=names, former=voters.names)
 
 
 def electorate_xml(text: str) -> bytes:
-    pair = f'<nvpair id="{SET}-voters" name="{NAME}" value="{text}"/>'
-    return f'<cluster_property_set id="{SET}">{pair}</cluster_property_set>'.encode()
+    pair = f'<nvpair id="{ELECTORATE_SET_ID}-voters" name="{ELECTORATE_PAIR_NAME}" value="{text}"/>'
+    return f'<cluster_property_set id="{ELECTORATE_SET_ID}">{pair}</cluster_property_set>'.encode()
 
 
-def change_of_voters(voters: Voters, *, node: str, incarnation: int, at: int, client: str) -> entries.Change:
+def voters_change_entry(voters: Voters, *, node: str, incarnation: int, at: int, client: str) -> entries.Change:
     return entries.Change(
-        request=f"{SET}:{voters.number}:{node}:{incarnation}",
+        request=f"{ELECTORATE_SET_ID}:{voters.version}:{node}:{incarnation}",
         origin=node,
         client=client,
         user="",

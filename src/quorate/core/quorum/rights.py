@@ -1,4 +1,4 @@
-"""Computes a partition's four permissions (`Rights`) as a pure function of the known facts.
+"""Computes a partition's four permissions (`PartitionRights`) as a pure function of the known facts.
 
 The permissions are to *keep* running services, to *fence*, to *write* the configuration, and to *take over* the
 services of other nodes. An arbiter is an external tie-breaker that grants its votes to one partition, or vetoes a
@@ -43,8 +43,8 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.core.events import Rights
-from quorate.core.quorum.conditions import Presence, blocks_takeover
+from quorate.core.events import PartitionRights
+from quorate.core.quorum.conditions import Presence, blocks_failover
 
 
 class ArbiterAnswers(msgspec.Struct, frozen=True, kw_only=True):
@@ -54,29 +54,39 @@ class ArbiterAnswers(msgspec.Struct, frozen=True, kw_only=True):
     had quorum loses a member. Only during that period can the permission to keep services outlast the votes.
     """
 
-    granted: int = 0  # votes of the arbiters whose grant this partition holds
-    # during a settings change, the part of `granted` from arbiters that only the old settings have
-    leaving: int = 0
-    # during a settings change, the part of `granted` from arbiters that only the new settings have
-    coming: int = 0
-    awaited: int = 0  # votes of the arbiters that have not answered in this view
+    granted_votes: int = msgspec.field(
+        default=0, name="granted"
+    )  # votes of the arbiters whose grant this partition holds
+    # during a settings change, the part of `granted_votes` from arbiters that only the old settings have
+    leaving_votes: int = msgspec.field(default=0, name="leaving")
+    # during a settings change, the part of `granted_votes` from arbiters that only the new settings have
+    incoming_votes: int = msgspec.field(default=0, name="coming")
+    awaited_votes: int = msgspec.field(
+        default=0, name="awaited"
+    )  # votes of the arbiters that have not answered in this view
     objections: tuple[str, ...] = ()  # vetoing arbiters that object or are silent, as "name:cause"
     # vetoing arbiters that have not answered in this view, during the grace period
-    unheard: tuple[str, ...] = ()
-    grace: bool = False  # the grace period is running
+    unanswered_vetoers: tuple[str, ...] = msgspec.field(default=(), name="unheard")
+    is_in_grace_period: bool = msgspec.field(default=False, name="grace")  # the grace period is running
 
 
 NO_ARBITER_ANSWERS = ArbiterAnswers()
 
 
 POLICIES = ("stop", "freeze", "ignore", "demote", "suicide", "fence")
-NO_RIGHTS = Rights(
-    keep=False, fence=False, write=False, take_over=False, quorate=False, policy="stop", why=(("all", "no-view"),)
+NO_RIGHTS = PartitionRights(
+    may_keep_services=False,
+    may_fence=False,
+    may_write=False,
+    may_take_over=False,
+    quorate=False,
+    policy="stop",
+    denial_reasons=(("all", "no-view"),),
 )
 
 
 class Electorate(msgspec.Struct, frozen=True, kw_only=True):
-    """The nodes and arbiters that vote, and the quorum options. `expected` is the sum of the nodes' votes."""
+    """The nodes and arbiters that vote, and the quorum options. `expected_votes` is the sum of the nodes' votes."""
 
     votes: Mapping[str, int]  # by node name
     two_node: bool = False
@@ -89,17 +99,17 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
     # during a change of voters or settings, the old electorate, which must also give a majority
     former: Electorate | None = None
     # nodes that were added and have not joined yet; they are listed but have no vote
-    awaited: tuple[str, ...] = ()
+    awaited_nodes: tuple[str, ...] = msgspec.field(default=(), name="awaited")
 
     @property
-    def expected(self) -> int:
-        return self.count(tuple(self.votes))
+    def expected_votes(self) -> int:
+        return self.count_votes(tuple(self.votes))
 
     @property
     def names(self) -> tuple[str, ...]:
         """The names of all listed nodes, including awaited ones and those of the former electorate."""
         former = self.former.names if self.former is not None else ()
-        return tuple(dict.fromkeys((*self.votes, *self.awaited, *former)))
+        return tuple(dict.fromkeys((*self.votes, *self.awaited_nodes, *former)))
 
     @property
     def majority(self) -> int:
@@ -108,33 +118,33 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
 
         In a two-node cluster each node may continue alone, whatever its votes, so only both together are a majority.
         """
-        return self.expected if self._is_pair else self.expected // 2 + 1
+        return self.expected_votes if self._is_two_node_cluster else self.expected_votes // 2 + 1
 
     @property
-    def needed(self) -> int:
+    def needed_votes(self) -> int:
         """The number of votes needed for quorum, including arbiters' votes. It is the smallest number that two
         partitions cannot both have, except that it is 1 with `two_node`.
         """
-        if self._is_pair:
+        if self._is_two_node_cluster:
             return 1
-        return (self.expected + self.arbiter_votes) // 2 + 1 if self.arbiter_votes else self.majority
+        return (self.expected_votes + self.arbiter_votes) // 2 + 1 if self.arbiter_votes else self.majority
 
     @property
     def tie_breaker(self) -> str | None:
         """The node that breaks a tie. It does not depend on which nodes are offline: a later name counts only if the
         earlier ones have no vote.
         """
-        return next((name for name in self.tie_breakers if self.count((name,))), None)
+        return next((name for name in self.tie_breakers if self.count_votes((name,))), None)
 
     @property
-    def shares_quorum(self) -> bool:
+    def allows_dual_quorum(self) -> bool:
         """Whether two partitions may have quorum at the same time. During a change, this includes a partition that does
         not know of it.
         """
-        return self._is_pair or (self.former is not None and self.former.shares_quorum)
+        return self._is_two_node_cluster or (self.former is not None and self.former.allows_dual_quorum)
 
     @property
-    def _is_pair(self) -> bool:
+    def _is_two_node_cluster(self) -> bool:
         return self.two_node and len(self.votes) == 2
 
     @property
@@ -143,7 +153,7 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
         voters = {name: votes for name, votes in self.votes.items() if self.voters is None or name in self.voters}
         return ((voters, self.majority), *(self.former.voter_sets if self.former is not None else ()))
 
-    def count(self, names: Mapping[str, Presence] | tuple[str, ...]) -> int:
+    def count_votes(self, names: Mapping[str, Presence] | tuple[str, ...]) -> int:
         """Return the total votes of those of `names` that currently vote."""
         voters = self.voters
         return sum(self.votes.get(name, 0) for name in names if voters is None or name in voters)
@@ -154,12 +164,12 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
         This is never certain if nodes may leave the electorate. During a change it must hold for both electorates,
         because the other nodes may not know of the change.
         """
-        other_votes = self.expected - self.count(names)
+        other_votes = self.expected_votes - self.count_votes(names)
         others_win_tie = (
-            2 * other_votes == self.expected and self.tie_breaker is not None and self.tie_breaker not in names
+            2 * other_votes == self.expected_votes and self.tie_breaker is not None and self.tie_breaker not in names
         )
         is_exclusive = (
-            other_votes + self.arbiter_votes < self.needed and not others_win_tie and not self.last_man_standing
+            other_votes + self.arbiter_votes < self.needed_votes and not others_win_tie and not self.last_man_standing
         )
         return is_exclusive and (self.former is None or self.former.denies_others_quorum(names))
 
@@ -169,7 +179,7 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
         return (
             0
             if self.last_man_standing or self.tie_breaker is not None
-            else self.expected + self.arbiter_votes - self.needed + 1
+            else self.expected_votes + self.arbiter_votes - self.needed_votes + 1
         )
 
     def has_majority(self, names: tuple[str, ...]) -> bool:
@@ -177,7 +187,7 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
 
         The log uses this to count copies on disk.
         """
-        return self.count(names) >= self.majority and (self.former is None or self.former.has_majority(names))
+        return self.count_votes(names) >= self.majority and (self.former is None or self.former.has_majority(names))
 
 
 class QuorumFacts(msgspec.Struct, frozen=True, kw_only=True):
@@ -185,23 +195,23 @@ class QuorumFacts(msgspec.Struct, frozen=True, kw_only=True):
 
     # the status of each node of the electorate; a missing node counts as unseen
     presences: Mapping[str, Presence]
-    seen_all: bool  # some member has been in a view (agreed member list) with all nodes since it started
+    has_seen_all_nodes: bool  # some member has been in a view (agreed member list) with all nodes since it started
     synced: bool  # the replicated state has been synchronized
     writable: bool  # the log can commit configuration entries
     policy: str  # the no-quorum-policy
-    vetoed: bool = False  # the engine's own quorum calculation denies quorum
-    disputed: bool = False  # nodes that may be active count votes by different files
+    is_vetoed_by_engine: bool = False  # the engine's own quorum calculation denies quorum
+    do_voting_settings_differ: bool = False  # nodes that may be active count votes by different files
     # the others may have formed a cluster on another engine, and this node has not checked there yet
-    seeks_engine: bool = False
+    is_searching_engines: bool = False
     # all nodes are changing engine and this node's has not stopped yet, so the others may be ahead
-    awaits_engine: bool = False
+    is_engine_switch_pending: bool = False
     arbiter_answers: ArbiterAnswers = NO_ARBITER_ANSWERS
 
 
 def present_votes(electorate: Electorate, presences: Mapping[str, Presence]) -> int:
     """Return the votes of the synchronized members and of the graced nodes."""
-    counted_statuses = (Presence.ONLINE, Presence.GRACED)
-    return electorate.count(
+    counted_statuses = (Presence.ONLINE, Presence.IN_GRACE_PERIOD)
+    return electorate.count_votes(
         tuple(name for name in electorate.votes if presences.get(name, Presence.UNSEEN) in counted_statuses)
     )
 
@@ -209,26 +219,29 @@ def present_votes(electorate: Electorate, presences: Mapping[str, Presence]) -> 
 def breaks_tie(electorate: Electorate, presences: Mapping[str, Presence]) -> bool:
     """Return whether the partition has exactly half of the votes, including the tie-breaking node."""
     tie_breaker = electorate.tie_breaker
-    if tie_breaker is None or presences.get(tie_breaker, Presence.UNSEEN) not in (Presence.ONLINE, Presence.GRACED):
+    if tie_breaker is None or presences.get(tie_breaker, Presence.UNSEEN) not in (
+        Presence.ONLINE,
+        Presence.IN_GRACE_PERIOD,
+    ):
         return False
-    return 2 * present_votes(electorate, presences) == electorate.expected
+    return 2 * present_votes(electorate, presences) == electorate.expected_votes
 
 
-def is_quorate(electorate: Electorate, facts: QuorumFacts) -> tuple[bool, str]:
+def check_quorum(electorate: Electorate, facts: QuorumFacts) -> tuple[bool, str]:
     """Return whether this partition has quorum, and the reason code if it does not."""
-    if facts.vetoed:
+    if facts.is_vetoed_by_engine:
         return False, "vetoed"
-    granted_votes = facts.arbiter_answers.granted - (
-        facts.arbiter_answers.leaving if electorate.former is not None else 0
+    granted_votes = facts.arbiter_answers.granted_votes - (
+        facts.arbiter_answers.leaving_votes if electorate.former is not None else 0
     )
     votes = present_votes(electorate, facts.presences) + granted_votes
-    if votes < electorate.needed and not breaks_tie(electorate, facts.presences):
+    if votes < electorate.needed_votes and not breaks_tie(electorate, facts.presences):
         return False, "votes"
-    if electorate.former is not None and not is_quorate(electorate.former, _facts_for_former_electorate(facts))[0]:
+    if electorate.former is not None and not check_quorum(electorate.former, _facts_for_former_electorate(facts))[0]:
         return False, "votes"
-    if electorate.wait_for_all and not facts.seen_all and not granted_votes:
+    if electorate.wait_for_all and not facts.has_seen_all_nodes and not granted_votes:
         return False, "wait-for-all"
-    if facts.seeks_engine and not granted_votes:
+    if facts.is_searching_engines and not granted_votes:
         return False, "engine"
     return True, ""
 
@@ -236,74 +249,79 @@ def is_quorate(electorate: Electorate, facts: QuorumFacts) -> tuple[bool, str]:
 def _facts_for_former_electorate(facts: QuorumFacts) -> QuorumFacts:
     """Return the facts without the votes of arbiters that only the new settings have."""
     answers = facts.arbiter_answers
-    if not answers.coming:
+    if not answers.incoming_votes:
         return facts
     return msgspec.structs.replace(
-        facts, arbiter_answers=msgspec.structs.replace(answers, granted=answers.granted - answers.coming, coming=0)
+        facts,
+        arbiter_answers=msgspec.structs.replace(
+            answers, granted_votes=answers.granted_votes - answers.incoming_votes, incoming_votes=0
+        ),
     )
 
 
-def _is_waiting_for_arbiter(electorate: Electorate, facts: QuorumFacts, contested: bool) -> bool:
+def _is_waiting_for_arbiter(electorate: Electorate, facts: QuorumFacts, has_unconfirmed_absent_node: bool) -> bool:
     """Return whether an outstanding answer from an arbiter may still decide for this partition within the grace period.
 
-    `contested` means that some absent node is not known to be stopped.
+    `has_unconfirmed_absent_node` means that some absent node is not known to be stopped.
     """
     answers = facts.arbiter_answers
-    if not answers.grace or (contested and answers.objections):
+    if not answers.is_in_grace_period or (has_unconfirmed_absent_node and answers.objections):
         return False
-    quorate, reason = is_quorate(electorate, facts)
+    quorate, reason = check_quorum(electorate, facts)
     if quorate:
-        return contested and bool(answers.unheard)
-    possible_votes = present_votes(electorate, facts.presences) + answers.granted + answers.awaited
-    return reason == "votes" and answers.awaited > 0 and possible_votes >= electorate.needed
+        return has_unconfirmed_absent_node and bool(answers.unanswered_vetoers)
+    possible_votes = present_votes(electorate, facts.presences) + answers.granted_votes + answers.awaited_votes
+    return reason == "votes" and answers.awaited_votes > 0 and possible_votes >= electorate.needed_votes
 
 
-def rights(electorate: Electorate, facts: QuorumFacts) -> Rights:
+def compute_rights(electorate: Electorate, facts: QuorumFacts) -> PartitionRights:
     """Return the four permissions of the partition that `facts` describes."""
     policy = facts.policy if facts.policy in POLICIES else "stop"
     if not facts.synced:
-        return msgspec.structs.replace(NO_RIGHTS, policy=policy, why=(("all", "not-synced"),))
-    unsettled_nodes = sorted(
-        name for name in electorate.names if blocks_takeover(facts.presences.get(name, Presence.UNSEEN))
+        return msgspec.structs.replace(NO_RIGHTS, policy=policy, denial_reasons=(("all", "not-synced"),))
+    possibly_running_nodes = sorted(
+        name for name in electorate.names if blocks_failover(facts.presences.get(name, Presence.UNSEEN))
     )
     answers = facts.arbiter_answers
-    quorate, reason = is_quorate(electorate, facts)
+    quorate, reason = check_quorum(electorate, facts)
     is_quorum_ignored = (
-        policy == "ignore" and not electorate.arbiter_votes and (facts.seen_all or not electorate.wait_for_all)
+        policy == "ignore"
+        and not electorate.arbiter_votes
+        and (facts.has_seen_all_nodes or not electorate.wait_for_all)
     )
-    is_quorum_ignored = is_quorum_ignored and not facts.seeks_engine
-    is_waiting = _is_waiting_for_arbiter(electorate, facts, bool(unsettled_nodes)) or (
-        facts.awaits_engine and not (quorate or is_quorum_ignored)
+    is_quorum_ignored = is_quorum_ignored and not facts.is_searching_engines
+    is_waiting = _is_waiting_for_arbiter(electorate, facts, bool(possibly_running_nodes)) or (
+        facts.is_engine_switch_pending and not (quorate or is_quorum_ignored)
     )
-    is_vetoed = bool(unsettled_nodes and answers.objections)
-    if is_vetoed or (unsettled_nodes and answers.unheard):
+    is_vetoed = bool(possibly_running_nodes and answers.objections)
+    if is_vetoed or (possibly_running_nodes and answers.unanswered_vetoers):
         quorate = is_quorum_ignored = False
-        reason = ",".join(answers.objections) or "unheard:" + ",".join(answers.unheard)
+        reason = ",".join(answers.objections) or "unheard:" + ",".join(answers.unanswered_vetoers)
     denials: list[tuple[str, str]] = []
-    keep = not is_vetoed and (quorate or is_waiting or policy in ("ignore", "freeze"))
-    if facts.disputed:
+    may_keep = not is_vetoed and (quorate or is_waiting or policy in ("ignore", "freeze"))
+    if facts.do_voting_settings_differ:
         quorate = is_quorum_ignored = False
-        is_waiting, reason = keep, "files"
-    fence = quorate or is_quorum_ignored
-    write = (quorate or is_quorum_ignored) and facts.writable
-    take_over = fence and not unsettled_nodes
-    if not keep:
+        is_waiting, reason = may_keep, "files"
+    may_fence = quorate or is_quorum_ignored
+    may_write = (quorate or is_quorum_ignored) and facts.writable
+    may_take_over = may_fence and not possibly_running_nodes
+    if not may_keep:
         denials.append(("keep", reason))
-    if not fence:
+    if not may_fence:
         denials.append(("fence", reason))
-    if not write:
+    if not may_write:
         denials.append(("write", reason or "epoch-not-durable"))
-    if not take_over:
-        denials.append(("take-over", reason if not fence else "unsettled:" + ",".join(unsettled_nodes)))
-    return Rights(
-        keep=keep,
-        fence=fence,
-        write=write,
-        take_over=take_over,
+    if not may_take_over:
+        denials.append(("take-over", reason if not may_fence else "unsettled:" + ",".join(possibly_running_nodes)))
+    return PartitionRights(
+        may_keep_services=may_keep,
+        may_fence=may_fence,
+        may_write=may_write,
+        may_take_over=may_take_over,
         quorate=quorate,
         policy=policy,
-        why=tuple(denials),
-        deliberating=is_waiting,
+        denial_reasons=tuple(denials),
+        is_decision_pending=is_waiting,
     )
 
 
@@ -313,7 +331,7 @@ def rights(electorate: Electorate, facts: QuorumFacts) -> Rights:
 # services. An arbiter is assumed to grant its votes to the partition that takes over. No other partition can do more
 # than "all but one", so these splits represent all.
 
-LEAVES_SERVICES = "demote"  # without quorum, this policy stops only promoted resources
+DEMOTE_POLICY = "demote"  # without quorum, this policy stops only promoted resources
 
 
 def partitions_may_overlap(electorate: Electorate, policy: str) -> bool:
@@ -334,20 +352,22 @@ def _splits(electorate: Electorate) -> list[tuple[tuple[str, ...], tuple[str, ..
     names = tuple(electorate.votes)
     splits = []
     for name in names if len(names) > 1 else ():
-        others = tuple(other for other in names if other != name)
-        splits += [(others, (name,)), ((name,), others)]
+        other_nodes = tuple(other_name for other_name in names if other_name != name)
+        splits += [(other_nodes, (name,)), ((name,), other_nodes)]
     return splits
 
 
 def _may_take_over(electorate: Electorate, policy: str, partition: tuple[str, ...]) -> bool:
-    answers = ArbiterAnswers(granted=electorate.arbiter_votes) if electorate.arbiter_votes else NO_ARBITER_ANSWERS
-    return rights(electorate, _partition_facts(electorate, policy, partition, answers)).fence
+    answers = ArbiterAnswers(granted_votes=electorate.arbiter_votes) if electorate.arbiter_votes else NO_ARBITER_ANSWERS
+    return compute_rights(electorate, _partition_facts(electorate, policy, partition, answers)).may_fence
 
 
 def _keeps_services(electorate: Electorate, policy: str, partition: tuple[str, ...]) -> bool:
     return (
-        policy == LEAVES_SERVICES
-        or rights(electorate, _partition_facts(electorate, policy, partition, NO_ARBITER_ANSWERS)).keep
+        policy == DEMOTE_POLICY
+        or compute_rights(
+            electorate, _partition_facts(electorate, policy, partition, NO_ARBITER_ANSWERS)
+        ).may_keep_services
     )
 
 
@@ -356,5 +376,5 @@ def _partition_facts(
 ) -> QuorumFacts:
     presences = {name: Presence.ONLINE if name in partition else Presence.LOST for name in electorate.votes}
     return QuorumFacts(
-        presences=presences, seen_all=True, synced=True, writable=True, policy=policy, arbiter_answers=answers
+        presences=presences, has_seen_all_nodes=True, synced=True, writable=True, policy=policy, arbiter_answers=answers
     )

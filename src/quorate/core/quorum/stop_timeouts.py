@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
-from quorate.model.cib.holdings import possibly_active
+from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true
@@ -24,7 +24,7 @@ def operations_of(cib: Cib, primitive: Element) -> Iterator[Element]:
             yield from source.iterchildren("op") if source is not None else ()
 
 
-def stop_ms(cib: Cib, resource: str) -> int:
+def stop_timeout_ms(cib: Cib, resource: str) -> int:
     """Return how long the stop of a primitive, or of one of its instances, may take."""
     primitive = cib.find_id(resource.partition(":")[0])
     defaults = cib.section("op_defaults")
@@ -43,7 +43,7 @@ def _timeouts(operation: Element) -> list[str]:
     return [text for text in values if text]
 
 
-def _services(cib: Cib) -> Iterator[str]:
+def _service_ids(cib: Cib) -> Iterator[str]:
     """Yield the ids of the primitives that are not fence devices."""
     resources = cib.section("resources")
     for primitive in resources.iter("primitive") if resources is not None else ():
@@ -53,10 +53,10 @@ def _services(cib: Cib) -> Iterator[str]:
 
 def longest_stop_ms(cib: Cib) -> int:
     """Return the longest time that one stop may take. The default counts only for a stop that has no other timeout."""
-    return max((stop_ms(cib, resource) for resource in _services(cib)), default=0)
+    return max((stop_timeout_ms(cib, resource) for resource in _service_ids(cib)), default=0)
 
 
-def stop_limit_ms(cib: Cib) -> int:
+def longest_configured_stop_ms(cib: Cib) -> int:
     """Return the longest timeout that is configured for a stop or a demotion, and at least the default.
 
     Older quorate versions, whose nodes do not promise a self-fencing deadline, give a node this time for all of its
@@ -77,15 +77,15 @@ def stop_limit_ms(cib: Cib) -> int:
 
 
 def clean_stop_ms(cib: Cib) -> int:
-    """Return how long a node gets to stop its services: the sum of their stop timeouts, and at most `stop_limit_ms`."""
-    limit_ms, total_ms = stop_limit_ms(cib), 0
+    """Return how long a node gets to stop its services: the sum of their stop timeouts, and at most `longest_configured_stop_ms`."""
+    limit_ms, total_ms = longest_configured_stop_ms(cib), 0
     resources = cib.section("resources")
     if resources is None:
         return 0
     if _stops_in_several_steps(resources):
         return limit_ms
-    for resource in _services(cib):
-        total_ms += stop_ms(cib, resource)
+    for resource in _service_ids(cib):
+        total_ms += stop_timeout_ms(cib, resource)
         if total_ms >= limit_ms:
             return limit_ms
     return total_ms
@@ -98,6 +98,9 @@ def _stops_in_several_steps(resources: Element) -> bool:
     return has_steps or next(resources.iter("master", "bundle"), None) is not None
 
 
-def all_stops_ms(cib: Cib, node: str) -> int:
+def sequential_stop_ms(cib: Cib, node: str) -> int:
     """Return how long a node may take to stop all its resources, one after another."""
-    return max(stop_limit_ms(cib), sum(stop_ms(cib, resource) for resource in possibly_active(cib, node)))
+    return max(
+        longest_configured_stop_ms(cib),
+        sum(stop_timeout_ms(cib, resource) for resource in possibly_active_resources(cib, node)),
+    )

@@ -19,47 +19,47 @@ from typing import Literal
 
 import msgspec
 
-from quorate.model.readiness import Fact, Readiness
+from quorate.model.readiness import Readiness, ReadinessFact
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.drills import ReadinessProblem
 
 from .special import SPECIAL_CHECKS, ComparedService, is_created_at_runtime
 
 Severity = Literal["error", "warning"]
-Facts = dict[tuple[str, str], Fact]  # by (kind, name)
+FactsByKey = dict[tuple[str, str], ReadinessFact]  # by (kind, name)
 FOLLOW_UP_FACTS_MAX = 400  # per node, because the follow-up questions travel in one message
 FOLLOW_UP_KINDS = ("path", "user", "group", "host", "locale")
 
 
-class _Rule(msgspec.Struct, frozen=True):
+class _EqualityRule(msgspec.Struct, frozen=True):
     """How to report one kind of fact that must equal the reference's. An empty message code means that the case is no
     problem.
     """
 
-    missing: str = ""  # message code if the node lacks the item
-    differs: str = ""  # message code if the node has a different value
+    missing_code: str = ""  # message code if the node lacks the item
+    differs_code: str = ""  # message code if the node has a different value
     severity: Severity = "error"
 
 
-_EQUALITY_RULES: Mapping[str, _Rule] = {
-    "program": _Rule("drill.no-program"),
-    "mount-point": _Rule("drill.no-mount-point", "drill.no-mount-point"),
-    "user": _Rule("drill.no-user"),
-    "group": _Rule("drill.no-group"),
-    "module": _Rule("drill.no-module"),
-    "disk": _Rule("drill.no-disk"),
-    "disk-kind": _Rule("", "drill.disk-kind"),
-    "locale": _Rule("drill.no-locale"),
-    "host": _Rule("drill.no-host", "drill.other-host"),
-    "unit": _Rule("drill.no-unit", "drill.unit-masked"),
-    "card": _Rule("drill.no-card", "drill.card-down"),  # a network interface
+_EQUALITY_RULES: Mapping[str, _EqualityRule] = {
+    "program": _EqualityRule("drill.no-program"),
+    "mount-point": _EqualityRule("drill.no-mount-point", "drill.no-mount-point"),
+    "user": _EqualityRule("drill.no-user"),
+    "group": _EqualityRule("drill.no-group"),
+    "module": _EqualityRule("drill.no-module"),
+    "disk": _EqualityRule("drill.no-disk"),
+    "disk-kind": _EqualityRule("", "drill.disk-kind"),
+    "locale": _EqualityRule("drill.no-locale"),
+    "host": _EqualityRule("drill.no-host", "drill.other-host"),
+    "unit": _EqualityRule("drill.no-unit", "drill.unit-masked"),
+    "card": _EqualityRule("drill.no-card", "drill.card-down"),  # a network interface
     # this kind and the next two describe the interface that serves an address
-    "network-of": _Rule("drill.no-network", "drill.other-network", "warning"),
-    "link-of": _Rule("", "drill.link-down"),
-    "mtu-of": _Rule("", "drill.mtu", "warning"),
-    "setting": _Rule("", "drill.setting", "warning"),  # a kernel setting
-    "limits": _Rule("", "drill.limits", "warning"),
-    "way-out": _Rule("drill.no-way-out"),  # a default route
+    "network-of": _EqualityRule("drill.no-network", "drill.other-network", "warning"),
+    "link-of": _EqualityRule("", "drill.link-down"),
+    "mtu-of": _EqualityRule("", "drill.mtu", "warning"),
+    "setting": _EqualityRule("", "drill.setting", "warning"),  # a kernel setting
+    "limits": _EqualityRule("", "drill.limits", "warning"),
+    "way-out": _EqualityRule("drill.no-way-out"),  # a default route
 }
 # Facts that are reported only when something is wrong. If the reference reports the same, it is not a problem of this
 # node.
@@ -83,7 +83,7 @@ def reference_node(service: str, answers: Mapping[str, Readiness]) -> str | None
     )
 
 
-def follow_up_questions(answers: Mapping[str, Readiness]) -> dict[str, dict[str, tuple[tuple[str, str], ...]]]:
+def follow_up_requests(answers: Mapping[str, Readiness]) -> dict[str, dict[str, tuple[tuple[str, str], ...]]]:
     """Return the facts to request in a second round, by node and service.
 
     These are the items that only the reference has found, and the line-by-line details of files that differ.
@@ -95,15 +95,15 @@ def follow_up_questions(answers: Mapping[str, Readiness]) -> dict[str, dict[str,
         if sum(map(len, node_requests.values())) < FOLLOW_UP_FACTS_MAX:
             node_requests.setdefault(service, {})[fact[0], fact[1]] = None
 
-    for service in _services(answers):
+    for service in _service_names(answers):
         reference = reference_node(service, answers)
         if reference is None:
             continue
-        reference_facts = _facts(answers, reference, service)
+        reference_facts = _facts_by_key(answers, reference, service)
         for node, answer in answers.items():
             if node == reference or service not in answer.services:
                 continue
-            node_facts = _facts(answers, node, service)
+            node_facts = _facts_by_key(answers, node, service)
             for (kind, name), fact in reference_facts.items():
                 if kind in FOLLOW_UP_KINDS and fact.value and (kind, name) not in node_facts:
                     request_fact(node, service, kind, name)
@@ -125,19 +125,19 @@ def find_problems(
 ) -> tuple[ReadinessProblem, ...]:
     """Return the problems that would keep the nodes from running the services, the most severe first.
 
-    `details` has the answers to `follow_up_questions`. A problem that affects several services is reported once.
+    `details` has the answers to `follow_up_requests`. A problem that affects several services is reported once.
     """
     by_message: dict[tuple[str, Sentence], tuple[list[str], Severity]] = {}
-    for service in _services(answers):
+    for service in _service_names(answers):
         reference = reference_node(service, answers)
         if reference is None:
             continue
-        reference_facts = _facts(answers, reference, service) | _facts(details, reference, service)
+        reference_facts = _facts_by_key(answers, reference, service) | _facts_by_key(details, reference, service)
         for node in sorted(answers):
             if service not in answers[node].services:
                 continue
-            node_facts = _facts(answers, node, service) | _facts(details, node, service)
-            pair = ComparedService(
+            node_facts = _facts_by_key(answers, node, service) | _facts_by_key(details, node, service)
+            comparison = ComparedService(
                 node=node,
                 reference=reference,
                 facts=node_facts,
@@ -146,7 +146,7 @@ def find_problems(
                 is_active=answers[node].services[service].is_active,
                 packages=answers[node].packages,
             )
-            for severity, message in _compare_service(pair):
+            for severity, message in _compare_service(comparison):
                 services, _ = by_message.setdefault((node, message), ([], severity))
                 if service not in services:
                     services.append(service)
@@ -157,52 +157,65 @@ def find_problems(
     return tuple(sorted(problems, key=lambda problem: (problem.severity, problem.node)))
 
 
-def _services(answers: Mapping[str, Readiness]) -> Sequence[str]:
+def _service_names(answers: Mapping[str, Readiness]) -> Sequence[str]:
     return tuple(dict.fromkeys(service for _, answer in sorted(answers.items()) for service in answer.services))
 
 
-def _facts(answers: Mapping[str, Readiness], node: str, service: str) -> Facts:
+def _facts_by_key(answers: Mapping[str, Readiness], node: str, service: str) -> FactsByKey:
     answer = answers.get(node)
     report = answer.services.get(service) if answer is not None else None
     return {(fact.kind, fact.name): fact for fact in report.facts} if report is not None else {}
 
 
-def _compare_service(pair: ComparedService) -> Iterator[tuple[Severity, Sentence]]:
-    if pair.node != pair.reference:
-        for (kind, name), fact in pair.facts_on_reference.items():
+def _compare_service(comparison: ComparedService) -> Iterator[tuple[Severity, Sentence]]:
+    if comparison.node != comparison.reference:
+        for (kind, name), fact in comparison.facts_on_reference.items():
             rule = _EQUALITY_RULES.get(kind)
             if rule is not None and fact.value:
-                yield from _compare_fact(pair, rule, fact, pair.facts.get((kind, name)))
-        for (kind, name), fact in pair.facts.items():
-            if kind in _DEFECT_RULES and fact.value != getattr(pair.facts_on_reference.get((kind, name)), "value", ""):
+                yield from _compare_fact(comparison, rule, fact, comparison.facts.get((kind, name)))
+        for (kind, name), fact in comparison.facts.items():
+            if kind in _DEFECT_RULES and fact.value != getattr(
+                comparison.facts_on_reference.get((kind, name)), "value", ""
+            ):
                 code, severity = _DEFECT_RULES[kind]
-                if not _needs_no_message(pair, fact):
+                if not _needs_no_message(comparison, fact):
                     yield severity, say(code, name=name, value=fact.value, by=fact.referenced_by)
     for check in SPECIAL_CHECKS:
-        yield from check(pair)
+        yield from check(comparison)
 
 
 def _compare_fact(
-    pair: ComparedService, rule: _Rule, fact: Fact, node_fact: Fact | None
+    comparison: ComparedService, rule: _EqualityRule, fact: ReadinessFact, node_fact: ReadinessFact | None
 ) -> Iterator[tuple[Severity, Sentence]]:
     """Yield a problem if the node's fact differs from the reference's. A fact that the node has not reported is
     unknown, not missing.
     """
     code = (
-        "" if node_fact is None or node_fact.value == fact.value else rule.differs if node_fact.value else rule.missing
+        ""
+        if node_fact is None or node_fact.value == fact.value
+        else rule.differs_code
+        if node_fact.value
+        else rule.missing_code
     )
     if node_fact is not None and code:
         value = node_fact.value
         yield (
             rule.severity,
-            say(code, name=fact.name, value=value, other=fact.value, reference=pair.reference, by=fact.referenced_by),
+            say(
+                code,
+                name=fact.name,
+                value=value,
+                other=fact.value,
+                reference=comparison.reference,
+                by=fact.referenced_by,
+            ),
         )
 
 
-def _needs_no_message(pair: ComparedService, fact: Fact) -> bool:
+def _needs_no_message(comparison: ComparedService, fact: ReadinessFact) -> bool:
     """Return whether a missing directory needs no message, because another message reports it or it is created at run
     time.
     """
     return fact.kind == "made" and (
-        is_created_at_runtime(fact.name, "folder") or pair.facts_on_reference.get(("path", fact.name)) is not None
+        is_created_at_runtime(fact.name, "folder") or comparison.facts_on_reference.get(("path", fact.name)) is not None
     )

@@ -29,7 +29,7 @@ class CibText(msgspec.Struct, frozen=True, array_like=True):
     each child.
     """
 
-    changes: int
+    configuration_changes: int = msgspec.field(name="changes")
     attributes: dict[str, str]
     children: tuple[bytes, ...]
 
@@ -91,7 +91,7 @@ def reduce_struct(value: msgspec.Struct) -> tuple[object, ...]:
     return StructFields, (type(value), dict(fields))
 
 
-def serialize_cib(cib: Cib, changes: int) -> CibText:
+def serialize_cib(cib: Cib, configuration_changes: int) -> CibText:
     configuration = cib.configuration
     children = tuple(
         cib.configuration_text()
@@ -99,4 +99,4 @@ def serialize_cib(cib: Cib, changes: int) -> CibText:
         else etree.tostring(child, encoding="utf-8", xml_declaration=False)
         for child in cib.root
     )
-    return CibText(changes, {str(name): str(value) for name, value in cib.root.attrib.items()}, children)
+    return CibText(configuration_changes, {str(name): str(value) for name, value in cib.root.attrib.items()}, children)

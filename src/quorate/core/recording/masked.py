@@ -8,7 +8,7 @@ digest other than its own behaves differently. Two managers are therefore replay
 and one without. Their messages differ only in digests, and those digests are replaced in all later events. The recorded
 digests of effects are those of the manager without secrets.
 
-The caller defines what is secret (`Masks`).
+The caller defines what is secret (`SecretMasks`).
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.manager.restart_facts import RestartFacts
-from quorate.core.replication.outbox import Envelopes
+from quorate.core.replication.outbox import MessageCodec
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.engine import group
@@ -34,8 +34,8 @@ from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import SaidError
 
 from . import checkpoint
-from .moments import RecordedEvent, digest, event_of, is_retired, kind_of
-from .restoring import restore
+from .moments import RecordedEvent, digest_effects, is_retired, recorded_kind, unpack_event
+from .restoring import restore_manager
 
 # fields that map names to values, as passed to agents
 _MAPPING_FIELDS = frozenset({"parameters", "meta", "attributes", "fields"})
@@ -50,11 +50,14 @@ _DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024
 _LINEAGES_TRAILER = b"<!-- quorate-lineages"  # starts the comment that may follow a stored CIB document
 _DIGEST_LENGTHS = (32, 64)
 _KINDS_WITHOUT_SECRETS = frozenset(
-    map(kind_of, (ev.TimerFired, ev.WallClock, ev.Saved, ev.ClientGone, ev.StopRequested, ev.ArbiterAnswered))
+    map(
+        recorded_kind,
+        (ev.TimerFired, ev.WallClock, ev.SaveFinished, ev.ClientGone, ev.StopRequested, ev.ArbiterAnswered),
+    )
 )
 
 
-class Masks(Protocol):
+class SecretMasks(Protocol):
     """Defines which values are secret and what replaces them. Equal values always get the same mask, and different
     values different ones.
     """
@@ -65,22 +68,22 @@ class Masks(Protocol):
     def mask_xml(self, data: bytes) -> bytes: ...
 
 
-class Unmaskable(SaidError):
+class MaskingError(SaidError):
     """Raised if a recording cannot be masked. The text is a clause that completes the caller's message."""
 
 
 class _Masker:
     """Masks the secrets in decoded msgpack values. `digests` maps each original digest to its replacement."""
 
-    def __init__(self, masks: Masks) -> None:
+    def __init__(self, masks: SecretMasks) -> None:
         self._masks = masks
         self.digests: dict[str, str] = {}
 
     def mask_encoded(self, data: bytes | msgspec.Raw) -> bytes:
         """Mask msgpack data. Return the same bytes if it contains no secret."""
-        before = decode_msgpack(data)
-        after = self.mask_value(before)
-        return bytes(data) if after == before else msgspec.msgpack.encode(after)
+        original_value = decode_msgpack(data)
+        masked_value = self.mask_value(original_value)
+        return bytes(data) if masked_value == original_value else msgspec.msgpack.encode(masked_value)
 
     def mask_value(self, value: Any, name: str = "") -> Any:
         if isinstance(value, str):
@@ -139,9 +142,9 @@ def _decompress(data: bytes) -> bytes:
     try:
         unpacked = unpacker.decompress(data, _DECOMPRESSED_BYTES_MAX)
     except zlib.error as error:
-        raise Unmaskable(say("recordings.packed-message", error=str(error))) from None
+        raise MaskingError(say("recordings.packed-message", error=str(error))) from None
     if unpacker.unconsumed_tail:
-        raise Unmaskable(say("recordings.message-long"))
+        raise MaskingError(say("recordings.message-long"))
     return unpacked
 
 
@@ -169,22 +172,24 @@ def _reduce_masked(value: object, masker: _Masker) -> Any:
     """Return the pickle reduction of an object with its secrets masked, or None to pickle it unchanged."""
     if isinstance(value, RestartFacts):
         return _reduce_with(value, _saved_facts=masker.mask_encoded(value._saved_facts) if value._saved_facts else b"")
-    if isinstance(value, Envelopes) and value._parts:
+    if isinstance(value, MessageCodec) and value._partial_messages:
         return _reduce_with(value, _parts={})  # drop partly received messages
     if not isinstance(value, msgspec.Struct):
         return None
     try:
-        before = msgspec.msgpack.encode(value)
+        original_bytes = msgspec.msgpack.encode(value)
     except (TypeError, NotImplementedError):  # it contains other objects, which the pickler visits separately
         return None
-    after = masker.mask_encoded(before)
-    return None if after == before else checkpoint.reduce_struct(decode_msgpack(after, type(value)))
+    masked_bytes = masker.mask_encoded(original_bytes)
+    return (
+        None if masked_bytes == original_bytes else checkpoint.reduce_struct(decode_msgpack(masked_bytes, type(value)))
+    )
 
 
-def _reduce_with(value: object, **changed: object) -> Any:
-    """Return the default pickle reduction of an object, with the `changed` attributes replaced."""
+def _reduce_with(value: object, **changed_attributes: object) -> Any:
+    """Return the default pickle reduction of an object, with the `changed_attributes` attributes replaced."""
     reduction: tuple[Any, ...] = object.__reduce_ex__(value, 2)  # type: ignore[assignment]
-    return (*reduction[:2], {**vars(value), **changed})
+    return (*reduction[:2], {**vars(value), **changed_attributes})
 
 
 def _masked_cib(cib: Cib, masker: _Masker) -> Cib:
@@ -192,29 +197,29 @@ def _masked_cib(cib: Cib, masker: _Masker) -> Cib:
 
 
 def mask_recording(
-    start: bytes, recorded: Sequence[RecordedEvent], masks: Masks
+    start_checkpoint: bytes, recorded_events: Sequence[RecordedEvent], masks: SecretMasks
 ) -> tuple[bytes, list[RecordedEvent]] | None:
     """Return the checkpoint and the events without secrets, or None if they contain none and can stay as they are.
 
-    Raises Unmaskable, CheckpointError, MomentError.
+    Raises MaskingError, CheckpointError, RecordedEventError.
     """
     try:
-        return _mask_recording(restore(start), start, recorded, _Masker(masks))
+        return _mask_recording(restore_manager(start_checkpoint), start_checkpoint, recorded_events, _Masker(masks))
     except (msgspec.MsgspecError, pickle.PicklingError) as error:
-        raise Unmaskable(str(error)) from None
+        raise MaskingError(str(error)) from None
 
 
 def _mask_recording(
-    manager: Manager, start: bytes, recorded: Sequence[RecordedEvent], masker: _Masker
+    manager: Manager, start_checkpoint: bytes, recorded_events: Sequence[RecordedEvent], masker: _Masker
 ) -> tuple[bytes, list[RecordedEvent]] | None:
     # Retired events (of a kind that this release no longer has) cannot be checked for secrets, so they are dropped.
-    has_retired = any(map(is_retired, recorded))
-    recorded = [recorded_event for recorded_event in recorded if not is_retired(recorded_event)]
+    has_retired = any(map(is_retired, recorded_events))
+    recorded_events = [recorded_event for recorded_event in recorded_events if not is_retired(recorded_event)]
     events = [
         original if replacement is None else replacement
-        for original, replacement in zip(recorded, _mask_split_messages(recorded, masker), strict=True)
+        for original, replacement in zip(recorded_events, _mask_split_messages(recorded_events, masker), strict=True)
     ]
-    has_changes = has_retired or any(after is not before for after, before in zip(events, recorded, strict=True))
+    has_changes = has_retired or any(after is not before for after, before in zip(events, recorded_events, strict=True))
     has_changes |= any(
         event.kind not in _KINDS_WITHOUT_SECRETS and masker.mask_encoded(event.event) != bytes(event.event)
         for event in events
@@ -222,16 +227,16 @@ def _mask_recording(
     cib = _masked_cib(manager.state.cib, masker)
     _record_configuration_digests(manager.state.cib, cib, masker)
     masked_start = _masked_checkpoint(manager, masker)
-    if not has_changes and masked_start == checkpoint.take_checkpoint(restore(start)):
+    if not has_changes and masked_start == checkpoint.take_checkpoint(restore_manager(start_checkpoint)):
         return None
-    masked_manager = restore(masked_start)
-    return masked_start, list(_replay_side_by_side(manager, masked_manager, recorded, events, masker))
+    masked_manager = restore_manager(masked_start)
+    return masked_start, list(_replay_side_by_side(manager, masked_manager, recorded_events, events, masker))
 
 
 def _replay_side_by_side(
     manager: Manager,
     masked_manager: Manager,
-    recorded: Sequence[RecordedEvent],
+    recorded_events: Sequence[RecordedEvent],
     events: Sequence[RecordedEvent],
     masker: _Masker,
 ) -> Iterator[RecordedEvent]:
@@ -240,24 +245,26 @@ def _replay_side_by_side(
     If the two managers diverge, or the original does not match the recording, the digest is altered so that a replay
     notices.
     """
-    changes = manager.state.cib.configuration_changes
-    for original, recorded_event in zip(recorded, events, strict=True):
-        effects = manager.handle(event_of(original), original.at)
+    configuration_changes = manager.state.cib.configuration_changes
+    for original, recorded_event in zip(recorded_events, events, strict=True):
+        effects = manager.handle(unpack_event(original), original.at)
         event = (
             recorded_event.event
             if recorded_event.kind in _KINDS_WITHOUT_SECRETS
             else msgspec.Raw(masker.mask_encoded(recorded_event.event))
         )
         masked_effects = masked_manager.handle(
-            event_of(RecordedEvent(recorded_event.at, recorded_event.kind, event, 0)), recorded_event.at
+            unpack_event(RecordedEvent(recorded_event.at, recorded_event.kind, event, 0)), recorded_event.at
         )
-        is_matching = digest(effects) == original.effects and [type(effect) for effect in effects] == [
+        is_matching = digest_effects(effects) == original.effects_digest and [type(effect) for effect in effects] == [
             type(effect) for effect in masked_effects
         ]
-        yield RecordedEvent(recorded_event.at, recorded_event.kind, event, digest(masked_effects) ^ (not is_matching))
+        yield RecordedEvent(
+            recorded_event.at, recorded_event.kind, event, digest_effects(masked_effects) ^ (not is_matching)
+        )
         _record_message_digests(effects, masked_effects, masker)
-        if manager.state.cib.configuration_changes != changes:
-            changes = manager.state.cib.configuration_changes
+        if manager.state.cib.configuration_changes != configuration_changes:
+            configuration_changes = manager.state.cib.configuration_changes
             _record_configuration_digests(manager.state.cib, masked_manager.state.cib, masker)
 
 
@@ -278,8 +285,8 @@ def _record_message_digests(effects: Sequence[fx.Effect], masked_effects: Sequen
         if not isinstance(effect, fx.ToEngine) or not isinstance(masked_effect, fx.ToEngine):
             continue
         if (
-            isinstance(effect.request, group.Submit)
-            and isinstance(masked_effect.request, group.Submit)
+            isinstance(effect.request, group.SubmitRequest)
+            and isinstance(masked_effect.request, group.SubmitRequest)
             and effect.request != masked_effect.request
         ):
             fields, masked_fields = (
@@ -296,18 +303,20 @@ def _record_message_digests(effects: Sequence[fx.Effect], masked_effects: Sequen
                     masker.digests[value] = masked_value
 
 
-def _mask_split_messages(recorded: Sequence[RecordedEvent], masker: _Masker) -> list[RecordedEvent | None]:
+def _mask_split_messages(recorded_events: Sequence[RecordedEvent], masker: _Masker) -> list[RecordedEvent | None]:
     """Return a masked replacement for each event that carries part of a long message, and None for events that need
     none.
 
     The parts are joined first, because a secret may span two parts and much of the content is compressed. The parts of
     an incomplete message are emptied.
     """
-    replacements: list[RecordedEvent | None] = [None] * len(recorded)
-    parts_by_message: dict[tuple[object, ...], list[tuple[int, group.Delivered, entries.Envelope, entries.Part]]] = {}
-    for index, recorded_event in enumerate(recorded):
-        event = event_of(recorded_event) if recorded_event.kind == kind_of(ev.FromEngine) else None
-        if isinstance(event, ev.FromEngine) and isinstance(event.event, group.Delivered):
+    replacements: list[RecordedEvent | None] = [None] * len(recorded_events)
+    parts_by_message: dict[
+        tuple[object, ...], list[tuple[int, group.MessageDelivered, entries.Envelope, entries.Part]]
+    ] = {}
+    for index, recorded_event in enumerate(recorded_events):
+        event = unpack_event(recorded_event) if recorded_event.kind == recorded_kind(ev.FromEngine) else None
+        if isinstance(event, ev.FromEngine) and isinstance(event.event, group.MessageDelivered):
             envelope = entries.decode(event.event.payload)
             if isinstance(envelope.message, entries.Part):
                 key = (event.event.sender, envelope.view, envelope.message.message)
@@ -325,6 +334,6 @@ def _mask_split_messages(recorded: Sequence[RecordedEvent], masker: _Masker) -> 
             payload = entries.encode(envelope.view, masked_part)
             event = ev.FromEngine(event=msgspec.structs.replace(delivered, payload=payload))
             replacements[index] = msgspec.structs.replace(
-                recorded[index], event=msgspec.Raw(msgspec.msgpack.encode(event))
+                recorded_events[index], event=msgspec.Raw(msgspec.msgpack.encode(event))
             )
     return replacements

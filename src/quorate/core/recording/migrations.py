@@ -7,14 +7,14 @@ machines. After changing a recorded class, do the following:
 | Change | What to do |
 |---|---|
 | rename or move a class or a method | nothing here: its tag stays |
-| remove a class, an event or a method | move its tag from `tags` to `RETIRED` |
+| remove a class, an event or a method | move its tag from `tags` to `RETIRED_TAGS` |
 | add a part, or an attribute of a part or of the log's replica | nothing: it is taken from a new manager |
-| add an attribute that depends on the recorded state, or to an object that a new manager does not have | add it to `ADDED` |
+| add an attribute that depends on the recorded state, or to an object that a new manager does not have | add it to `ADDED_ATTRIBUTES` |
 | add a field to a struct | give it a default |
 | reorder fields; add or remove a timer | nothing |
-| remove an attribute or a field | add it to `REMOVED` |
+| remove an attribute or a field | add it to `REMOVED_ATTRIBUTES` |
 | rename a field of a struct | keep its encoded name with `msgspec.field(name=...)` |
-| rename an attribute | add it to `RENAMED` |
+| rename an attribute | add it to `RENAMED_ATTRIBUTES` |
 """
 
 from __future__ import annotations
@@ -22,15 +22,17 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+import msgspec
+
 from quorate.core.manager import Manager
 
 # The tags of classes, events and methods that no longer exist. A replay skips a retired event. A value of a retired
 # class is left out of the list, set, dict, attribute or field that held it. If a tuple held it, or a struct field
 # without a default, the whole tuple or struct is left out too.
-RETIRED: set[str] = {"had-quorum", "self-fence"}
+RETIRED_TAGS: set[str] = {"had-quorum", "self-fence"}
 
 # Attributes and fields that no longer exist, by the tag of their class. Their values are dropped.
-REMOVED: dict[str, tuple[str, ...]] = {
+REMOVED_ATTRIBUTES: dict[str, tuple[str, ...]] = {
     "arbiter-line": ("renewals_due", "renewals_until"),
     "arbitration-inputs": ("_effective_token", "_stop_at", "_stop_ms", "keepless_since", "unmoved"),
     "boot-facts": ("keepless_since", "quorum"),
@@ -39,11 +41,11 @@ REMOVED: dict[str, tuple[str, ...]] = {
 }
 
 # Attributes that an earlier release did not have, by the tag of their class. The function gets the restored object and its manager.
-ADDED: dict[str, dict[str, Callable[[Any, Manager], object]]] = {}
+ADDED_ATTRIBUTES: dict[str, dict[str, Callable[[Any, Manager], object]]] = {}
 
 # Renamed attributes and fields, by the tag of their class, as {former name: present name}. The former names only have
 # to match old recordings. A present name of the form `part.name` moves the attribute into that part.
-RENAMED: dict[str, dict[str, str]] = {
+RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
     "absence": {
         "_gained_at": "_fence_permitted_at", "_out": "_effects", "_patience_set": "_deadtime_timer_at",
         "began": "started_at",
@@ -195,6 +197,6 @@ RENAMED: dict[str, dict[str, str]] = {
 
 def migrate_names(tag: str, state: Mapping[str, object]) -> dict[str, object]:
     """Return the recorded attributes or fields of a class under their present names, without the removed ones."""
-    renamed, removed = RENAMED.get(tag, {}), REMOVED.get(tag, ())
+    renamed, removed = RENAMED_ATTRIBUTES.get(tag, {}), REMOVED_ATTRIBUTES.get(tag, ())
     migrated = {renamed.get(name, name): value for name, value in state.items()}
     return {name: value for name, value in migrated.items() if name not in removed}

@@ -19,20 +19,20 @@ from quorate.model.decoding import decoded
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
-from .migrations import RETIRED
+from .migrations import RETIRED_TAGS
 from .tags import CLASS_TAGS
 
 
 class RecordedEvent(msgspec.Struct, frozen=True, array_like=True):
-    """One recorded event. `at` is in BOOTTIME ns. `kind` names its class (`kind_of`). `effects` is the digest of its effects."""
+    """One recorded event. `at` is in BOOTTIME ns. `kind` names its class (`recorded_kind`). `effects_digest` is the digest of its effects."""
 
     at: int
     kind: str
     event: msgspec.Raw
-    effects: int
+    effects_digest: int = msgspec.field(name="effects")
 
 
-class MomentError(SaidError):
+class RecordedEventError(SaidError):
     """Raised if a recorded event is damaged or comes from another release. The text is a clause that completes the
     caller's message.
     """
@@ -59,49 +59,51 @@ def _kind_from_tag(tag: str) -> str:
     return tag.title().replace("-", "")
 
 
-_KINDS = {cls: _kind_from_tag(tag) for cls, tag in CLASS_TAGS.items()}
+_KIND_BY_CLASS = {cls: _kind_from_tag(tag) for cls, tag in CLASS_TAGS.items()}
 
 
-def kind_of(cls: type) -> str:
+def recorded_kind(cls: type) -> str:
     """Return the fixed name under which a class of events or effects is recorded."""
-    return _KINDS.get(cls) or cls.__name__
+    return _KIND_BY_CLASS.get(cls) or cls.__name__
 
 
 _encoder = msgspec.msgpack.Encoder()
 _digest_encoder = msgspec.msgpack.Encoder(enc_hook=_encode_unsupported, order="deterministic")
 _list_decoder = msgspec.msgpack.Decoder(list[RecordedEvent])
 _event_decoders: dict[str, msgspec.msgpack.Decoder[ev.Outer]] = {
-    kind_of(kind): msgspec.msgpack.Decoder(kind) for kind in typing.get_args(ev.Outer)
+    recorded_kind(kind): msgspec.msgpack.Decoder(kind) for kind in typing.get_args(ev.Outer)
 }
 
 
-def digest(effects: Iterable[fx.Effect]) -> int:
-    return zlib.crc32(_digest_encoder.encode([(kind_of(type(effect)), effect) for effect in effects]))
+def digest_effects(effects: Iterable[fx.Effect]) -> int:
+    return zlib.crc32(_digest_encoder.encode([(recorded_kind(type(effect)), effect) for effect in effects]))
 
 
-def encode(events: Iterable[HandledEvent]) -> bytes:
-    return _encoder.encode([(at, kind_of(type(event)), event, digest(effects)) for at, event, effects in events])
+def encode_events(events: Iterable[HandledEvent]) -> bytes:
+    return _encoder.encode(
+        [(at, recorded_kind(type(event)), event, digest_effects(effects)) for at, event, effects in events]
+    )
 
 
-def decode(data: bytes) -> list[RecordedEvent]:
-    """Decode a list of recorded events. Raises MomentError."""
+def decode_events(data: bytes) -> list[RecordedEvent]:
+    """Decode a list of recorded events. Raises RecordedEventError."""
     try:
         return decoded(_list_decoder, data)
     except msgspec.MsgspecError as error:
-        raise MomentError(say("recordings.no-events", error=str(error))) from None
+        raise RecordedEventError(say("recordings.no-events", error=str(error))) from None
 
 
-def is_retired(recorded: RecordedEvent) -> bool:
+def is_retired(recorded_event: RecordedEvent) -> bool:
     """Return whether an earlier release recorded an event that no longer exists."""
-    return recorded.kind not in _event_decoders and recorded.kind in map(_kind_from_tag, RETIRED)
+    return recorded_event.kind not in _event_decoders and recorded_event.kind in map(_kind_from_tag, RETIRED_TAGS)
 
 
-def event_of(recorded: RecordedEvent) -> ev.Outer:
-    """Decode the event inside a `RecordedEvent`. Raises MomentError."""
-    decoder = _event_decoders.get(recorded.kind)
+def unpack_event(recorded_event: RecordedEvent) -> ev.Outer:
+    """Decode the event inside a `RecordedEvent`. Raises RecordedEventError."""
+    decoder = _event_decoders.get(recorded_event.kind)
     if decoder is None:
-        raise MomentError(say("recordings.unknown-event", kind=recorded.kind[:80]))
+        raise RecordedEventError(say("recordings.unknown-event", kind=recorded_event.kind[:80]))
     try:
-        return decoded(decoder, recorded.event)
+        return decoded(decoder, recorded_event.event)
     except msgspec.MsgspecError as error:
-        raise MomentError(say("recordings.bad-event", kind=recorded.kind, error=str(error))) from None
+        raise RecordedEventError(say("recordings.bad-event", kind=recorded_event.kind, error=str(error))) from None

@@ -30,7 +30,7 @@ from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
 from . import format_1
-from .migrations import RETIRED, migrate_names
+from .migrations import RETIRED_TAGS, migrate_names
 from .tags import CLASS_TAGS, CLASSES, StructFields
 
 ALLOWED_PACKAGES = ("quorate.core.", "quorate.model.")
@@ -42,7 +42,7 @@ _CONTAINERS = {
 }  # fmt: skip
 _REBUILD = object()  # Represents msgspec's `rebuild`, which builds a struct from keyword fields.
 _BY_TAG = object()  # Stands for `type(TAG)`, by which a checkpoint names a class.
-LEFT_OUT = object()  # The placeholder for a retired class and for each of its values.
+RETIRED_VALUE = object()  # The placeholder for a retired class and for each of its values.
 _UNSET = ("msgspec._core", "UNSET")  # The value of a field that was omitted.
 _CONSTANTS = {"NONE": None, "NEWTRUE": True, "NEWFALSE": False}
 _LITERAL_OPCODES = frozenset(
@@ -77,7 +77,7 @@ class CheckpointError(SaidError):
     """
 
 
-class _Class(msgspec.Struct, frozen=True):
+class _ClassReference(msgspec.Struct, frozen=True):
     """A class reference on the stack. The wrapper lets a pickle instantiate the class, but never use it as a value."""
 
     target: Any  # The class, or one of the placeholders above.
@@ -96,7 +96,7 @@ class PickleReader:
 
     `factories` maps a class to a function of the caller that builds the value in its place.
 
-    After `read`, `objects` lists the objects whose attributes were restored.
+    After `read`, `restored_objects` lists the objects whose attributes were restored.
     """
 
     def __init__(self, data: bytes, factories: Mapping[type, Callable[..., object]]) -> None:
@@ -105,8 +105,8 @@ class PickleReader:
         self._stack: list[Any] = []
         self._memo: list[Any] = []
         self._has_retired = False
-        self._incomplete: dict[int, object] = {}  # The dicts from which a retired value was dropped, by `id()`.
-        self.objects: list[object] = []
+        self._incomplete_dicts: dict[int, object] = {}  # The dicts from which a retired value was dropped, by `id()`.
+        self.restored_objects: list[object] = []
 
     def read(self) -> object:
         """Return the value that the pickle holds. Raises CheckpointError."""
@@ -176,13 +176,13 @@ class PickleReader:
     def _on_pop_mark(self, _: None) -> None:
         self._pop_to_mark()
 
-    def _is_left_out(self, value: object) -> bool:
+    def _is_retired_value(self, value: object) -> bool:
         return self._has_retired and (
-            value is LEFT_OUT or (type(value) is tuple and any(map(self._is_left_out, value)))
+            value is RETIRED_VALUE or (type(value) is tuple and any(map(self._is_retired_value, value)))
         )
 
     def _without_retired(self, values: list[Any]) -> list[Any]:
-        return [value for value in values if not self._is_left_out(value)]
+        return [value for value in values if not self._is_retired_value(value)]
 
     def _on_tuple(self, _: None) -> None:
         self._stack.append(tuple(self._pop_to_mark()))
@@ -200,7 +200,7 @@ class PickleReader:
         container, values = self._stack[-1], self._without_retired(values)
         if isinstance(container, deque):
             deque.extend(container, values)
-        elif container is not LEFT_OUT:
+        elif container is not RETIRED_VALUE:
             list.extend(container, values)
 
     def _on_additems(self, _: None) -> None:
@@ -218,8 +218,8 @@ class PickleReader:
         mapping = self._stack[-1]
         set_item = OrderedDict.__setitem__ if isinstance(mapping, OrderedDict) else dict.__setitem__
         for index in range(0, len(pairs), 2):
-            if self._is_left_out((mapping, pairs[index], pairs[index + 1])):
-                self._incomplete[id(mapping)] = mapping
+            if self._is_retired_value((mapping, pairs[index], pairs[index + 1])):
+                self._incomplete_dicts[id(mapping)] = mapping
             else:
                 set_item(mapping, pairs[index], pairs[index + 1])
 
@@ -231,18 +231,18 @@ class PickleReader:
         if not isinstance(module, str) or not isinstance(name, str):
             raise CheckpointError(say("recordings.nameless-class"))
         if name == "rebuild" and module.startswith("msgspec."):
-            self._stack.append(_Class(_REBUILD))
+            self._stack.append(_ClassReference(_REBUILD))
         elif (module, name) == ("builtins", "type"):
-            self._stack.append(_Class(_BY_TAG))
+            self._stack.append(_ClassReference(_BY_TAG))
         elif tag := format_1.CLASS_TAGS.get(module, {}).get(name):
-            self._stack.append(_Class(self._tagged_class(tag), tag))
+            self._stack.append(_ClassReference(self._tagged_class(tag), tag))
         else:
-            self._stack.append(_Class(_untagged_class(module, name)))
+            self._stack.append(_ClassReference(_untagged_class(module, name)))
 
     def _tagged_class(self, tag: str) -> object:
-        if tag in RETIRED:
+        if tag in RETIRED_TAGS:
             self._has_retired = True
-            return LEFT_OUT
+            return RETIRED_VALUE
         if tag not in CLASSES:
             raise CheckpointError(say("recordings.unknown-class", name=str(tag)[:80]))
         return CLASSES[tag]
@@ -250,17 +250,17 @@ class PickleReader:
     def _on_newobj(self, _: None) -> None:
         """Create an object without its state. None of its own methods is called."""
         arguments, cls = self._pop_value(), self._pop_class().target
-        if cls is LEFT_OUT:
-            self._stack.append(LEFT_OUT)
+        if cls is RETIRED_VALUE:
+            self._stack.append(RETIRED_VALUE)
             return
         if not isinstance(cls, type) or issubclass(cls, (msgspec.Struct, enum.Enum)) or cls in self._factories:
             raise CheckpointError(say("recordings.wrong-object"))
         base = next((kind for kind in (list, dict, set, tuple, int, str) if issubclass(cls, kind)), object)
         self._stack.append(base.__new__(cls, *arguments))
 
-    def _pop_class(self) -> _Class:
+    def _pop_class(self) -> _ClassReference:
         reference = self._stack.pop()
-        if not isinstance(reference, _Class):
+        if not isinstance(reference, _ClassReference):
             raise CheckpointError(say("recordings.no-class"))
         return reference
 
@@ -268,21 +268,23 @@ class PickleReader:
         """Build a value from a class reference and its arguments."""
         arguments, reference = self._pop_value(), self._pop_class()
         cls = reference.target
-        if cls is LEFT_OUT:
-            self._stack.append(LEFT_OUT)
+        if cls is RETIRED_VALUE:
+            self._stack.append(RETIRED_VALUE)
         elif cls is _BY_TAG:
             (tag,) = arguments
-            self._stack.append(_Class(self._tagged_class(tag)))
+            self._stack.append(_ClassReference(self._tagged_class(tag)))
         elif cls is _REBUILD or cls is StructFields:
             owner, fields = arguments
             self._stack.append(self._build_struct(owner.target, fields))
         elif cls in self._factories:
             self._stack.append(self._factories[cls](*arguments))
-            self._has_retired |= self._stack[-1] is LEFT_OUT
+            self._has_retired |= self._stack[-1] is RETIRED_VALUE
         elif cls is defaultdict:
             (kind,) = arguments
             self._stack.append(
-                defaultdict(kind.target if isinstance(kind, _Class) and kind.target in _CONTAINERS.values() else None)
+                defaultdict(
+                    kind.target if isinstance(kind, _ClassReference) and kind.target in _CONTAINERS.values() else None
+                )
             )
         elif cls in _CONTAINERS.values():
             self._stack.append(cls(*arguments))
@@ -293,10 +295,10 @@ class PickleReader:
             names = _field_order(reference, len(arguments))
             self._stack.append(self._build_struct(cls, dict(zip(names, arguments, strict=True))))
 
-    def _build_struct(self, cls: Any, recorded: dict[str, object]) -> object:
-        if cls is LEFT_OUT:
-            return LEFT_OUT
-        fields = {name: value for name, value in recorded.items() if not self._is_left_out(value)}
+    def _build_struct(self, cls: Any, recorded_fields: dict[str, object]) -> object:
+        if cls is RETIRED_VALUE:
+            return RETIRED_VALUE
+        fields = {name: value for name, value in recorded_fields.items() if not self._is_retired_value(value)}
         struct = _require_struct_class(cls)
         attribute_names = dict(zip(struct.__struct_encode_fields__, struct.__struct_fields__, strict=True))
         values = migrate_names(CLASS_TAGS.get(cls, ""), fields)
@@ -304,15 +306,15 @@ class PickleReader:
             return struct(**{attribute_names.get(name, name): value for name, value in values.items()})
         except TypeError:
             if (
-                len(fields) < len(recorded) or id(recorded) in self._incomplete
+                len(fields) < len(recorded_fields) or id(recorded_fields) in self._incomplete_dicts
             ):  # A required field held a retired value.
-                return LEFT_OUT
+                return RETIRED_VALUE
             raise
 
     def _on_build(self, _: None) -> None:
         """Write an object's state directly into it. No method of the object is called."""
         state, owner = self._pop_value(), self._stack[-1]
-        if owner is LEFT_OUT:
+        if owner is RETIRED_VALUE:
             return
         if not type(owner).__module__.startswith(ALLOWED_PACKAGES) or isinstance(
             owner, (msgspec.Struct, enum.Enum, type)
@@ -325,7 +327,7 @@ class PickleReader:
             if not isinstance(name, str) or name.startswith("__"):
                 raise CheckpointError(say("recordings.sets", name=str(name)[:80]))
             object.__setattr__(owner, name, value)
-        self.objects.append(owner)
+        self.restored_objects.append(owner)
 
 
 # Each `_on_*` method handles the opcode of that name.
@@ -336,7 +338,7 @@ _OPCODE_HANDLERS: Mapping[str, Callable[[PickleReader, Any], None]] = {
 }
 
 
-def _field_order(reference: _Class, count: int) -> tuple[str, ...]:
+def _field_order(reference: _ClassReference, count: int) -> tuple[str, ...]:
     """Return the names of the fields of a struct that was stored with `count` fields by position."""
     tag = reference.format_1_tag
     return (

@@ -21,8 +21,8 @@ from quorate.model.sentences import say
 
 from . import format_1
 from .checkpoint import Checkpoint, CibText
-from .migrations import ADDED, RETIRED
-from .reading import ALLOWED_PACKAGES, LEFT_OUT, CheckpointError, PickleReader
+from .migrations import ADDED_ATTRIBUTES, RETIRED_TAGS
+from .reading import ALLOWED_PACKAGES, RETIRED_VALUE, CheckpointError, PickleReader
 from .tags import CLASS_TAGS, CLASSES, METHODS, BoundMethod, CibReference
 
 # A manager from a checkpoint of an earlier release lacks the attributes that were added since. They are copied from a
@@ -37,19 +37,19 @@ def _add_missing_attributes(manager: Manager, objects: list[object]) -> None:
     missing_attributes = [
         (owner, name, compute)
         for owner in objects
-        for name, compute in ADDED.get(CLASS_TAGS.get(type(owner), ""), {}).items()
+        for name, compute in ADDED_ATTRIBUTES.get(CLASS_TAGS.get(type(owner), ""), {}).items()
         if not hasattr(owner, name)
     ]
-    # (restored, fresh), by `id(fresh)`. Keeping `fresh` alive keeps its id unique.
+    # (restored, fresh), by `id(fresh)`. Keeping `fresh_part` alive keeps its id unique.
     pairs: dict[int, tuple[object, object]] = {}
     _pair_parts(manager, _fresh_manager(manager), pairs)
-    for restored, fresh in list(pairs.values()):
-        for name, value in vars(fresh).items():
-            if name not in vars(restored):
-                object.__setattr__(restored, name, _rewire(value, pairs, set()))
-        for path in [name for name in vars(restored) if "." in name]:  # See `migrations.RENAMED`.
+    for restored_part, fresh_part in list(pairs.values()):
+        for name, value in vars(fresh_part).items():
+            if name not in vars(restored_part):
+                object.__setattr__(restored_part, name, _rewire(value, pairs, set()))
+        for path in [name for name in vars(restored_part) if "." in name]:  # See `migrations.RENAMED_ATTRIBUTES`.
             part, _, name = path.partition(".")
-            object.__setattr__(vars(restored)[part], name, vars(restored).pop(path))
+            object.__setattr__(vars(restored_part)[part], name, vars(restored_part).pop(path))
     for owner, name, compute in missing_attributes:
         object.__setattr__(owner, name, compute(owner, manager))
 
@@ -58,8 +58,13 @@ def _fresh_manager(restored: Manager) -> Manager:
     """Return a new manager with the same configuration. It has a replica of the log if the restored one has started."""
     fresh = Manager(restored.configuration)
     if restored.replication is not None:
-        identity, stored = restored.replication.identity, ev.StoredState(promised=0, position=Position(0, 0), cib=None)
-        started = ev.Started(boot_id=identity.boot_id, incarnation=identity.incarnation, stored=stored, wall=0)
+        identity, stored = (
+            restored.replication.identity,
+            ev.StoredState(promised_epoch=0, position=Position(0, 0), cib=None),
+        )
+        started = ev.ManagerStarted(
+            boot_id=identity.boot_id, incarnation=identity.incarnation, stored=stored, wall_time=0
+        )
         fresh._cluster.replica = fresh._create_replica(started)
     return fresh
 
@@ -101,19 +106,19 @@ def _restore_cib(text: CibText) -> Cib:
     root = parse_fragment(b"<cib>" + b"".join(text.children) + b"</cib>")
     for name, value in text.attributes.items():
         root.set(name, value)
-    return Cib.restore(root, text.changes)
+    return Cib.restore(root, text.configuration_changes)
 
 
 def _bind_method(name: object, owner: object) -> object:
     tag = format_1.METHOD_TAGS.get(name, name) if isinstance(name, str) else ""
-    if tag in RETIRED or owner is LEFT_OUT:
-        return LEFT_OUT
+    if tag in RETIRED_TAGS or owner is RETIRED_VALUE:
+        return RETIRED_VALUE
     if tag not in METHODS or not isinstance(owner, CLASSES[tag.partition(".")[0]]):
         raise CheckpointError(say("recordings.method", name=str(name)[:80]))
     return MethodType(METHODS[tag], owner)
 
 
-def restore(data: bytes) -> Manager:
+def restore_manager(data: bytes) -> Manager:
     """Return the manager that a checkpoint holds. Raises CheckpointError if `data` is not a checkpoint that this
     release can read.
     """
@@ -135,7 +140,7 @@ def restore(data: bytes) -> Manager:
     if not isinstance(manager, Manager):
         raise CheckpointError(say("recordings.no-manager", kind=type(manager).__name__))
     try:
-        _add_missing_attributes(manager, reader.objects)
+        _add_missing_attributes(manager, reader.restored_objects)
     except Exception as error:  # Untrusted data can cause any exception.
         reason = f"{type(error).__name__}: {str(error)[:200]}"
         raise CheckpointError(say("recordings.not-whole", why=reason)) from None

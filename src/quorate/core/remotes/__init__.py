@@ -6,8 +6,8 @@ nodes. `rights` limits what a remote node may request.
 
 from __future__ import annotations
 
-from .hosts import RemoteHosts
+from .hosts import RemoteConnections
 from .node import RemoteNode
 from .offline import OfflineRemotePoller
 
-__all__ = ["OfflineRemotePoller", "RemoteHosts", "RemoteNode"]
+__all__ = ["OfflineRemotePoller", "RemoteConnections", "RemoteNode"]

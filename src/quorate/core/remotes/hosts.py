@@ -29,35 +29,37 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import ManagerPart, Moment
-from quorate.core.replication.outbox import NO_ROOM
+from quorate.core.parts import EventContext, ManagerPart
+from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model import entries
 from quorate.model.cib import bundles
-from quorate.model.cib.recovery import RECOVERY_META, Recovery
+from quorate.model.cib.recovery import RECOVERY_META, RecoveryKind
 from quorate.model.cib.remotes import is_connection
 from quorate.model.cib.status import COMPLETE, ERROR, NOT_CONNECTED, RC_REFUSED, request_digest
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import remote
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
-TIMER = "remotes-"
-RESUBMIT_TIMER = f"{TIMER}again"  # Used with a trailing space, so that it cannot collide with a node's timer.
+CONNECTION_TIMER_PREFIX = "remotes-"
+RESUBMIT_TIMER = (
+    f"{CONNECTION_TIMER_PREFIX}again"  # Used with a trailing space, so that it cannot collide with a node's timer.
+)
 RECONNECT_GRACE_NS = 10 * SECOND
 RETRY_NS = SECOND  # The interval between two connection attempts.
 RESUBMIT_NS = 200 * MILLISECOND  # The delay before entries that the log had no room for are submitted again.
 # The limit on one remote node's results that are not yet in the log. It is higher than the number of services on a
 # node. Results beyond it are not lost: the node sends them again in the next session.
-RESULTS_MAX = 1_000
-MARGIN_MS = 500  # An action returns its result this long before its timeout.
+PENDING_RESULTS_MAX = 1_000
+TIMEOUT_MARGIN_MS = 500  # An action returns its result this long before its timeout.
 _NOT_RUNNING, _ERROR, _UNIMPLEMENTED = 7, 1, 3  # OCF exit codes
 _SHUTDOWN_REQUEST_PREFIX = "remote:"  # Begins the request id with which a remote node asks to be drained.
 
 HostOutput = Union[fx.Effect, ev.AgentExited]
 
 
-class Phase(enum.Enum):
+class ConnectionPhase(enum.Enum):
     """The state of a connection."""
 
     CONNECTING = "called"  # Connecting, for an action that is waiting.
@@ -71,14 +73,16 @@ class RemoteConnection(msgspec.Struct, kw_only=True):
 
     name: str
     request: entries.ActionRequest  # The action that started the connection, with its parameters.
-    phase: Phase
+    phase: ConnectionPhase
     deadline: int = msgspec.field(name="until")  # The deadline in ns at which connecting is given up.
-    session_kind: remote.SessionStart = msgspec.field(
+    session_kind: remote.SessionStartKind = msgspec.field(
         name="how"
     )  # Whether the session is a start, a migration or a resumption.
-    call: int = 0  # The number of the latest connection attempt. Events of earlier ones are ignored.
-    is_calling: bool = False  # A connection attempt is in flight.
-    cause: str = "it was not called yet"  # Why the last attempt failed.
+    attempt_number: int = msgspec.field(
+        default=0, name="call"
+    )  # The number of the latest connection attempt. Events of earlier ones are ignored.
+    is_attempt_in_flight: bool = msgspec.field(default=False, name="is_calling")  # A connection attempt is in flight.
+    failure_cause: str = msgspec.field(default="it was not called yet", name="cause")  # Why the last attempt failed.
     greeting: remote.RemoteHello | None = msgspec.field(default=None, name="here")  # The remote node's greeting.
     shutdown_requested_at: int = msgspec.field(
         default=-SECOND, name="wished_at"
@@ -99,8 +103,8 @@ class RemoteConnection(msgspec.Struct, kw_only=True):
     unsent_cleanups: list[entries.HistoryCleared] = msgspec.field(name="unsent", default_factory=list)
 
 
-class RemoteHosts(ManagerPart):
-    """The part of the manager that holds this node's connections to remote nodes. `run` and `kill` execute the actions
+class RemoteConnections(ManagerPart):
+    """The part of the manager that holds this node's connections to remote nodes. `run_operation` and `kill_operation` execute the actions
     of the connection resources.
 
     The constructor takes these functions:
@@ -113,16 +117,16 @@ class RemoteHosts(ManagerPart):
     """
 
     EVENTS = (
-        ev.Started,
+        ev.ManagerStarted,
         ev.WallClock,
-        ev.Situation,
-        ev.Applied,
-        ev.Committed,
+        ev.ClusterSituation,
+        ev.EntryApplied,
+        ev.EntryCommitted,
         ev.EntryLost,
         ev.RemoteHeard,
         ev.RemoteLost,
     )
-    TIMERS = (TIMER,)
+    TIMERS = (CONNECTION_TIMER_PREFIX,)
 
     def __init__(
         self,
@@ -130,23 +134,23 @@ class RemoteHosts(ManagerPart):
         epoch: Callable[[], int],
         allocate_call_id: Callable[[], int],
         activities: Callable[[], Sequence[entries.ActionRequest]] = tuple,
-        predict_recovery: Callable[[entries.ActionRequest], Recovery] = lambda monitor: "restart",
+        predict_recovery: Callable[[entries.ActionRequest], RecoveryKind] = lambda monitor: "restart",
     ) -> None:
         self.node = node
         self._epoch = epoch
         self._allocate_call_id = allocate_call_id
         self._activities = activities
         self._predict_recovery = predict_recovery
-        self._remotes: dict[str, RemoteConnection] = {}
+        self._connections: dict[str, RemoteConnection] = {}
         self._outputs: list[HostOutput] = []
         # The permissions that were last sent to the remote nodes.
-        self._allowed = remote.Allowed(token=0, keep=False, take_over=False)
+        self._sent_permissions = remote.Allowed(token=0, may_keep_services=False, may_start_services=False)
         self._pending_results: dict[
             entries.ActionResult, str
             # For each submitted result that is not applied yet: the remote node that sent it, or "" if this node made it.
         ] = {}
         self._refused_entries: list[entries.Entry] = []  # Entries that the log had no room for.
-        self._last_call = 0  # The number of the latest connection attempt.
+        self._last_attempt_number = 0  # The number of the latest connection attempt.
         self._id_counter = 0  # A counter for request ids and transition keys.
         self._incarnation = 0
         self._wall_clock = (0, 0)  # The latest wall-clock reading in seconds, and the BOOTTIME at which it was taken.
@@ -155,46 +159,46 @@ class RemoteHosts(ManagerPart):
         """Return the transition keys of actions that were sent to remote nodes through this node and have no result in
         the log.
         """
-        return tuple(sorted(key for connection in self._remotes.values() for key in connection.open_entries))
+        return tuple(sorted(key for connection in self._connections.values() for key in connection.open_entries))
 
     def connected_nodes(self) -> tuple[str, ...]:
         """Return the names of the remote nodes whose connection is up."""
-        return tuple(name for name, connection in self._remotes.items() if connection.phase is Phase.UP)
+        return tuple(name for name, connection in self._connections.items() if connection.phase is ConnectionPhase.UP)
 
     def is_hosting(self, name: str) -> bool:
         """Return whether this node has a connection to the remote node, or is making one."""
-        return name in self._remotes
+        return name in self._connections
 
-    def handle(self, event: ev.Routed, moment: Moment) -> list[HostOutput]:
+    def handle(self, event: ev.RoutedEvent, moment: EventContext) -> list[HostOutput]:
         now = moment.now
         match event:
-            case ev.Started() | ev.WallClock():
-                self._wall_clock = (event.wall, now)
-                if isinstance(event, ev.Started):
+            case ev.ManagerStarted() | ev.WallClock():
+                self._wall_clock = (event.wall_time, now)
+                if isinstance(event, ev.ManagerStarted):
                     self._incarnation = event.incarnation
                     return self.restore_connections(self._activities(), now)
             case ev.RemoteHeard():
-                connection = self._remotes.get(event.node)
-                if connection is not None and connection.call == event.call:
+                connection = self._connections.get(event.node)
+                if connection is not None and connection.attempt_number == event.call:
                     self._on_message(connection, event.message, now)
             case ev.RemoteLost():
-                connection = self._remotes.get(event.node)
-                if connection is not None and connection.call == event.call:
+                connection = self._connections.get(event.node)
+                if connection is not None and connection.attempt_number == event.call:
                     self._on_connection_lost(connection, event.cause, now)
             case ev.TimerFired():
                 self._on_timer(event.name, now)
-            case ev.Committed():
+            case ev.EntryCommitted():
                 self._on_committed(event.entry, now)
-            case ev.Applied():
+            case ev.EntryApplied():
                 if isinstance(event.entry, entries.ActionResult):
                     # `mine`: this node submitted the entry
-                    self._on_result_applied(event.entry, mine=event.mine)
+                    self._on_result_applied(event.entry, mine=event.is_own)
             case ev.EntryLost():
                 self._on_entry_lost(event, now)
-            case ev.Situation():
+            case ev.ClusterSituation():
                 self._on_situation(event)
-                for connection in self._remotes.values():
-                    if connection.phase is Phase.RECONNECTING and not connection.is_calling:
+                for connection in self._connections.values():
+                    if connection.phase is ConnectionPhase.RECONNECTING and not connection.is_attempt_in_flight:
                         self._attempt_connection(connection, now)
             case _:
                 pass  # The event is meant for other parts of the manager.
@@ -207,17 +211,17 @@ class RemoteHosts(ManagerPart):
                 connection = RemoteConnection(
                     name=request.resource,
                     request=request,
-                    phase=Phase.RECONNECTING,
+                    phase=ConnectionPhase.RECONNECTING,
                     deadline=now + RECONNECT_GRACE_NS,
-                    session_kind=remote.SessionStart.RESUME,
+                    session_kind=remote.SessionStartKind.RESUME,
                 )
-                self._remotes[connection.name] = connection
+                self._connections[connection.name] = connection
                 self._attempt_connection(connection, now)
         return self._take_output()
 
-    def run(self, effect: fx.RunAgent, now: int) -> list[HostOutput]:
+    def run_operation(self, effect: fx.RunAgent, now: int) -> list[HostOutput]:
         """Execute an operation of a connection resource, in place of an agent. Exactly one `AgentExited` follows."""
-        connection = self._remotes.get(effect.resource)
+        connection = self._connections.get(effect.resource)
         match effect.operation:
             case "start" | "migrate_from":
                 self._connect(effect, connection, now)
@@ -231,7 +235,7 @@ class RemoteHosts(ManagerPart):
             case "monitor":
                 self._monitor(effect, connection)
             case "migrate_to":
-                if connection is None or connection.phase is Phase.FAILED:
+                if connection is None or connection.phase is ConnectionPhase.FAILED:
                     self._finish_action(effect.key, _ERROR, f"{effect.resource} is not connected")
                 else:
                     connection.is_migrating = True
@@ -242,42 +246,44 @@ class RemoteHosts(ManagerPart):
                 self._finish_action(effect.key, _UNIMPLEMENTED)
         return self._take_output()
 
-    def kill(self, key: str) -> list[HostOutput] | None:
+    def kill_operation(self, key: str) -> list[HostOutput] | None:
         """Report a running operation of a connection as killed. Return None if `key` belongs to no connection."""
-        for connection in self._remotes.values():
+        for connection in self._connections.values():
             if key in connection.pending_actions:
                 del connection.pending_actions[key]
                 return [ev.AgentExited(key=key, rc=_ERROR, killed=True)]
         return None
 
     def _connect(self, effect: fx.RunAgent, connection: RemoteConnection | None, now: int) -> None:
-        if connection is not None and connection.phase is Phase.UP:
+        if connection is not None and connection.phase is ConnectionPhase.UP:
             self._finish_action(effect.key, 0)
             return
         if connection is not None:
             self._fail_open_actions(connection, now, say("reasons.link-anew"))
             self._drop_connection(connection)
-        session_kind = remote.SessionStart.MOVE if effect.operation == "migrate_from" else remote.SessionStart.START
-        deadline = now + max(MARGIN_MS, effect.timeout_ms - MARGIN_MS) * MILLISECOND
+        session_kind = (
+            remote.SessionStartKind.MOVE if effect.operation == "migrate_from" else remote.SessionStartKind.START
+        )
+        deadline = now + max(TIMEOUT_MARGIN_MS, effect.timeout_ms - TIMEOUT_MARGIN_MS) * MILLISECOND
         connection = RemoteConnection(
             name=effect.resource,
             request=_request_from_effect(effect, self.node),
-            phase=Phase.CONNECTING,
+            phase=ConnectionPhase.CONNECTING,
             deadline=deadline,
             session_kind=session_kind,
         )
         connection.pending_actions[effect.key] = False
-        self._remotes[connection.name] = connection
+        self._connections[connection.name] = connection
         self._attempt_connection(connection, now)
 
     def _monitor(self, effect: fx.RunAgent, connection: RemoteConnection | None) -> None:
         """Answer a monitor of a connection. While the node is being reconnected, the answer waits for the outcome."""
         if connection is None:
             self._finish_action(effect.key, _NOT_RUNNING)
-        elif connection.phase is Phase.UP:
+        elif connection.phase is ConnectionPhase.UP:
             self._finish_action(effect.key, 0)
-        elif connection.phase is Phase.FAILED:
-            self._finish_action(effect.key, _ERROR if effect.interval_ms else _NOT_RUNNING, connection.cause)
+        elif connection.phase is ConnectionPhase.FAILED:
+            self._finish_action(effect.key, _ERROR if effect.interval_ms else _NOT_RUNNING, connection.failure_cause)
         else:
             connection.pending_actions[effect.key] = effect.interval_ms > 0
 
@@ -286,59 +292,67 @@ class RemoteHosts(ManagerPart):
 
     def _drop_connection(self, connection: RemoteConnection, rc: int = _ERROR) -> None:
         """Forget a connection. The actions that wait for it finish with `rc`."""
-        del self._remotes[connection.name]
-        self._outputs.append(fx.CancelTimer(name=TIMER + connection.name))
+        del self._connections[connection.name]
+        self._outputs.append(fx.CancelTimer(name=CONNECTION_TIMER_PREFIX + connection.name))
         for key in connection.pending_actions:
-            self._finish_action(key, rc, connection.cause if rc == _NOT_RUNNING else "the connection was stopped")
+            self._finish_action(
+                key, rc, connection.failure_cause if rc == _NOT_RUNNING else "the connection was stopped"
+            )
 
     def _attempt_connection(self, connection: RemoteConnection, now: int) -> None:
         if not self._epoch():  # A newly started manager must know the cluster's state before it serves a remote node.
             connection.deadline = now + RECONNECT_GRACE_NS
             self._schedule_retry(connection, now)
             return
-        self._last_call += 1
-        connection.call, connection.is_calling, connection.greeting = self._last_call, True, None
+        self._last_attempt_number += 1
+        connection.attempt_number, connection.is_attempt_in_flight, connection.greeting = (
+            self._last_attempt_number,
+            True,
+            None,
+        )
         server = (
             connection.request.parameters.get("server") or connection.request.parameters.get("addr") or connection.name
         )
         port_text = connection.request.parameters.get("port") or str(remote.PORT)
-        if port := port_of(port_text):
+        if port := parse_port(port_text):
             is_bundled = bundles.NODE in connection.request.meta
             self._outputs.append(
                 fx.CallRemote(
                     # `is_of_machine`: the address may be the name of the node on which the container runs
                     node=connection.name,
-                    call=connection.call,
+                    call=connection.attempt_number,
                     address=server,
                     port=port,
                     is_of_machine=is_bundled,
                 )
             )
         else:
-            connection.is_calling, connection.cause = False, f"port {port_text[:20]!r} is no TCP port"
+            connection.is_attempt_in_flight, connection.failure_cause = False, f"port {port_text[:20]!r} is no TCP port"
         self._schedule_retry(connection, now)
 
     def _schedule_retry(self, connection: RemoteConnection, now: int) -> None:
-        self._outputs.append(fx.SetTimer(name=TIMER + connection.name, at=min(now + RETRY_NS, connection.deadline)))
+        self._outputs.append(
+            fx.SetTimer(name=CONNECTION_TIMER_PREFIX + connection.name, at=min(now + RETRY_NS, connection.deadline))
+        )
 
     def _on_timer(self, name: str, now: int) -> None:
         if name == RESUBMIT_TIMER + " ":
-            self._outputs += [fx.Log(entry=result) for result in self._refused_entries]
+            self._outputs += [fx.SubmitEntry(entry=result) for result in self._refused_entries]
             self._refused_entries.clear()
             return
-        connection = self._remotes.get(name.removeprefix(TIMER))
-        if connection is None or connection.phase in (Phase.UP, Phase.FAILED):
+        connection = self._connections.get(name.removeprefix(CONNECTION_TIMER_PREFIX))
+        if connection is None or connection.phase in (ConnectionPhase.UP, ConnectionPhase.FAILED):
             return
         if now >= connection.deadline:
             self._give_up(connection, now)
-        elif connection.is_calling:
+        elif connection.is_attempt_in_flight:
             self._schedule_retry(connection, now)
         else:
             self._attempt_connection(connection, now)
 
     def _on_connection_lost(self, connection: RemoteConnection, cause: str, now: int) -> None:
-        connection.is_calling, connection.cause, connection.greeting = False, cause, None
-        if connection.phase is Phase.UP:
+        connection.is_attempt_in_flight, connection.failure_cause, connection.greeting = False, cause, None
+        if connection.phase is ConnectionPhase.UP:
             self._report(
                 "warning",
                 "remote-silent",
@@ -347,8 +361,8 @@ class RemoteHosts(ManagerPart):
                 patience_s=str(RECONNECT_GRACE_NS // SECOND),
             )
             connection.phase, connection.session_kind, connection.deadline = (
-                Phase.RECONNECTING,
-                remote.SessionStart.RESUME,
+                ConnectionPhase.RECONNECTING,
+                remote.SessionStartKind.RESUME,
                 now + RECONNECT_GRACE_NS,
             )
             self._attempt_connection(connection, now)
@@ -357,28 +371,30 @@ class RemoteHosts(ManagerPart):
         """Stop connecting. Either the pending action of the connection resource fails, or a node that was connected is
         reported as lost.
         """
-        was_up, connection.phase = connection.phase is Phase.RECONNECTING, Phase.FAILED
-        connection.call = 0
+        was_up, connection.phase = connection.phase is ConnectionPhase.RECONNECTING, ConnectionPhase.FAILED
+        connection.attempt_number = 0
         self._outputs.append(fx.HangUp(node=connection.name))
         is_monitored = any(connection.pending_actions.values())
         for key in connection.pending_actions:
-            self._finish_action(key, _ERROR, connection.cause, timed_out=not was_up)
+            self._finish_action(key, _ERROR, connection.failure_cause, timed_out=not was_up)
         connection.pending_actions.clear()
-        cause = say("reasons.link-lost" if was_up else "reasons.no-link", node=connection.name, why=connection.cause)
+        cause = say(
+            "reasons.link-lost" if was_up else "reasons.no-link", node=connection.name, why=connection.failure_cause
+        )
         self._fail_open_actions(connection, now, cause)
         if not was_up:
-            del self._remotes[connection.name]
+            del self._connections[connection.name]
             return
-        self._report("error", "remote-lost", node=connection.name, cause=connection.cause)
+        self._report("error", "remote-lost", node=connection.name, cause=connection.failure_cause)
         if not is_monitored:  # Otherwise its recurring monitor has just reported the failure.
             self._log_result(self._unsolicited_result(connection, now, operation="asyncmon", rc=_ERROR, reason=cause))
 
-    def _fail_open_actions(self, connection: RemoteConnection, now: int, cause: Said) -> None:
+    def _fail_open_actions(self, connection: RemoteConnection, now: int, cause: LocalizedText) -> None:
         """Log a failure for each open non-recurring action, because no other result will arrive.
 
         Do nothing while the session is up: the remote node then reports the results itself.
         """
-        if connection.phase is Phase.UP:
+        if connection.phase is ConnectionPhase.UP:
             return
         for request in list(connection.open_entries.values()):
             if isinstance(request, entries.ActionRequest) and not request.interval_ms:
@@ -398,36 +414,38 @@ class RemoteHosts(ManagerPart):
                 self._outputs.append(fx.ToRemote(node=connection.name, message=begin))
             case remote.Ready() if connection.greeting is not None:
                 self._on_session_ready(connection, connection.greeting, now)
-            case remote.CallerRefused(reason=why):
+            case remote.CallerRefused(reason=refusal_reason):
                 self._outputs.append(fx.HangUp(node=connection.name))
-                connection.is_calling, connection.cause = False, why
+                connection.is_attempt_in_flight, connection.failure_cause = False, refusal_reason
                 # Another node holds the connection, so it no longer runs here.
-                if connection.phase in (Phase.UP, Phase.RECONNECTING):
+                if connection.phase in (ConnectionPhase.UP, ConnectionPhase.RECONNECTING):
                     self._report("notice", "remote-moved", node=connection.name)
                     self._drop_connection(connection, _NOT_RUNNING)
                     if not connection.is_migrating:
                         self._log_result(
                             self._unsolicited_result(
-                                connection, now, operation="monitor", rc=_NOT_RUNNING, expected=_NOT_RUNNING
+                                connection, now, operation="monitor", rc=_NOT_RUNNING, expected_rc=_NOT_RUNNING
                             )
                         )
             case remote.ActionOutcome(entry=result):
                 if result in self._pending_results or result.node != connection.name:
                     return
-                if sum(sender == connection.name for sender in self._pending_results.values()) >= RESULTS_MAX:
+                if sum(sender == connection.name for sender in self._pending_results.values()) >= PENDING_RESULTS_MAX:
                     self._outputs.append(fx.HangUp(node=connection.name))
                     self._on_connection_lost(
-                        connection, f"it has sent {RESULTS_MAX} results before the first of them was stored", now
+                        connection,
+                        f"it has sent {PENDING_RESULTS_MAX} results before the first of them was stored",
+                        now,
                     )
                     return
                 self._log_result(result, sender=connection.name)
-            case remote.Leaving() if now - connection.shutdown_requested_at >= SECOND:
+            case remote.RemoteShutdownRequest() if now - connection.shutdown_requested_at >= SECOND:
                 connection.shutdown_requested_at = now
                 self._id_counter += 1
                 request = f"{_SHUTDOWN_REQUEST_PREFIX}{connection.name}:{self._incarnation}:{self._id_counter}"
                 timestamp = str(self._wall_seconds(now))
                 self._outputs.append(
-                    fx.Log(
+                    fx.SubmitEntry(
                         entry=entries.AttributeUpdate(
                             request=request, node=connection.name, name="shutdown", value=timestamp
                         )
@@ -438,14 +456,18 @@ class RemoteHosts(ManagerPart):
 
     def _on_session_ready(self, connection: RemoteConnection, greeting: remote.RemoteHello, now: int) -> None:
         """Mark the connection as up, finish the actions that waited for it, and send the pending entries."""
-        previous_run, connection.last_run_id = connection.last_run_id, greeting.run
-        was_up, connection.phase, connection.is_calling = connection.phase is Phase.RECONNECTING, Phase.UP, False
-        self._outputs.append(fx.CancelTimer(name=TIMER + connection.name))
-        self._send(connection, self._allowed)
+        previous_run, connection.last_run_id = connection.last_run_id, greeting.run_id
+        was_up, connection.phase, connection.is_attempt_in_flight = (
+            connection.phase is ConnectionPhase.RECONNECTING,
+            ConnectionPhase.UP,
+            False,
+        )
+        self._outputs.append(fx.CancelTimer(name=CONNECTION_TIMER_PREFIX + connection.name))
+        self._send(connection, self._sent_permissions)
         has_restarted = (
-            previous_run != greeting.run
+            previous_run != greeting.run_id
             if was_up
-            else connection.session_kind is remote.SessionStart.MOVE and greeting.is_new
+            else connection.session_kind is remote.SessionStartKind.MOVE and greeting.is_new
         )
         # A boot id in the output marks a new session in the log.
         output = "" if was_up or has_restarted else greeting.boot_id
@@ -479,8 +501,8 @@ class RemoteHosts(ManagerPart):
             case entries.ActionRequest(agent_class="stonith") if entry.executor == self.node != entry.node:
                 self._log_result(self._fence_device_result(entry, now))
             case entries.ActionRequest() | entries.ActionCancel() if entry.executor == self.node != entry.node:
-                connection = self._remotes.get(entry.node)
-                if connection is not None and connection.phase is not Phase.FAILED:
+                connection = self._connections.get(entry.node)
+                if connection is not None and connection.phase is not ConnectionPhase.FAILED:
                     if entry.key not in connection.open_entries:
                         connection.open_entries[entry.key] = self._add_recovery(entry)
                         self._send(connection, remote.Committed(entry=connection.open_entries[entry.key]))
@@ -497,11 +519,11 @@ class RemoteHosts(ManagerPart):
                     reason = say("reasons.without-link", node=self.node, other=entry.node)
                     self._log_result(self._make_result(entry, now, rc=RC_REFUSED, status=ERROR, reason=reason))
             case entries.HistoryCleared(fences=False):
-                for connection in self._remotes.values():
+                for connection in self._connections.values():
                     if entry.node in (None, connection.name):
-                        if connection.phase is Phase.UP:
+                        if connection.phase is ConnectionPhase.UP:
                             self._send(connection, remote.Committed(entry=entry))
-                        elif connection.phase is Phase.RECONNECTING:
+                        elif connection.phase is ConnectionPhase.RECONNECTING:
                             connection.unsent_cleanups.append(entry)
             case _:
                 pass
@@ -519,7 +541,7 @@ class RemoteHosts(ManagerPart):
     def _on_result_applied(self, result: entries.ActionResult, *, mine: bool) -> None:
         """Acknowledge a logged result to the remote node that sent it, and close its request."""
         sender = self._pending_results.pop(result, "") if mine else ""
-        connection = self._remotes.get(result.node)
+        connection = self._connections.get(result.node)
         if connection is None:
             return
         if sender:
@@ -544,40 +566,40 @@ class RemoteHosts(ManagerPart):
         entry = event.entry
         is_shutdown_request = (
             isinstance(entry, entries.AttributeUpdate)
-            and entry.node in self._remotes
+            and entry.node in self._connections
             and entry.request.startswith(_SHUTDOWN_REQUEST_PREFIX)
         )
         if not is_shutdown_request and not (isinstance(entry, entries.ActionResult) and entry in self._pending_results):
             return
-        if event.cause in NO_ROOM:
+        if event.cause in NO_ROOM_CAUSES:
             self._refused_entries.append(entry)
             self._outputs.append(fx.SetTimer(name=RESUBMIT_TIMER + " ", at=now + RESUBMIT_NS))
         else:
-            self._outputs.append(fx.Log(entry=entry))
+            self._outputs.append(fx.SubmitEntry(entry=entry))
 
     def _log_result(self, result: entries.ActionResult, sender: str = "") -> None:
         self._pending_results[result] = sender
-        self._outputs.append(fx.Log(entry=result))
+        self._outputs.append(fx.SubmitEntry(entry=result))
 
-    def _on_situation(self, situation: ev.Situation) -> None:
+    def _on_situation(self, situation: ev.ClusterSituation) -> None:
         """Send the permissions of this node's partition (to keep and to start resources) to the remote nodes, if they
         have changed.
         """
         rights = situation.rights
-        reasons = dict(rights.why)
+        reasons = dict(rights.denial_reasons)
         allowed = remote.Allowed(
-            token=self._epoch() if situation.synced else self._allowed.token,
-            keep=rights.keep,
-            take_over=rights.take_over,
-            why="" if rights.take_over else reasons.get("take-over") or reasons.get("all") or "",
+            token=self._epoch() if situation.synced else self._sent_permissions.token,
+            may_keep_services=rights.may_keep_services,
+            may_start_services=rights.may_take_over,
+            reason="" if rights.may_take_over else reasons.get("take-over") or reasons.get("all") or "",
         )
-        if allowed != self._allowed:
-            self._allowed = allowed
-            for connection in self._remotes.values():
+        if allowed != self._sent_permissions:
+            self._sent_permissions = allowed
+            for connection in self._connections.values():
                 self._send(connection, allowed)
 
     def _send(self, connection: RemoteConnection, message: remote.ToRemote) -> None:
-        if connection.phase is Phase.UP:
+        if connection.phase is ConnectionPhase.UP:
             self._outputs.append(fx.ToRemote(node=connection.name, message=message))
 
     def _unsolicited_result(
@@ -587,19 +609,19 @@ class RemoteHosts(ManagerPart):
         *,
         operation: str,
         rc: int,
-        expected: int = 0,
-        reason: Said = "",
+        expected_rc: int = 0,
+        reason: LocalizedText = "",
         output: str = "",
     ) -> entries.ActionResult:
         """Return a result that reports the state of the connection resource although no action asked for it."""
         self._id_counter += 1
-        key = f"0:{self._id_counter}:{expected}:remote-{self.node}-{self._incarnation}"
+        key = f"0:{self._id_counter}:{expected_rc}:remote-{self.node}-{self._incarnation}"
         request = msgspec.structs.replace(connection.request, key=key, operation=operation, interval_ms=0)
         result = self._make_result(request, now, rc=rc, status=COMPLETE, reason=reason, output=output)
         return msgspec.structs.replace(result, call_id=self._allocate_call_id())
 
     def _make_result(
-        self, request: entries.ActionRequest, now: int, *, rc: int, status: int, reason: Said, output: str = ""
+        self, request: entries.ActionRequest, now: int, *, rc: int, status: int, reason: LocalizedText, output: str = ""
     ) -> entries.ActionResult:
         wall = self._wall_seconds(now)
         return entries.ActionResult(
@@ -623,7 +645,9 @@ class RemoteHosts(ManagerPart):
             said=entries.localized_field(reason),
         )
 
-    def _unreachable_result(self, request: entries.ActionRequest, now: int, cause: Said) -> entries.ActionResult:
+    def _unreachable_result(
+        self, request: entries.ActionRequest, now: int, cause: LocalizedText
+    ) -> entries.ActionResult:
         """Return the result for an action whose outcome is unknown.
 
         A probe changes nothing, so its result says nothing about the service, and the probe is requested again.
@@ -655,7 +679,7 @@ class RemoteHosts(ManagerPart):
         return outputs
 
 
-def port_of(text: str) -> int:
+def parse_port(text: str) -> int:
     """Return the TCP port number in `text`, or 0 if it is not one."""
     number = parse_digits(text) if text.isdecimal() else 0
     return number if number < 65536 else 0

@@ -19,15 +19,17 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
-from quorate.core.parts import Moment
+from quorate.core.parts import EventContext
 from quorate.model import entries
 from quorate.model.cib.recovery import read_recovery
 from quorate.model.messages import remote
 from quorate.model.untrusted import decode_msgpack
 
 # The executor's timeout for stops that no transition graph requested. A remote node never makes such stops.
-STOP_MS = 60_000
-NO_SESSION = remote.Allowed(token=0, keep=False, take_over=False, why="no cluster node is connected")
+STOP_TIMEOUT_MS = 60_000
+NO_SESSION_PERMISSIONS = remote.Allowed(
+    token=0, may_keep_services=False, may_start_services=False, reason="no cluster node is connected"
+)
 
 
 class SendToHost(msgspec.Struct, frozen=True):
@@ -38,16 +40,16 @@ class SendToHost(msgspec.Struct, frozen=True):
     message: remote.FromRemote
 
 
-class LetRemoteStop(msgspec.Struct, frozen=True):
+class AllowDaemonExit(msgspec.Struct, frozen=True):
     """The effect that lets the remote daemon stop. A stop was requested, and the cluster has released the node or is
     not connected.
     """
 
 
-RemoteOutput = Union[fx.Effect, SendToHost, LetRemoteStop]
+RemoteOutput = Union[fx.Effect, SendToHost, AllowDaemonExit]
 
 
-class _Facts(msgspec.Struct, frozen=True, array_like=True):
+class _SavedActivities(msgspec.Struct, frozen=True, array_like=True):
     """The requests with which the local services were started.
 
     They are saved for the daemon's next run in this boot, because no probe can determine their parameters.
@@ -67,49 +69,51 @@ class RemoteNode:
     def __init__(self, name: str, boot_id: str, run_id: str, release: str = "") -> None:
         self.name = name
         self._greeting = remote.RemoteHello(
-            version=remote.VERSION, node=name, boot_id=boot_id, run=run_id, release=release
+            version=remote.VERSION, node=name, boot_id=boot_id, run_id=run_id, release=release
         )
         self.host = ""  # The session's host, or "" without a session.
         self.is_leaving = False
-        self._executor = Executor(name, lambda resource: STOP_MS, predict_recovery=read_recovery, is_remote=True)
+        self._executor = Executor(
+            name, lambda resource: STOP_TIMEOUT_MS, predict_recovery=read_recovery, is_remote=True
+        )
         # The highest log epoch (`token` in messages) that the host of any session has sent.
-        self._token = 0
+        self._highest_host_epoch = 0
         # Results not known to be in the log, by transition key.
-        self._unacknowledged: dict[str, entries.ActionResult] = {}
+        self._unacknowledged_results: dict[str, entries.ActionResult] = {}
         # Unacknowledged results whose `event` field is set, keyed by the same result without that field. A host of an
         # earlier release acknowledges them without it.
-        self._with_event: dict[entries.ActionResult, entries.ActionResult] = {}
+        self._results_with_event: dict[entries.ActionResult, entries.ActionResult] = {}
         self._saved_activity_changes = 0  # The executor's change counter when the activities were last saved.
 
     @property
     def greeting(self) -> remote.RemoteHello:
-        return msgspec.structs.replace(self._greeting, is_new=not self._token)
+        return msgspec.structs.replace(self._greeting, is_new=not self._highest_host_epoch)
 
     def handle(self, event: ev.Event, now: int) -> list[RemoteOutput]:
-        if isinstance(event, ev.Started):
-            self._executor.handle(event, Moment(now))
-            return [*self._restore_activities(event.facts), *self._apply_permissions(NO_SESSION, now)]
-        return self._route_effects(self._executor.handle(event, Moment(now)))
+        if isinstance(event, ev.ManagerStarted):
+            self._executor.handle(event, EventContext(now))
+            return [*self._restore_activities(event.facts), *self._apply_permissions(NO_SESSION_PERMISSIONS, now)]
+        return self._route_effects(self._executor.handle(event, EventContext(now)))
 
     def _restore_activities(self, data: bytes) -> list[RemoteOutput]:
         if not data:
             return []
         try:
-            facts = decode_msgpack(data, _Facts)
+            facts = decode_msgpack(data, _SavedActivities)
         except msgspec.MsgspecError as error:
             return [fx.Report(severity="warning", code="facts-unreadable", fields={"text": str(error)})]
         if facts.boot_id == self._greeting.boot_id:
-            self._executor.restore_activities(facts.activities)
+            self._executor.restore_activating_requests(facts.activities)
         return []
 
     def on_begin(self, begin: remote.Begin, now: int) -> list[RemoteOutput]:
         """Accept or refuse a caller as the host. A caller with an older cluster state is refused, because another host
         has superseded it.
         """
-        if begin.token < self._token:
-            why = f"{self.name} was served by this cluster in a later state than {begin.host} has; if the cluster was set up anew, restart"
-            return [SendToHost(remote.CallerRefused(reason=f"{why} quorate-remote there"))]
-        if begin.start_kind is remote.SessionStart.RESUME and self.host not in ("", begin.host):
+        if begin.token < self._highest_host_epoch:
+            reason = f"{self.name} was served by this cluster in a later state than {begin.host} has; if the cluster was set up anew, restart"
+            return [SendToHost(remote.CallerRefused(reason=f"{reason} quorate-remote there"))]
+        if begin.start_kind is remote.SessionStartKind.RESUME and self.host not in ("", begin.host):
             return [
                 SendToHost(
                     remote.CallerRefused(
@@ -117,56 +121,59 @@ class RemoteNode:
                     )
                 )
             ]
-        self._token, self.host = begin.token, begin.host
+        self._highest_host_epoch, self.host = begin.token, begin.host
         outputs: list[RemoteOutput] = [SendToHost(remote.Ready())]
-        if begin.start_kind is remote.SessionStart.START:
+        if begin.start_kind is remote.SessionStartKind.START:
             # Cancel the monitors. Only this node knows the parameters with which a service runs, and the next probe
             # reports them.
-            self._unacknowledged = {
-                key: result for key, result in self._unacknowledged.items() if not result.interval_ms
+            self._unacknowledged_results = {
+                key: result for key, result in self._unacknowledged_results.items() if not result.interval_ms
             }
             cleanup = entries.HistoryCleared(
                 request="", node=self.name, resource=None, operation="monitor", failcounts=False
             )
-            outputs += self._route_effects(self._executor.handle(_committed_event(cleanup), Moment(now)))
-        outputs += [SendToHost(remote.ActionOutcome(entry=result)) for result in self._unacknowledged.values()]
+            outputs += self._route_effects(self._executor.handle(_committed_event(cleanup), EventContext(now)))
+        outputs += [SendToHost(remote.ActionOutcome(entry=result)) for result in self._unacknowledged_results.values()]
         if self.is_leaving:
-            outputs.append(SendToHost(remote.Leaving()))
+            outputs.append(SendToHost(remote.RemoteShutdownRequest()))
         return outputs
 
     def on_session_lost(self, now: int) -> list[RemoteOutput]:
         """Handle the end of the session, whatever its cause."""
         self.host = ""
-        return self._apply_permissions(NO_SESSION, now)
+        return self._apply_permissions(NO_SESSION_PERMISSIONS, now)
 
     def on_message(self, message: remote.ToRemote, now: int) -> list[RemoteOutput]:
         """Handle a message from the session's host."""
         match message:
             case remote.Committed(entry=entry):
                 return self._route_effects(
-                    self._executor.handle(_committed_event(self._with_local_executor(entry)), Moment(now))
+                    self._executor.handle(_committed_event(self._with_local_executor(entry)), EventContext(now))
                 )
             case remote.Allowed():
                 return self._apply_permissions(message, now)
-            case remote.Recorded(entry=recorded):
-                result = self._with_event.pop(_without_event(recorded), recorded)
-                if self._unacknowledged.get(result.key) == result:
-                    del self._unacknowledged[result.key]
+            case remote.Recorded(entry=recorded_result):
+                result = self._results_with_event.pop(_without_event(recorded_result), recorded_result)
+                if self._unacknowledged_results.get(result.key) == result:
+                    del self._unacknowledged_results[result.key]
                 return self._route_effects(
-                    self._executor.handle(ev.Applied(entry=result, view_index=0, mine=True), Moment(now))
+                    self._executor.handle(ev.EntryApplied(entry=result, view_index=0, is_own=True), EventContext(now))
                 )
             case remote.End():
                 self.host = ""
-                return [*self._apply_permissions(NO_SESSION, now), *([LetRemoteStop()] if self.is_leaving else [])]
+                return [
+                    *self._apply_permissions(NO_SESSION_PERMISSIONS, now),
+                    *([AllowDaemonExit()] if self.is_leaving else []),
+                ]
             case _:
                 return []  # A message for the I/O driver, or a keepalive.
 
-    def leave(self) -> list[RemoteOutput]:
+    def request_shutdown(self) -> list[RemoteOutput]:
         """Handle a request to stop `quorate remote`. If the cluster is not connected, it cannot move the services, so
         they keep running.
         """
         self.is_leaving = True
-        return [SendToHost(remote.Leaving())] if self.host else [LetRemoteStop()]
+        return [SendToHost(remote.RemoteShutdownRequest())] if self.host else [AllowDaemonExit()]
 
     def _with_local_executor(self, entry: remote.ForwardedEntry) -> remote.ForwardedEntry:
         """Return the entry with this node as its executor. The log names the host instead."""
@@ -174,30 +181,30 @@ class RemoteNode:
             return entry
         return msgspec.structs.replace(entry, executor=self.name)
 
-    def _apply_permissions(self, allowed: remote.Allowed, now: int) -> list[RemoteOutput]:
-        self._token = max(self._token, allowed.token)
-        rights = ev.Rights(
-            keep=allowed.keep,
-            fence=False,
-            write=False,
-            take_over=allowed.take_over,
-            quorate=allowed.keep,
+    def _apply_permissions(self, permissions: remote.Allowed, now: int) -> list[RemoteOutput]:
+        self._highest_host_epoch = max(self._highest_host_epoch, permissions.token)
+        rights = ev.PartitionRights(
+            may_keep_services=permissions.may_keep_services,
+            may_fence=False,
+            may_write=False,
+            may_take_over=permissions.may_start_services,
+            quorate=permissions.may_keep_services,
             policy="stop",
-            why=(("take-over", allowed.why),) if allowed.why else (),
+            denial_reasons=(("take-over", permissions.reason),) if permissions.reason else (),
         )
-        situation = ev.Situation(
+        situation = ev.ClusterSituation(
             view=None,
             synced=bool(self.host),
             node=self.name,
             dc=None,
             online=(),
-            graced=(),
+            nodes_in_grace_period=(),
             absent=(),
             rights=rights,
             boot_ids=(),
             incarnation=0,
         )
-        return self._route_effects(self._executor.handle(situation, Moment(now)))
+        return self._route_effects(self._executor.handle(situation, EventContext(now)))
 
     def _route_effects(self, effects: Sequence[fx.Effect]) -> list[RemoteOutput]:
         """Turn the executor's log entries into messages to the host, pass other effects on, and save the activities if
@@ -205,21 +212,21 @@ class RemoteNode:
         """
         outputs: list[RemoteOutput] = []
         for effect in effects:
-            if not isinstance(effect, fx.Log):
+            if not isinstance(effect, fx.SubmitEntry):
                 outputs.append(effect)
                 continue
             result = effect.entry
             assert isinstance(result, entries.ActionResult)
-            self._unacknowledged.pop(result.key, None)  # A monitor's newer result replaces its older one.
-            self._unacknowledged[result.key] = result
+            self._unacknowledged_results.pop(result.key, None)  # A monitor's newer result replaces its older one.
+            self._unacknowledged_results[result.key] = result
             if result.event:
-                self._with_event[_without_event(result)] = result
+                self._results_with_event[_without_event(result)] = result
             if self.host:
                 outputs.append(SendToHost(remote.ActionOutcome(entry=result)))
-        if self._executor.activity_changes != self._saved_activity_changes:
-            self._saved_activity_changes = self._executor.activity_changes
-            facts = _Facts(self._greeting.boot_id, self._executor.activities())
-            outputs.append(fx.SaveFacts(data=msgspec.msgpack.encode(facts)))
+        if self._executor.activity_change_count != self._saved_activity_changes:
+            self._saved_activity_changes = self._executor.activity_change_count
+            facts = _SavedActivities(self._greeting.boot_id, self._executor.activating_requests())
+            outputs.append(fx.SaveRestartFacts(data=msgspec.msgpack.encode(facts)))
         return outputs
 
 
@@ -227,5 +234,5 @@ def _without_event(result: entries.ActionResult) -> entries.ActionResult:
     return msgspec.structs.replace(result, event=msgspec.UNSET)
 
 
-def _committed_event(entry: remote.ForwardedEntry) -> ev.Committed:
-    return ev.Committed(entry=entry, view_index=0, mine=False)
+def _committed_event(entry: remote.ForwardedEntry) -> ev.EntryCommitted:
+    return ev.EntryCommitted(entry=entry, view_index=0, is_own=False)

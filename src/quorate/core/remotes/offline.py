@@ -21,19 +21,19 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import connection_host, number_in
 from quorate.model.cib.nvpairs import literal_parameters
 from quorate.model.cib.remotes import is_connection, is_connection_element
-from quorate.model.cib.status import get_attribute, has_failed
+from quorate.model.cib.status import get_attribute, is_failed_result
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
 
-from .hosts import RemoteHosts, port_of
+from .hosts import RemoteConnections, parse_port
 
-TIMER = "absent-remotes"
+POLL_TIMER = "absent-remotes"
 DC_POLL_NS, NON_DC_POLL_NS = (
     5 * SECOND,
     20 * SECOND,
@@ -48,38 +48,40 @@ class OfflineRemote(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     address: str
     port: int
-    has_left: bool  # It has requested a shutdown.
-    has_failed: bool  # A start of its connection has failed.
+    has_requested_shutdown: bool = msgspec.field(name="has_left")  # It has requested a shutdown.
+    has_start_failed: bool = msgspec.field(name="has_failed")  # A start of its connection has failed.
 
 
 class OfflineRemotePoller(ManagerPart):
     """Polls the offline remote nodes, and clears what blocks their connection when they answer."""
 
-    EVENTS = (ev.Situation, ev.Applied, ev.RemoteHeard, ev.RemoteLost)
-    TIMERS = (TIMER,)
+    EVENTS = (ev.ClusterSituation, ev.EntryApplied, ev.RemoteHeard, ev.RemoteLost)
+    TIMERS = (POLL_TIMER,)
 
-    def __init__(self, node: str, hosts: RemoteHosts) -> None:
+    def __init__(self, node: str, hosts: RemoteConnections) -> None:
         self._node = node
         self._hosts = hosts
-        self._interval = 0  # Poll interval in ns; 0 on a node that may not start resources.
-        self._is_waiting = False  # The poll timer is set.
+        self._poll_interval_ns = 0  # Poll interval in ns; 0 on a node that may not start resources.
+        self._is_poll_scheduled = False  # The poll timer is set.
         self._last_call = _FIRST_CALL  # The number of the latest call.
         self._pending_calls: dict[str, tuple[int, OfflineRemote]] = {}  # The pending call and its number, by node name.
         self._backoff_ns: dict[str, int] = {}  # The next backoff in ns, by node name.
-        self._not_before: dict[str, int] = {}  # The earliest time of the next call, by node name.
+        self._next_call_at: dict[str, int] = {}  # The earliest time of the next call, by node name.
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> list[fx.Effect]:
         now = moment.now
         match event:
-            case ev.Situation(synced=synced, rights=rights, dc=dc):
-                previous_interval, self._interval = self._interval, 0
-                if synced and rights.take_over:
-                    self._interval = DC_POLL_NS if dc == self._node else NON_DC_POLL_NS
-                return self._schedule_poll(now) if self._interval and not previous_interval else []
-            case ev.Applied(entry=entries.ActionResult() as result) if is_connection(result) and not result.interval_ms:
+            case ev.ClusterSituation(synced=synced, rights=rights, dc=dc):
+                previous_interval, self._poll_interval_ns = self._poll_interval_ns, 0
+                if synced and rights.may_take_over:
+                    self._poll_interval_ns = DC_POLL_NS if dc == self._node else NON_DC_POLL_NS
+                return self._schedule_poll(now) if self._poll_interval_ns and not previous_interval else []
+            case ev.EntryApplied(entry=entries.ActionResult() as result) if (
+                is_connection(result) and not result.interval_ms
+            ):
                 return self._schedule_poll(now)
-            case ev.TimerFired(name=name) if name == TIMER:
-                self._is_waiting = False
+            case ev.TimerFired(name=name) if name == POLL_TIMER:
+                self._is_poll_scheduled = False
                 return self._poll(now, moment.state.cib)
             case ev.RemoteHeard(message=remote.RemoteHello()) if (
                 event.call == self._pending_calls.get(event.node, (0,))[0]
@@ -90,20 +92,20 @@ class OfflineRemotePoller(ManagerPart):
         return []
 
     def _schedule_poll(self, now: int) -> list[fx.Effect]:
-        if self._is_waiting or not self._interval:
+        if self._is_poll_scheduled or not self._poll_interval_ns:
             return []
-        self._is_waiting = True
-        return [fx.SetTimer(name=TIMER, at=now + self._interval)]
+        self._is_poll_scheduled = True
+        return [fx.SetTimer(name=POLL_TIMER, at=now + self._poll_interval_ns)]
 
     def _poll(self, now: int, cib: Cib) -> list[fx.Effect]:
-        if not self._interval:
+        if not self._poll_interval_ns:
             return []
         targets = list(offline_remotes(cib))
         for name in [name for name in self._backoff_ns if connection_host(cib, name)]:
-            del self._backoff_ns[name], self._not_before[name]
+            del self._backoff_ns[name], self._next_call_at[name]
         effects: list[fx.Effect] = []
         for target in targets:
-            if self._hosts.is_hosting(target.name) or now < self._not_before.get(target.name, 0):
+            if self._hosts.is_hosting(target.name) or now < self._next_call_at.get(target.name, 0):
                 continue
             self._last_call += 1
             self._pending_calls[target.name] = (self._last_call, target)
@@ -119,19 +121,21 @@ class OfflineRemotePoller(ManagerPart):
             return []
         backoff_ns = self._backoff_ns.get(name, BACKOFF_NS_MIN)
         self._backoff_ns[name] = min(2 * backoff_ns, BACKOFF_NS_MAX)
-        self._not_before[name] = now + backoff_ns
+        self._next_call_at[name] = now + backoff_ns
         effects: list[fx.Effect] = [
             # The remote node would warn about a caller that sends nothing.
             fx.ToRemote(node=name, message=remote.Poke()),
             fx.HangUp(node=name),
             fx.Report(severity="notice", code="remote-answers", fields={"node": name}),
         ]
-        if target.has_failed:
+        if target.has_start_failed:
             effects.append(
-                fx.Log(entry=entries.HistoryCleared(request="", node=None, resource=name, failures_only=True))
+                fx.SubmitEntry(entry=entries.HistoryCleared(request="", node=None, resource=name, failures_only=True))
             )
-        if target.has_left:
-            effects.append(fx.Log(entry=entries.AttributeUpdate(request="", node=name, name="shutdown", value=None)))
+        if target.has_requested_shutdown:
+            effects.append(
+                fx.SubmitEntry(entry=entries.AttributeUpdate(request="", node=name, name="shutdown", value=None))
+            )
         return effects
 
 
@@ -150,16 +154,24 @@ def offline_remotes(cib: Cib) -> Iterator[OfflineRemote]:
             continue
         has_left, has_start_failed = bool(get_attribute(cib, name, "shutdown")), _has_start_failed(cib, name)
         parameters = literal_parameters(primitive, template)
-        if (has_left or has_start_failed) and (port := port_of(parameters.get("port") or str(remote.PORT))):
+        if (has_left or has_start_failed) and (port := parse_port(parameters.get("port") or str(remote.PORT))):
             address = parameters.get("server") or parameters.get("addr") or name
-            yield OfflineRemote(name=name, address=address, port=port, has_left=has_left, has_failed=has_start_failed)
+            yield OfflineRemote(
+                name=name,
+                address=address,
+                port=port,
+                has_requested_shutdown=has_left,
+                has_start_failed=has_start_failed,
+            )
 
 
 def _has_start_failed(cib: Cib, connection: str) -> bool:
     """Return whether a start of the connection has failed on any node."""
     return any(
         record.get("operation") == "start"
-        and has_failed(number_in(record, "rc-code"), number_in(record, "op-status"), record.get("transition-key", ""))
+        and is_failed_result(
+            number_in(record, "rc-code"), number_in(record, "op-status"), record.get("transition-key", "")
+        )
         for history in cib.status.iterfind("node_state/lrm/lrm_resources/lrm_resource")
         if history.get("id") == connection
         for record in history.iterchildren("lrm_rsc_op")

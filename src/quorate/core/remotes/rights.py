@@ -38,19 +38,19 @@ from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.cib.remotes import GUEST, is_connection, is_connection_element
 from quorate.model.messages import protocol
 from quorate.model.posix import PatternError, compile_pattern
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import Sentence, say
 from quorate.model.state import left_running, optional_parts
 from quorate.model.update import RESULT_ATTRIBUTE
 from quorate.model.values import boolean
 
-TRUSTED = "remote-trusted"
+TRUSTED_META_ATTRIBUTE = "remote-trusted"
 BYTES_MAX = 64 * 1024  # The size limit of a change and of a result.
 TRANSIENT_BYTES_MAX = 256 * 1024  # For one node's transient attributes, which all members keep in memory.
-_PAIR_BYTES = 100  # The overhead of an attribute, in addition to its text.
+_ATTRIBUTE_OVERHEAD_BYTES = 100  # The overhead of an attribute, in addition to its text.
 PERMANENT_BYTES_MAX = 1024 * 1024  # For the CIB sections that hold permanent attributes.
 # The most service attributes in one change. Each costs a search, and agents write only one.
-SERVICE_NAMES_MAX = 20
-NUMBER_MAX = (
+SERVICE_ATTRIBUTES_MAX = 20
+RESULT_NUMBER_MAX = (
     1 << 37
     # The limit on numbers in a result. As seconds it is a time that every clock can show, and as milliseconds it is
     # longer than any action takes.
@@ -58,7 +58,7 @@ NUMBER_MAX = (
 NAME_CHARACTERS_MAX = 512  # For an attribute's name or pattern.
 # The limit on one remote node's delayed attribute updates. Further ones are not delayed, so that room remains for those
 # of members.
-DELAYED_MAX = 50
+DELAYED_UPDATES_MAX = 50
 _QUORATE_PRIVATE_ATTRIBUTES = (
     left_running.ATTRIBUTE,
     optional_parts.ATTRIBUTE,
@@ -68,7 +68,7 @@ _QUORATE_PRIVATE_ATTRIBUTES = (
 _ALLOWED_BUILT_INS = ("#health", left_running.ATTRIBUTE, optional_parts.ATTRIBUTE)
 # Prefixes of the attribute names that the cluster itself reads. They belong to no service, even if one is called `fail`
 # or `site`.
-_CLUSTER_NAMES = (
+_CLUSTER_ATTRIBUTE_PREFIXES = (
     "#",
     "fail-count-",
     "last-failure-",
@@ -79,7 +79,7 @@ _CLUSTER_NAMES = (
 )
 # Id prefixes of the cluster's own sets and of move and ban constraints. Ids are unique, so taking one would block that
 # change.
-_CLUSTER_IDS = ("quorate-", "cli-ban-", "cli-prefer-")
+_CLUSTER_ID_PREFIXES = ("quorate-", "cli-ban-", "cli-prefer-")
 ALLOWED_CHANGE_KINDS = ("create", "modify", "delete")
 # The elements allowed in a change: no rules, and no references to what others have written.
 _ATTRIBUTE_CHANGE_TAGS = frozenset(
@@ -95,7 +95,7 @@ _ATTRIBUTE_CHANGE_TAGS = frozenset(
         "nvpair",
     )
 )
-READS = (
+READ_REQUESTS = (
     protocol.CibQuery,
     protocol.StatusQuery,
     protocol.AttributeQuery,
@@ -103,10 +103,10 @@ READS = (
     protocol.Fate,  # asks for the outcome of an earlier request
     protocol.WaitIdle,
 )
-WRITES = (protocol.CibChange, protocol.AttributeSet, protocol.ClearHistory, protocol.ResourceFail)
+WRITE_REQUESTS = (protocol.CibChange, protocol.AttributeSet, protocol.ClearHistory, protocol.ResourceFail)
 # Everything that a trusted node may request. Only a trusted node may request `Metadata`, for which a member runs the
 # agent.
-OPEN = (*READS, *WRITES, protocol.Metadata)
+OPEN = (*READ_REQUESTS, *WRITE_REQUESTS, protocol.Metadata)
 # Hides the parameters of things that no remote node runs: the passwords of fence devices and mail servers.
 _MEMBERS_ONLY_RULES = tuple(
     acl.AclRule(kind=acl.Access.DENY, xpath=f"/cib/configuration/{path}/instance_attributes")
@@ -129,7 +129,11 @@ def is_trusted(cib: Cib, node: str) -> bool:
         return False
     template = cib.find_id(resource.get("template", ""))
     for element in (resource, template, cib.section("rsc_defaults")):
-        value = pair_value(ordered_sets(element, "meta_attributes"), TRUSTED) if element is not None else None
+        value = (
+            pair_value(ordered_sets(element, "meta_attributes"), TRUSTED_META_ATTRIBUTE)
+            if element is not None
+            else None
+        )
         if value is not None:
             return boolean(value) is True
     return False
@@ -154,12 +158,14 @@ def _connection_resource(cib: Cib, node: str) -> Element | None:
 
 def refusal_reason(
     cib: Cib, node: str, request: protocol.Request, pending_bytes: Callable[[str], int] = lambda node: 0
-) -> Said:
+) -> Sentence | str:
     """Return why the request of an untrusted remote node is refused, or "" if it is allowed.
 
     `pending_bytes` returns the size of a node's attribute updates that are not in the CIB yet.
     """
-    if isinstance(request, READS) or (isinstance(request, WRITES) and _is_own_write(cib, node, request)):
+    if isinstance(request, READ_REQUESTS) or (
+        isinstance(request, WRITE_REQUESTS) and _is_own_write(cib, node, request)
+    ):
         if not isinstance(request, protocol.AttributeSet):
             return ""
         limit = (
@@ -168,7 +174,7 @@ def refusal_reason(
         return "" if _has_room(cib, request, pending_bytes, limit) else say("refusals.remote-full", most=limit // 1024)
     resource = _connection_resource(cib, node)
     connection = node if resource is None else resource.get("id", node)
-    return say("refusals.remote-own", node=node, resource=connection, option=TRUSTED)
+    return say("refusals.remote-own", node=node, resource=connection, option=TRUSTED_META_ATTRIBUTE)
 
 
 def confine_request(
@@ -185,12 +191,12 @@ def confine_request(
         request = msgspec.structs.replace(
             request,
             private=request.private and is_own and (has_own_privacy or request.name in _QUORATE_PRIVATE_ATTRIBUTES),
-            delay_ms=request.delay_ms if is_own and delayed_count < DELAYED_MAX else 0,
+            delay_ms=request.delay_ms if is_own and delayed_count < DELAYED_UPDATES_MAX else 0,
             wait=request.wait and request.delay_ms <= 0,
             set_id=request.set_id if is_own else None,
         )
     if (
-        isinstance(request, (*WRITES, protocol.Fate)) and request.request
+        isinstance(request, (*WRITE_REQUESTS, protocol.Fate)) and request.request
     ):  # The log treats a known request id as a duplicate and skips the entry.
         request = msgspec.structs.replace(request, request=f"from:{node}:{request.request}")
     return request
@@ -282,7 +288,7 @@ def _resources_on(cib: Cib, node: str) -> Iterator[str]:
 
 def _owning_resources(resource_ids: Collection[str], attribute: str) -> list[str]:
     """Return the resources whose name is a prefix of the attribute's name."""
-    if attribute.startswith(_CLUSTER_NAMES):
+    if attribute.startswith(_CLUSTER_ATTRIBUTE_PREFIXES):
         return []
     name = attribute.removeprefix("master-").partition(":")[0] + "-" if attribute.startswith("master-") else attribute
     return [name[:index] for index, character in enumerate(name) if character in "-_" and name[:index] in resource_ids]
@@ -295,7 +301,9 @@ def _has_room(cib: Cib, request: protocol.AttributeSet, pending_bytes: Callable[
     state = status.find_node_state(cib, request.node or "")
     pairs = state.iter("nvpair") if state is not None else ()
     stored_bytes = sum(
-        _PAIR_BYTES + sum(map(len, pair.attrib.values())) for pair in pairs if pair.get("name") != request.name
+        _ATTRIBUTE_OVERHEAD_BYTES + sum(map(len, pair.attrib.values()))
+        for pair in pairs
+        if pair.get("name") != request.name
     )
     name_bytes = len(request.set_id or "") + 2 * len(request.name)  # Both also appear in the attribute's id.
     return (
@@ -324,13 +332,13 @@ def _is_own_change(cib: Cib, node: str, request: protocol.CibChange) -> bool:
         for element in elements
     ):
         return False
-    if any(element.tag != "node" and element.get("id", "").startswith(_CLUSTER_IDS) for element in elements):
+    if any(element.tag != "node" and element.get("id", "").startswith(_CLUSTER_ID_PREFIXES) for element in elements):
         return False
     paths = [f"nodes/node[@uname={xpath_literal(node)}]"]
     service_attribute_names = _service_attributes(
         cib, node, {element.get("name", "") for element in elements if element.tag == "nvpair"}
     )
-    if len(service_attribute_names) > SERVICE_NAMES_MAX:
+    if len(service_attribute_names) > SERVICE_ATTRIBUTES_MAX:
         return False
     for name in service_attribute_names:
         paths.append(f"nodes/node/instance_attributes/nvpair[@name={xpath_literal(name)}]")
@@ -355,19 +363,21 @@ def _is_own_change(cib: Cib, node: str, request: protocol.CibChange) -> bool:
     return size <= PERMANENT_BYTES_MAX or size <= _permanent_size(cib)
 
 
-def _takes_foreign_id(before: Cib, after: Cib, node: str) -> bool:
+def _takes_foreign_id(original_cib: Cib, changed_cib: Cib, node: str) -> bool:
     """Return whether the change adds an id that a command would generate for another object, such as `nodes-1-standby`
     or `web-meta_attributes`.
 
     Ids are unique, so that command's change would later be refused.
     """
     existing_ids = {
-        element.get("id", "") for element in before.configuration.iter(etree.Element) if element.tag != "node"
+        element.get("id", "") for element in original_cib.configuration.iter(etree.Element) if element.tag != "node"
     }
-    stems = existing_ids | {f"nodes-{element.get('id')}" for element in after.configuration.iterfind("nodes/node")}
+    base_ids = existing_ids | {
+        f"nodes-{element.get('id')}" for element in changed_cib.configuration.iterfind("nodes/node")
+    }
     for element in (
-        *after.configuration.iterfind("nodes/node//*[@id]"),
-        *after.configuration.iterfind("crm_config//*[@id]"),
+        *changed_cib.configuration.iterfind("nodes/node//*[@id]"),
+        *changed_cib.configuration.iterfind("crm_config//*[@id]"),
     ):
         if (new_id := element.get("id", "")) in existing_ids:
             continue
@@ -379,7 +389,7 @@ def _takes_foreign_id(before: Cib, after: Cib, node: str) -> bool:
             and not _alphanumerics(new_id).endswith(_alphanumerics(element.get("name", "")))
         ):
             return True
-        allowed_stems = {
+        allowed_base_ids = {
             "",
             next(element.iterancestors()).get("id"),
             *([f"nodes-{node_element.get('id')}"] if node_element is not None else []),
@@ -387,9 +397,9 @@ def _takes_foreign_id(before: Cib, after: Cib, node: str) -> bool:
         prefixes = (
             new_id[:end] for end, character in enumerate(f"{new_id}-"[:NAME_CHARACTERS_MAX]) if character == "-"
         )
-        stem = max(stems.intersection(prefixes), key=len, default="")
-        is_foreign_set = not is_own and element.tag != "nvpair" and stem not in ("", new_id)
-        if is_foreign_set or not (stem in allowed_stems or (is_own and stem == node)):
+        base_id = max(base_ids.intersection(prefixes), key=len, default="")
+        is_foreign_set = not is_own and element.tag != "nvpair" and base_id not in ("", new_id)
+        if is_foreign_set or not (base_id in allowed_base_ids or (is_own and base_id == node)):
             return True
     return False
 
@@ -399,13 +409,13 @@ def _alphanumerics(text: str) -> str:
     return "".join(filter(str.isalnum, text))
 
 
-def _keeps_node_identity(before: Cib, after: Cib, node: str) -> bool:
+def _keeps_node_identity(original_cib: Cib, changed_cib: Cib, node: str) -> bool:
     """Return whether the node's entries are unchanged or declare a plain remote node.
 
     A node that declared itself a member would be given fence devices to run, with their passwords.
     """
-    allowed_entries = [{"id": node, "uname": node, "type": "remote"}, *_node_entries(before, node)]
-    return all(entry in allowed_entries for entry in _node_entries(after, node))
+    allowed_entries = [{"id": node, "uname": node, "type": "remote"}, *_node_entries(original_cib, node)]
+    return all(entry in allowed_entries for entry in _node_entries(changed_cib, node))
 
 
 def _node_entries(cib: Cib, node: str) -> list[dict[str, str]]:
@@ -420,7 +430,7 @@ def _permanent_size(cib: Cib) -> int:
 
 
 def is_result_acceptable(
-    cib: Cib, pending: Mapping[str, entries.ActionRequest], node: str, result: entries.ActionResult
+    cib: Cib, pending_actions: Mapping[str, entries.ActionRequest], node: str, result: entries.ActionResult
 ) -> bool:
     """Return whether a remote node may report this result.
 
@@ -435,7 +445,7 @@ def is_result_acceptable(
     if result.agent_class == "stonith" or is_connection(result) or not _is_within_limits(result):
         # The result of a connection resource would claim that another remote node has joined or left.
         return False
-    if (request := pending.get(result.key)) is not None:
+    if (request := pending_actions.get(result.key)) is not None:
         return (request.node, request.resource) == (node, result.resource)
     return _has_history(cib, node, result.resource)
 
@@ -456,7 +466,7 @@ def _is_within_limits(result: entries.ActionResult) -> bool:
     numbers = (value for value in values if isinstance(value, int))
     characters = sum(len(value) for value in values if isinstance(value, str))
     is_small = characters <= BYTES_MAX and len(msgspec.msgpack.encode(result.said or "")) <= BYTES_MAX
-    return is_small and all(-1 <= number < NUMBER_MAX for number in numbers)
+    return is_small and all(-1 <= number < RESULT_NUMBER_MAX for number in numbers)
 
 
 @contextmanager

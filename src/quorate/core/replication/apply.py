@@ -28,7 +28,7 @@ from typing import assert_never
 
 import msgspec
 
-from quorate.core.quorum.conditions import Presence, has_stopped_writing, is_present, settled_by
+from quorate.core.quorum.conditions import Presence, has_stopped_writing, is_present, stop_evidence
 from quorate.model import entries
 from quorate.model.cib import CibVersion, Operation, status
 from quorate.model.cib.clearing import clear_history
@@ -37,29 +37,29 @@ from quorate.model.cib.holdings import (
     forget_first_probes,
     is_first_probe,
     is_stop_of_never_started,
+    mark_as_holder,
     mark_first_probe,
-    mark_holding,
     mark_never_started,
-    possibly_active,
+    possibly_active_resources,
 )
 from quorate.model.cib.migrations import (
-    assume_arrived,
-    is_outdated,
+    assume_migrations_arrived,
+    is_outdated_probe_result,
     mark_migration_target,
     probe_unconfirmed_arrivals,
     update_migration_marks,
 )
 from quorate.model.cib.private import (
     can_become_private,
-    delete_private,
+    delete_private_attributes,
     get_any_attribute,
-    is_private,
+    is_private_attribute,
     set_attribute,
-    set_private,
+    set_private_attribute,
 )
 from quorate.model.cib.remotes import mark_disconnected, remote_names
 from quorate.model.entries import Position
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import is_configured_node
 from quorate.model.state.fencings import SELF_FENCING_DEVICE as SELF_FENCING_DEVICE
 from quorate.model.values import expand_score
@@ -67,36 +67,43 @@ from quorate.model.words import in_words
 
 from . import unseen
 from .guard import apply_guarded, may_delete_status, protected_nodes, restore_histories, save_histories
-from .notices import forget_node, on_action_finished, on_action_requested, on_node_lost, update_live_instances
+from .notices import drop_notices_of_node, on_action_finished, on_action_requested, on_node_lost, update_live_instances
 from .remotes import is_connect_result, is_disconnect_result, record_connect, record_disconnect
 from .state import FenceState, ReplicatedState, entry_for_rules, fence_result_for_rules
 
-OK, NO_SUCH, BAD_CONFIGURATION, QUORUM, UNSAFE, FAULT = 0, 105, 78, 106, 107, 70  # Pacemaker exit codes
+RC_OK, RC_NO_SUCH_OBJECT, RC_BAD_CONFIGURATION, RC_NO_QUORUM, RC_UNSAFE, RC_INTERNAL_ERROR = (
+    0,
+    105,
+    78,
+    106,
+    107,
+    70,
+)  # Pacemaker exit codes
 ORIGIN = "quorate"
 
 
-class Applied(msgspec.Struct, frozen=True, kw_only=True):
+class EntryOutcome(msgspec.Struct, frozen=True, kw_only=True):
     """The outcome of applying one entry."""
 
-    rc: int = OK  # a Pacemaker exit code
-    message: Said = ""
-    config: bool = False  # the configuration has changed, so the entry belongs in the journal
-    void: bool = False  # the entry does not fit the state; its submitter must derive it again
-    fault: str = ""  # an internal error that the entry triggered, for the system log
-    changed: bool = True  # False if the state already contained what the entry sets
+    rc: int = RC_OK  # a Pacemaker exit code
+    message: LocalizedText = ""
+    changes_configuration: bool = False  # the configuration has changed, so the entry belongs in the journal
+    is_void: bool = False  # the entry does not fit the state; its submitter must derive it again
+    internal_error: str = ""  # an internal error that the entry triggered, for the system log
+    has_changed_state: bool = True  # False if the state already contained what the entry sets
 
 
-class Rules(msgspec.Struct, frozen=True, kw_only=True):
+class ApplyContext(msgspec.Struct, frozen=True, kw_only=True):
     """The inputs for applying an entry besides the state. They are equal on all members of the view."""
 
     feature_set: str
-    lineage_reached: bool  # this view can commit configuration changes
+    can_commit_configuration: bool  # this view can commit configuration changes
     # The newest version of the log's rules that all members know. Behaviour that a later release added is enabled only
     # from its version on.
     version: int = entries.RULES
 
 
-def apply_entry(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Applied:
+def apply_entry(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext) -> EntryOutcome:
     """Apply an entry that has been delivered in the agreed order, and return the outcome.
 
     An unexpected exception becomes a refusal too. The same error would occur on every member, and would crash all their
@@ -109,11 +116,11 @@ def apply_entry(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> A
     except Exception as error:
         message = say("refusals.fault", kind=type(error).__name__, error=str(error))
         if request := getattr(entry, "request", ""):
-            state.remember_fate(request, FAULT, message)
-        return Applied(rc=FAULT, message=message, fault=in_words(message))
+            state.record_request_outcome(request, RC_INTERNAL_ERROR, message)
+        return EntryOutcome(rc=RC_INTERNAL_ERROR, message=message, internal_error=in_words(message))
 
 
-def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Applied:
+def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext) -> EntryOutcome:
     match entry:
         case entries.Change():
             return _apply_change(state, entry, rules)
@@ -122,65 +129,65 @@ def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> App
         case entries.ActionRequest():
             return _apply_action_request(state, entry, rules)
         case entries.ActionCancel():
-            return Applied()
+            return EntryOutcome()
         case entries.ActionResult():
             return _apply_action_result(state, entry_for_rules(rules.version, entry), rules)
         case entries.HistoryCleared(fences=True):
             for key in [key for key, fence in state.fences.items() if not fence.is_open]:
                 if entry.node in (None, state.fences[key].request.target):
                     del state.fences[key]  # open requests are still due, and are kept
-            state.remember_fate(entry.request, OK, "")
-            return Applied()
+            state.record_request_outcome(entry.request, RC_OK, "")
+            return EntryOutcome()
         case entries.HistoryCleared():
             for cleanup in _split_cleanup_for_holding_nodes(state, entry):
-                _bump_if_changed(state, clear_history(state.cib, cleanup))
+                _increment_if_changed(state, clear_history(state.cib, cleanup))
             probe_unconfirmed_arrivals(state.cib)
             _forget_monitors(state, entry)
-            state.remember_fate(entry.request, OK, "")
-            return Applied()
+            state.record_request_outcome(entry.request, RC_OK, "")
+            return EntryOutcome()
         case entries.FenceRequest():
             return _apply_fence_request(state, entry_for_rules(rules.version, entry))
         case entries.FenceResult():
             return _apply_fence_result(state, fence_result_for_rules(rules.version, entry), rules)
         case entries.ManagerLapsed():  # the grace period of a node's absent manager has expired
-            return _apply_manager_lapsed(state, entry)
+            return _apply_manager_grace_expired(state, entry)
         case entries.PeerLapsed():  # an absent node is presumed off, without a fence device
-            return _apply_peer_lapsed(state, entry)
+            return _apply_node_presumed_off(state, entry)
         case entries.ArbiterGrant():
             # `unsettles` lists absent nodes that may have held the grant since they were known to be stopped
             for name in entry.unsettles if rules.version >= entries.PROMISES else ():
                 mark_lost_again(state, name)
-            return Applied()  # not stored: each node's arbitration times the grant by its own clock
+            return EntryOutcome()  # not stored: each node's arbitration times the grant by its own clock
         case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
-            return Applied()  # each node keeps its own table of promises; `entry_log` opens the lineage
+            return EntryOutcome()  # each node keeps its own table of promises; `entry_log` opens the lineage
         case entries.TakeoverWord():  # an operator's decision about the failover from a lost node
             return _apply_failover_decision(state, entry)
         case entries.ShutdownAsked():
-            _bump_if_changed(state, status.set_attribute(state.cib, entry.node, "shutdown", str(entry.at)))
-            return Applied()
+            _increment_if_changed(state, status.set_attribute(state.cib, entry.node, "shutdown", str(entry.at)))
+            return EntryOutcome()
         case entries.ShutdownDone():
             return _apply_shutdown_done(state, entry)
         case entries.IdleAsked():
-            return Applied()
+            return EntryOutcome()
         case entries.Noted():  # an outcome that all nodes must know, but that changes nothing else
-            state.remember_fate(entry.request, entry.rc, entry.message)
-            return Applied(rc=entry.rc, message=entry.message)
+            state.record_request_outcome(entry.request, entry.rc, entry.message)
+            return EntryOutcome(rc=entry.rc, message=entry.message)
         case _:
             assert_never(entry)
 
 
-def bump_status(state: ReplicatedState) -> None:
+def increment_num_updates(state: ReplicatedState) -> None:
     """Increment the CIB's `num_updates`, as every change of the status section does."""
     version = state.cib.version
     state.cib.version = CibVersion(version.admin_epoch, version.epoch, min(version.num_updates + 1, VERSION_MAX))
 
 
-def _bump_if_changed(state: ReplicatedState, changed: bool) -> None:
+def _increment_if_changed(state: ReplicatedState, changed: bool) -> None:
     if changed:
-        bump_status(state)
+        increment_num_updates(state)
 
 
-def operation_of(change: entries.Change, *, accepted: bool = False) -> Operation:
+def cib_operation_for(change: entries.Change, *, accepted: bool = False) -> Operation:
     """Return the CIB operation for a change entry. It is the same when the entry is applied and when the journal is
     replayed.
 
@@ -195,35 +202,40 @@ def operation_of(change: entries.Change, *, accepted: bool = False) -> Operation
         allow_create=change.allow_create,
         force=change.forced,
         user=change.user,
-        written=_format_ctime(change.at),
+        written_at=_format_ctime(change.at),
         origin=change.origin,
         client=change.client,
-        at=change.at,
+        acl_time=change.at,
         groups=change.groups,
-        accepted=accepted,
+        is_replay=accepted,
     )
 
 
-def _apply_change(state: ReplicatedState, entry: entries.Change, rules: Rules) -> Applied:
-    recorded_outcome = state.fates.get(entry.request) if entry.request else None
+def _apply_change(state: ReplicatedState, entry: entries.Change, rules: ApplyContext) -> EntryOutcome:
+    recorded_outcome = state.request_outcomes.get(entry.request) if entry.request else None
     if recorded_outcome is not None:  # a repeated request keeps its first outcome
-        return Applied(rc=recorded_outcome[0], message=recorded_outcome[1], changed=False)
-    if not entry.is_of_status and not entry.forced and not rules.lineage_reached:
-        return Applied(void=True, message=say("refusals.epoch-young"))
+        return EntryOutcome(rc=recorded_outcome[0], message=recorded_outcome[1], has_changed_state=False)
+    if not entry.is_of_status and not entry.forced and not rules.can_commit_configuration:
+        return EntryOutcome(is_void=True, message=say("refusals.epoch-young"))
     saved_histories = save_histories(state) if may_delete_status(entry) else None
-    outcome = apply_guarded(state.cib, operation_of(entry))
+    outcome = apply_guarded(state.cib, cib_operation_for(entry))
     if saved_histories is not None:
         restore_histories(state, saved_histories)
         for name in protected_nodes(state):
             write_node_state(state, name)
-    if outcome.rc == OK and outcome.config_changed:
+    if outcome.rc == RC_OK and outcome.config_changed:
         state.position = Position(state.position.lineage, state.position.index + 1)
-        if entry.forced and not rules.lineage_reached:
-            state.forked = f"{entry.origin} by {entry.user or entry.client} at {_format_ctime(entry.at)}"
-    state.remember_fate(entry.request, outcome.rc, outcome.said)
-    is_new = outcome.changed or saved_histories is not None  # restoring the histories may have added to the document
-    return Applied(
-        rc=outcome.rc, message=outcome.said, config=outcome.rc == OK and outcome.config_changed, changed=is_new
+        if entry.forced and not rules.can_commit_configuration:
+            state.fork_name = f"{entry.origin} by {entry.user or entry.client} at {_format_ctime(entry.at)}"
+    state.record_request_outcome(entry.request, outcome.rc, outcome.said)
+    has_changed = (
+        outcome.changed or saved_histories is not None
+    )  # restoring the histories may have added to the document
+    return EntryOutcome(
+        rc=outcome.rc,
+        message=outcome.said,
+        changes_configuration=outcome.rc == RC_OK and outcome.config_changed,
+        has_changed_state=has_changed,
     )
 
 
@@ -236,80 +248,82 @@ def _format_ctime(timestamp: int) -> str:
     days, seconds = divmod(timestamp, 86_400)
     # H. Hinnant's algorithm `civil_from_days`
     shifted = days + 719_468
-    era, doe = divmod(shifted, 146_097)
-    yoe = (doe - doe // 1_460 + doe // 36_524 - doe // 146_096) // 365
-    doy = doe - (365 * yoe + yoe // 4 - yoe // 100)
-    mp = (5 * doy + 2) // 153
-    day = doy - (153 * mp + 2) // 5 + 1
-    month = mp + 3 if mp < 10 else mp - 9
-    year = yoe + era * 400 + (1 if month <= 2 else 0)
+    era, day_of_era = divmod(shifted, 146_097)
+    year_of_era = (day_of_era - day_of_era // 1_460 + day_of_era // 36_524 - day_of_era // 146_096) // 365
+    day_of_year = day_of_era - (365 * year_of_era + year_of_era // 4 - year_of_era // 100)
+    month_from_march = (5 * day_of_year + 2) // 153
+    day = day_of_year - (153 * month_from_march + 2) // 5 + 1
+    month = month_from_march + 3 if month_from_march < 10 else month_from_march - 9
+    year = year_of_era + era * 400 + (1 if month <= 2 else 0)
     clock = f"{seconds // 3600:02}:{seconds % 3600 // 60:02}:{seconds % 60:02}"
     return f"{_DAYS[days % 7]} {_MONTHS[month - 1]} {day:2} {clock} {year}"
 
 
-def next_value(current: str | None, name: str, value: str) -> str:
+def next_attribute_value(current_value: str | None, name: str, value: str) -> str:
     """Return the new value of an attribute that is set to `value`, which may be an increment: `++`, `+=N`, `name++` or
     `name+=N`.
     """
     is_short = value.startswith(("++", "+="))  # the form that Pacemaker's attribute daemon uses
-    return expand_score(current, name, name + value if is_short else value)
+    return expand_score(current_value, name, name + value if is_short else value)
 
 
-def _apply_attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rules: Rules) -> Applied:
+def _apply_attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rules: ApplyContext) -> EntryOutcome:
     cib = state.cib
-    recorded_outcome = state.fates.get(entry.request) if entry.request else None
+    recorded_outcome = state.request_outcomes.get(entry.request) if entry.request else None
     if recorded_outcome is not None:  # a repeated request must not increment twice
-        return Applied(rc=recorded_outcome[0], message=recorded_outcome[1], changed=False)
+        return EntryOutcome(rc=recorded_outcome[0], message=recorded_outcome[1], has_changed_state=False)
     value = entry.value
     if value is not None and not entry.pattern:
-        value = next_value(get_any_attribute(cib, entry.node, entry.name, entry.set_type), entry.name, value)
+        value = next_attribute_value(get_any_attribute(cib, entry.node, entry.name, entry.set_type), entry.name, value)
     if entry.pattern:
-        changed = status.delete_attributes(cib, entry.node, entry.name) | delete_private(cib, entry.node, entry.name)
+        changed = status.delete_attributes(cib, entry.node, entry.name) | delete_private_attributes(
+            cib, entry.node, entry.name
+        )
     elif rules.version >= entries.MEMBERS_PRIVACY:
         changed = set_attribute(
             cib, entry.node, entry.name, value, entry.set_type, entry.set_id, private_requested=entry.private
         )
-    elif is_private(cib, entry.name) or (entry.private and can_become_private(cib, entry.name)):
-        changed = set_private(cib, entry.node, entry.name, value)
+    elif is_private_attribute(cib, entry.name) or (entry.private and can_become_private(cib, entry.name)):
+        changed = set_private_attribute(cib, entry.node, entry.name, value)
     else:
         changed = status.set_attribute(cib, entry.node, entry.name, value, entry.set_type, entry.set_id)
-    _bump_if_changed(state, changed)
-    state.remember_fate(entry.request, OK, "")
-    return Applied(changed=changed)
+    _increment_if_changed(state, changed)
+    state.record_request_outcome(entry.request, RC_OK, "")
+    return EntryOutcome(has_changed_state=changed)
 
 
-def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, rules: Rules) -> Applied:
+def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, rules: ApplyContext) -> EntryOutcome:
     """Record a requested resource action as pending."""
     if not is_present(state.presence(entry.executor)):
-        return Applied(void=True, message=say("refusals.no-member", node=entry.executor))
+        return EntryOutcome(is_void=True, message=say("refusals.no-member", node=entry.executor))
     _close_monitors(state, entry, rules)
-    state.pending[entry.key] = entry
+    state.pending_actions[entry.key] = entry
     on_action_requested(state.owed_notices, entry)
-    is_doubtful = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
-    is_first = rules.version >= entries.REFUTED_FENCINGS and is_first_probe(state.cib, entry)
+    is_never_started_stop = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
+    should_mark_first_probe = rules.version >= entries.REFUTED_FENCINGS and is_first_probe(state.cib, entry)
     marks = _history_marks(state, entry, rules)
-    _bump_if_changed(state, status.record_pending(state.cib, entry))
-    if is_first:
+    _increment_if_changed(state, status.record_pending(state.cib, entry))
+    if should_mark_first_probe:
         mark_first_probe(state.cib, entry)
     unseen.apply_marks(state.cib, entry, marks)
     mark_migration_target(state.cib, entry.resource, entry.operation, entry.meta)
-    if is_doubtful:
+    if is_never_started_stop:
         mark_never_started(state.cib, entry.node, entry.resource)
-    return Applied()
+    return EntryOutcome()
 
 
 def _history_marks(
-    state: ReplicatedState, entry: entries.ActionRequest | entries.ActionResult, rules: Rules
-) -> unseen.Marks:
+    state: ReplicatedState, entry: entries.ActionRequest | entries.ActionResult, rules: ApplyContext
+) -> unseen.StatusMarks:
     """Return the marks for the history of a resource that was never seen running on the node (`unseen`), if the
     software of all members supports them.
     """
     if rules.version < entries.UNSEEN_FAILURES:
         return {}
-    return unseen.marks_of(state.cib, entry, counts_probes=rules.version >= entries.COUNTED_QUESTIONS)
+    return unseen.never_seen_marks_for(state.cib, entry, counts_probes=rules.version >= entries.COUNTED_QUESTIONS)
 
 
-def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules: Rules) -> None:
+def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules: ApplyContext) -> None:
     """Remove the pending recurring monitors that a request ends, as the executor does.
 
     An action that changes the resource's state ends all its monitors, and a new monitor replaces the one with the same
@@ -331,7 +345,7 @@ def _split_cleanup_for_holding_nodes(
 
     No probe could find those services again. The fail counts of such nodes may still be cleared.
     """
-    holding_nodes = {name for name, record in state.nodes.items() if record.presence is Presence.HOLDING}
+    holding_nodes = {name for name, record in state.nodes.items() if record.presence is Presence.LEFT_WITH_SERVICES}
     if not holding_nodes or not entry.history or entry.node not in (None, *holding_nodes):
         return [entry]
     names = status.node_names(state.cib) if entry.node is None else [entry.node]
@@ -342,7 +356,7 @@ def _forget_monitors(state: ReplicatedState, entry: entries.HistoryCleared) -> N
     """Remove the pending recurring monitors whose history is cleared. They continue if only failures are cleared."""
     if not entry.history or entry.failures_only:
         return
-    for key, request in list(state.pending.items()):
+    for key, request in list(state.pending_actions.items()):
         if (
             request.interval_ms
             and entry.node in (None, request.node)
@@ -350,31 +364,31 @@ def _forget_monitors(state: ReplicatedState, entry: entries.HistoryCleared) -> N
             and entry.operation in (None, request.operation)
             and entry.interval_ms in (None, request.interval_ms)
         ):
-            del state.pending[key]
+            del state.pending_actions[key]
 
 
 def _remove_monitors(state: ReplicatedState, node: str, resource: str, slot: tuple[str, int] | None = None) -> None:
     """Remove a resource's pending recurring monitors on a node: all of them, or the one with the (operation, interval)
     in `slot`.
     """
-    for key, request in list(state.pending.items()):
+    for key, request in list(state.pending_actions.items()):
         if request.interval_ms and (request.node, request.resource) == (node, resource):
             if slot in (None, (request.operation, request.interval_ms)):
-                del state.pending[key]
+                del state.pending_actions[key]
 
 
-def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, rules: Rules) -> Applied:
+def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, rules: ApplyContext) -> EntryOutcome:
     """Record the result of a resource action in the status section."""
-    request = state.pending.pop(entry.key, None)
+    request = state.pending_actions.pop(entry.key, None)
     if (
         request is None
         and rules.version >= entries.OUTDATED_PROBES
         and not is_connect_result(entry)
-        and is_outdated(state.cib, entry)
+        and is_outdated_probe_result(state.cib, entry)
     ):
-        return Applied()
+        return EntryOutcome()
     if request is not None:
-        on_action_finished(state.owed_notices, state.pending.values(), request, entry)
+        on_action_finished(state.owed_notices, state.pending_actions.values(), request, entry)
         update_live_instances(
             state.live_instances,
             state.owed_notices,
@@ -384,11 +398,11 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
         )
     if entry.status == status.CANCELLED:
         _remove_monitors(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
-    is_known = status.is_known_failure(state.cib, entry)
-    is_doubtful = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
+    is_repeated_failure = status.is_known_failure(state.cib, entry)
+    is_never_started_stop = is_stop_of_never_started(state.cib, entry.node, entry.resource, entry.operation)
     marks = _history_marks(state, entry, rules)
     changed = status.record_result(state.cib, entry, rules.feature_set)
-    if is_doubtful:
+    if is_never_started_stop:
         mark_never_started(state.cib, entry.node, entry.resource)
     unseen.apply_marks(state.cib, entry, marks)
     if rules.version >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != status.RC_REFUSED:
@@ -396,14 +410,14 @@ def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, ru
     update_migration_marks(state.cib, entry)
     # A repeated result must not count twice. A failure with `marks` (the resource was never seen running on the node)
     # does not count either, because it ends as soon as the agent answers.
-    if changed and not is_known and not marks:
-        status.count_failure(state.cib, entry)
+    if changed and not is_repeated_failure and not marks:
+        status.increment_fail_count(state.cib, entry)
     if is_connect_result(entry):
         record_connect(state, entry, tracks_unseen=rules.version >= entries.UNSEEN_FAILURES)
     elif is_disconnect_result(entry):
         record_disconnect(state, entry, keeps_shutdown_request=rules.version >= entries.AWAITED_REMOTES)
-    _bump_if_changed(state, changed)
-    return Applied()
+    _increment_if_changed(state, changed)
+    return EntryOutcome()
 
 
 def _drop_probes(state: ReplicatedState, node: str, resource: str) -> None:
@@ -414,57 +428,58 @@ def _drop_probes(state: ReplicatedState, node: str, resource: str) -> None:
     """
     probes = {
         key
-        for key, request in state.pending.items()
+        for key, request in state.pending_actions.items()
         if (request.node, request.resource, request.operation, request.interval_ms) == (node, resource, "monitor", 0)
     }
     for key in probes:
-        del state.pending[key]
+        del state.pending_actions[key]
     if probes:
-        _bump_if_changed(
-            state, status.drop_pending_records(state.cib, node, set(status.pending_keys(state.cib, node)) - probes)
+        _increment_if_changed(
+            state,
+            status.drop_pending_records(state.cib, node, set(status.pending_transition_keys(state.cib, node)) - probes),
         )
 
 
-def drop_requests(state: ReplicatedState, executor: str, kept_keys: Sequence[str]) -> None:
+def drop_pending_actions(state: ReplicatedState, executor: str, kept_keys: Sequence[str]) -> None:
     """Remove the pending actions of `executor` except those in `kept_keys`.
 
     An action that its executor does not know was never committed there. It is void, and has to be derived again.
     """
     nodes = {executor}
-    for request in sorted(state.pending.values(), key=lambda request: request.key):
+    for request in sorted(state.pending_actions.values(), key=lambda request: request.key):
         if request.executor == executor and request.key not in kept_keys:
             nodes.add(request.node)
-            del state.pending[request.key]
+            del state.pending_actions[request.key]
     for node in sorted(nodes):
-        running_keys = [key for key, request in state.pending.items() if request.node == node]
-        _bump_if_changed(state, status.drop_pending_records(state.cib, node, running_keys))
+        running_keys = [key for key, request in state.pending_actions.items() if request.node == node]
+        _increment_if_changed(state, status.drop_pending_records(state.cib, node, running_keys))
 
 
-def _apply_fence_request(state: ReplicatedState, entry: entries.FenceRequest) -> Applied:
+def _apply_fence_request(state: ReplicatedState, entry: entries.FenceRequest) -> EntryOutcome:
     """Record a fencing request, unless it is a duplicate or its target has rebooted since."""
     if entry.id in state.fences:
-        return Applied(void=True, message=say("refusals.same-request"))
+        return EntryOutcome(is_void=True, message=say("refusals.same-request"))
     record = state.nodes.get(entry.target)
     if record is not None and record.boot_id not in ("", entry.boot_id) and entry.action != "on":
-        return Applied(void=True, message=say("refusals.booted", node=entry.target))
+        return EntryOutcome(is_void=True, message=say("refusals.booted", node=entry.target))
     state.fences[entry.id] = FenceState(request=entry)
     state.trim_fences()
-    return Applied()
+    return EntryOutcome()
 
 
-def _apply_fence_result(state: ReplicatedState, entry: entries.FenceResult, rules: Rules) -> Applied:
+def _apply_fence_result(state: ReplicatedState, entry: entries.FenceResult, rules: ApplyContext) -> EntryOutcome:
     """Record a fencing result or a manual confirmation. If it confirms that the target's current boot is off, mark the
     node as stopped.
     """
     fence = state.fences.get(entry.id)
     if fence is None and not entry.by_hand:
-        return Applied(void=True, message=say("refusals.no-request"))
+        return EntryOutcome(is_void=True, message=say("refusals.no-request"))
     if fence is not None and fence.result is not None:
-        return Applied(message=say("refusals.settled"))
+        return EntryOutcome(message=say("refusals.settled"))
     presence = state.presence(entry.target)
-    if entry.by_hand and entry.confirmed and is_present(presence) and presence is not Presence.GRACED:
+    if entry.by_hand and entry.confirmed and is_present(presence) and presence is not Presence.IN_GRACE_PERIOD:
         # The node came back while the confirmation was in flight, so its services must not be taken over.
-        return Applied(rc=UNSAFE, message=say("refusals.is-back", node=entry.target))
+        return EntryOutcome(rc=RC_UNSAFE, message=say("refusals.is-back", node=entry.target))
     if fence is None:  # a manual confirmation without a request gets one for the history
         cause = say("reasons.confirmed")
         request = entries.FenceRequest(
@@ -489,13 +504,19 @@ def _apply_fence_result(state: ReplicatedState, entry: entries.FenceResult, rule
     if entry.confirmed and not entry.void and entry.action != "on":
         record = state.record(entry.target)
         if record.boot_id not in ("", entry.boot_id):
-            return Applied(message=say("refusals.booted-late", node=entry.target))
-        mark_stopped(state, entry.target, Presence.LAPSED if entry.device == SELF_FENCING_DEVICE else Presence.DOWN)
+            return EntryOutcome(message=say("refusals.booted-late", node=entry.target))
+        mark_stopped(
+            state, entry.target, Presence.PRESUMED_OFF if entry.device == SELF_FENCING_DEVICE else Presence.DOWN
+        )
         if entry.by_hand:  # a manual confirmation also completes the node's other open fencings
-            for other in state.fences.values():
-                if other.is_open and other.request.target == entry.target and other.request.action != "on":
-                    other.result = entry
-    return Applied()
+            for other_fence in state.fences.values():
+                if (
+                    other_fence.is_open
+                    and other_fence.request.target == entry.target
+                    and other_fence.request.action != "on"
+                ):
+                    other_fence.result = entry
+    return EntryOutcome()
 
 
 def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_version: int = entries.RULES) -> None:
@@ -504,36 +525,38 @@ def mark_stopped(state: ReplicatedState, name: str, presence: Presence, rules_ve
     A clean shutdown proves that only for the resources that were stopped before it. If others may still run there, the
     node becomes `HOLDING`. Its history is then kept, and so are its attributes, which may put it in maintenance.
 
-    `rules_version` is as `Rules.version`.
+    `rules_version` is as `ApplyContext.version`.
     """
     record = state.record(name)
     record.leaving = False
     # the remote nodes whose actions this node executed; they keep running
-    hosted_remotes = {action.node for action in state.pending.values() if action.executor == name != action.node}
-    for request in [action for action in state.pending.values() if name in (action.executor, action.node)]:
-        state.pending.pop(request.key)
+    hosted_remotes = {
+        action.node for action in state.pending_actions.values() if action.executor == name != action.node
+    }
+    for request in [action for action in state.pending_actions.values() if name in (action.executor, action.node)]:
+        state.pending_actions.pop(request.key)
     for node in sorted(hosted_remotes):
         status.drop_pending_records(
-            state.cib, node, [key for key, request in state.pending.items() if request.node == node]
+            state.cib, node, [key for key, request in state.pending_actions.items() if request.node == node]
         )
     if presence is Presence.LEFT:
         if rules_version >= entries.REFUTED_FENCINGS:
             forget_first_probes(state.cib, name)
         unseen.forget_served_elsewhere(state.cib, name)
         if rules_version >= entries.UNSEEN_FAILURES:
-            mark_holding(state.cib, name, record.boot_id)  # this is undone below if the node holds no services
-    if presence is Presence.LEFT and possibly_active(state.cib, name):
-        forget_node(state.owed_notices, name)
-        record.presence = Presence.HOLDING
-        assume_arrived(state.cib, name)
+            mark_as_holder(state.cib, name, record.boot_id)  # this is undone below if the node holds no services
+    if presence is Presence.LEFT and possibly_active_resources(state.cib, name):
+        drop_notices_of_node(state.owed_notices, name)
+        record.presence = Presence.LEFT_WITH_SERVICES
+        assume_migrations_arrived(state.cib, name)
         status.set_attribute(state.cib, name, "shutdown", None)
     else:
         record.presence = presence
         on_node_lost(state.live_instances, state.owed_notices, name)
-        status.erase_node(state.cib, name)
+        status.erase_node_history_and_attributes(state.cib, name)
         probe_unconfirmed_arrivals(state.cib)
     write_node_state(state, name)
-    bump_status(state)
+    increment_num_updates(state)
 
 
 def mark_lost_again(state: ReplicatedState, name: str) -> None:
@@ -543,78 +566,78 @@ def mark_lost_again(state: ReplicatedState, name: str) -> None:
     record = state.nodes.get(name)
     if record is not None and has_stopped_writing(record.presence):
         record.presence, record.failover_decision = Presence.LOST, ""
-        record.losses += 1
+        record.loss_count += 1
         write_node_state(state, name)
-        bump_status(state)
+        increment_num_updates(state)
 
 
-def _apply_manager_lapsed(state: ReplicatedState, entry: entries.ManagerLapsed) -> Applied:
+def _apply_manager_grace_expired(state: ReplicatedState, entry: entries.ManagerLapsed) -> EntryOutcome:
     """Mark a node as lost because its manager has not come back within its grace period."""
     record = state.nodes.get(entry.node)
-    if record is None or record.presence is not Presence.GRACED or record.incarnation != entry.incarnation:
-        return Applied(void=True, message=say("refusals.no-grace", node=entry.node))
+    if record is None or record.presence is not Presence.IN_GRACE_PERIOD or record.incarnation != entry.incarnation:
+        return EntryOutcome(is_void=True, message=say("refusals.no-grace", node=entry.node))
     record.presence = Presence.LOST
-    record.losses += 1
+    record.loss_count += 1
     write_node_state(state, entry.node)
-    bump_status(state)
-    return Applied()
+    increment_num_updates(state)
+    return EntryOutcome()
 
 
-def _apply_peer_lapsed(state: ReplicatedState, entry: entries.PeerLapsed) -> Applied:
+def _apply_node_presumed_off(state: ReplicatedState, entry: entries.PeerLapsed) -> EntryOutcome:
     """Mark a lost or never seen node as presumed off, without a fence device."""
     record = state.nodes.get(entry.node)
     if record is None or record.presence not in (Presence.LOST, Presence.UNSEEN) or record.boot_id != entry.boot_id:
-        return Applied(void=True, message=say("refusals.not-absent", node=entry.node))
-    mark_stopped(state, entry.node, Presence.LAPSED)
-    return Applied()
+        return EntryOutcome(is_void=True, message=say("refusals.not-absent", node=entry.node))
+    mark_stopped(state, entry.node, Presence.PRESUMED_OFF)
+    return EntryOutcome()
 
 
-def _apply_failover_decision(state: ReplicatedState, entry: entries.TakeoverWord) -> Applied:
+def _apply_failover_decision(state: ReplicatedState, entry: entries.TakeoverWord) -> EntryOutcome:
     """Record an operator's decision about the failover from this boot of a lost node. The latest decision counts."""
     record, node = state.nodes.get(entry.node), entry.node
-    message: Said
+    message: LocalizedText
     if record is None:
-        rc, message = NO_SUCH, say("refusals.no-node", node=node)
+        rc, message = RC_NO_SUCH_OBJECT, say("refusals.no-node", node=node)
     elif is_present(record.presence):
-        rc, message = UNSAFE, say("refusals.is-alive", node=node)
-    elif settled_by(record.presence) is not None:
-        rc, message = UNSAFE if entry.once else OK, say("refusals.is-off", node=node)
-    elif record.presence is Presence.HOLDING:
-        rc, message = UNSAFE, say("refusals.left-serving", node=node)
+        rc, message = RC_UNSAFE, say("refusals.is-alive", node=node)
+    elif stop_evidence(record.presence) is not None:
+        rc, message = RC_UNSAFE if entry.once else RC_OK, say("refusals.is-off", node=node)
+    elif record.presence is Presence.LEFT_WITH_SERVICES:
+        rc, message = RC_UNSAFE, say("refusals.left-serving", node=node)
     elif record.boot_id != entry.boot_id:
-        rc, message = UNSAFE, say("refusals.booted-look", node=node)
-    elif entry.loss not in (0, record.losses):  # the decision refers to an earlier loss of this node
-        rc, message = UNSAFE, say("refusals.lost-again", node=node)
+        rc, message = RC_UNSAFE, say("refusals.booted-look", node=node)
+    elif entry.loss not in (0, record.loss_count):  # the decision refers to an earlier loss of this node
+        rc, message = RC_UNSAFE, say("refusals.lost-again", node=node)
     elif entry.once and record.failover_decision:
-        rc, message = UNSAFE, say("refusals.answered", node=node, word=record.failover_decision)
+        rc, message = RC_UNSAFE, say("refusals.answered", node=node, word=record.failover_decision)
     else:
         record.failover_decision = entry.word  # "now" or "no"
-        rc, message = OK, ""
-    state.remember_fate(entry.request, rc, message)
-    return Applied(rc=rc, message=message)
+        rc, message = RC_OK, ""
+    state.record_request_outcome(entry.request, rc, message)
+    return EntryOutcome(rc=rc, message=message)
 
 
-def _apply_shutdown_done(state: ReplicatedState, entry: entries.ShutdownDone) -> Applied:
+def _apply_shutdown_done(state: ReplicatedState, entry: entries.ShutdownDone) -> EntryOutcome:
     """Record that the DC has allowed a node to leave the cluster."""
     record = state.nodes.get(entry.node)
     if record is None or not is_present(record.presence):
-        return Applied(void=True, message=say("refusals.not-here", node=entry.node))
+        return EntryOutcome(is_void=True, message=say("refusals.not-here", node=entry.node))
     record.leaving = True
     write_node_state(state, entry.node)
-    bump_status(state)
-    return Applied()
+    increment_num_updates(state)
+    return EntryOutcome()
 
 
 _NODE_STATES: dict[Presence, tuple[bool, str, str, str]] = {
     # in_ccm, crmd, join, expected
     Presence.JOINING: (True, "online", "pending", "member"),
     Presence.ONLINE: (True, "online", "member", "member"),
-    Presence.GRACED: (True, "online", "member", "member"),
+    Presence.IN_GRACE_PERIOD: (True, "online", "member", "member"),
     Presence.LOST: (False, "offline", "down", "member"),
     Presence.DOWN: (False, "offline", "down", "down"),
     Presence.LEFT: (False, "offline", "down", "down"),
-    Presence.HOLDING: (False, "offline", "down", "down"),
-    Presence.LAPSED: (False, "offline", "down", "down"),
+    Presence.LEFT_WITH_SERVICES: (False, "offline", "down", "down"),
+    Presence.PRESUMED_OFF: (False, "offline", "down", "down"),
 }
 
 
@@ -625,15 +648,15 @@ def write_node_state(state: ReplicatedState, name: str) -> None:
     """
     record = state.record(name)
     if not record.id and name in remote_names(state.cib):
-        mark_disconnected(state.cib, name, is_fenced=settled_by(record.presence) is not None)
+        mark_disconnected(state.cib, name, is_fenced=stop_evidence(record.presence) is not None)
         return
     row = _NODE_STATES.get(record.presence)
     if row is None or not is_configured_node(state.cib, name):
         return
     in_ccm, crmd, join, expected = row
-    if record.leaving and record.presence in (Presence.ONLINE, Presence.GRACED):
+    if record.leaving and record.presence in (Presence.ONLINE, Presence.IN_GRACE_PERIOD):
         expected = "down"
     status.set_node_state(
         state.cib, name, str(record.id), in_ccm=in_ccm, crmd=crmd, join=join, expected=expected, origin=ORIGIN
     )
-    mark_holding(state.cib, name, record.boot_id if record.presence is Presence.HOLDING else None)
+    mark_as_holder(state.cib, name, record.boot_id if record.presence is Presence.LEFT_WITH_SERVICES else None)

@@ -28,61 +28,61 @@ NEEDS_ACK = (
 )
 
 
-class Slot(msgspec.Struct):
+class UncommittedEntry(msgspec.Struct):
     """An entry of this view that is applied but not committed yet."""
 
     index: int  # its position in the view's log
     entry: entries.Entry
-    mine: bool = False  # this node submitted it
-    config: bool = False  # such an entry must reach the disks
+    is_own: bool = msgspec.field(default=False, name="mine")  # this node submitted it
+    changes_config: bool = msgspec.field(default=False, name="config")  # such an entry must reach the disks
     forced: bool = False  # the operator forced the change
 
 
-class Commits:
+class CommitTracker:
     """Counts how far the entries of a view are applied, acknowledged and committed. Indexes start at 1 in each view."""
 
     def __init__(self) -> None:
-        self.index = 0
-        self.committed = 0
-        self._slots: dict[int, Slot] = {}
-        self.received: dict[str, int] = {}  # by member: the last entry that it acknowledged as received
-        self.durable: dict[str, int] = {}  # by member: the last entry that it acknowledged as on disk
+        self.applied_index = 0
+        self.committed_index = 0
+        self._uncommitted: dict[int, UncommittedEntry] = {}
+        self.received_indexes: dict[str, int] = {}  # by member: the last entry that it acknowledged as received
+        self.durable_indexes: dict[str, int] = {}  # by member: the last entry that it acknowledged as on disk
 
-    def add(self, slot: Slot) -> None:
-        self._slots[slot.index] = slot
+    def add(self, uncommitted: UncommittedEntry) -> None:
+        self._uncommitted[uncommitted.index] = uncommitted
 
     def on_ack(self, name: str, ack: entries.Ack) -> None:
-        self.received[name] = max(self.received.get(name, 0), ack.received)
-        self.durable[name] = max(self.durable.get(name, 0), ack.durable)
+        self.received_indexes[name] = max(self.received_indexes.get(name, 0), ack.received)
+        self.durable_indexes[name] = max(self.durable_indexes.get(name, 0), ack.durable)
 
     @property
-    def next_slot(self) -> Slot | None:
+    def next_uncommitted(self) -> UncommittedEntry | None:
         """The next entry to commit, or None if all are committed."""
-        return self._slots.get(self.committed + 1)
+        return self._uncommitted.get(self.committed_index + 1)
 
-    def acknowledged_by(self, slot: Slot, names: Collection[str]) -> tuple[str, ...]:
+    def acknowledged_by(self, uncommitted: UncommittedEntry, names: Collection[str]) -> tuple[str, ...]:
         """Return those of the named members that have acknowledged the entry: as on disk for a configuration change,
         otherwise as received.
         """
-        progress = self.durable if slot.config else self.received
-        return tuple(name for name in names if progress.get(name, 0) >= slot.index)
+        progress = self.durable_indexes if uncommitted.changes_config else self.received_indexes
+        return tuple(name for name in names if progress.get(name, 0) >= uncommitted.index)
 
-    def commit(self, slot: Slot) -> None:
-        self.committed = slot.index
-        del self._slots[slot.index]
+    def commit(self, uncommitted: UncommittedEntry) -> None:
+        self.committed_index = uncommitted.index
+        del self._uncommitted[uncommitted.index]
 
     def have_all_received(self, names: Collection[str], index: int) -> bool:
         """Return whether all the named members have acknowledged receiving the entry at `index`."""
-        return all(self.received.get(name, 0) >= index for name in names)
+        return all(self.received_indexes.get(name, 0) >= index for name in names)
 
     def has_uncommitted_entry(self, request: str) -> bool:
         """Return whether an entry of this request is applied but not committed yet."""
-        return any(getattr(slot.entry, "request", "") == request for slot in self._slots.values())
+        return any(getattr(slot.entry, "request", "") == request for slot in self._uncommitted.values())
 
     @property
     def has_uncommitted_configuration(self) -> bool:
         """Whether a configuration change is applied but not committed yet."""
-        return any(slot.config for slot in self._slots.values())
+        return any(slot.changes_config for slot in self._uncommitted.values())
 
 
 ACK_DELAY_NS = 20 * MILLISECOND  # receipt is acknowledged after this time if the disk has not answered by then
@@ -90,7 +90,7 @@ ACK_RETRY_NS = 50 * MILLISECOND  # the delay before an acknowledgement that the 
 ACK_TIMER = "replication-ack"
 
 
-class Acknowledgements:
+class AckScheduler:
     """Decides when this member sends an acknowledgement.
 
     Only one is in flight at a time, and it covers all earlier entries. A configuration change is acknowledged once:
@@ -98,7 +98,7 @@ class Acknowledgements:
     """
 
     def __init__(self) -> None:
-        self._sent = (0, 0)  # the (received, durable) indexes of the last acknowledgement
+        self._sent_indexes = (0, 0)  # the (received, durable) indexes of the last acknowledgement
         self._is_in_flight = False
         self._is_wanted = False
         self._is_urgent = False  # the next one need not wait for the disk
@@ -114,13 +114,17 @@ class Acknowledgements:
 
     def begin_if_due(self, received: int, durable: int) -> bool:
         """Return whether an acknowledgement with these indexes should be sent now. If so, it counts as in flight."""
-        if self._is_in_flight or not self._is_wanted or (received <= self._sent[0] and durable <= self._sent[1]):
+        if (
+            self._is_in_flight
+            or not self._is_wanted
+            or (received <= self._sent_indexes[0] and durable <= self._sent_indexes[1])
+        ):
             return False
-        if durable <= self._sent[1] and not self._is_urgent:
+        if durable <= self._sent_indexes[1] and not self._is_urgent:
             return False  # this is called again when the disk write completes or the timer fires
         self._is_in_flight = True
         self._is_urgent = False
-        self._sent = (received, durable)
+        self._sent_indexes = (received, durable)
         if received == durable:
             self._is_wanted = False
         return True
@@ -131,6 +135,6 @@ class Acknowledgements:
 
     def on_lost(self) -> None:
         """Record that the engine could not send the acknowledgement, so that everything is acknowledged again."""
-        self._sent = (0, 0)
+        self._sent_indexes = (0, 0)
         self._is_in_flight = False
         self._is_wanted = self._is_urgent = True

@@ -28,12 +28,12 @@ from quorate.model.settings.agreed import agreed_settings
 from quorate.model.words import in_words
 
 from . import apply as rules
-from .commits import NEEDS_ACK, Slot
+from .commits import NEEDS_ACK, UncommittedEntry
 from .membership import apply_with_membership
 from .replica import Phase, Replica
 
 BUFFER_ENTRIES_MAX = 20_000  # the most entries that are buffered while waiting for a snapshot
-DIGEST_EVERY = 64  # the replicas are compared after this many configuration changes
+DIGEST_CHECK_INTERVAL = 64  # the replicas are compared after this many configuration changes
 # The entries that can change a node's status (`Presence`), or whether its services may fail over.
 _PRESENCE_ENTRIES = (
     entries.FenceResult,
@@ -47,69 +47,71 @@ _PRESENCE_ENTRIES = (
 class EntryLog(Replica):
     """Applies the entries of a view (agreed membership) in order, acknowledges them, and commits them."""
 
-    def _on_entry(self, sender: int, entry: entries.Entry, *, mine: bool) -> None:
+    def _on_entry(self, sender: int, entry: entries.Entry, *, is_own: bool) -> None:
         """Apply a delivered entry, or buffer it while this node waits for the snapshot."""
         if self._plan is None:
-            if mine:
-                self._out.append(ev.EntryLost(entry=entry, cause="before the view's starting state"))
+            if is_own:
+                self._outputs.append(ev.EntryLost(entry=entry, cause="before the view's starting state"))
             return
-        if self.phase is Phase.STATE:  # this node is waiting for the snapshot
+        if self.phase is Phase.AWAITING_SNAPSHOT:  # this node is waiting for the snapshot
             self._buffer.append((sender, entry))
             if len(self._buffer) > BUFFER_ENTRIES_MAX:
                 self._leave_and_rejoin("too many entries while waiting for the snapshot")
             return
-        self._apply(sender, entry, mine=mine)
+        self._apply(sender, entry, is_own=is_own)
 
-    def _apply(self, sender: int, entry: entries.Entry, *, mine: bool) -> None:
+    def _apply(self, sender: int, entry: entries.Entry, *, is_own: bool) -> None:
         """Apply an entry to the state, journal it if it changes the configuration, and acknowledge and commit what is
         possible.
         """
         assert self._plan is not None
-        self._commits.index += 1
-        index = self.index
+        self._commits.applied_index += 1
+        index = self.applied_index
         plan = self._plan
-        shared_rules = rules.Rules(
-            feature_set=plan.feature_set, lineage_reached=self.lineage_reached, version=plan.rules_version
+        shared_rules = rules.ApplyContext(
+            feature_set=plan.feature_set, can_commit_configuration=self.may_commit_config, version=plan.rules_version
         )
         outcome = apply_with_membership(self.state, entry, shared_rules)
-        if outcome.void:
+        if outcome.is_void:
             # a `Noted` entry changes nothing; it only takes the void entry's index
-            self._commits.add(Slot(index, entries.Noted(request="", rc=0, message=in_words(outcome.message))))
-            if mine:
-                self._out.append(ev.EntryLost(entry=entry, cause=in_words(outcome.message)))
+            self._commits.add(
+                UncommittedEntry(index, entries.Noted(request="", rc=0, message=in_words(outcome.message)))
+            )
+            if is_own:
+                self._outputs.append(ev.EntryLost(entry=entry, cause=in_words(outcome.message)))
         else:
             # in a view without a majority, the lineage begins with the first change
-            if outcome.config and self._lineage_due:
+            if outcome.changes_configuration and self._is_lineage_due:
                 self._begin_lineage(index=1)
             forced = isinstance(entry, entries.Change) and entry.forced
-            self._commits.add(Slot(index, entry, mine, outcome.config, forced))
-            if outcome.config and isinstance(entry, entries.Change):
-                self._saving.save_change(index, entry, self._now)
-                if self.state.position.index % DIGEST_EVERY == 0:
+            self._commits.add(UncommittedEntry(index, entry, is_own, outcome.changes_configuration, forced))
+            if outcome.changes_configuration and isinstance(entry, entries.Change):
+                self._disk_saver.save_change(index, entry, self._now)
+                if self.state.position.index % DIGEST_CHECK_INTERVAL == 0:
                     self._digest_check = (index, self.state.cib.config_digest())
                 self._note_settings_change(index)
-            if isinstance(entry, entries.LineageOpened) and self._lineage_due:
+            if isinstance(entry, entries.LineageOpened) and self._is_lineage_due:
                 self._begin_lineage(index=0)
             # `unsettles`: a tie-breaker's grant makes some absent nodes count as lost again
             if isinstance(entry, _PRESENCE_ENTRIES) or (isinstance(entry, entries.ArbiterGrant) and entry.unsettles):
-                self.changes += 1
-            if outcome.fault:
-                fields = {"entry": type(entry).__name__, "fault": outcome.fault}
-                self._out.append(fx.Report(severity="error", code="entry-refused", fields=fields))
-            self._out.append(
-                ev.Applied(
+                self.change_counter += 1
+            if outcome.internal_error:
+                fields = {"entry": type(entry).__name__, "fault": outcome.internal_error}
+                self._outputs.append(fx.Report(severity="error", code="entry-refused", fields=fields))
+            self._outputs.append(
+                ev.EntryApplied(
                     entry=entry,
                     view_index=index,
-                    mine=mine,
+                    is_own=is_own,
                     rc=outcome.rc,
                     message=outcome.message,
-                    changed=outcome.changed,
+                    changed=outcome.has_changed_state,
                 )
             )
             if isinstance(entry, (entries.FenceResult, entries.PeerLapsed)):
                 self._maybe_become_writable()
         if isinstance(entry, NEEDS_ACK) or isinstance(entry, entries.ArbiterGrant) and entry.is_withdrawal:
-            self._acks.request(is_urgent=not outcome.config)
+            self._acks.request(is_urgent=not outcome.changes_configuration)
         self._acknowledge()
         self._commit_ready_entries()
 
@@ -119,30 +121,30 @@ class EntryLog(Replica):
         `wait_for_all` applies only when a node starts, so the new settings must not make a running cluster wait again.
         If no absent node is in an unknown state, all nodes therefore count as seen, and the cluster keeps its quorum.
         """
-        previous_settings, self._agreed = self._agreed, agreed_settings(self.state.cib)
-        if self._agreed == previous_settings:
+        previous_settings, self._agreed_settings = self._agreed_settings, agreed_settings(self.state.cib)
+        if self._agreed_settings == previous_settings:
             return
-        self._settings_at = index
-        self.changes += 1
-        if previous_settings is not None and self._all_absent_settled():
-            self.seen_all = self.view_seen_all = True
+        self._settings_change_index = index
+        self.change_counter += 1
+        if previous_settings is not None and self._have_absent_voters_stopped_writing():
+            self.has_seen_all_nodes = self.any_member_has_seen_all_nodes = True
 
     def _acknowledge(self) -> None:
         """Send an acknowledgement of this member's progress, if one is due."""
         if self.phase is not Phase.SYNCED or self.view is None:
             return
-        received, durable = self.index, self._saving.disk.durable_index(self.index)
+        received, durable = self.applied_index, self._disk_saver.disk.durable_index(self.applied_index)
         if self._acks.begin_if_due(received, durable):
             checked_index, digest = self._digest_check
             self._send(Ack(view=self.view.id, received=received, durable=durable, checked=checked_index, digest=digest))
 
-    def _on_ack(self, sender: int, ack: Ack, *, mine: bool) -> None:
+    def _on_ack(self, sender: int, ack: Ack, *, is_own: bool) -> None:
         """Record a member's acknowledgement, compare this replica's digest with the DC's, and commit what is possible."""
         name = next((hello.node for hello in self._hellos.values() if hello.node_id == sender), None)
         if name is None:
             return
         self._commits.on_ack(name, ack)
-        if mine:
+        if is_own:
             self._acks.on_delivered()
             self._acknowledge()
         if (
@@ -159,32 +161,34 @@ class EntryLog(Replica):
         """Handle a configuration that differs from the DC's: save a copy of it (a fork), discard it, and join again to
         get a fresh one.
         """
-        self._out.append(fx.Report(severity="critical", code="replica-differs", fields={"from": dc}))
-        self._out.append(
+        self._outputs.append(fx.Report(severity="critical", code="replica-differs", fields={"from": dc}))
+        self._outputs.append(
             fx.SaveFork(
                 name=f"odd-{self.state.position.lineage}-{self.state.position.index}", cib=self.state.cib.copy()
             )
         )
         self.state.position = Position(0, 0)
-        self._saving.forget()
+        self._disk_saver.forget()
         self._leave_and_rejoin(f"this replica differs from {dc}'s")
 
     def _commit_ready_entries(self) -> None:
         """Commit the entries that may be committed, in order."""
-        while (slot := self._commits.next_slot) is not None and self._may_commit(slot):
-            self._commits.commit(slot)
-            if isinstance(slot.entry, entries.Noted):
+        while (uncommitted := self._commits.next_uncommitted) is not None and self._may_commit(uncommitted):
+            self._commits.commit(uncommitted)
+            if isinstance(uncommitted.entry, entries.Noted):
                 continue
-            if isinstance(slot.entry, entries.ShutdownDone) and slot.entry.node == self.identity.node:
-                self._saving.save_on_leave(self.identity.node, self.changes, self._now)
-            self._out.append(ev.Committed(entry=slot.entry, view_index=slot.index, mine=slot.mine))
+            if isinstance(uncommitted.entry, entries.ShutdownDone) and uncommitted.entry.node == self.identity.node:
+                self._disk_saver.save_on_leave(self.identity.node, self.change_counter, self._now)
+            self._outputs.append(
+                ev.EntryCommitted(entry=uncommitted.entry, view_index=uncommitted.index, is_own=uncommitted.is_own)
+            )
 
-    def _may_commit(self, slot: Slot) -> bool:
-        if not isinstance(slot.entry, NEEDS_ACK):
+    def _may_commit(self, uncommitted: UncommittedEntry) -> bool:
+        if not isinstance(uncommitted.entry, NEEDS_ACK):
             return True
-        acknowledgers = self._commits.acknowledged_by(slot, self._synced)
+        acknowledgers = self._commits.acknowledged_by(uncommitted, self._synced)
         if self.electorate.has_majority(acknowledgers):
             return True
         if len(acknowledgers) < len(self._synced) or not self._synced:
             return False
-        return not slot.config or slot.forced or self._all_absent_settled()
+        return not uncommitted.changes_config or uncommitted.forced or self._have_absent_voters_stopped_writing()

@@ -24,35 +24,35 @@ from collections.abc import Collection, Mapping, Sequence
 import msgspec
 
 from quorate.core import effects as fx
-from quorate.core.quorum.conditions import Presence, settled_by
+from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.handovers import hand_over_history, is_reloading
 from quorate.model.cib.holdings import reset_history_for_probing
 from quorate.model.cib.migrations import probe_unconfirmed_arrivals
-from quorate.model.cib.options import option_texts
+from quorate.model.cib.options import literal_option_values
 from quorate.model.cib.private import publish_hidden_by_remotes
 from quorate.model.engine.group import View
 from quorate.model.entries import MAJORITY_STEP, REMOTE_NODES, RULES, Hello
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings.agreed import agreed_settings, is_configured_node
 from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
-from .apply import bump_status, drop_requests, mark_lost_again, mark_stopped, write_node_state
+from .apply import drop_pending_actions, increment_num_updates, mark_lost_again, mark_stopped, write_node_state
 from .membership import sync_nodes_with_settings
 from .notices import on_node_lost
 from .refuted import refute_fencing
 from .remotes import reprobe_node, reprobe_remotes_of
 from .state import ReplicatedState, entry_for_rules, fence_result_for_rules
-from .unseen import is_still_followed, set_followed
+from .unseen import is_still_followed, set_followed_since_boot
 
 # The plan for a view. These are pure functions of the hellos, so every member gets the same result: the source, the new
 # epoch, which members need a snapshot, what happens to each member's own history, and the DC.
 # Source: the project's rules of the log, 2 (epoch), 3 (synced), 6 (merge).
 
 
-def _feature_key(feature_set: str) -> tuple[int, ...]:
+def _feature_set_sort_key(feature_set: str) -> tuple[int, ...]:
     """Return the sort key of a feature set. A part that is not a number counts as 0."""
     return tuple(parse_digits(part) if part.isdecimal() else 0 for part in feature_set.split("."))
 
@@ -73,7 +73,7 @@ def foreign_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
             hellos_by_cluster.setdefault(hello.identity, []).append(hello)
     if len(hellos_by_cluster) < 2:
         return ()
-    winning_identity = max(hellos_by_cluster, key=lambda identity: _group_rank(hellos_by_cluster[identity]))
+    winning_identity = max(hellos_by_cluster, key=lambda identity: _cluster_rank(hellos_by_cluster[identity]))
     return tuple(
         sorted(
             hello.node
@@ -84,9 +84,13 @@ def foreign_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
     )
 
 
-def _group_rank(group: Sequence[Hello]) -> tuple[object, ...]:
+def _cluster_rank(cluster_hellos: Sequence[Hello]) -> tuple[object, ...]:
     """Return the sort key by which the members of one cluster compete with those of another."""
-    return (sum(hello.synced for hello in group), len(group), max(source_rank(hello) for hello in group))
+    return (
+        sum(hello.synced for hello in cluster_hellos),
+        len(cluster_hellos),
+        max(source_rank(hello) for hello in cluster_hellos),
+    )
 
 
 def outdated_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
@@ -126,10 +130,12 @@ class SyncPlan(msgspec.Struct, frozen=True, kw_only=True):
     needs_snapshot: tuple[str, ...] = msgspec.field(
         name="needs"
     )  # the members that lack the source's state, and need a snapshot
-    own_history: tuple[str, ...]  # the members whose own `node_state` element replaces the source's copy
+    members_with_own_history: tuple[str, ...] = msgspec.field(
+        name="own_history"
+    )  # the members whose own `node_state` element replaces the source's copy
     # The members whose history is unknown, because their manager is new or was not synced. It is erased, and they are
     # probed.
-    unknown_history: tuple[str, ...] = msgspec.field(name="fresh")
+    members_with_unknown_history: tuple[str, ...] = msgspec.field(name="fresh")
     feature_set: str  # the lowest among the members
     previous_dc: str | None
     rules_version: int = msgspec.field(
@@ -185,9 +191,9 @@ def make_plan(hellos: Mapping[str, Hello], excluded_hellos: Collection[Hello] = 
         if _is_majority(sorted_hellos, source)
         else promised_epoch + 1,
         needs_snapshot=needs_snapshot,
-        own_history=own_history,
-        unknown_history=unknown_history,
-        feature_set=min((hello.feature_set for hello in sorted_hellos), key=_feature_key),
+        members_with_own_history=own_history,
+        members_with_unknown_history=unknown_history,
+        feature_set=min((hello.feature_set for hello in sorted_hellos), key=_feature_set_sort_key),
         previous_dc=_previous_dc(sorted_hellos, source),
         rules_version=min(hello.rules for hello in sorted_hellos),
     )
@@ -225,7 +231,7 @@ def pick_dc(synced_hellos: Mapping[str, Hello], previous_dc: str | None) -> str 
         return previous_dc
     if not synced_hellos:
         return None
-    return min(synced_hellos.values(), key=lambda hello: (_feature_key(hello.feature_set), hello.node_id)).node
+    return min(synced_hellos.values(), key=lambda hello: (_feature_set_sort_key(hello.feature_set), hello.node_id)).node
 
 
 def establish_view_state(
@@ -261,7 +267,7 @@ def establish_view_state(
     # `may_be_overtaken`: the source has been without quorum for so long that another partition may have had an
     # arbiter's vote
     if plan.rules_version >= entries.PROMISES and plan.needs_snapshot and hellos[plan.source].may_be_overtaken:
-        _mark_absent_lost_again(state, hellos, agreed.awaited if agreed is not None else ())
+        _mark_absent_lost_again(state, hellos, agreed.awaited_nodes if agreed is not None else ())
     for name in sorted(state.nodes):
         if name not in hellos:
             _mark_absent(state, name, view, plan.rules_version)
@@ -277,7 +283,7 @@ def establish_view_state(
     probe_unconfirmed_arrivals(state.cib)
     if plan.rules_version >= entries.MEMBERS_PRIVACY:
         publish_hidden_by_remotes(state.cib)
-    bump_status(state)
+    increment_num_updates(state)
 
 
 def _mark_absent_lost_again(state: ReplicatedState, members: Collection[str], awaited: Collection[str]) -> None:
@@ -287,11 +293,11 @@ def _mark_absent_lost_again(state: ReplicatedState, members: Collection[str], aw
     the vote of an arbiter (external tie-breaker). `awaited` names the nodes that were added but have never joined.
     """
     for name, record in sorted(state.nodes.items()):
-        if record.id and name not in members and name not in awaited and settled_by(record.presence) is not None:
+        if record.id and name not in members and name not in awaited and stop_evidence(record.presence) is not None:
             mark_lost_again(state, name)
 
 
-def stop_if_fenced(
+def self_fence_effects(
     state: ReplicatedState, node: str, boot_id: str, hellos: Mapping[str, Hello], source: str
 ) -> list[fx.Report | fx.StopNode]:
     """Return the effects that take this node down if the cluster declared it fenced during its current boot, or else
@@ -316,7 +322,7 @@ def stop_if_fenced(
     }
     return [
         fx.Report(severity="critical", code="fenced-and-alive", fields=fields),
-        fx.StopNode(how="off" if stays_off else "reboot", cause="fenced while it was away, and still alive"),
+        fx.StopNode(mode="off" if stays_off else "reboot", cause="fenced while it was away, and still alive"),
     ]
 
 
@@ -346,21 +352,21 @@ def _admit_member(
     record = state.record(hello.node)
     has_rebooted = record.boot_id not in ("", hello.boot_id)
     has_restarted = record.incarnation not in (0, hello.incarnation)
-    has_own_history = not has_restarted and hello.node in plan.own_history
+    has_own_history = not has_restarted and hello.node in plan.members_with_own_history
     # "followed" means that the log has recorded every action on this node since its boot (see the module `unseen`)
     is_followed = plan.rules_version >= entries.UNSEEN_FAILURES and is_still_followed(
         state.cib, record, hello, has_own_history=has_own_history
     )
     if has_rebooted:
         on_node_lost(state.live_instances, state.owed_notices, hello.node)
-    if has_rebooted or has_restarted or hello.node in plan.unknown_history:
+    if has_rebooted or has_restarted or hello.node in plan.members_with_unknown_history:
         # such a status comes from the member's disk, and shows what it was running when it left the cluster in this
         # boot
         is_from_disk = hello.status is not None and not hello.synced
         if is_from_disk and hello.status is not None:
             status.replace_node_state(state.cib, hello.status)
         if not is_from_disk and record.boot_id != hello.boot_id:
-            status.erase_node(state.cib, hello.node)
+            status.erase_node_history_and_attributes(state.cib, hello.node)
         elif (
             not hello.synced
             and not is_from_disk
@@ -372,18 +378,18 @@ def _admit_member(
             )
         else:
             reset_history_for_probing(state.cib, hello.node)
-        drop_requests(state, hello.node, kept_keys=())
-    elif hello.node in plan.own_history and hello.status is not None:
+        drop_pending_actions(state, hello.node, kept_keys=())
+    elif hello.node in plan.members_with_own_history and hello.status is not None:
         status.replace_node_state(state.cib, hello.status)
-        drop_requests(state, hello.node, kept_keys=hello.running)
+        drop_pending_actions(state, hello.node, kept_keys=hello.running)
         if plan.rules_version >= entries.TRUE_HISTORIES:
             reprobe_remotes_of(state, hello.node)  # its history shows which remote connections it had
-        if plan.rules_version >= entries.RETURNS_ALIVE and settled_by(record.presence) is not None:
+        if plan.rules_version >= entries.RETURNS_ALIVE and stop_evidence(record.presence) is not None:
             # The cluster has counted this node's clone instances as stopped. Probe again, so that the other instances
             # are notified of those that turn out to be running.
             reprobe_node(state, hello.node)
     else:
-        drop_requests(state, hello.node, kept_keys=hello.running)
+        drop_pending_actions(state, hello.node, kept_keys=hello.running)
     if plan.rules_version >= entries.REFUTED_FENCINGS and record.presence is Presence.DOWN and not has_rebooted:
         # the node was reported as fenced, but is back in the same boot
         refute_fencing(state, hello.node, hello.boot_id)
@@ -396,7 +402,7 @@ def _admit_member(
     record.failover_decision = ""
     record.presence = Presence.JOINING
     write_node_state(state, hello.node)
-    set_followed(state.cib, hello.node, is_followed)
+    set_followed_since_boot(state.cib, hello.node, is_followed)
 
 
 def _void_obsolete_fencings(
@@ -412,7 +418,7 @@ def _void_obsolete_fencings(
         if not fence.is_open:
             continue
         request, key = fence.request, f"fence:{fence.request.id}"
-        cause: Said = ""
+        cause: LocalizedText = ""
         if request.target == hello.node and request.action != "on" and request.boot_id != hello.boot_id:
             # A target that was never seen before may have been running all along.
             caused_reboot = bool(request.boot_id) and (request.executor, key) in running_keys
@@ -446,7 +452,7 @@ def _mark_rebooted_lost(state: ReplicatedState) -> None:
     The members have no common clock here to evaluate date rules, so any configured `ignore` counts, whatever its rule
     says.
     """
-    if all(text.strip().lower() != "ignore" for text in option_texts(state.cib, "no-quorum-policy")):
+    if all(text.strip().lower() != "ignore" for text in literal_option_values(state.cib, "no-quorum-policy")):
         return
     last_actions = {
         fence.result.target: fence.result.action
@@ -457,7 +463,7 @@ def _mark_rebooted_lost(state: ReplicatedState) -> None:
         record = state.nodes[name]
         if record.id and record.presence is Presence.DOWN and last_actions.get(name) == "reboot":
             record.presence = Presence.LOST
-            record.losses += 1
+            record.loss_count += 1
             write_node_state(state, name)
 
 
@@ -467,14 +473,14 @@ def _mark_absent(state: ReplicatedState, name: str, view: View, rules_version: i
     If it was present, it has now left cleanly, or is in its grace period (only its manager is gone), or is lost.
     """
     record = state.nodes[name]
-    if record.presence not in (Presence.ONLINE, Presence.JOINING, Presence.GRACED):
+    if record.presence not in (Presence.ONLINE, Presence.JOINING, Presence.IN_GRACE_PERIOD):
         return
     if record.leaving:
         mark_stopped(state, name, Presence.LEFT, rules_version)
         return
-    presence = Presence.GRACED if record.id in view.nodes else Presence.LOST
+    presence = Presence.IN_GRACE_PERIOD if record.id in view.nodes else Presence.LOST
     if presence is record.presence:
         return
     record.presence = presence
-    record.losses += presence is Presence.LOST
+    record.loss_count += presence is Presence.LOST
     write_node_state(state, name)

@@ -25,14 +25,14 @@ from lxml import etree
 
 from quorate.core.quorum import agreement, last_man
 from quorate.core.quorum.conditions import Presence, is_present
-from quorate.core.scheduler.constraints.defence import OPTION, REFUSED
+from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model import entries
 from quorate.model.cib import Cib, CibResult, Operation, apply, status, update_marks
 from quorate.model.cib.document import Element
-from quorate.model.cib.holdings import may_run
+from quorate.model.cib.holdings import may_be_running
 from quorate.model.cib.node_names import rename_node
-from quorate.model.cib.options import option_texts
-from quorate.model.cib.private import without_private
+from quorate.model.cib.options import literal_option_values
+from quorate.model.cib.private import without_private_attributes
 from quorate.model.cib.remotes import is_connected, remote_names
 from quorate.model.cib.status_marks import is_sought, mark_sought
 from quorate.model.entries import is_of_status
@@ -42,23 +42,25 @@ from quorate.model.settings import agreed
 
 from .state import LOCAL_ATTRIBUTES, ReplicatedState
 
-CLIENT = "quorate-core"  # the client name under which the cluster itself makes changes
-INTERNAL_SETS = frozenset(
-    {agreed.SETTINGS_SET_ID, last_man.SET, update_marks.UPDATE_SET_ID}
+INTERNAL_CLIENT_NAME = "quorate-core"  # the client name under which the cluster itself makes changes
+INTERNAL_SET_IDS = frozenset(
+    {agreed.SETTINGS_SET_ID, last_man.ELECTORATE_SET_ID, update_marks.UPDATE_SET_ID}
 )  # the ids of the internal property sets
 _BOOTSTRAP_OPTIONS_ID = "cib-bootstrap-options"
 
 
-def refusal_xml() -> bytes:
-    """Return `refusal_element` as XML text."""
-    return etree.tostring(refusal_element())
+def two_node_refusal_xml() -> bytes:
+    """Return `two_node_refusal_element` as XML text."""
+    return etree.tostring(two_node_refusal_element())
 
 
-def refusal_element() -> etree._Element:
+def two_node_refusal_element() -> etree._Element:
     """Return a property set that contains `two-nodes-without-defence=refused`."""
     property_set = etree.Element("cluster_property_set", {"id": _BOOTSTRAP_OPTIONS_ID})
     etree.SubElement(
-        property_set, "nvpair", {"id": f"{_BOOTSTRAP_OPTIONS_ID}-{OPTION}", "name": OPTION, "value": REFUSED}
+        property_set,
+        "nvpair",
+        {"id": f"{_BOOTSTRAP_OPTIONS_ID}-{TWO_NODE_DEFENCE_OPTION}", "name": TWO_NODE_DEFENCE_OPTION, "value": REFUSED},
     )
     return property_set
 
@@ -66,11 +68,11 @@ def refusal_element() -> etree._Element:
 def apply_guarded(cib: Cib, operation: Operation) -> CibResult:
     """Apply a change to the CIB, and restore whatever it must not remove."""
     if is_of_status(operation.kind, operation.section, operation.xpath):
-        with without_private(cib):
+        with without_private_attributes(cib):
             return apply(cib, operation, with_patch=False)
-    if operation.client == CLIENT:
+    if operation.client == INTERNAL_CLIENT_NAME:
         return _apply_internal_change(cib, operation)
-    was_refused = REFUSED in option_texts(cib, OPTION)
+    had_two_node_refusal = REFUSED in literal_option_values(cib, TWO_NODE_DEFENCE_OPTION)
     saved_status = copy.deepcopy(cib.status) if replaces_status(operation) else None
     local_attributes = {name: cib.root.get(name) for name in LOCAL_ATTRIBUTES}
     with hide_internal_sets(cib):
@@ -83,13 +85,13 @@ def apply_guarded(cib: Cib, operation: Operation) -> CibResult:
             cib.root.set(name, value)
         elif name in cib.root.attrib:
             del cib.root.attrib[name]
-    if was_refused and not option_texts(cib, OPTION):
+    if had_two_node_refusal and not literal_option_values(cib, TWO_NODE_DEFENCE_OPTION):
         restore_refusal = msgspec.structs.replace(
             operation,
             kind="modify",
             section="crm_config",
             xpath=None,
-            xml=b"<crm_config>" + refusal_xml() + b"</crm_config>",
+            xml=b"<crm_config>" + two_node_refusal_xml() + b"</crm_config>",
             allow_create=True,
             user=None,
         )
@@ -104,18 +106,18 @@ def hide_internal_sets(cib: Cib) -> Iterator[None]:
     Any set that a client adds under the id of an internal one is discarded afterwards.
     """
     internal_sets = [
-        (index, element) for index, element in enumerate(_crm_config(cib)) if element.get("id") in INTERNAL_SETS
+        (index, element) for index, element in enumerate(_crm_config(cib)) if element.get("id") in INTERNAL_SET_IDS
     ]
     with update_marks.with_update_marks(cib):
         _remove_sets(cib, [element for _, element in internal_sets])
         try:
-            with without_private(cib):
+            with without_private_attributes(cib):
                 yield
         finally:
-            options = _crm_config(cib)
-            _remove_sets(cib, [element for element in options if element.get("id") in INTERNAL_SETS])
+            crm_config = _crm_config(cib)
+            _remove_sets(cib, [element for element in crm_config if element.get("id") in INTERNAL_SET_IDS])
             for index, element in internal_sets:  # at the same index: replicas must be identical byte for byte
-                options.insert(index, element)
+                crm_config.insert(index, element)
                 cib.index_subtree(element)
 
 
@@ -143,7 +145,7 @@ def _apply_internal_change(cib: Cib, operation: Operation) -> CibResult:
         return CibResult(rc=ExitCode.OLD, said=say("update.overtaken"))
     try:
         proposed_settings = agreement.proposed_settings(operation.xml)
-    except agreed.AgreedError as error:
+    except agreed.AgreedSettingsError as error:
         return CibResult(rc=ExitCode.CONFIG, said=say("refusals.no-settings", error=str(error)))
     if proposed_settings is None:
         return apply(cib, operation, with_patch=False)
@@ -151,11 +153,11 @@ def _apply_internal_change(cib: Cib, operation: Operation) -> CibResult:
     if problem := agreement.change_refusal(current_settings, proposed_settings):
         return CibResult(rc=ExitCode.OLD, said=problem)
     outcome = apply(cib, operation, with_patch=False)
-    if current_settings is not None and current_settings.former is None and outcome.rc == 0:
+    if current_settings is not None and current_settings.previous_settings is None and outcome.rc == 0:
         for former_name, name in proposed_settings.renames_since(current_settings):
             rename_node(cib, former_name, name)
-    if current_settings is not None and current_settings.former is not None and outcome.rc == 0:
-        for name in {node.name for node in current_settings.former.nodes} - {
+    if current_settings is not None and current_settings.previous_settings is not None and outcome.rc == 0:
+        for name in {node.name for node in current_settings.previous_settings.nodes} - {
             node.name for node in proposed_settings.nodes
         }:
             _remove_node(cib, operation, name)
@@ -169,12 +171,12 @@ def is_valid_update_step(cib: Cib, operation: Operation) -> bool:
     This keeps two steps that were computed from the same state from both taking effect.
     """
     try:
-        proposed = update_marks.proposed_updates(operation.xml)
+        proposed = update_marks.proposed_update_state(operation.xml)
     except msgspec.MsgspecError:
         # A newer software version wrote it. Members with that version take no update step while this older member is
         # present.
         return True
-    current = update_marks.updates_in(cib) if proposed is not None else None
+    current = update_marks.read_update_state(cib) if proposed is not None else None
     return proposed is None or current is None or proposed.serial == current.serial + 1
 
 
@@ -226,7 +228,7 @@ def protected_nodes(state: ReplicatedState) -> list[str]:
     cluster_nodes = [
         name
         for name, record in state.nodes.items()
-        if is_present(record.presence) or record.presence is Presence.HOLDING
+        if is_present(record.presence) or record.presence is Presence.LEFT_WITH_SERVICES
     ]
     return cluster_nodes + [
         name for name in sorted(remote_names(state.cib)) if name not in cluster_nodes and is_connected(state.cib, name)
@@ -241,7 +243,7 @@ def save_histories(state: ReplicatedState) -> list[SavedHistory]:
         SavedHistory(name, copy.deepcopy(history))
         for name in protected_nodes(state)
         for history in _histories(state, name)
-        if may_run(history) or is_sought(history)  # "sought" marks a resource that is due to be probed
+        if may_be_running(history) or is_sought(history)  # "sought" marks a resource that is due to be probed
     ]
 
 

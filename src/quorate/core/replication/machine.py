@@ -33,12 +33,12 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.quorum.file_comparison import collect_voting_settings, voting_settings
 from quorate.model import entries
 from quorate.model.cib import CibError, status
-from quorate.model.cib.remotes import min_rules_version, remote_names
+from quorate.model.cib.remotes import min_rules_version_for_remotes, remote_names
 from quorate.model.engine import group
 from quorate.model.entries import Ack, Hello, Message, Part, Proceed, Snapshot, Synced
 from quorate.model.ids import SECOND
@@ -47,18 +47,18 @@ from quorate.model.settings.agreed import agreed_settings
 from . import apply as rules
 from .commits import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER
 from .entry_log import EntryLog
-from .establish import SyncPlan, establish_view_state, foreign_members, make_plan, outdated_members, stop_if_fenced
+from .establish import SyncPlan, establish_view_state, foreign_members, make_plan, outdated_members, self_fence_effects
 from .outbox import FLOW_TIMER
 from .replica import Phase
-from .saving import DISK_TIMER, fork_effects, version_of
+from .saving import DISK_TIMER, cib_version_tuple, fork_effects
 from .state import ReplicatedState
-from .unseen import agree_on_marks
+from .unseen import normalize_never_seen_marks
 
 HELLO_DEADLINE_NS = 3 * SECOND  # after this much silence, the view continues without the missing hellos
 HELLO_TIMER = "replication-hello"
 
 
-class Replication(EntryLog):
+class ReplicationMachine(EntryLog):
     """The state machine of the replicated log.
 
     The `handle_*` methods return the effects for the driver and the events for the manager's other parts, in order.
@@ -71,93 +71,97 @@ class Replication(EntryLog):
         `dirty` says that the configuration has changes that were never committed. `forked` names the fork, if any: a
         saved copy of a configuration whose changes the cluster did not adopt.
         """
-        for name, boot_id in self._saving.restore(dirty=dirty, forked=forked).items():
+        for name, boot_id in self._disk_saver.restore(dirty=dirty, forked=forked).items():
             record = self.state.record(name)
-            record.presence, record.boot_id = Presence.HOLDING, boot_id
+            record.presence, record.boot_id = Presence.LEFT_WITH_SERVICES, boot_id
             record.id = dict(self.identity.nodes).get(name, record.id)
             rules.write_node_state(self.state, name)
 
-    def submit(self, entry: entries.Entry) -> list[Output]:
+    def submit(self, entry: entries.Entry) -> list[ManagerOutput]:
         """Submit an entry to the log: now, or as soon as this node is synced and the engine has room."""
         if not self.is_synced or not self._outbox.can_send_now:
             return self._outbox.enqueue(entry)
         self._send(entry)
         return self._take_outputs()
 
-    def handle_engine(self, event: group.EngineEvent, now: int) -> list[Output]:
+    def handle_engine(self, event: group.EngineEvent, now: int) -> list[ManagerOutput]:
         self._now = now
         match event:
             case group.ViewChanged():
                 self._on_view_changed(event.view, now)
-            case group.Delivered():
+            case group.MessageDelivered():
                 self._on_delivered(event, now)
             case group.SubmissionLost():
                 self._on_submission_lost(event)
-            case group.EngineGone():
+            case group.EngineDied():
                 self._on_engine_gone(event)
             case group.FlowControl():
                 self._outbox.room_bytes = event.room_bytes
-                self._send_waiting()
+                self._send_queued()
             case _:
                 pass  # other parts of the manager handle the remaining events
         return self._take_outputs()
 
-    def handle_saved(self, event: ev.Saved) -> list[Output]:
+    def handle_saved(self, event: ev.SaveFinished) -> list[ManagerOutput]:
         """Handle the result of a disk write. If it has failed, leave the view and exit."""
-        was_record = self._saving.disk.end(event.key)
+        was_journal_record = self._disk_saver.disk.finish_write(event.key)
         if event.error:
-            self._out.append(fx.Report(severity="critical", code="storage-failed", fields={"error": event.error}))
+            self._outputs.append(fx.Report(severity="critical", code="storage-failed", fields={"error": event.error}))
             self._leave_and_rejoin("the state cannot be stored: " + event.error)
-            self._out.append(fx.StopNode(how="exit", cause="storage: " + event.error))
+            self._outputs.append(fx.StopNode(mode="exit", cause="storage: " + event.error))
             return self._take_outputs()
-        self._out += self._saving.disk.note_shortage(event.shortage)
-        if event.key == self._sync_key:
-            self._sync_key = None
+        self._outputs += self._disk_saver.disk.note_shortage(event.disk_space_warning)
+        if event.key == self._starting_state_write_key:
+            self._starting_state_write_key = None
             if self.phase is Phase.SAVING:
                 self._announce_synced()
-        if was_record:
+        if was_journal_record:
             self._acknowledge()
         return self._take_outputs()
 
-    def handle_timer(self, name: str, now: int) -> list[Output]:
+    def handle_timer(self, name: str, now: int) -> list[ManagerOutput]:
         self._now = now
         if name == DISK_TIMER:
-            self._watch_disk(now)
+            self._exit_if_disk_hangs(now)
         if name == FLOW_TIMER:
-            self._send_waiting()
+            self._send_queued()
         if name == ACK_TIMER:
             # only if a journal write is still pending; otherwise later acknowledgements can wait for the disk as usual
-            if self._saving.disk.has_records:
+            if self._disk_saver.disk.has_pending_journal_records:
                 self._acks.skip_disk_wait()
             self._acknowledge()
-            if self._saving.disk.has_records:
-                self._out.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
-        if name == HELLO_TIMER and self.phase is Phase.HELLO and now < self._last_message_at + HELLO_DEADLINE_NS:
+            if self._disk_saver.disk.has_pending_journal_records:
+                self._outputs.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
+        if (
+            name == HELLO_TIMER
+            and self.phase is Phase.COLLECTING_HELLOS
+            and now < self._last_message_at + HELLO_DEADLINE_NS
+        ):
             # The link is slow, but data is still arriving.
-            self._out.append(fx.SetTimer(name=HELLO_TIMER, at=self._last_message_at + HELLO_DEADLINE_NS))
-        elif name == HELLO_TIMER and self.phase is Phase.HELLO and self.view is not None:
+            self._outputs.append(fx.SetTimer(name=HELLO_TIMER, at=self._last_message_at + HELLO_DEADLINE_NS))
+        elif name == HELLO_TIMER and self.phase is Phase.COLLECTING_HELLOS and self.view is not None:
             missing_ids = tuple(i for i in self.view.members if i not in {h.node_id for h in self._hellos.values()})
             hello_ids = [hello.node_id for hello in self._hellos.values()]
             if missing_ids and hello_ids and min(hello_ids) == self.identity.node_id:
                 self._send(Proceed(view=self.view.id, without=missing_ids))
-            self._out.append(fx.SetTimer(name=HELLO_TIMER, at=now + HELLO_DEADLINE_NS))
+            self._outputs.append(fx.SetTimer(name=HELLO_TIMER, at=now + HELLO_DEADLINE_NS))
         return self._take_outputs()
 
-    def _take_outputs(self) -> list[Output]:
+    def _take_outputs(self) -> list[ManagerOutput]:
         """Queue the disk writes that are due, and return and clear the collected outputs."""
         if self.phase is Phase.SYNCED:
-            self._saving.update_holders(self.changes, self._now)
-        self._saving.save_marks(self._now)  # the marks are the `dirty` flag and the name of the fork
-        outputs = list(self._out)
-        self._out.clear()
+            self._disk_saver.update_holders(self.change_counter, self._now)
+        self._disk_saver.save_marks(self._now)  # the marks are the `dirty` flag and the name of the fork
+        outputs = list(self._outputs)
+        self._outputs.clear()
         return outputs
 
     def _on_view_changed(self, view: group.View, now: int) -> None:
         """Abandon the previous view, and send this node's hello if it is a member of the new one."""
         self._abandon_view()
-        self.changes += 1
+        self.change_counter += 1
         self.view = view
-        self.phase = Phase.HELLO
+        self.phase = Phase.COLLECTING_HELLOS
         if self.identity.node_id not in view.members:
             self.phase = Phase.NO_VIEW
             return
@@ -168,27 +172,27 @@ class Replication(EntryLog):
             boot_id=self.identity.boot_id,
             incarnation=self.identity.incarnation,
             feature_set=self.identity.feature_set,
-            promised=self.promised,
+            promised=self.promised_epoch,
             position=self.state.position,
-            cib_version=version_of(self.state.cib),
+            cib_version=cib_version_tuple(self.state.cib),
             config_digest=self.state.cib.config_digest(),
             state_digest=self.state.digest(),
             settings_digest=self.identity.settings_digest,
             votes=self.electorate.votes.get(self.identity.node, 0),
             voters=self.electorate.voters or (),
-            synced=self.has_state and (not self.is_outcast or self.is_serving()),
-            dirty=self._saving.dirty,
-            ever_quorate=self.seen_all,
+            synced=self.has_state and (not self.is_outcast or self.is_running_services()),
+            dirty=self._disk_saver.dirty,
+            ever_quorate=self.has_seen_all_nodes,
             dc=self.last_dc,
             running=self._running_keys(),
             status=self._own_status() if self.has_state or self._left_with_services else None,
-            fenced=self.state.fenced,
+            fenced=self.state.fenced_boots,
             majority=self.electorate.majority,
             rules=entries.RULES,
             admits=self._admitted_boot_ids() if remote_names(self.state.cib) else (),
-            least_rules=min_rules_version(self.state.cib),
+            least_rules=min_rules_version_for_remotes(self.state.cib),
             active=() if self.has_state else self.active_resources(),
-            promises=self.promises,  # this node's encoded table of the nodes' self-fencing promises
+            promises=self.self_fence_promises,  # this node's encoded table of the nodes' self-fencing promises
             # this node has been without quorum for so long that another partition may have had an arbiter's
             # (tie-breaker's) vote
             may_be_overtaken=self.may_be_overtaken,
@@ -197,7 +201,7 @@ class Replication(EntryLog):
             **self._hello_settings_fields(),
         )
         self._send(hello)
-        self._out.append(fx.SetTimer(name=HELLO_TIMER, at=now + HELLO_DEADLINE_NS))
+        self._outputs.append(fx.SetTimer(name=HELLO_TIMER, at=now + HELLO_DEADLINE_NS))
 
     def _hello_settings_fields(self) -> dict[str, Any]:
         """Return the fields of the hello that describe the cluster-wide settings. The field `counts` says how nodes
@@ -222,7 +226,7 @@ class Replication(EntryLog):
         return {
             "counts": own_voting_settings,
             "settings_epoch": agreed.epoch,
-            "identity": agreed.identity,
+            "identity": agreed.cluster_id,
             "file": b"" if (file := self.proposed_settings()) is None else file.text.encode(),
             "electorates": self.electorate.voter_sets,
         }
@@ -241,51 +245,51 @@ class Replication(EntryLog):
     @property
     def is_disk_full(self) -> bool:
         """Whether this node's disk is full or nearly full."""
-        return self._saving.disk.is_low_on_space
+        return self._disk_saver.disk.is_low_on_space
 
     @property
     def _left_with_services(self) -> bool:
         """Whether the disk records that this node left the cluster in this boot with running services. No other node
         may know that.
         """
-        return self._saving.is_holder(self.identity.node, self.identity.boot_id)
+        return self._disk_saver.is_holder(self.identity.node, self.identity.boot_id)
 
     def _own_status(self) -> bytes | None:
         """Return this node's `node_state` element, compressed, or None if it has none."""
         node_state = status.node_state_bytes(self.state.cib, self.identity.node)
         return None if node_state is None else zlib.compress(node_state, 1)
 
-    def _on_engine_gone(self, event: group.EngineGone) -> None:
+    def _on_engine_gone(self, event: group.EngineDied) -> None:
         self._abandon_view()
         self.view = self._outbox.room_bytes = None
         self.phase = Phase.NO_VIEW
-        self._out.append(fx.Report(severity="critical", code="engine-gone", fields={"cause": event.cause}))
+        self._outputs.append(fx.Report(severity="critical", code="engine-gone", fields={"cause": event.cause}))
 
     def _on_submission_lost(self, event: group.SubmissionLost) -> None:
         """Handle a message of this node that the engine could not send."""
-        message = self._outbox.take_lost(event.token)
+        message = self._outbox.pop_lost_message(event.token)
         if message is None:
             return
         if isinstance(message, entries.ENTRY_TYPES):
-            self._out.append(ev.EntryLost(entry=message, cause=event.cause))
+            self._outputs.append(ev.EntryLost(entry=message, cause=event.cause))
         elif isinstance(message, Ack):
             self._acks.on_lost()
-            self._out.append(fx.SetTimer(name=ACK_TIMER, at=self._now + ACK_RETRY_NS))
+            self._outputs.append(fx.SetTimer(name=ACK_TIMER, at=self._now + ACK_RETRY_NS))
         elif event.cause == "overflow":
             self._leave_and_rejoin("the engine's queue overflowed during synchronisation")
 
-    def _on_delivered(self, event: group.Delivered, now: int) -> None:
+    def _on_delivered(self, event: group.MessageDelivered, now: int) -> None:
         received = self._outbox.receive(event, None if self.view is None else self.view.id)
-        if received.fault:
-            fields = {"sender": str(event.sender), "error": received.fault}
-            self._out.append(fx.Report(severity="error", code="bad-message", fields=fields))
-        if isinstance(received.void, entries.ENTRY_TYPES):
-            self._out.append(ev.EntryLost(entry=received.void, cause="delivered in another view"))
+        if received.decode_error:
+            fields = {"sender": str(event.sender), "error": received.decode_error}
+            self._outputs.append(fx.Report(severity="error", code="bad-message", fields=fields))
+        if isinstance(received.stale_own_message, entries.ENTRY_TYPES):
+            self._outputs.append(ev.EntryLost(entry=received.stale_own_message, cause="delivered in another view"))
         self._last_message_at = now  # a part of a long hello counts too
         if received.message is not None:
-            self._on_message(event.sender, received.message, mine=event.token is not None, now=now)
+            self._on_message(event.sender, received.message, is_own=event.token is not None, now=now)
 
-    def _on_message(self, sender: int, message: Message, *, mine: bool, now: int) -> None:
+    def _on_message(self, sender: int, message: Message, *, is_own: bool, now: int) -> None:
         if any(hello.node_id == sender for hello in self.outdated_hellos.values()):
             return  # the sender does not know that it is excluded
         match message:
@@ -298,28 +302,28 @@ class Replication(EntryLog):
             case Synced():
                 self._on_member_synced(message)
             case Ack():
-                self._on_ack(sender, message, mine=mine)
+                self._on_ack(sender, message, is_own=is_own)
             case Part():  # a fragment of a long message
                 pass
             case _:
-                self._on_entry(sender, message, mine=mine)
+                self._on_entry(sender, message, is_own=is_own)
 
     def _on_hello(self, sender: int, hello: Hello) -> None:
         if hello.node_id != sender or self.view is None:
             return
-        if self.phase is not Phase.HELLO or sender in self._excluded_ids:
+        if self.phase is not Phase.COLLECTING_HELLOS or sender in self._excluded_ids:
             if sender == self.identity.node_id:
                 self._leave_and_rejoin("the view started without this node: its hello came too late")
             return
         is_agreed = hello.settings_epoch > 0 or agreed_settings(self.state.cib) is not None
         if hello.settings_digest != self.identity.settings_digest and not is_agreed:
-            self._out.append(fx.Report(severity="error", code="settings-differ", fields={"node": hello.node}))
+            self._outputs.append(fx.Report(severity="error", code="settings-differ", fields={"node": hello.node}))
         self._hellos[hello.node] = hello
         self._plan_if_hellos_complete()
 
     def _on_proceed(self, message: Proceed) -> None:
         """Continue without the members whose hello is overdue. If this node is one of them, leave and join again."""
-        if self.phase is not Phase.HELLO:
+        if self.phase is not Phase.COLLECTING_HELLOS:
             return
         hello_ids = {hello.node_id for hello in self._hellos.values()}
         self._excluded_ids = frozenset(message.without) - hello_ids
@@ -334,14 +338,16 @@ class Replication(EntryLog):
         accounted_ids = {hello.node_id for hello in self._hellos.values()} | self._excluded_ids
         if not set(self.view.members) <= accounted_ids:
             return
-        self._out.append(fx.CancelTimer(name=HELLO_TIMER))
-        if self._exclude_unfit_members():
+        self._outputs.append(fx.CancelTimer(name=HELLO_TIMER))
+        if self._exclude_incompatible_members():
             return
         plan = self._plan = make_plan(self._hellos, self.outdated_hellos.values())
         self.epoch = plan.epoch
         self.voting_settings_by_node = collect_voting_settings(self._hellos)
-        self.view_seen_all = self._has_all_voters() or any(hello.ever_quorate for hello in self._hellos.values())
-        self._agree_on_marks(plan)
+        self.any_member_has_seen_all_nodes = self._has_all_voters() or any(
+            hello.ever_quorate for hello in self._hellos.values()
+        )
+        self._normalize_status_marks(plan)
         own_name = self.identity.node
         if own_name == plan.source and plan.needs_snapshot:
             self._send(
@@ -353,17 +359,17 @@ class Replication(EntryLog):
                 )
             )
         if own_name in plan.needs_snapshot:
-            self.phase = Phase.STATE
+            self.phase = Phase.AWAITING_SNAPSHOT
         else:
-            self._start_from(self.state)
+            self._start_view_from(self.state)
 
-    def _agree_on_marks(self, plan: SyncPlan) -> None:
+    def _normalize_status_marks(self, plan: SyncPlan) -> None:
         """Convert the status marks that say on which nodes a resource has never been seen (module `unseen`) to a form
         that all members interpret alike.
         """
-        agree_on_marks(self.state.cib, plan.rules_version, self._hellos.values(), plan.needs_snapshot)
+        normalize_never_seen_marks(self.state.cib, plan.rules_version, self._hellos.values(), plan.needs_snapshot)
 
-    def _exclude_unfit_members(self) -> bool:
+    def _exclude_incompatible_members(self) -> bool:
         """Exclude the members with another cluster's state or outdated software. Return whether this node itself is
         excluded.
 
@@ -373,16 +379,16 @@ class Replication(EntryLog):
         assert self.view is not None
         self.foreign_members = {name: self._hellos[name] for name in foreign_members(self._hellos)}
         for name in self.foreign_members:
-            self._out.append(fx.Report(severity="critical", code="foreign-state", fields={"node": name}))
+            self._outputs.append(fx.Report(severity="critical", code="foreign-state", fields={"node": name}))
         if self.identity.node in self.foreign_members or (self.is_outcast and len(self._hellos) == 1):
             self.is_outcast = True
-            self.changes += 1
+            self.change_counter += 1
             self.phase = Phase.NO_VIEW
             return True
         self._exclude(self.foreign_members)
         self.outdated_hellos = {name: self._hellos[name] for name in outdated_members(self._hellos)}
         for name in self.outdated_hellos:
-            self._out.append(fx.Report(severity="critical", code="release-too-old", fields={"node": name}))
+            self._outputs.append(fx.Report(severity="critical", code="release-too-old", fields={"node": name}))
         self._exclude(self.outdated_hellos)
         return False
 
@@ -398,42 +404,46 @@ class Replication(EntryLog):
         """Adopt the source's state. This node's own configuration is first saved as a fork if it has changes that would
         be lost.
         """
-        if self.phase is not Phase.STATE or self._plan is None or message.epoch != self.epoch:
+        if self.phase is not Phase.AWAITING_SNAPSHOT or self._plan is None or message.epoch != self.epoch:
             return
         try:
             data = zlib.decompress(message.state)
             state = ReplicatedState.decode(data, message.position)
         except (zlib.error, msgspec.MsgspecError, ValueError, CibError) as error:
-            self._out.append(
+            self._outputs.append(
                 fx.Report(
                     severity="critical", code="bad-snapshot", fields={"source": self._plan.source, "error": str(error)}
                 )
             )
             self._leave_and_rejoin("the snapshot is damaged")
             return
-        self._out += fork_effects(self.state, state, dirty=self._saving.dirty, source=self._plan.source)
+        self._outputs += fork_effects(self.state, state, dirty=self._disk_saver.dirty, source=self._plan.source)
         self.state.adopt(state)
-        self._saving.dirty = False
-        self._start_from(self.state)
+        self._disk_saver.dirty = False
+        self._start_view_from(self.state)
 
-    def _start_from(self, state: ReplicatedState) -> None:
+    def _start_view_from(self, state: ReplicatedState) -> None:
         """Establish the view's starting state, begin to write it to disk, and apply the buffered messages."""
         assert self.view is not None and self._plan is not None
-        self.changes += 1
-        self._out += stop_if_fenced(state, self.identity.node, self.identity.boot_id, self._hellos, self._plan.source)
+        self.change_counter += 1
+        self._outputs += self_fence_effects(
+            state, self.identity.node, self.identity.boot_id, self._hellos, self._plan.source
+        )
         idle_nodes = tuple(name for name, hello in sorted(self.foreign_members.items()) if not hello.synced)
         establish_view_state(state, self._plan, self.view, self._decompressed_hellos(), self.identity.nodes, idle_nodes)
         self.has_state = True
-        self._agreed = agreed_settings(state.cib)
-        self._saving.promised = self.epoch
-        self._sync_key = self._saving.save_starting_state(self._now, entries_follow=bool(self._buffer))
+        self._agreed_settings = agreed_settings(state.cib)
+        self._disk_saver.promised_epoch = self.epoch
+        self._starting_state_write_key = self._disk_saver.save_starting_state(
+            self._now, entries_follow=bool(self._buffer)
+        )
         self.phase = Phase.SAVING
         buffered_messages, self._buffer = self._buffer, []
         for sender, message in buffered_messages:
             if isinstance(message, Synced):
                 self._mark_synced(message.node)
             else:
-                self._apply(sender, message, mine=False)
+                self._apply(sender, message, is_own=False)
 
     def _decompressed_hellos(self) -> dict[str, Hello]:
         """Return the hellos with their `status` decompressed. A damaged one becomes None."""
@@ -458,7 +468,9 @@ class Replication(EntryLog):
         hello = self._hellos.get(message.node)
         if hello is None or message.epoch != self.epoch or self._plan is None:
             return
-        if self.phase is Phase.STATE:  # buffer it, to keep its place in the order until the snapshot arrives
+        if (
+            self.phase is Phase.AWAITING_SNAPSHOT
+        ):  # buffer it, to keep its place in the order until the snapshot arrives
             self._buffer.append((hello.node_id, message))
             return
         self._mark_synced(message.node)
@@ -468,30 +480,32 @@ class Replication(EntryLog):
         DC.
         """
         hello = self._hellos[name]
-        self.changes += 1
+        self.change_counter += 1
         assert self._plan is not None and self.view is not None
         self._synced[name] = hello
         record = self.state.record(name)
         record.presence = Presence.ONLINE
         rules.write_node_state(self.state, name)
-        rules.bump_status(self.state)
+        rules.increment_num_updates(self.state)
         if name == self.identity.node:
             self.phase = Phase.SYNCED
             # all nodes are present, or a member has seen them all
-            self.seen_all = self.seen_all or self.view_seen_all
+            self.has_seen_all_nodes = self.has_seen_all_nodes or self.any_member_has_seen_all_nodes
         self._maybe_become_writable()
         self._maybe_pick_dc()
         if self.phase is Phase.SYNCED:
-            self._send_waiting()
+            self._send_queued()
             self._acknowledge()
 
-    def _watch_disk(self, now: int) -> None:
+    def _exit_if_disk_hangs(self, now: int) -> None:
         """Leave the view and exit if the disk neither completes nor fails a write, because this member would hold up
         the others.
         """
-        seconds, timer_effects = self._saving.disk.check_for_hang(now)
-        self._out += timer_effects
-        if seconds:
-            self._out.append(fx.Report(severity="critical", code="storage-hangs", fields={"after_s": str(seconds)}))
-            self._leave_and_rejoin(f"the disk has not answered for {seconds} s")
-            self._out.append(fx.StopNode(how="exit", cause=f"storage: no answer for {seconds} s"))
+        hang_seconds, timer_effects = self._disk_saver.disk.check_for_hang(now)
+        self._outputs += timer_effects
+        if hang_seconds:
+            self._outputs.append(
+                fx.Report(severity="critical", code="storage-hangs", fields={"after_s": str(hang_seconds)})
+            )
+            self._leave_and_rejoin(f"the disk has not answered for {hang_seconds} s")
+            self._outputs.append(fx.StopNode(mode="exit", cause=f"storage: no answer for {hang_seconds} s"))

@@ -10,20 +10,20 @@ All of this depends only on the replicated state, so every member decides alike.
 
 from __future__ import annotations
 
-from quorate.core.quorum.agreement import is_arrival, proposed_settings
+from quorate.core.quorum.agreement import only_grants_votes, proposed_settings
 from quorate.core.quorum.conditions import Presence, has_stopped_writing, is_present
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.sentences import Said, say
-from quorate.model.settings.agreed import SETTINGS_SET_ID, Agreed, AgreedError, agreed_settings
+from quorate.model.sentences import LocalizedText, say
+from quorate.model.settings.agreed import SETTINGS_SET_ID, AgreedSettings, AgreedSettingsError, agreed_settings
 
-from .apply import UNSAFE, Applied, Rules, apply_entry, write_node_state
-from .guard import CLIENT
+from .apply import RC_UNSAFE, ApplyContext, EntryOutcome, apply_entry, write_node_state
+from .guard import INTERNAL_CLIENT_NAME
 from .notices import on_node_lost
 from .state import ReplicatedState
 
 
-def settings_step_refusal(state: ReplicatedState, step: Agreed) -> Said:
+def settings_step_refusal(state: ReplicatedState, step: AgreedSettings) -> LocalizedText:
     """Return why the state of the nodes forbids this step of a settings change, or "" if it is allowed.
 
     `step` has the proposed settings. During a change, its field `former` has the previous settings, which still count.
@@ -33,21 +33,21 @@ def settings_step_refusal(state: ReplicatedState, step: Agreed) -> Said:
     absent node is known to be stopped.
     """
     current_settings = agreed_settings(state.cib)
-    if current_settings is None or is_arrival(step):
+    if current_settings is None or only_grants_votes(step):
         return ""
-    former_settings = step.former or current_settings.former or current_settings
+    former_settings = step.previous_settings or current_settings.previous_settings or current_settings
     remaining_names = {node.name for node in step.nodes}
     for name in sorted({node.name for node in former_settings.nodes} | remaining_names):
         presence = state.presence(name)
         if name not in remaining_names and is_present(presence):
             return say("refusals.node-runs", node=name)
-        if name not in remaining_names and presence is Presence.HOLDING:
+        if name not in remaining_names and presence is Presence.LEFT_WITH_SERVICES:
             return say("refusals.node-left-serving", node=name)
         # `GRACED`: the node is up, but its manager process is gone
-        if presence in (Presence.JOINING, Presence.GRACED):
+        if presence in (Presence.JOINING, Presence.IN_GRACE_PERIOD):
             return say("refusals.node-joins", node=name)
         # `awaited` lists the nodes that were added but have not joined yet
-        is_new = name in step.awaited or name in former_settings.awaited
+        is_new = name in step.awaited_nodes or name in former_settings.awaited_nodes
         if (
             not is_present(presence)
             and not has_stopped_writing(presence)
@@ -57,52 +57,59 @@ def settings_step_refusal(state: ReplicatedState, step: Agreed) -> Said:
     return ""
 
 
-def apply_with_membership(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Applied:
+def apply_with_membership(state: ReplicatedState, entry: entries.Entry, rules: ApplyContext) -> EntryOutcome:
     """Apply an entry with `apply_entry`. If it is a step of a settings change, check it first, and update the nodes
     afterwards.
     """
     if not isinstance(entry, entries.Change):
         return apply_entry(state, entry, rules)
     # `lineage_reached`: this view may commit changes. `fates`: the recorded outcomes of earlier requests.
-    if rules.lineage_reached and entry.request not in state.fates and (refusal := _refusal(state, entry)):
-        state.remember_fate(entry.request, UNSAFE, refusal)
-        return Applied(rc=UNSAFE, message=refusal)
+    if (
+        rules.can_commit_configuration
+        and entry.request not in state.request_outcomes
+        and (refusal := _settings_change_refusal(state, entry))
+    ):
+        state.record_request_outcome(entry.request, RC_UNSAFE, refusal)
+        return EntryOutcome(rc=RC_UNSAFE, message=refusal)
     previous_settings = agreed_settings(state.cib)
     outcome = apply_entry(state, entry, rules)
-    if outcome.config and (agreed := agreed_settings(state.cib)) != previous_settings:
+    if outcome.changes_configuration and (agreed := agreed_settings(state.cib)) != previous_settings:
         sync_nodes_with_settings(state, agreed)
     return outcome
 
 
-def _refusal(state: ReplicatedState, entry: entries.Change) -> Said:
+def _settings_change_refusal(state: ReplicatedState, entry: entries.Change) -> LocalizedText:
     """Return why a configuration change is refused if it is a step of a settings change, or else ""."""
-    if entry.client != CLIENT or SETTINGS_SET_ID.encode() not in (entry.xml or b""):
+    if entry.client != INTERNAL_CLIENT_NAME or SETTINGS_SET_ID.encode() not in (entry.xml or b""):
         return ""
     try:
         step = proposed_settings(entry.xml)
-    except AgreedError:
+    except AgreedSettingsError:
         return ""  # `guard` refuses it
     return settings_step_refusal(state, step) if step is not None else ""
 
 
-def sync_nodes_with_settings(state: ReplicatedState, step: Agreed | None) -> None:
+def sync_nodes_with_settings(state: ReplicatedState, agreed: AgreedSettings | None) -> None:
     """Bring the nodes in the state in line with the agreed settings.
 
     Added nodes that have never joined count as cleanly shut down, and nodes that are no longer configured are
     forgotten. This is called after the settings have changed, and at the start of a view.
     """
-    if step is None:
+    if agreed is None:
         return
     node_ids = {
-        node.name: node.id for settings in (step, step.former) if settings is not None for node in settings.nodes
+        node.name: node.id
+        for settings in (agreed, agreed.previous_settings)
+        if settings is not None
+        for node in settings.nodes
     }
     for name in [name for name, record in state.nodes.items() if record.id and name not in node_ids]:
-        is_renamed = state.presence(name) is Presence.GRACED and state.record(name).id in node_ids.values()
+        is_renamed = state.presence(name) is Presence.IN_GRACE_PERIOD and state.record(name).id in node_ids.values()
         if is_renamed or not is_present(state.presence(name)):
             remove_node(state, name)
     for name, node_id in node_ids.items():
         state.record(name).id = node_id
-    for name in step.awaited:
+    for name in agreed.awaited_nodes:
         if state.presence(name) is Presence.UNSEEN:
             state.record(name).presence = Presence.LEFT
             write_node_state(state, name)
@@ -110,8 +117,8 @@ def sync_nodes_with_settings(state: ReplicatedState, step: Agreed | None) -> Non
 
 def remove_node(state: ReplicatedState, name: str) -> None:
     """Remove a node from the state, as if it had never existed."""
-    for key in [key for key, request in state.pending.items() if name in (request.executor, request.node)]:
-        del state.pending[key]
+    for key in [key for key, request in state.pending_actions.items() if name in (request.executor, request.node)]:
+        del state.pending_actions[key]
     for key in [key for key, fence in state.fences.items() if fence.request.target == name]:
         del state.fences[key]
     on_node_lost(state.live_instances, state.owed_notices, name)

@@ -21,66 +21,72 @@ from collections.abc import Iterable, MutableMapping
 
 import msgspec
 
-from quorate.model.cib.status import COMPLETE, has_failed
+from quorate.model.cib.status import COMPLETE, is_failed_result
 from quorate.model.entries import ActionRequest, ActionResult
 
 NOTIFIED_OPERATIONS = frozenset({"start", "stop", "promote", "demote"})  # the operations that cause notifications
-Instance = tuple[str, str]  # (node, resource id as it appears in that node's history)
+CloneInstanceKey = tuple[str, str]  # (node, resource id as it appears in that node's history)
 
 
-class Notice(msgspec.Struct, frozen=True, array_like=True):
+class OwedNotice(msgspec.Struct, frozen=True, array_like=True):
     """A notification that is still owed to instances of a clone."""
 
     request: ActionRequest  # the operation to notify them of
-    recipients: tuple[Instance, ...] = msgspec.field(name="to")  # the instances that have not been notified yet
+    recipients: tuple[CloneInstanceKey, ...] = msgspec.field(name="to")  # the instances that have not been notified yet
 
 
 # The owed notifications, by the instance that the operation was executed on.
-OwedNotices = MutableMapping[Instance, Notice]
+OwedNotices = MutableMapping[CloneInstanceKey, OwedNotice]
 
 
-def on_action_requested(owed: OwedNotices, request: ActionRequest) -> None:
+def on_action_requested(owed_notices: OwedNotices, request: ActionRequest) -> None:
     """Record the request for an operation. If it starts an instance, that instance is owed a notification of each
     promotion or demotion that its start request does not reflect.
     """
     meta = request.meta
     if request.operation != "start" or meta.get("notify") != "true":
         return
-    promoted, instance = meta.get("notify_promoted_uname", "").split(), (request.node, request.resource)
-    for subject, notice in list(owed.items()):
+    promoted_nodes, instance = meta.get("notify_promoted_uname", "").split(), (request.node, request.resource)
+    for changed_instance, notice in list(owed_notices.items()):
         role_change = notice.request
-        is_unknown = role_change.operation in ("promote", "demote") and (role_change.operation == "promote") != (
-            role_change.node in promoted
-        )
-        if is_unknown and subject != instance and base_id(role_change.resource) == base_id(request.resource):
-            owed[subject] = Notice(role_change, tuple(sorted({*notice.recipients, instance})))
+        is_missing_from_request = role_change.operation in ("promote", "demote") and (
+            role_change.operation == "promote"
+        ) != (role_change.node in promoted_nodes)
+        if (
+            is_missing_from_request
+            and changed_instance != instance
+            and base_resource_id(role_change.resource) == base_resource_id(request.resource)
+        ):
+            owed_notices[changed_instance] = OwedNotice(role_change, tuple(sorted({*notice.recipients, instance})))
 
 
 def on_action_finished(
-    owed: OwedNotices, pending: Iterable[ActionRequest], request: ActionRequest, result: ActionResult
+    owed_notices: OwedNotices, pending_requests: Iterable[ActionRequest], request: ActionRequest, result: ActionResult
 ) -> None:
     """Record a finished operation. Either other instances must be notified of it, or it is itself a notification that
     has been delivered.
 
-    `pending` has the other operations that are in flight.
+    `pending_requests` has the other operations that are in flight.
     """
     meta, operation = request.meta, request.operation
     if operation == "notify":
         if meta.get("notify_type") == "post":
-            _mark_notified(owed, request, meta.get("notify_operation", ""))
+            _mark_notified(owed_notices, request, meta.get("notify_operation", ""))
         return
     if (
         operation not in NOTIFIED_OPERATIONS
         or meta.get("notify") != "true"
-        or has_failed(result.rc, result.status, result.key)
+        or is_failed_result(result.rc, result.status, result.key)
     ):
         return
     instance = (request.node, request.resource)
     if operation == "stop":
-        _remove_from_all_notices(owed, instance)
-    owed.pop(instance, None)
-    if recipients := _recipients_after_transition(request) | _newly_started_instances(owed, pending, request):
-        owed[instance] = Notice(request, tuple(sorted(recipients)))
+        _remove_from_all_notices(owed_notices, instance)
+    owed_notices.pop(instance, None)
+    if recipients := _recipients_after_transition(request) | _newly_started_instances(
+        owed_notices, pending_requests, request
+    ):
+        owed_notices[instance] = OwedNotice(request, tuple(sorted(recipients)))
     if operation == "demote" and not _listed_instances(request, "promote"):
         for promoted_instance in sorted(
             _listed_instances(request, "promoted")
@@ -88,73 +94,77 @@ def on_action_finished(
             - _listed_instances(request, "stop")
             - {instance}
         ):
-            owed[promoted_instance] = Notice(_synthetic_promote(request, promoted_instance), tuple(sorted(recipients)))
+            owed_notices[promoted_instance] = OwedNotice(
+                _synthetic_promote(request, promoted_instance), tuple(sorted(recipients))
+            )
 
 
-def forget_node(owed: OwedNotices, node: str) -> None:
+def drop_notices_of_node(owed_notices: OwedNotices, node: str) -> None:
     """Drop the notifications to and about the instances on a node where nothing runs any more."""
     for instance in sorted(
-        {instance for notice in owed.values() for instance in notice.recipients if instance[0] == node}
+        {instance for notice in owed_notices.values() for instance in notice.recipients if instance[0] == node}
     ):
-        _remove_from_all_notices(owed, instance)
-    for instance in [instance for instance in owed if instance[0] == node]:
-        del owed[instance]
+        _remove_from_all_notices(owed_notices, instance)
+    for instance in [instance for instance in owed_notices if instance[0] == node]:
+        del owed_notices[instance]
 
 
-def is_post_notification_for(notice: ActionRequest, request: ActionRequest) -> bool:
-    """Return whether `notice` is a post-notification for the operation `request`."""
+def is_post_notification_for(notify_request: ActionRequest, request: ActionRequest) -> bool:
+    """Return whether `notify_request` is a post-notification for the operation `request`."""
     operation = request.operation
     return (
-        (notice.meta.get("notify_type"), notice.meta.get("notify_operation")) == ("post", operation)
-        and base_id(notice.resource) == base_id(request.resource)
-        and request.node in notice.meta.get(f"notify_{operation}_uname", "").split()
+        (notify_request.meta.get("notify_type"), notify_request.meta.get("notify_operation")) == ("post", operation)
+        and base_resource_id(notify_request.resource) == base_resource_id(request.resource)
+        and request.node in notify_request.meta.get(f"notify_{operation}_uname", "").split()
     )
 
 
-def base_id(resource: str) -> str:
+def base_resource_id(resource: str) -> str:
     """Return the resource id without its instance number."""
     name, _, number = resource.rpartition(":")
     return name if name and number.isdecimal() else resource
 
 
-def _mark_notified(owed: OwedNotices, notice: ActionRequest, operation: str) -> None:
+def _mark_notified(owed_notices: OwedNotices, notify_request: ActionRequest, operation: str) -> None:
     """Record that an instance has received a post-notification."""
-    for subject, owed_notice in list(owed.items()):
-        if owed_notice.request.operation == operation and is_post_notification_for(notice, owed_notice.request):
-            _remove_recipient(owed, subject, (notice.node, notice.resource))
+    for changed_instance, owed_notice in list(owed_notices.items()):
+        if owed_notice.request.operation == operation and is_post_notification_for(notify_request, owed_notice.request):
+            _remove_recipient(owed_notices, changed_instance, (notify_request.node, notify_request.resource))
 
 
-def _remove_from_all_notices(owed: OwedNotices, instance: Instance) -> None:
+def _remove_from_all_notices(owed_notices: OwedNotices, instance: CloneInstanceKey) -> None:
     """Remove an instance from all notices. It no longer runs, so it needs no notifications."""
-    for subject in list(owed):
-        _remove_recipient(owed, subject, instance)
+    for changed_instance in list(owed_notices):
+        _remove_recipient(owed_notices, changed_instance, instance)
 
 
-def _remove_recipient(owed: OwedNotices, subject: Instance, instance: Instance) -> None:
-    """Remove a recipient from the notice about `subject`, and drop the notice if no recipient is left."""
-    notice = owed[subject]
+def _remove_recipient(
+    owed_notices: OwedNotices, changed_instance: CloneInstanceKey, instance: CloneInstanceKey
+) -> None:
+    """Remove a recipient from the notice about `changed_instance`, and drop the notice if no recipient is left."""
+    notice = owed_notices[changed_instance]
     remaining = tuple(recipient for recipient in notice.recipients if recipient != instance)
     if remaining:
-        owed[subject] = Notice(notice.request, remaining)
+        owed_notices[changed_instance] = OwedNotice(notice.request, remaining)
     else:
-        del owed[subject]
+        del owed_notices[changed_instance]
 
 
 def _newly_started_instances(
-    owed: OwedNotices, pending: Iterable[ActionRequest], request: ActionRequest
-) -> set[Instance]:
+    owed_notices: OwedNotices, pending_requests: Iterable[ActionRequest], request: ActionRequest
+) -> set[CloneInstanceKey]:
     """Return the instances that were started while the operation was in flight, possibly by another transition."""
-    operations = (*pending, *(notice.request for notice in owed.values()))
+    operations = (*pending_requests, *(notice.request for notice in owed_notices.values()))
     return {
-        (other.node, other.resource)
-        for other in operations
-        if other.operation == "start"
-        and other.meta.get("notify") == "true"
-        and base_id(other.resource) == base_id(request.resource)
+        (other_request.node, other_request.resource)
+        for other_request in operations
+        if other_request.operation == "start"
+        and other_request.meta.get("notify") == "true"
+        and base_resource_id(other_request.resource) == base_resource_id(request.resource)
     }
 
 
-def _recipients_after_transition(request: ActionRequest) -> set[Instance]:
+def _recipients_after_transition(request: ActionRequest) -> set[CloneInstanceKey]:
     """Return the instances of the same resource that are active after the transition that the operation belongs to."""
     instances = _listed_instances(request, "active")
     if request.operation in ("start", "promote"):
@@ -164,22 +174,24 @@ def _recipients_after_transition(request: ActionRequest) -> set[Instance]:
     return instances
 
 
-def _listed_instances(request: ActionRequest, state: str) -> set[Instance]:
+def _listed_instances(request: ActionRequest, state: str) -> set[CloneInstanceKey]:
     """Return the instances of the same resource that the request lists in `notify_<state>_resource` and
     `notify_<state>_uname`.
 
     `state` is either a state, such as "active", or an operation, such as "start".
     """
-    meta, name = request.meta, base_id(request.resource)
+    meta, name = request.meta, base_resource_id(request.resource)
     is_unique = meta.get("globally_unique") == "true"
     names, nodes = (meta.get(f"notify_{state}_{field}", "").split() for field in ("resource", "uname"))
     pairs = zip(nodes, names, strict=False)
     return {
-        (node, resource if is_unique else base_id(resource)) for node, resource in pairs if base_id(resource) == name
+        (node, resource if is_unique else base_resource_id(resource))
+        for node, resource in pairs
+        if base_resource_id(resource) == name
     }
 
 
-def _synthetic_promote(request: ActionRequest, instance: Instance) -> ActionRequest:
+def _synthetic_promote(request: ActionRequest, instance: CloneInstanceKey) -> ActionRequest:
     """Return the promote request that the transition of `request` would have had for an instance that is already
     promoted.
     """
@@ -205,19 +217,19 @@ RC_RUNNING, RC_RUNNING_PROMOTED, RC_NOT_RUNNING = 0, 8, 7  # the OCF exit codes 
 _STATE_OPERATIONS = NOTIFIED_OPERATIONS | {"monitor"}  # the operations whose result shows an instance's state
 
 
-class InstanceAlive(msgspec.Struct, frozen=True, array_like=True):
+class LiveInstanceRecord(msgspec.Struct, frozen=True, array_like=True):
     """The record that an instance of a clone is alive."""
 
     request: ActionRequest  # the last operation that showed it to be alive
     is_promoted: bool
 
 
-LiveInstances = MutableMapping[Instance, InstanceAlive]
+LiveInstances = MutableMapping[CloneInstanceKey, LiveInstanceRecord]
 
 
 def update_live_instances(
     live_instances: LiveInstances,
-    owed: OwedNotices,
+    owed_notices: OwedNotices,
     request: ActionRequest,
     result: ActionResult,
     *,
@@ -235,69 +247,76 @@ def update_live_instances(
         live_instances.pop(instance, None)
     elif operation == "monitor" and rc in (RC_RUNNING, RC_RUNNING_PROMOTED) or operation != "stop" and rc == 0:
         previous_record = live_instances.get(instance)
-        record = live_instances[instance] = InstanceAlive(request, operation == "promote" or rc == RC_RUNNING_PROMOTED)
+        record = live_instances[instance] = LiveInstanceRecord(
+            request, operation == "promote" or rc == RC_RUNNING_PROMOTED
+        )
         if operation != "monitor":
             return
         if previous_record is None and notifies_found_instances:
-            _on_instance_found(live_instances, owed, instance)
+            _on_instance_found(live_instances, owed_notices, instance)
         elif previous_record is not None and previous_record.is_promoted != record.is_promoted:
             instances = _siblings(live_instances, instance) | {instance: previous_record}
-            owed[instance] = Notice(
+            owed_notices[instance] = OwedNotice(
                 _synthetic_request("promote" if record.is_promoted else "demote", instance, record, instances),
                 tuple(sorted(instances)),
             )
 
 
-def _on_instance_found(live_instances: LiveInstances, owed: OwedNotices, instance: Instance) -> None:
+def _on_instance_found(live_instances: LiveInstances, owed_notices: OwedNotices, instance: CloneInstanceKey) -> None:
     """Handle an unknown instance that a probe has found. It and the promoted instances may not have been notified of
     each other.
     """
     siblings = _siblings(live_instances, instance)
     instances = siblings | {instance: live_instances[instance]}
-    for promoted in [candidate for candidate, record in instances.items() if record.is_promoted]:
-        promoted_record, notice = live_instances[promoted], owed.get(promoted)
+    for promoted_instance in [candidate for candidate, record in instances.items() if record.is_promoted]:
+        promoted_record, notice = live_instances[promoted_instance], owed_notices.get(promoted_instance)
         recipients = (
-            set(instances) if promoted == instance else {instance, *(notice.recipients if notice is not None else ())}
+            set(instances)
+            if promoted_instance == instance
+            else {instance, *(notice.recipients if notice is not None else ())}
         )
         if notice is None or notice.request.operation != "promote":
             request = _synthetic_request(
                 "promote",
-                promoted,
+                promoted_instance,
                 promoted_record,
-                instances | {promoted: InstanceAlive(promoted_record.request, False)},
+                instances | {promoted_instance: LiveInstanceRecord(promoted_record.request, False)},
             )
         else:
             request = notice.request
-        owed[promoted] = Notice(request, tuple(sorted(recipients)))
+        owed_notices[promoted_instance] = OwedNotice(request, tuple(sorted(recipients)))
 
 
-def on_node_lost(live_instances: LiveInstances, owed: OwedNotices, node: str) -> None:
+def on_node_lost(live_instances: LiveInstances, owed_notices: OwedNotices, node: str) -> None:
     """Handle a node whose instances have ended without a stop operation. The remaining instances are owed a stop
     notification.
     """
-    forget_node(owed, node)
+    drop_notices_of_node(owed_notices, node)
     lost_instances = {
         instance: live_instances.pop(instance) for instance in sorted(live_instances) if instance[0] == node
     }
     for instance, record in lost_instances.items():
         if siblings := _siblings(live_instances, instance):
-            owed[instance] = Notice(
+            owed_notices[instance] = OwedNotice(
                 _synthetic_request("stop", instance, record, siblings | {instance: record}), tuple(siblings)
             )
 
 
-def _siblings(live_instances: LiveInstances, instance: Instance) -> dict[Instance, InstanceAlive]:
+def _siblings(live_instances: LiveInstances, instance: CloneInstanceKey) -> dict[CloneInstanceKey, LiveInstanceRecord]:
     """Return the other live instances of the same resource."""
-    name = base_id(instance[1])
+    name = base_resource_id(instance[1])
     return {
-        other: record
-        for other, record in sorted(live_instances.items())
-        if other != instance and base_id(other[1]) == name
+        sibling: record
+        for sibling, record in sorted(live_instances.items())
+        if sibling != instance and base_resource_id(sibling[1]) == name
     }
 
 
 def _synthetic_request(
-    operation: str, instance: Instance, record: InstanceAlive, instances: dict[Instance, InstanceAlive]
+    operation: str,
+    instance: CloneInstanceKey,
+    record: LiveInstanceRecord,
+    instances: dict[CloneInstanceKey, LiveInstanceRecord],
 ) -> ActionRequest:
     """Return the request, with its notification variables, that would have existed if the operation had been requested.
 
@@ -306,7 +325,7 @@ def _synthetic_request(
     was_promoted = instances[instance].is_promoted
     promoted = [other for other, other_record in instances.items() if other_record.is_promoted]
     unpromoted = [other for other, other_record in instances.items() if not other_record.is_promoted]
-    lists: dict[str, Iterable[Instance]] = {
+    instances_by_state: dict[str, Iterable[CloneInstanceKey]] = {
         "active": instances,
         "promoted": promoted,
         "master": promoted,
@@ -318,19 +337,24 @@ def _synthetic_request(
         "demote": (instance,) if was_promoted else (),
     }
     meta = dict(record.request.meta)
-    for field, members in lists.items():
+    for field, members in instances_by_state.items():
         labels = sorted((_numbered_id(other, instances[other].request), other[0]) for other in members)
         meta[f"notify_{field}_resource"] = " ".join(name for name, _ in labels) or " "
         meta[f"notify_{field}_uname"] = " ".join(node for _, node in labels) or " "
     return msgspec.structs.replace(record.request, operation=operation, target_rc=0, meta=meta)
 
 
-def _numbered_id(instance: Instance, request: ActionRequest) -> str:
+def _numbered_id(instance: CloneInstanceKey, request: ActionRequest) -> str:
     """Return the instance's resource id with its number, as the transition of its last operation named it."""
     names, nodes = (
         request.meta.get(f"notify_{request.operation}_{field}", "").split() for field in ("resource", "uname")
     )
     pairs = zip(names, nodes, strict=False)
     return next(
-        (name for name, node in pairs if node == instance[0] and base_id(name) == base_id(instance[1])), instance[1]
+        (
+            name
+            for name, node in pairs
+            if node == instance[0] and base_resource_id(name) == base_resource_id(instance[1])
+        ),
+        instance[1],
     )

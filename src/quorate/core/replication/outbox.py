@@ -1,7 +1,7 @@
 """Sends and receives this node's messages for the replicated log.
 
 `Outbox` queues entries until this node is synced and the engine (the membership and messaging process) has room for
-them. `Envelopes` splits long messages and reassembles them. Each message is valid only in the view (agreed membership)
+them. `MessageCodec` splits long messages and reassembles them. Each message is valid only in the view (agreed membership)
 that it was sent in.
 """
 
@@ -11,76 +11,79 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.entries import Message, Part, Snapshot
 from quorate.model.ids import MILLISECOND, ViewId
 
-WAITING_MAX = 20_000  # the most entries that are queued until this node may send
+QUEUED_ENTRIES_MAX = 20_000  # the most entries that are queued until this node may send
 FLOW_TIMER = "replication-flow"
 FLOW_RETRY_NS = 20 * MILLISECOND  # the delay before more queued entries are given to the engine
-QUEUE_FULL = "too many entries wait"  # the cause of an entry's loss when the queue is full
+QUEUE_FULL_CAUSE = "too many entries wait"  # the cause of an entry's loss when the queue is full
 # The causes of a loss after which an immediate retry would be lost too.
-NO_ROOM = frozenset({QUEUE_FULL, "left", "overflow"})
+NO_ROOM_CAUSES = frozenset({QUEUE_FULL_CAUSE, "left", "overflow"})
 
 
 class Outbox:
     """Sends this node's messages in its view, and queues the entries that must wait."""
 
-    def __init__(self, outputs: list[Output]) -> None:
+    def __init__(self, outputs: list[ManagerOutput]) -> None:
         self._outputs = outputs  # the replica's list of outputs, to which effects are appended
-        self._envelopes = Envelopes()
-        self.waiting: list[entries.Entry] = []
+        self._codec = MessageCodec()
+        self.queued_entries: list[entries.Entry] = []
         # How many bytes the engine could still accept at its last report. 0 means try again later, and None means no
         # report yet.
         self.room_bytes: int | None = None
 
     def send(self, view: ViewId, message: Message) -> None:
-        self._outputs.extend(self._envelopes.send(view, message))
+        self._outputs.extend(self._codec.build_submissions(view, message))
 
     @property
     def can_send_now(self) -> bool:
         """Whether an entry can be sent at once: no others are queued, and the engine has room."""
-        return not self.waiting and self.room_bytes != 0
+        return not self.queued_entries and self.room_bytes != 0
 
-    def enqueue(self, entry: entries.Entry) -> list[Output]:
+    def enqueue(self, entry: entries.Entry) -> list[ManagerOutput]:
         """Queue an entry until it can be sent. If the queue is full, return the event that reports the entry as lost."""
-        if len(self.waiting) >= WAITING_MAX:
-            return [ev.EntryLost(entry=entry, cause=QUEUE_FULL)]
-        self.waiting.append(entry)
+        if len(self.queued_entries) >= QUEUED_ENTRIES_MAX:
+            return [ev.EntryLost(entry=entry, cause=QUEUE_FULL_CAUSE)]
+        self.queued_entries.append(entry)
         return []
 
-    def send_waiting(self, view: ViewId, now: int) -> None:
+    def send_queued(self, view: ViewId, now: int) -> None:
         """Send the queued entries in order, as many as the engine has room for. Set a timer for the rest."""
         if self.room_bytes == 0:
             return
         sent_bytes = 0
-        while self.waiting and (self.room_bytes is None or sent_bytes < self.room_bytes):
+        while self.queued_entries and (self.room_bytes is None or sent_bytes < self.room_bytes):
             previous_length = len(self._outputs)
-            self.send(view, self.waiting.pop(0))
+            self.send(view, self.queued_entries.pop(0))
             sent_bytes += sum(_submitted_bytes(effect) for effect in self._outputs[previous_length:])
-        if self.waiting:
+        if self.queued_entries:
             self._outputs.append(fx.SetTimer(name=FLOW_TIMER, at=now + FLOW_RETRY_NS))
 
-    def abandon(self) -> list[entries.Entry]:
+    def abandon_view(self) -> list[entries.Entry]:
         """Handle the end of the view, and return the entries that are lost with it. The others stay queued for the next
         view.
         """
-        lost_entries = [*self._envelopes.abandon(), *(entry for entry in self.waiting if entries.is_view_bound(entry))]
-        self.waiting = [entry for entry in self.waiting if not entries.is_view_bound(entry)]
+        lost_entries = [
+            *self._codec.abandon_view(),
+            *(entry for entry in self.queued_entries if entries.is_view_bound(entry)),
+        ]
+        self.queued_entries = [entry for entry in self.queued_entries if not entries.is_view_bound(entry)]
         return lost_entries
 
-    def take_lost(self, token: int) -> Message | None:
+    def pop_lost_message(self, token: int) -> Message | None:
         """Forget and return the message whose submission the engine has lost."""
-        return self._envelopes.take_lost(token)
+        return self._codec.pop_lost_message(token)
 
-    def receive(self, event: group.Delivered, view: ViewId | None) -> Received:
-        return self._envelopes.receive(event, view)
+    def receive(self, event: group.MessageDelivered, view: ViewId | None) -> DeliveryResult:
+        return self._codec.receive(event, view)
 
 
-def _submitted_bytes(output: Output) -> int:
-    if isinstance(output, fx.ToEngine) and isinstance(output.request, group.Submit):
+def _submitted_bytes(output: ManagerOutput) -> int:
+    if isinstance(output, fx.ToEngine) and isinstance(output.request, group.SubmitRequest):
         return len(output.request.payload)
     return 0
 
@@ -95,33 +98,33 @@ PART_BYTES = 48 * 1024  # every engine can carry at least 60 KiB in one message
 MESSAGE_PARTS_MAX = 1_400  # 64 MiB
 
 
-class Received(msgspec.Struct, frozen=True, kw_only=True):
+class DeliveryResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one delivery by the engine."""
 
     message: Message | None = None  # a complete message for this view, or None
-    void: Message | None = None  # this node's own message, if it was delivered in the wrong view
-    fault: str = ""  # why the payload could not be decoded
+    stale_own_message: Message | None = None  # this node's own message, if it was delivered in the wrong view
+    decode_error: str = ""  # why the payload could not be decoded
 
 
-class Envelopes:
+class MessageCodec:
     """Encodes messages for the engine, tracks those in flight, and decodes and reassembles deliveries."""
 
     def __init__(self) -> None:
         self._next_token = 1
-        self._next_number = 1
+        self._next_message_number = 1
         # The messages in flight, by token. A split message is stored under the token of its last part.
-        self._sent: dict[int, Message] = {}
+        self._in_flight: dict[int, Message] = {}
         # The messages being reassembled, by sender: (message number, part count, data so far).
-        self._parts: dict[int, tuple[int, int, list[bytes]]] = {}
+        self._partial_messages: dict[int, tuple[int, int, list[bytes]]] = {}
 
-    def send(self, view: ViewId, message: Message) -> list[fx.ToEngine]:
+    def build_submissions(self, view: ViewId, message: Message) -> list[fx.ToEngine]:
         """Return the submissions that carry the message, in order."""
         payload = entries.encode(view, message)
         bulk = isinstance(message, Snapshot)  # set for all parts or none, because they must stay in order
         if len(payload) <= PART_BYTES:
             return [self._submit(message, payload, bulk)]
-        number = self._next_number
-        self._next_number += 1
+        number = self._next_message_number
+        self._next_message_number += 1
         count = -(-len(payload) // PART_BYTES)
         submissions = []
         for i in range(count):
@@ -132,46 +135,50 @@ class Envelopes:
     def _submit(self, message: Message, payload: bytes, bulk: bool) -> fx.ToEngine:
         token = self._next_token
         self._next_token += 1
-        self._sent[token] = message
-        return fx.ToEngine(request=group.Submit(token=token, payload=payload, bulk=bulk))
+        self._in_flight[token] = message
+        return fx.ToEngine(request=group.SubmitRequest(token=token, payload=payload, bulk=bulk))
 
-    def take_lost(self, token: int) -> Message | None:
+    def pop_lost_message(self, token: int) -> Message | None:
         """Forget and return the message, or message part, whose submission was lost."""
-        return self._sent.pop(token, None)
+        return self._in_flight.pop(token, None)
 
-    def abandon(self) -> list[entries.Entry]:
+    def abandon_view(self) -> list[entries.Entry]:
         """Handle the end of the view: discard the partly received messages, and return the entries that were in flight."""
-        entries_sent = [message for message in self._sent.values() if isinstance(message, entries.ENTRY_TYPES)]
-        self._sent = {}
-        self._parts = {}
+        entries_sent = [message for message in self._in_flight.values() if isinstance(message, entries.ENTRY_TYPES)]
+        self._in_flight = {}
+        self._partial_messages = {}
         return entries_sent
 
-    def receive(self, event: group.Delivered, view: ViewId | None) -> Received:
-        own_message = None if event.token is None else self._sent.pop(event.token, None)
+    def receive(self, event: group.MessageDelivered, view: ViewId | None) -> DeliveryResult:
+        own_message = None if event.token is None else self._in_flight.pop(event.token, None)
         try:
             envelope = entries.decode(event.payload)
         except msgspec.MsgspecError as error:
-            return Received(fault=str(error))
+            return DeliveryResult(decode_error=str(error))
         if view is None or envelope.view != view:
-            return Received(void=own_message)
+            return DeliveryResult(stale_own_message=own_message)
         if not isinstance(envelope.message, Part):
-            return Received(message=envelope.message)
+            return DeliveryResult(message=envelope.message)
         return self._assemble(event.sender, envelope.message)
 
-    def _assemble(self, sender: int, part: Part) -> Received:
+    def _assemble(self, sender: int, part: Part) -> DeliveryResult:
         if not 0 < part.count <= MESSAGE_PARTS_MAX:
-            return Received(fault=f"a message of {part.count} parts")
+            return DeliveryResult(decode_error=f"a message of {part.count} parts")
         if part.number == 0:
-            self._parts[sender] = (part.message, part.count, [])
-        partial_message = self._parts.get(sender)
+            self._partial_messages[sender] = (part.message, part.count, [])
+        partial_message = self._partial_messages.get(sender)
         if partial_message is None or partial_message[0] != part.message or len(partial_message[2]) != part.number:
-            return Received()  # the rest of a message that began in another view
+            return DeliveryResult()  # the rest of a message that began in another view
         partial_message[2].append(part.data)
         if len(partial_message[2]) < partial_message[1]:
-            return Received()
-        del self._parts[sender]
+            return DeliveryResult()
+        del self._partial_messages[sender]
         try:
             message = entries.decode(b"".join(partial_message[2])).message
         except msgspec.MsgspecError as error:
-            return Received(fault=str(error))
-        return Received(fault="a part within a part") if isinstance(message, Part) else Received(message=message)
+            return DeliveryResult(decode_error=str(error))
+        return (
+            DeliveryResult(decode_error="a part within a part")
+            if isinstance(message, Part)
+            else DeliveryResult(message=message)
+        )

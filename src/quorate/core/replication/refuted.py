@@ -1,6 +1,6 @@
 """Tracks refuted fencings: a device reported success, but the node was still running or rejoined with the same boot id.
 
-The fence history keeps such a result with the reason `RAN_ON`; a genuine success has no reason. All members, and the
+The fence history keeps such a result with the reason `STILL_RUNNING_REASON`; a genuine success has no reason. All members, and the
 next DC, therefore know which device to distrust. The device is trusted again once it has really fenced the same node.
 
 A device that only revokes a node's disk access does not claim that the node is off at once. The node's watchdog notices
@@ -17,18 +17,18 @@ from quorate.model.cib import Cib
 from quorate.model.entries import FenceResult
 from quorate.model.fencing.agents import GUARD_SCRIPT_PREFIXES
 from quorate.model.fencing.devices import read_devices
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 
 from .state import ReplicatedState
 
-RAN_ON = "the device said that the node is off, and the node ran on"
+STILL_RUNNING_REASON = "the device said that the node is off, and the node ran on"
 
 
 def is_refuted(result: FenceResult | None) -> bool:
-    return result is not None and result.confirmed and result.reason == RAN_ON
+    return result is not None and result.confirmed and result.reason == STILL_RUNNING_REASON
 
 
-def result_reason(result: FenceResult) -> Said:
+def result_reason(result: FenceResult) -> LocalizedText:
     """Return the reason of a fencing result as a message for the operator."""
     return say("reasons.ran-on") if is_refuted(result) else result.why
 
@@ -50,7 +50,7 @@ def refute_fencing(state: ReplicatedState, node: str, boot_id: str) -> None:
         result = fence.result
         if result is not None and result.confirmed and result.target == node and result.action != "on":
             if not result.by_hand and result.boot_id == boot_id and stops_node_immediately(state.cib, result.device):
-                fence.result = msgspec.structs.replace(result, reason=RAN_ON, said=msgspec.UNSET)
+                fence.result = msgspec.structs.replace(result, reason=STILL_RUNNING_REASON, said=msgspec.UNSET)
             return
 
 

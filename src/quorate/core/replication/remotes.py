@@ -11,16 +11,16 @@ connected to. When it rejoins, those nodes are probed again too.
 
 from __future__ import annotations
 
-from quorate.core.quorum.conditions import Presence, settled_by
+from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.model.cib import status
 from quorate.model.cib.clearing import clear_history
-from quorate.model.cib.holdings import connection_host, may_run
+from quorate.model.cib.holdings import connection_host, may_be_running
 from quorate.model.cib.remotes import is_connection, mark_connected, mark_disconnected, remote_names, remote_nodes_in
 from quorate.model.entries import ActionResult, HistoryCleared
 
 from .notices import on_node_lost
 from .state import ReplicatedState
-from .unseen import set_followed
+from .unseen import set_followed_since_boot
 
 _CONNECTING_OPERATIONS = frozenset({"start", "migrate_from", "monitor"})
 
@@ -39,20 +39,20 @@ def record_connect(state: ReplicatedState, result: ActionResult, *, tracks_unsee
     """
     name, boot_id = result.resource, result.output
     record = state.record(name)
-    is_same_boot = record.boot_id == boot_id and settled_by(record.presence) is None
+    is_same_boot = record.boot_id == boot_id and stop_evidence(record.presence) is None
     record.boot_id, record.presence = boot_id, Presence.UNSEEN
     if not is_same_boot or result.operation != "migrate_from":
-        for key in [key for key, request in state.pending.items() if request.node == name]:
-            del state.pending[key]
+        for key in [key for key, request in state.pending_actions.items() if request.node == name]:
+            del state.pending_actions[key]
     if not is_same_boot:
         on_node_lost(state.live_instances, state.owed_notices, name)
-        status.erase_node(state.cib, name)
+        status.erase_node_history_and_attributes(state.cib, name)
     elif result.operation != "migrate_from":
         reprobe_node(state, name)
     status.set_attribute(state.cib, name, "shutdown", None)
     mark_connected(state.cib, name)
     if not is_same_boot:
-        set_followed(state.cib, name, tracks_unseen)
+        set_followed_since_boot(state.cib, name, tracks_unseen)
 
 
 def reprobe_remotes_of(state: ReplicatedState, host: str) -> None:
@@ -62,9 +62,9 @@ def reprobe_remotes_of(state: ReplicatedState, host: str) -> None:
     """
     for name in sorted(remote_names(state.cib)):
         connection = status.find_history(state.cib, host, name)
-        if connection is not None and may_run(connection):
+        if connection is not None and may_be_running(connection):
             reprobe_node(state, name)
-            set_followed(state.cib, name, False)
+            set_followed_since_boot(state.cib, name, False)
 
 
 def reprobe_node(state: ReplicatedState, name: str) -> None:

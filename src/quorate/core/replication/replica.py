@@ -19,17 +19,17 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.effects import Output
-from quorate.core.quorum.agreement import electorate_in
+from quorate.core.effects import ManagerOutput
+from quorate.core.quorum.agreement import electorate_from_cib
 from quorate.core.quorum.conditions import has_stopped_writing
 from quorate.core.quorum.file_comparison import VotingSettingsByNode, conflicting_voting_settings
 from quorate.core.quorum.rights import Electorate
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.entries import Hello, Message, Position, Synced
-from quorate.model.settings.agreed import Agreed, agreed_settings
+from quorate.model.settings.agreed import AgreedSettings, agreed_settings
 
-from .commits import Acknowledgements, Commits
+from .commits import AckScheduler, CommitTracker
 from .establish import SyncPlan, pick_dc
 from .outbox import Outbox
 from .saving import DiskSaver
@@ -40,13 +40,13 @@ class Phase(enum.Enum):
     """How far this node has come in synchronizing with the current view."""
 
     NO_VIEW = "no-view"
-    HELLO = "hello"
-    STATE = "state"  # Waiting for the snapshot of the view's starting state.
+    COLLECTING_HELLOS = "hello"
+    AWAITING_SNAPSHOT = "state"  # Waiting for the snapshot of the view's starting state.
     SAVING = "saving"  # Writing the starting state to disk.
     SYNCED = "synced"
 
 
-class Identity(msgspec.Struct, frozen=True, kw_only=True):
+class ReplicaIdentity(msgspec.Struct, frozen=True, kw_only=True):
     """The identity of this replica's node and manager process."""
 
     node: str
@@ -67,7 +67,7 @@ class Replica:
 
     def __init__(
         self,
-        identity: Identity,
+        identity: ReplicaIdentity,
         electorate: Electorate,
         state: ReplicatedState,
         promised_epoch: int,
@@ -80,8 +80,8 @@ class Replica:
         # Whether this node takes part in agreeing on cluster-wide settings. If not, its hello omits them.
         self.uses_agreed_settings = False
         # Returns the cluster-wide settings in this node's file, if they differ from the agreed ones.
-        self.proposed_settings: Callable[[], Agreed | None] = lambda: None
-        self.file_settings: Agreed | None = None  # The settings in this node's file at startup.
+        self.proposed_settings: Callable[[], AgreedSettings | None] = lambda: None
+        self.file_settings: AgreedSettings | None = None  # The settings in this node's file at startup.
         # The vote configuration in the file of each node met since the cluster software was started.
         self.voting_settings_by_node: VotingSettingsByNode = ()
         self.foreign_members: dict[str, Hello] = {}  # Members of this view whose state belongs to another cluster.
@@ -89,25 +89,25 @@ class Replica:
         self.outdated_hellos: dict[str, Hello] = {}
         # This node has been one of the `foreign_members` since its cluster software was started.
         self.is_outcast = False
-        self.is_serving: Callable[[], bool] = lambda: True
+        self.is_running_services: Callable[[], bool] = lambda: True
         # Returns the resources that may be running on this node.
         self.active_resources: Callable[[], tuple[str, ...]] = lambda: ()
         # The encoded table of the nodes' promises to self-fence, for this node's hello.
-        self.promises = b""
+        self.self_fence_promises = b""
         # This node has been without quorum for so long that another partition may have had an arbiter's (tie-breaker's)
         # vote. This field and the next are sent in the hello.
         self.may_be_overtaken = False
         # For this long from the start of the view, no other partition can have had an arbiter's vote.
         self.continuity_ms = 0
-        self._agreed: Agreed | None = None  # The cluster-wide settings that this node has applied.
+        self._agreed_settings: AgreedSettings | None = None  # The cluster-wide settings that this node has applied.
         self.phase = Phase.NO_VIEW
         self.view: group.View | None = None
         self.epoch = 0
-        self.lineage_reached = False
+        self.may_commit_config = False
         # This view is a minority that may write; its lineage begins with its first change.
-        self._lineage_due = False
-        self.seen_all = False  # Since this node's cluster software was started.
-        self.view_seen_all = False
+        self._is_lineage_due = False
+        self.has_seen_all_nodes = False  # Since this node's cluster software was started.
+        self.any_member_has_seen_all_nodes = False
         self.dc: str | None = None
         self.has_state = False  # This manager process has been in sync at least once.
         self._hellos: dict[str, Hello] = {}
@@ -115,26 +115,28 @@ class Replica:
         self._plan: SyncPlan | None = None
         self._synced: dict[str, Hello] = {}  # The hellos of the members that are in sync, by node name.
         self._buffer: list[tuple[int, entries.Entry | Synced]] = []  # Messages that arrive before the snapshot.
-        self._commits = Commits()
+        self._commits = CommitTracker()
         # The key of the disk write that makes the view's starting state durable.
-        self._sync_key: int | None = None
+        self._starting_state_write_key: int | None = None
         self._now = 0
         self._last_message_at = 0  # When the last message from any member arrived, in ns.
-        self._acks = Acknowledgements()
+        self._acks = AckScheduler()
         # The index of the last entry at which the replicas are compared, and the configuration's digest there.
         self._digest_check: tuple[int, str] = (0, "")
-        self._out: list[Output] = []  # Shared with `_outbox` and `_saving`, so that all outputs stay in order.
-        self._outbox = Outbox(self._out)
-        self._saving = DiskSaver(state, promised_epoch, self._out)
+        self._outputs: list[
+            ManagerOutput
+        ] = []  # Shared with `_outbox` and `_disk_saver`, so that all outputs stay in order.
+        self._outbox = Outbox(self._outputs)
+        self._disk_saver = DiskSaver(state, promised_epoch, self._outputs)
         # The log index of the last settings change in this view; 0 if it was before the view.
-        self._settings_at = 0
+        self._settings_change_index = 0
         # Incremented whenever the members, the status of a node, the phase or the DC may have changed.
-        self.changes = 0
+        self.change_counter = 0
 
     @property
     def electorate(self) -> Electorate:
         """The voting nodes, according to the configuration that this node has applied."""
-        return electorate_in(self.state.cib, self._electorate)
+        return electorate_from_cib(self.state.cib, self._electorate)
 
     @property
     def is_synced(self) -> bool:
@@ -155,7 +157,7 @@ class Replica:
     @property
     def writable(self) -> bool:
         """Whether this node is in sync and its view may commit configuration changes."""
-        return self.is_synced and self.lineage_reached
+        return self.is_synced and self.may_commit_config
 
     @property
     def plan(self) -> SyncPlan | None:
@@ -165,26 +167,26 @@ class Replica:
     @property
     def is_lineage_due(self) -> bool:
         """Whether this view lacks a majority of the nodes, and its next change would begin a lineage."""
-        return self._lineage_due
+        return self._is_lineage_due
 
     @property
     def durable_lineage(self) -> int:
         """The lineage of this node's configuration if it is certainly on disk, otherwise 0."""
-        return 0 if self._saving.disk.is_busy else self.state.position.lineage
+        return 0 if self._disk_saver.disk.is_busy else self.state.position.lineage
 
     @property
-    def promised(self) -> int:
+    def promised_epoch(self) -> int:
         """The newest epoch that this node has taken part in."""
-        return self._saving.promised
+        return self._disk_saver.promised_epoch
 
     @property
-    def index(self) -> int:
-        return self._commits.index
+    def applied_index(self) -> int:
+        return self._commits.applied_index
 
     @property
-    def committed(self) -> int:
+    def committed_index(self) -> int:
         """The index of the last committed entry of this view."""
-        return self._commits.committed
+        return self._commits.committed_index
 
     def have_all_received(self, index: int) -> bool:
         """Return whether every synced member has acknowledged entry `index` of this view."""
@@ -206,16 +208,16 @@ class Replica:
     @property
     def are_settings_committed(self) -> bool:
         """Whether the cluster-wide settings that this node has applied can no longer be rolled back."""
-        return self.writable and self.committed >= self._settings_at
+        return self.writable and self.committed_index >= self._settings_change_index
 
     @property
-    def are_settings_everywhere(self) -> bool:
+    def are_settings_applied_everywhere(self) -> bool:
         """Whether the cluster-wide settings are committed and every member has applied them."""
         member_count = len(self.view.members) - len(self._excluded_ids) if self.view is not None else 0
         return (
             self.are_settings_committed
             and len(self._synced) == member_count
-            and self.is_applied_everywhere(self._settings_at)
+            and self.is_applied_everywhere(self._settings_change_index)
         )
 
     @property
@@ -227,7 +229,7 @@ class Replica:
 
     def is_stable(self) -> bool:
         """Return whether this node is in sync, all entries of this view are committed, and none is waiting to be sent."""
-        return self.is_synced and self.committed == self.index and not self._outbox.waiting
+        return self.is_synced and self.committed_index == self.applied_index and not self._outbox.queued_entries
 
     def _maybe_become_writable(self) -> None:
         """Decide whether this view may change the configuration, and when its epoch becomes the configuration's
@@ -242,26 +244,26 @@ class Replica:
         Uncommitted changes in the starting state count as such a first change. A forced write remains a fork, and is
         reported as one, until the lineage begins.
         """
-        if self.lineage_reached or self.view is None or self._plan is None:
+        if self.may_commit_config or self.view is None or self._plan is None:
             return
         is_majority = self.electorate.has_majority(tuple(self._synced))
         member_count = len(self.view.members) - len(self._excluded_ids)
-        if is_majority or (len(self._synced) == member_count and self._all_absent_settled()):
-            self.lineage_reached = True
+        if is_majority or (len(self._synced) == member_count and self._have_absent_voters_stopped_writing()):
+            self.may_commit_config = True
             if is_majority or self._hellos[self._plan.source].dirty:
                 self._begin_lineage(index=0)
             else:
-                self._lineage_due = True
+                self._is_lineage_due = True
 
     def _begin_lineage(self, *, index: int) -> None:
-        self._lineage_due = False
-        self._saving.dirty = False
-        self.state.forked = ""
+        self._is_lineage_due = False
+        self._disk_saver.dirty = False
+        self.state.fork_name = ""
         self.state.position = Position(self.epoch, index)
         if index == 0:  # Otherwise the change's journal record carries the new lineage.
-            self._saving.save_new_lineage(self.epoch, self._now)
+            self._disk_saver.save_new_lineage(self.epoch, self._now)
 
-    def _all_absent_settled(self) -> bool:
+    def _have_absent_voters_stopped_writing(self) -> bool:
         """Return whether every voting node is either in sync or known to write no more.
 
         A node whose manager is absent but within its grace period is neither, because it is still up. It counts only
@@ -286,14 +288,14 @@ class Replica:
         """Reset the state of the current view. Its uncommitted entries are lost, and their submitters compute them
         again.
         """
-        self.changes += 1
+        self.change_counter += 1
         if self._commits.has_uncommitted_configuration:
-            self._saving.dirty = True
-        lost_entries = self._outbox.abandon()
+            self._disk_saver.dirty = True
+        lost_entries = self._outbox.abandon_view()
         if self.dc is not None:
             self.last_dc = self.dc
         self.dc = None
-        self.lineage_reached = self._lineage_due = False
+        self.may_commit_config = self._is_lineage_due = False
         self._hellos = {}
         self.foreign_members = {}
         self.outdated_hellos = {}
@@ -301,28 +303,28 @@ class Replica:
         self._plan = None
         self._synced = {}
         self._buffer = []
-        self._commits = Commits()
-        self._saving.disk.leave_view()
-        self._sync_key = None
-        self._acks = Acknowledgements()
+        self._commits = CommitTracker()
+        self._disk_saver.disk.leave_view()
+        self._starting_state_write_key = None
+        self._acks = AckScheduler()
         self._digest_check = (0, "")
-        self._settings_at = 0
+        self._settings_change_index = 0
         for entry in lost_entries:
-            self._out.append(ev.EntryLost(entry=entry, cause="view changed"))
+            self._outputs.append(ev.EntryLost(entry=entry, cause="view changed"))
 
     def _leave_and_rejoin(self, cause: str) -> None:
         """Leave the group and rejoin it, which forces a full synchronization."""
         self._abandon_view()
         self.view = None
         self.phase = Phase.NO_VIEW
-        self._out.append(fx.Report(severity="error", code="resynchronise", fields={"cause": cause}))
-        self._out.append(fx.ToEngine(request=group.Leave()))
-        self._out.append(fx.ToEngine(request=group.Join(incarnation=self.identity.incarnation)))
+        self._outputs.append(fx.Report(severity="error", code="resynchronise", fields={"cause": cause}))
+        self._outputs.append(fx.ToEngine(request=group.LeaveRequest()))
+        self._outputs.append(fx.ToEngine(request=group.JoinRequest(incarnation=self.identity.incarnation)))
 
     def _send(self, message: Message) -> None:
         assert self.view is not None
         self._outbox.send(self.view.id, message)
 
-    def _send_waiting(self) -> None:
+    def _send_queued(self) -> None:
         if self.is_synced and self.view is not None:
-            self._outbox.send_waiting(self.view.id, self._now)
+            self._outbox.send_queued(self.view.id, self._now)

@@ -18,17 +18,17 @@ import msgspec
 from lxml import etree
 
 from quorate.core import effects as fx
-from quorate.core.effects import Output
-from quorate.core.quorum.conditions import Presence, settled_by
+from quorate.core.effects import ManagerOutput
+from quorate.core.quorum.conditions import Presence, stop_evidence
 from quorate.core.scheduler.outcome import unmanaged_by_node
 from quorate.model import entries
 from quorate.model.cib import Cib, status
-from quorate.model.cib.held_tickets import hold_tickets
-from quorate.model.cib.holdings import holders, keep_only_histories, mark_holding
-from quorate.model.cib.migrations import assume_arrived
+from quorate.model.cib.held_tickets import preserve_granted_tickets
+from quorate.model.cib.holdings import holder_boot_ids, keep_only_histories, mark_as_holder
+from quorate.model.cib.migrations import assume_migrations_arrived
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
-from quorate.model.state.history import changes_since, common_ancestor, includes, with_change
+from quorate.model.state.history import changes_since, common_ancestor, contains_all_changes, with_change
 from quorate.model.values import parse_integer
 
 from .commits import ACK_DELAY_NS, ACK_TIMER
@@ -41,16 +41,16 @@ JOURNAL_BYTES_MAX = 4 * 1024 * 1024
 class DiskSaver:
     """Decides what this replica writes to its disk."""
 
-    def __init__(self, state: ReplicatedState, promised_epoch: int, outputs: list[Output]) -> None:
+    def __init__(self, state: ReplicatedState, promised_epoch: int, outputs: list[ManagerOutput]) -> None:
         self._state = state
         self._outputs = outputs
-        self.promised = promised_epoch  # The newest epoch that this node has taken part in.
+        self.promised_epoch = promised_epoch  # The newest epoch that this node has taken part in.
         self.dirty = False  # This node has applied configuration entries that were forced or never committed.
         self.disk = DiskWrites()
         self.saved_marks = (False, "")  # `dirty` and the name of the fork, as last written to disk.
         self._holders: dict[str, str] = {}  # Node -> boot id, as last written to disk.
-        self._digest = ""  # The digest of the configuration on disk, or "" if it is unknown.
-        self._position = state.position
+        self._saved_digest = ""  # The digest of the configuration on disk, or "" if it is unknown.
+        self._saved_position = state.position
         self._journal_bytes = 0  # Bytes appended since the last generation.
         self._holders_checked_at = -1  # The replica's `changes` counter when the holders were last checked.
 
@@ -58,9 +58,9 @@ class DiskSaver:
         """Restore the flags that were read from disk. Return the nodes that left with resources running, with their
         boot ids.
         """
-        self.dirty, self._state.forked = dirty, forked
+        self.dirty, self._state.fork_name = dirty, forked
         self.saved_marks = (dirty, forked)
-        self._holders = holders(self._state.cib)
+        self._holders = holder_boot_ids(self._state.cib)
         return self._holders
 
     def is_holder(self, node: str, boot_id: str) -> bool:
@@ -68,7 +68,7 @@ class DiskSaver:
         return self._holders.get(node) == boot_id
 
     def _begin_write(self, now: int) -> int:
-        key, timer = self.disk.begin(now)
+        key, timer = self.disk.begin_write(now)
         self._outputs += timer
         return key
 
@@ -76,7 +76,7 @@ class DiskSaver:
         """Note that the disk does not hold the cluster's configuration, so that the next view start writes a full
         generation.
         """
-        self._digest = ""
+        self._saved_digest = ""
 
     def save_starting_state(self, now: int, *, entries_follow: bool) -> int:
         """Save the starting state of a view, and return the key with which the disk will acknowledge the write.
@@ -87,25 +87,27 @@ class DiskSaver:
         key = self._begin_write(now)
         digest = state.cib.config_digest()
         cib = state.cib.copy() if entries_follow else state.cib
-        if digest == self._digest and state.position == self._position:
+        if digest == self._saved_digest and state.position == self._saved_position:
             self._outputs.append(self._promise_effect(key, state.position.lineage))
         else:
             self._outputs.append(self._generation_effect(key, cib))
-            self._digest, self._position = digest, state.position
+            self._saved_digest, self._saved_position = digest, state.position
         return key
 
     def _generation_effect(self, key: int, cib: Cib) -> fx.SaveState:
         state = self._state
-        return fx.SaveState(key=key, promised=self.promised, position=state.position, cib=cib, lineages=state.lineages)
+        return fx.SaveState(
+            key=key, promised_epoch=self.promised_epoch, position=state.position, cib=cib, lineages=state.lineages
+        )
 
     def save_change(self, index: int, entry: entries.Change, now: int) -> None:
         """Save a configuration change that was applied as entry `index` of the view."""
         state, key = self._state, self._begin_write(now)
-        if not self.disk.has_records:
+        if not self.disk.has_pending_journal_records:
             self._outputs.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
-        self.disk.note_record(key, index)
-        self._position = state.position
-        self._digest = ""
+        self.disk.note_journal_record(key, index)
+        self._saved_position = state.position
+        self._saved_digest = ""
         state.lineages = with_change(state.lineages, state.position, entry.request)
         record = entries.encode_change(entry)
         self._journal_bytes += len(record)
@@ -116,16 +118,20 @@ class DiskSaver:
             change = entries.encode_change(msgspec.structs.replace(entry, xml=None))
             self._outputs.append(msgspec.structs.replace(self._generation_effect(key, state.cib.copy()), change=change))
 
-    def _promise_effect(self, key: int, lineage: int) -> fx.SavePromise:
+    def _promise_effect(self, key: int, lineage: int) -> fx.SavePromisedEpoch:
         """Return the effect that writes the promised epoch, the lineage and the marks, without the configuration."""
-        self.saved_marks = (self.dirty, self._state.forked)
-        return fx.SavePromise(
-            key=key, promised=self.promised, lineage=lineage, dirty=self.dirty, forked=self._state.forked
+        self.saved_marks = (self.dirty, self._state.fork_name)
+        return fx.SavePromisedEpoch(
+            key=key,
+            promised_epoch=self.promised_epoch,
+            lineage=lineage,
+            is_dirty=self.dirty,
+            fork_name=self._state.fork_name,
         )
 
     def save_new_lineage(self, epoch: int, now: int) -> None:
         """Write to disk that a new lineage begins, when there is no change whose journal record would say so."""
-        self._position = self._state.position
+        self._saved_position = self._state.position
         self._outputs.append(self._promise_effect(self._begin_write(now), epoch))
 
     def save_marks(self, now: int) -> None:
@@ -133,22 +139,22 @@ class DiskSaver:
 
         A mark must reach the disk before the data that it describes, and must not stay once it no longer applies.
         """
-        if self.saved_marks == (self.dirty, self._state.forked):
+        if self.saved_marks == (self.dirty, self._state.fork_name):
             return
-        has_pending_save = any(isinstance(effect, (fx.SaveState, fx.SavePromise)) for effect in self._outputs)
-        adds_mark = (self.dirty and not self.saved_marks[0]) or (self._state.forked and not self.saved_marks[1])
+        has_pending_save = any(isinstance(effect, (fx.SaveState, fx.SavePromisedEpoch)) for effect in self._outputs)
+        adds_mark = (self.dirty and not self.saved_marks[0]) or (self._state.fork_name and not self.saved_marks[1])
         mark_effect = self._promise_effect(self._begin_write(now), self._state.position.lineage)
         self._outputs.insert(0 if adds_mark and not has_pending_save else len(self._outputs), mark_effect)
 
-    def update_holders(self, changes: int, now: int) -> None:
+    def update_holders(self, change_counter: int, now: int) -> None:
         """Save the holders if they have changed.
 
         Only the remaining nodes know what a departed node still runs, so all of them store it for their next managers.
         """
-        if self._holders_checked_at == changes:
+        if self._holders_checked_at == change_counter:
             return
-        self._holders_checked_at = changes
-        if (current_holders := holders(self._state.cib)) != self._holders:
+        self._holders_checked_at = change_counter
+        if (current_holders := holder_boot_ids(self._state.cib)) != self._holders:
             self._save_holders(self._state.cib.copy(), current_holders, now)
 
     def _save_holders(self, cib: Cib, current_holders: dict[str, str], now: int) -> None:
@@ -156,7 +162,7 @@ class DiskSaver:
         self._journal_bytes = 0
         self._outputs.append(self._generation_effect(self._begin_write(now), cib))
 
-    def save_on_leave(self, node: str, changes: int, now: int) -> None:
+    def save_on_leave(self, node: str, change_counter: int, now: int) -> None:
         """Save which unmanaged resources keep running, once the DC has allowed this node to leave.
 
         If this node is the last to leave, only its own disk knows what still runs here. The unmanaged resources of the
@@ -167,19 +173,21 @@ class DiskSaver:
         for name, resources in sorted(
             unmanaged_by_node(cib.root, parse_integer(status.get_attribute(cib, node, "shutdown") or "") or 0).items()
         ):
-            if name == node or state.presence(name) in (Presence.ONLINE, Presence.GRACED):
+            if name == node or state.presence(name) in (Presence.ONLINE, Presence.IN_GRACE_PERIOD):
                 keep_only_histories(cib, name, resources)
-                assume_arrived(cib, name)
-                mark_holding(cib, name, state.record(name).boot_id)
+                assume_migrations_arrived(cib, name)
+                mark_as_holder(cib, name, state.record(name).boot_id)
         other_records = [record for name, record in state.nodes.items() if name != node and record.id]
         if all(
-            record.leaving or record.presence is Presence.HOLDING or settled_by(record.presence) is not None
+            record.leaving
+            or record.presence is Presence.LEFT_WITH_SERVICES
+            or stop_evidence(record.presence) is not None
             for record in other_records
         ):
-            hold_tickets(cib, node, state.record(node).boot_id)
-        if (current_holders := holders(cib)) != self._holders:
+            preserve_granted_tickets(cib, node, state.record(node).boot_id)
+        if (current_holders := holder_boot_ids(cib)) != self._holders:
             self._save_holders(cib, current_holders, now)
-        self._holders_checked_at = changes
+        self._holders_checked_at = change_counter
 
 
 # Disk writes in flight: how far the view's entries are durable, and whether the disk hangs.
@@ -197,11 +205,11 @@ class DiskWrites:
     def __init__(self) -> None:
         self._next_key = 1
         self._started_at: dict[int, int] = {}  # Every write in flight, oldest first: key -> start time in ns.
-        self._records: dict[int, int] = {}  # This view's journal records in flight: key -> entry index.
+        self._pending_journal_records: dict[int, int] = {}  # This view's journal records in flight: key -> entry index.
         self._overdue_key = 0  # The key of the write that was overdue at the last check.
         self._shortage = ""  # The last reported low-space message.
 
-    def begin(self, now: int) -> tuple[int, tuple[fx.SetTimer, ...]]:
+    def begin_write(self, now: int) -> tuple[int, tuple[fx.SetTimer, ...]]:
         """Register a write that is issued now. Return its key, and the deadline timer if no other write is in flight."""
         key = self._next_key
         self._next_key += 1
@@ -209,45 +217,45 @@ class DiskWrites:
         self._started_at[key] = now
         return key, timer
 
-    def note_record(self, key: int, index: int) -> None:
+    def note_journal_record(self, key: int, index: int) -> None:
         """Note that the write `key` is the journal's record of entry `index` of this view."""
-        self._records[key] = index
+        self._pending_journal_records[key] = index
 
-    def end(self, key: int) -> bool:
+    def finish_write(self, key: int) -> bool:
         """Note that a write has completed. Return whether it was a journal record of this view."""
         self._started_at.pop(key, None)
-        return self._records.pop(key, None) is not None
+        return self._pending_journal_records.pop(key, None) is not None
 
     def leave_view(self) -> None:
-        self._records = {}
+        self._pending_journal_records = {}
 
     @property
     def is_busy(self) -> bool:
         return bool(self._started_at)
 
     @property
-    def has_records(self) -> bool:
-        return bool(self._records)
+    def has_pending_journal_records(self) -> bool:
+        return bool(self._pending_journal_records)
 
     def durable_index(self, index: int) -> int:
         """Return the highest index, at most `index`, up to which all entries are on disk."""
-        return min(self._records.values()) - 1 if self._records else index
+        return min(self._pending_journal_records.values()) - 1 if self._pending_journal_records else index
 
     @property
     def is_low_on_space(self) -> bool:
         """Whether the disk was low on space at the last report."""
         return bool(self._shortage)
 
-    def note_shortage(self, text: str) -> tuple[fx.Report, ...]:
+    def note_shortage(self, shortage: str) -> tuple[fx.Report, ...]:
         """Note whether the disk is low on space, and return a report if that has changed.
 
-        `text` says how little space is left. It is empty if there is enough.
+        `shortage` says how little space is left. It is empty if there is enough.
         """
-        if text == self._shortage:
+        if shortage == self._shortage:
             return ()
-        self._shortage = text
-        code, severity = ("storage-low", "error") if text else ("storage-room", "notice")
-        return (fx.Report(severity=severity, code=code, fields={"text": text}),)
+        self._shortage = shortage
+        code, severity = ("storage-low", "error") if shortage else ("storage-room", "notice")
+        return (fx.Report(severity=severity, code=code, fields={"text": shortage}),)
 
     def check_for_hang(self, now: int) -> tuple[int, tuple[fx.SetTimer, ...]]:
         """Check whether the disk hangs; called when `DISK_TIMER` fires.
@@ -269,7 +277,7 @@ class DiskWrites:
 # A local configuration that the cluster did not choose is saved as a fork, and reported.
 
 
-def version_of(cib: Cib) -> tuple[int, int, int]:
+def cib_version_tuple(cib: Cib) -> tuple[int, int, int]:
     version = cib.version
     return (version.admin_epoch, version.epoch, version.num_updates)
 
@@ -286,15 +294,15 @@ def fork_effects(local: ReplicatedState, winner: ReplicatedState, *, dirty: bool
         return []
     if local.position == Position(0, 0) and not dirty:
         return []  # This configuration has never been changed.
-    winner_has_all = None if local.forked else includes(winner.lineages, local.lineages)
+    winner_has_all = None if local.fork_name else contains_all_changes(winner.lineages, local.lineages)
     if winner_has_all:
-        return [_fork_report("info", "configuration-behind", local, winner, kept_as="", source=source)]
+        return [_fork_report("info", "configuration-behind", local, winner, fork_name="", source=source)]
     is_behind = (
         winner_has_all is None
         and local.position < winner.position
         and not dirty
-        and not local.forked
-        and not winner.forked
+        and not local.fork_name
+        and not winner.fork_name
     )
     # The digest tells apart two forks with the same position.
     name = f"fork-{local.position.lineage}-{local.position.index}-{digest[:8]}"
@@ -302,13 +310,13 @@ def fork_effects(local: ReplicatedState, winner: ReplicatedState, *, dirty: bool
     base = common_ancestor(local.lineages, winner.lineages)
     # Losing only the one change that was in flight when the view ended does not count: no client was told that it had
     # succeeded.
-    was_acknowledged = not dirty or bool(local.forked) or base is None or changes_since(local.lineages, base) > 1
+    was_acknowledged = not dirty or bool(local.fork_name) or base is None or changes_since(local.lineages, base) > 1
     has_lost_changes = (
         not is_behind and was_acknowledged and _user_configuration(local.cib) != _user_configuration(winner.cib)
     )
     return [
-        fx.SaveFork(name=name, cib=local.cib.copy(), lost=has_lost_changes, base=base),
-        _fork_report(severity, code, local, winner, kept_as=name, source=source),
+        fx.SaveFork(name=name, cib=local.cib.copy(), has_lost_changes=has_lost_changes, common_position=base),
+        _fork_report(severity, code, local, winner, fork_name=name, source=source),
     ]
 
 
@@ -320,17 +328,17 @@ def _user_configuration(cib: Cib) -> bytes:
 
 
 def _fork_report(
-    severity: str, code: str, local: ReplicatedState, winner: ReplicatedState, *, kept_as: str, source: str
+    severity: str, code: str, local: ReplicatedState, winner: ReplicatedState, *, fork_name: str, source: str
 ) -> fx.Report:
     fields = {
-        "kept_as": kept_as,
+        "kept_as": fork_name,
         "had": _format_version(local.cib),
         "chosen": _format_version(winner.cib),
         "source": source,
-        "forked": local.forked,
+        "forked": local.fork_name,
     }
     return fx.Report(severity=severity, code=code, fields=fields)
 
 
 def _format_version(cib: Cib) -> str:
-    return ".".join(str(number) for number in version_of(cib))
+    return ".".join(str(number) for number in cib_version_tuple(cib))

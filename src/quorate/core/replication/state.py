@@ -21,16 +21,18 @@ from quorate.model.agents.error_output import without_middle
 from quorate.model.cib import Cib
 from quorate.model.decoding import decoded
 from quorate.model.entries import Position
-from quorate.model.sentences import Said
+from quorate.model.sentences import LocalizedText
 from quorate.model.state.history import Lineages
 from quorate.model.words import in_words
 
-from .notices import Instance, InstanceAlive, Notice
+from .notices import CloneInstanceKey, LiveInstanceRecord, OwedNotice
 
 # Each node writes these for its own clients; they are not replicated.
 LOCAL_ATTRIBUTES = ("have-quorum", "dc-uuid")
-FATE_CHARACTERS_MAX = 2_000  # The length limit of an outcome's message, which may quote the rejected input.
-FATES_MAX = 2_000  # The number of request outcomes that are kept; older requests are reported as "not known".
+OUTCOME_CHARACTERS_MAX = 2_000  # The length limit of an outcome's message, which may quote the rejected input.
+REQUEST_OUTCOMES_MAX = (
+    2_000  # The number of request outcomes that are kept; older requests are reported as "not known".
+)
 FENCES_MAX = 500  # The number of finished fencing actions that are kept as history.
 
 
@@ -47,7 +49,9 @@ class NodeRecord(msgspec.Struct, kw_only=True):
     failover_decision: str = msgspec.field(
         default="", name="word"
     )  # The operator's failover decision for the current loss of the node: "now", "no" or "".
-    losses: int = 0  # How often it was lost. This identifies the loss that a decision refers to.
+    loss_count: int = msgspec.field(
+        default=0, name="losses"
+    )  # How often it was lost. This identifies the loss that a decision refers to.
 
 
 class FenceState(msgspec.Struct, kw_only=True):
@@ -93,7 +97,7 @@ class _NodeRow(msgspec.Struct, frozen=True, array_like=True):
     feature_set: str
     leaving: bool
     failover_decision: str = msgspec.field(default="", name="word")
-    losses: int = 0
+    loss_count: int = msgspec.field(default=0, name="losses")
     # The presence is `HOLDING` (it left with resources running). `presence` is then "left", for releases that do not
     # know that value.
     is_holding: bool = msgspec.field(default=False, name="holds")
@@ -105,11 +109,11 @@ class _StateRow(msgspec.Struct, frozen=True, array_like=True):
     cib: bytes
     nodes: tuple[_NodeRow, ...]
     fences: tuple[tuple[entries.FenceRequest, entries.FenceResult | None], ...]
-    pending: tuple[entries.ActionRequest, ...]
-    fates: tuple[tuple[str, int, str], ...]
-    forked: str
-    owed_notices: tuple[tuple[Instance, Notice], ...] = msgspec.field(default=(), name="owed")
-    live_instances: tuple[tuple[Instance, InstanceAlive], ...] = msgspec.field(default=(), name="lives")
+    pending_actions: tuple[entries.ActionRequest, ...] = msgspec.field(name="pending")
+    request_outcomes: tuple[tuple[str, int, str], ...] = msgspec.field(name="fates")
+    fork_name: str = msgspec.field(name="forked")
+    owed_notices: tuple[tuple[CloneInstanceKey, OwedNotice], ...] = msgspec.field(default=(), name="owed")
+    live_instances: tuple[tuple[CloneInstanceKey, LiveInstanceRecord], ...] = msgspec.field(default=(), name="lives")
     lineages: Lineages = ()
 
 
@@ -126,14 +130,16 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
     nodes: dict[str, NodeRecord] = msgspec.field(default_factory=dict)
     fences: OrderedDict[str, FenceState] = msgspec.field(default_factory=OrderedDict)
     # Actions in flight, by key.
-    pending: dict[str, entries.ActionRequest] = msgspec.field(default_factory=dict)
+    pending_actions: dict[str, entries.ActionRequest] = msgspec.field(name="pending", default_factory=dict)
     # Request id -> (return code, message).
-    fates: OrderedDict[str, tuple[int, str]] = msgspec.field(default_factory=OrderedDict)
-    forked: str = ""  # The name of the fork that an operator's forced write created; "" if there is none.
+    request_outcomes: OrderedDict[str, tuple[int, str]] = msgspec.field(name="fates", default_factory=OrderedDict)
+    fork_name: str = msgspec.field(
+        default="", name="forked"
+    )  # The name of the fork that an operator's forced write created; "" if there is none.
     # Clone instances whose last operation other instances have not been notified of yet.
-    owed_notices: dict[Instance, Notice] = msgspec.field(name="owed", default_factory=dict)
+    owed_notices: dict[CloneInstanceKey, OwedNotice] = msgspec.field(name="owed", default_factory=dict)
     # Clone instances whose loss other instances would have to be notified of.
-    live_instances: dict[Instance, InstanceAlive] = msgspec.field(name="lives", default_factory=dict)
+    live_instances: dict[CloneInstanceKey, LiveInstanceRecord] = msgspec.field(name="lives", default_factory=dict)
     # The history of the configuration: how far it got in each lineage (a period in which one membership could write).
     lineages: Lineages = ()
 
@@ -146,7 +152,7 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         return {name: record.presence for name, record in sorted(self.nodes.items())}
 
     @property
-    def fenced(self) -> tuple[tuple[str, str], ...]:
+    def fenced_boots(self) -> tuple[tuple[str, str], ...]:
         """The (node, boot id) pairs that a fence device or an operator has confirmed to be off."""
         return tuple(
             (name, record.boot_id)
@@ -155,7 +161,7 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         )
 
     @property
-    def being_fenced(self) -> frozenset[str]:
+    def nodes_being_fenced(self) -> frozenset[str]:
         """The nodes whose current boot is the target of an open off or reboot request. Requests for an earlier boot do
         not count.
         """
@@ -178,27 +184,27 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         record = self.nodes.get(name)
         return Presence.UNSEEN if record is None else record.presence
 
-    def adopt(self, other: ReplicatedState) -> None:
-        """Replace the contents with those of `other` in place, so that references to this object stay valid."""
-        self.cib, self.position, self.forked = other.cib, other.position, other.forked
-        self.lineages = other.lineages
-        self.nodes, self.fences = other.nodes, other.fences
-        self.pending, self.fates, self.owed_notices, self.live_instances = (
-            other.pending,
-            other.fates,
-            other.owed_notices,
-            other.live_instances,
+    def adopt(self, source_state: ReplicatedState) -> None:
+        """Replace the contents with those of `source_state` in place, so that references to this object stay valid."""
+        self.cib, self.position, self.fork_name = source_state.cib, source_state.position, source_state.fork_name
+        self.lineages = source_state.lineages
+        self.nodes, self.fences = source_state.nodes, source_state.fences
+        self.pending_actions, self.request_outcomes, self.owed_notices, self.live_instances = (
+            source_state.pending_actions,
+            source_state.request_outcomes,
+            source_state.owed_notices,
+            source_state.live_instances,
         )
 
-    def remember_fate(self, request: str, rc: int, message: Said) -> None:
+    def record_request_outcome(self, request: str, rc: int, message: LocalizedText) -> None:
         """Record the outcome of a request. The message is stored as plain text, so that members of other releases store
         the same value.
         """
         if not request:
             return
-        self.fates[request] = (rc, without_middle(in_words(message), FATE_CHARACTERS_MAX))
-        while len(self.fates) > FATES_MAX:
-            self.fates.popitem(last=False)
+        self.request_outcomes[request] = (rc, without_middle(in_words(message), OUTCOME_CHARACTERS_MAX))
+        while len(self.request_outcomes) > REQUEST_OUTCOMES_MAX:
+            self.request_outcomes.popitem(last=False)
 
     def trim_fences(self) -> None:
         """Drop the oldest finished fencing actions beyond `FENCES_MAX`. Open ones are never dropped."""
@@ -217,21 +223,23 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
                     _NodeRow(
                         record.name,
                         record.id,
-                        (Presence.LEFT if record.presence is Presence.HOLDING else record.presence).value,
+                        (Presence.LEFT if record.presence is Presence.LEFT_WITH_SERVICES else record.presence).value,
                         record.boot_id,
                         record.incarnation,
                         record.feature_set,
                         record.leaving,
                         record.failover_decision,
-                        record.losses,
-                        record.presence is Presence.HOLDING,
+                        record.loss_count,
+                        record.presence is Presence.LEFT_WITH_SERVICES,
                     )
                     for _, record in sorted(self.nodes.items())
                 ),
                 fences=tuple((fence.request, fence.result) for fence in self.fences.values()),
-                pending=tuple(self.pending[key] for key in sorted(self.pending)),
-                fates=tuple((request, rc, message) for request, (rc, message) in self.fates.items()),
-                forked=self.forked,
+                pending_actions=tuple(self.pending_actions[key] for key in sorted(self.pending_actions)),
+                request_outcomes=tuple(
+                    (request, rc, message) for request, (rc, message) in self.request_outcomes.items()
+                ),
+                fork_name=self.fork_name,
                 owed_notices=tuple(sorted(self.owed_notices.items(), key=lambda item: item[0])),
                 live_instances=tuple(sorted(self.live_instances.items(), key=lambda item: item[0])),
                 lineages=self.lineages,
@@ -257,22 +265,22 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
     def decode(cls, data: bytes, position: Position) -> ReplicatedState:
         """Decode a snapshot. Raises msgspec.MsgspecError, ValueError, or CibError if the data is not a valid state."""
         row = decoded(_decoder, data)
-        state = cls(cib=Cib.parse(row.cib), position=position, forked=row.forked, lineages=row.lineages)
+        state = cls(cib=Cib.parse(row.cib), position=position, fork_name=row.fork_name, lineages=row.lineages)
         for node in row.nodes:
             state.nodes[node.name] = NodeRecord(
                 name=node.name,
                 id=node.id,
-                presence=Presence.HOLDING if node.is_holding else Presence(node.presence),
+                presence=Presence.LEFT_WITH_SERVICES if node.is_holding else Presence(node.presence),
                 boot_id=node.boot_id,
                 incarnation=node.incarnation,
                 feature_set=node.feature_set,
                 leaving=node.leaving,
                 failover_decision=node.failover_decision,
-                losses=node.losses,
+                loss_count=node.loss_count,
             )
         for request, result in row.fences:
             state.fences[request.id] = FenceState(request=request, result=result)
-        state.pending = {request.key: request for request in row.pending}
-        state.fates = OrderedDict((request, (rc, message)) for request, rc, message in row.fates)
+        state.pending_actions = {request.key: request for request in row.pending_actions}
+        state.request_outcomes = OrderedDict((request, (rc, message)) for request, rc, message in row.request_outcomes)
         state.owed_notices, state.live_instances = dict(row.owed_notices), dict(row.live_instances)
         return state

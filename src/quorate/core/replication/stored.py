@@ -19,8 +19,8 @@ from quorate.model.cib.holdings import forget_all_but_holders
 from quorate.model.entries import Position
 from quorate.model.state.history import Lineages, parse_lineages_comment, with_change
 
-from .apply import operation_of
-from .guard import INTERNAL_SETS, apply_guarded
+from .apply import cib_operation_for
+from .guard import INTERNAL_SET_IDS, apply_guarded
 
 
 class ReplayResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -62,7 +62,7 @@ def apply_stored_change(cib: Cib, change: entries.Change, *, is_new: bool = Fals
 
     With `is_new`, the change has not been accepted before, and is validated as the cluster would validate it.
     """
-    outcome = apply_guarded(cib, operation_of(change, accepted=not is_new))
+    outcome = apply_guarded(cib, cib_operation_for(change, accepted=not is_new))
     return "" if outcome.rc == 0 else outcome.message or f"it is refused with {outcome.rc}"
 
 
@@ -70,14 +70,14 @@ def is_internal_set(element: etree._Element) -> bool:
     """Return whether the element is one of the cluster's internal property sets, which are stored but never shown to
     clients.
     """
-    return element.get("id") in INTERNAL_SETS
+    return element.get("id") in INTERNAL_SET_IDS
 
 
 def without_internal_sets(cib: Cib) -> Cib:
     """Return a copy of a stored configuration as a running cluster would show it to clients."""
     visible_cib = cib.copy()
-    options = visible_cib.section("crm_config")
-    if options is not None:
-        options[:] = [element for element in options if not is_internal_set(element)]
+    crm_config = visible_cib.section("crm_config")
+    if crm_config is not None:
+        crm_config[:] = [element for element in crm_config if not is_internal_set(element)]
     visible_cib.invalidate_caches()
     return visible_cib

@@ -17,51 +17,53 @@ from quorate.core.quorum.conditions import is_present
 from quorate.model.cib import Cib, status
 from quorate.model.cib.document import Element, parse_fragment
 from quorate.model.cib.holdings import (
-    ACTIVE_CODES,
+    ACTIVE_MONITOR_RCS,
     NEVER_STARTED_ATTRIBUTE,
     RC_INVALID,
     RC_NOT_INSTALLED,
     RC_NOT_RUNNING,
     is_stop_of_never_started,
-    may_run,
+    may_be_running,
 )
 from quorate.model.cib.status_marks import (
-    FOLLOWED_SINCE_BOOT,
-    NEVER_SEEN,
+    LOGGED_SINCE_BOOT_ATTRIBUTE,
+    NEVER_SEEN_ATTRIBUTE,
     NEVER_SEEN_HERE,
-    NEVER_SEEN_SUSPENDED,
-    RETRIED_AT,
-    RETRY_COUNT,
-    SERVED_ELSEWHERE,
+    NEVER_SEEN_SUSPENDED_ATTRIBUTE,
+    RETRIED_AT_ATTRIBUTE,
+    RETRY_COUNT_ATTRIBUTE,
+    RUNNING_ELSEWHERE,
     is_never_seen,
-    is_served_elsewhere,
+    is_running_elsewhere,
 )
 from quorate.model.entries import COUNTED_QUESTIONS, UNSEEN_FAILURES, ActionRequest, ActionResult, Hello
 from quorate.model.values import parse_digits
 
 from .state import NodeRecord
 
-Marks = dict[str, str]  # Attributes of an operation record (`lrm_rsc_op`).
+StatusMarks = dict[str, str]  # Attributes of an operation record (`lrm_rsc_op`).
 # The meta attribute of a probe that is repeated after a failed stop; its value is when it was planned.
 REPEATED_PROBE_META = "asked_again"
 
 
-def is_followed(cib: Cib, node: str) -> bool:
+def is_followed_since_boot(cib: Cib, node: str) -> bool:
     node_state = status.find_node_state(cib, node)
-    return node_state is not None and FOLLOWED_SINCE_BOOT in node_state.attrib
+    return node_state is not None and LOGGED_SINCE_BOOT_ATTRIBUTE in node_state.attrib
 
 
-def set_followed(cib: Cib, node: str, followed: bool) -> None:
+def set_followed_since_boot(cib: Cib, node: str, followed: bool) -> None:
     state = status.find_node_state(cib, node)
     if state is None:
         return
     if followed:
-        state.set(FOLLOWED_SINCE_BOOT, "true")
-    elif FOLLOWED_SINCE_BOOT in state.attrib:
-        del state.attrib[FOLLOWED_SINCE_BOOT]
+        state.set(LOGGED_SINCE_BOOT_ATTRIBUTE, "true")
+    elif LOGGED_SINCE_BOOT_ATTRIBUTE in state.attrib:
+        del state.attrib[LOGGED_SINCE_BOOT_ATTRIBUTE]
 
 
-def agree_on_marks(cib: Cib, rules_version: int, hellos: Collection[Hello], recipients: Collection[str]) -> None:
+def normalize_never_seen_marks(
+    cib: Cib, rules_version: int, hellos: Collection[Hello], recipients: Collection[str]
+) -> None:
     """Convert the never-seen marks to a form that all members interpret alike. This is called when a view (membership)
     begins, before the state is sent.
 
@@ -89,7 +91,7 @@ def unfollow_all_nodes(cib: Cib) -> None:
     That member would keep the unknown attribute without acting on it, so its state would diverge.
     """
     for name in status.node_names(cib):
-        set_followed(cib, name, False)
+        set_followed_since_boot(cib, name, False)
 
 
 def suspend_marks(cib: Cib) -> None:
@@ -97,14 +99,14 @@ def suspend_marks(cib: Cib) -> None:
 
     This still keeps the scheduler from stopping a running service because of a never-seen resource.
     """
-    _rename_marks(cib, NEVER_SEEN, NEVER_SEEN_SUSPENDED)
+    _rename_marks(cib, NEVER_SEEN_ATTRIBUTE, NEVER_SEEN_SUSPENDED_ATTRIBUTE)
 
 
 def resume_marks(cib: Cib) -> None:
     """Restore the marks once all members support them again. Anything else that was recorded in the meantime takes
     precedence.
     """
-    _rename_marks(cib, NEVER_SEEN_SUSPENDED, NEVER_SEEN)
+    _rename_marks(cib, NEVER_SEEN_SUSPENDED_ATTRIBUTE, NEVER_SEEN_ATTRIBUTE)
 
 
 def _rename_marks(cib: Cib, old_name: str, new_name: str) -> None:
@@ -125,21 +127,21 @@ def is_still_followed(cib: Cib, record: NodeRecord, hello: Hello, *, has_own_his
         node_state = parse_fragment(hello.status) if hello.status is not None else None
         return (
             node_state is not None
-            and FOLLOWED_SINCE_BOOT in node_state.attrib
+            and LOGGED_SINCE_BOOT_ATTRIBUTE in node_state.attrib
             and (has_own_history or not _may_run_resources(node_state))
         )
-    return is_present(record.presence) and is_followed(cib, hello.node)
+    return is_present(record.presence) and is_followed_since_boot(cib, hello.node)
 
 
 def _may_run_resources(node_state: Element) -> bool:
     """Return whether a node's own history, which is about to be discarded, shows that a resource may run there."""
     return any(
-        may_run(history) and not is_never_seen(history)
+        may_be_running(history) and not is_never_seen(history)
         for history in node_state.iterfind("lrm/lrm_resources/lrm_resource")
     )
 
 
-def marks_of(cib: Cib, entry: ActionRequest | ActionResult, *, counts_probes: bool) -> Marks:
+def never_seen_marks_for(cib: Cib, entry: ActionRequest | ActionResult, *, counts_probes: bool) -> StatusMarks:
     """Return the marks for the records of a probe or a stop. Call this before the entry is recorded.
 
     The mark of a failed stop is carried over to later probes, so that no stop is retried until the agent has given a
@@ -149,31 +151,35 @@ def marks_of(cib: Cib, entry: ActionRequest | ActionResult, *, counts_probes: bo
         return {}
     history = status.find_history(cib, entry.node, entry.resource)
     if history is None:
-        return {NEVER_SEEN: NEVER_SEEN_HERE} if entry.operation == "monitor" and is_followed(cib, entry.node) else {}
+        return (
+            {NEVER_SEEN_ATTRIBUTE: NEVER_SEEN_HERE}
+            if entry.operation == "monitor" and is_followed_since_boot(cib, entry.node)
+            else {}
+        )
     if not is_never_seen(history):
         return {}
     runs_elsewhere = (
-        is_served_elsewhere(history)
+        is_running_elsewhere(history)
         or entry.operation == "stop"
         and _runs_elsewhere(cib, entry.resource, except_node=entry.node)
     )
-    has_failed = any(record.get(NEVER_STARTED_ATTRIBUTE) == "true" for record in history)
+    has_failed_stop = any(record.get(NEVER_STARTED_ATTRIBUTE) == "true" for record in history)
     marks = {
-        NEVER_SEEN: SERVED_ELSEWHERE if runs_elsewhere else NEVER_SEEN_HERE,
-        **({NEVER_STARTED_ATTRIBUTE: "true"} if has_failed else {}),
+        NEVER_SEEN_ATTRIBUTE: RUNNING_ELSEWHERE if runs_elsewhere else NEVER_SEEN_HERE,
+        **({NEVER_STARTED_ATTRIBUTE: "true"} if has_failed_stop else {}),
     }
-    return marks | (_probe_count_marks(history, entry) if counts_probes and has_failed else {})
+    return marks | (_probe_count_marks(history, entry) if counts_probes and has_failed_stop else {})
 
 
-def _probe_count_marks(history: Element, entry: ActionRequest | ActionResult) -> Marks:
+def _probe_count_marks(history: Element, entry: ActionRequest | ActionResult) -> StatusMarks:
     """Return the marks that count repeated probes.
 
-    `RETRY_COUNT` counts all probes, including this one, whatever their reason. `RETRIED_AT` is the time of the last probe that
+    `RETRY_COUNT_ATTRIBUTE` counts all probes, including this one, whatever their reason. `RETRIED_AT_ATTRIBUTE` is the time of the last probe that
     was planned as such a repeat (`REPEATED_PROBE_META`).
     """
-    counted_record = next((record for record in history if RETRY_COUNT in record.attrib), None)
+    counted_record = next((record for record in history if RETRY_COUNT_ATTRIBUTE in record.attrib), None)
     count, planned_at = (
-        (counted_record.get(RETRY_COUNT, ""), counted_record.get(RETRIED_AT))
+        (counted_record.get(RETRY_COUNT_ATTRIBUTE, ""), counted_record.get(RETRIED_AT_ATTRIBUTE))
         if counted_record is not None
         else ("", None)
     )
@@ -182,7 +188,9 @@ def _probe_count_marks(history: Element, entry: ActionRequest | ActionResult) ->
             str(parse_digits(count) + 1 if count.isdecimal() else 1),
             entry.meta.get(REPEATED_PROBE_META),
         )
-    return ({RETRY_COUNT: count} if count else {}) | ({RETRIED_AT: planned_at} if planned_at else {})
+    return ({RETRY_COUNT_ATTRIBUTE: count} if count else {}) | (
+        {RETRIED_AT_ATTRIBUTE: planned_at} if planned_at else {}
+    )
 
 
 def _runs_elsewhere(cib: Cib, resource: str, except_node: str) -> bool:
@@ -195,12 +203,12 @@ def _runs_on(cib: Cib, node: str, resource: str) -> bool:
     return (
         history is not None
         and len(history) > 0
-        and may_run(history)
+        and may_be_running(history)
         and not is_stop_of_never_started(cib, node, resource, "stop")
     )
 
 
-def apply_marks(cib: Cib, entry: ActionRequest | ActionResult, marks: Marks) -> None:
+def apply_marks(cib: Cib, entry: ActionRequest | ActionResult, marks: StatusMarks) -> None:
     """Put the marks on a resource's history, after the entry was recorded.
 
     If the entry is a definite result from the agent, the resource's state is now known. No marks are set then, and the
@@ -221,7 +229,7 @@ def apply_marks(cib: Cib, entry: ActionRequest | ActionResult, marks: Marks) -> 
 def _is_definite_result(result: ActionResult) -> bool:
     if result.operation == "stop":
         return (result.rc, result.status) == (0, status.COMPLETE)
-    if result.status == status.COMPLETE and result.rc in (*ACTIVE_CODES, RC_NOT_RUNNING):
+    if result.status == status.COMPLETE and result.rc in (*ACTIVE_MONITOR_RCS, RC_NOT_RUNNING):
         return True
     return result.status == status.NOT_INSTALLED or result.rc in (RC_INVALID, RC_NOT_INSTALLED)
 
@@ -235,5 +243,5 @@ def forget_served_elsewhere(cib: Cib, node: str) -> None:
     state = status.find_node_state(cib, node)
     for history in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():
         parent = history.getparent()
-        if parent is not None and is_served_elsewhere(history):
+        if parent is not None and is_running_elsewhere(history):
             parent.remove(history)

@@ -14,17 +14,17 @@ from typing import TYPE_CHECKING
 from lxml import etree
 
 from .working_set import WorkingSet
-from .working_set.reasons import Ledger
+from .working_set.reasons import ScoreLedger
 
 if TYPE_CHECKING:
     from .facts.in_flight import OperationKey
-    from .graph.futility import Bans
+    from .graph.futility import CloneBans
     from .pipeline import Schedule
-    from .placement.doubts import Holds
+    from .placement.doubts import HoldsByOperation
 
 BAN_PASSES_MAX = 4  # One pass finds the nodes where clone instances would wait forever; later passes ban them there.
 
-__all__ = ["WorkingSet", "refused_resources", "schedule", "schedule_bytes", "unpack"]
+__all__ = ["WorkingSet", "resources_refused_without_protection", "schedule", "schedule_bytes", "unpack"]
 
 
 def unpack(cib: etree._Element, now: int) -> WorkingSet:
@@ -55,40 +55,40 @@ def schedule(
 
     With `record_causes`, the cause of each score change is recorded in the working set's ledger.
     """
-    from .actions.in_flight import lasting_activations
+    from .actions.in_flight import lasting_starts_and_promotions
     from .graph.futility import futile_placements
-    from .pipeline import run
+    from .pipeline import run_scheduler_stages
     from .placement.doubts import tightened_holds
 
-    def plan_with_holds(bans: Bans, in_flight: frozenset[OperationKey] = frozenset()) -> Schedule:
+    def plan_with_holds(bans: CloneBans, in_flight_keys: frozenset[OperationKey] = frozenset()) -> Schedule:
         """Plan repeatedly until no service is started or promoted while another node may still be running it.
 
         Each such conflict adds a "hold" for the next pass, which keeps the service where it is or keeps it stopped
         (`placement/doubts`).
         """
-        holds: Holds = {}
+        holds: HoldsByOperation = {}
         while True:  # This terminates: holds only get tighter, and each can tighten at most twice.
-            candidate = plan(bans, in_flight, holds)
+            candidate = plan(bans, in_flight_keys, holds)
             assert candidate.working_set is not None
             tighter_holds = tightened_holds(candidate.working_set, candidate.graph)
             if tighter_holds == holds:
                 return candidate
             holds = tighter_holds
 
-    def plan(bans: Bans, in_flight: frozenset[OperationKey], holds: Holds) -> Schedule:
+    def plan(bans: CloneBans, in_flight_keys: frozenset[OperationKey], holds: HoldsByOperation) -> Schedule:
         ws = unpack(cib, now)
         ws.futile_bans, ws.holds = bans, holds
         # in-flight starts and promotions that this pass treats as not done yet (see `actions/in_flight`)
-        ws.extra["lasting"] = in_flight
+        ws.stage_cache["lasting"] = in_flight_keys
         if show_scores:
             ws.score_lines = []
         if record_causes:
-            ws.ledger = Ledger()
+            ws.score_ledger = ScoreLedger()
         if show_utilization:
             ws.utilization_records = []
-        return run(ws)
+        return run_scheduler_stages(ws)
 
-    bans: Bans = ()
+    bans: CloneBans = ()
     result = plan_with_holds(bans)
     for _ in range(BAN_PASSES_MAX - 1):
         assert result.working_set is not None
@@ -99,7 +99,7 @@ def schedule(
         result = plan_with_holds(bans)
     assert result.working_set is not None
     # the in-flight starts and promotions that the transition leaves in place
-    if in_flight := lasting_activations(result.working_set):
+    if in_flight := lasting_starts_and_promotions(result.working_set):
         result = plan_with_holds(bans, in_flight)
     return result
 
@@ -110,22 +110,24 @@ def schedule_bytes(data: bytes, now: int) -> Schedule:
     return schedule(etree.fromstring(data, parser), now)
 
 
-def refused_resources(cib: etree._Element, now: int) -> tuple[str, ...]:
+def resources_refused_without_protection(cib: etree._Element, now: int) -> tuple[str, ...]:
     """Return the resources that are not started because a two-node cluster has no split-brain protection. Only the
     configuration is used.
     """
-    from .constraints.defence import mark_refused
-    from .constraints.structure import internal_constraints
+    from .constraints.defence import mark_refused_resources
+    from .constraints.structure import add_internal_constraints
     from .facts.configuration import unpack_configuration
     from .pipeline import unpack_constraints
 
     ws = WorkingSet(now=now, cib=cib)
     unpack_configuration(ws)
-    if not ws.undefended:  # `undefended`: the cluster has no protection against split brain
+    if not ws.lacks_split_brain_protection:  # `undefended`: the cluster has no protection against split brain
         return ()
     ws.can_create_actions = True
     unpack_constraints(ws)
     for rsc in ws.resources:
-        internal_constraints(ws, rsc)
-    mark_refused(ws)
-    return tuple(dict.fromkeys(rsc.top_with_bundle.id for rsc in ws.all_resources if rsc.index in ws.refused))
+        add_internal_constraints(ws, rsc)
+    mark_refused_resources(ws)
+    return tuple(
+        dict.fromkeys(rsc.top_with_bundle.id for rsc in ws.all_resources if rsc.index in ws.refused_resource_indexes)
+    )

@@ -40,10 +40,10 @@ def will_run(rsc: Resource) -> bool:
     A running resource that is no longer allowed to start, for example without quorum, is stopped. An unmanaged one
     keeps running.
     """
-    if rsc.assigned is None or rsc.next_role <= Role.STOPPED:
+    if rsc.assigned_node is None or rsc.next_role <= Role.STOPPED:
         return False
     starts = find_actions(rsc, op_key(rsc.id, "start"))
-    if rsc.assigned in rsc.running_on and not (starts and rsc.managed):
+    if rsc.assigned_node in rsc.running_on and not (starts and rsc.managed):
         return True
     return any(start.flags & RUNNABLE for start in starts)
 

@@ -1,6 +1,6 @@
 """Runs the scheduler's stages in order, from an unpacked CIB (the working set) to a transition graph.
 
-Start reading at `run`. The module also fills `METHODS`, the dispatch table for the resource variants.
+Start reading at `run_scheduler_stages`. The module also fills `VARIANT_METHODS`, the dispatch table for the resource variants.
 """
 
 from __future__ import annotations
@@ -21,23 +21,27 @@ from .actions.collectives import (
     primitive_flags,
 )
 from .actions.fencing import schedule_fencing_and_shutdowns
-from .actions.parameter_changes import check_history, clear_removed_fail_counts, run_deferred_checks
+from .actions.parameter_changes import (
+    clear_removed_fail_counts,
+    run_deferred_parameter_checks,
+    schedule_definition_changes,
+)
 from .actions.primitive import create_primitive_actions
 from .actions.probes import probe_bundle, probe_clone, probe_group, probe_primitive, schedule_probes
 from .actions.relations import apply_orderings
 from .actions.remote import order_connection_actions
 from .constraints import loops
 from .constraints.colocations import unpack_colocation
-from .constraints.defence import mark_refused
-from .constraints.locations import apply_health, unpack_location, unpack_update_preferences
+from .constraints.defence import mark_refused_resources
+from .constraints.locations import apply_node_health, unpack_location, unpack_update_preferences
 from .constraints.new_actions import demote_action, new_action, stop_action
 from .constraints.orders import unpack_order
 from .constraints.structure import (
-    bundle_constraints,
-    clone_constraints,
-    group_constraints,
-    internal_constraints,
-    primitive_constraints,
+    add_bundle_constraints,
+    add_clone_constraints,
+    add_group_constraints,
+    add_internal_constraints,
+    add_primitive_constraints,
 )
 from .constraints.tickets import unpack_ticket
 from .facts import configuration
@@ -45,10 +49,10 @@ from .facts.fencing import fence_action
 from .graph import build_graph
 from .placement import utilization
 from .placement.assignment import (
-    assign,
     assign_primitive,
-    attract_to_primitive,
-    follow_primary,
+    assign_resource,
+    colocate_dependent_primitive,
+    colocate_with_primitive,
     ignore_colocation,
     sort_nodes,
 )
@@ -56,27 +60,27 @@ from .placement.collectives import (
     assign_bundle,
     assign_clone,
     assign_group,
-    attract_to_bundle,
-    attract_to_clone,
-    attract_to_group,
-    follow_with_group,
+    colocate_dependent_group,
+    colocate_with_bundle,
+    colocate_with_clone,
+    colocate_with_group,
 )
 from .placement.colocations import SELECT_THIS_WITH, add_colocated_scores
 from .placement.criteria import (
-    apply_bans,
     apply_exclusive_discovery,
-    apply_fail_limits,
+    apply_futile_clone_bans,
     apply_locations,
+    apply_migration_thresholds,
     apply_shutdown_locks,
     apply_stickiness,
     ban_remotes_while_frozen,
-    clear_fail_count,
     fence_for_unseen_resources,
+    schedule_clear_fail_count,
 )
 from .placement.doubts import apply_holds_and_fence
 from .working_set import Message, Node, Resource, UtilizationRecord, WorkingSet
-from .working_set.actions import order
-from .working_set.parts import METHODS, VariantMethods, current_node
+from .working_set.actions import order_actions
+from .working_set.parts import VARIANT_METHODS, VariantMethods, current_node
 from .working_set.reasons import Reason
 from .working_set.terms import FIRST_IMPLIES_THEN
 
@@ -94,11 +98,11 @@ class Schedule(msgspec.Struct, kw_only=True):
     working_set: WorkingSet | None = None
 
 
-def run(ws: WorkingSet) -> Schedule:
+def run_scheduler_stages(ws: WorkingSet) -> Schedule:
     """Apply the constraints, assign the resources, schedule and order the actions, and build the graph."""
     _create_early_actions(ws)
     ws.can_create_actions = True
-    apply_health(ws)
+    apply_node_health(ws)
     unpack_constraints(ws)
     apply_node_criteria(ws)
     # "unseen": the resource's agent has only failed on a node since that node booted
@@ -106,9 +110,9 @@ def run(ws: WorkingSet) -> Schedule:
     # keep a service from starting while an unseen instance may be running on another node
     apply_holds_and_fence(ws)
     for rsc in ws.resources:
-        internal_constraints(ws, rsc)
-    mark_refused(ws)  # resources that must not start in a cluster without split-brain protection
-    check_history(ws)
+        add_internal_constraints(ws, rsc)
+    mark_refused_resources(ws)  # resources that must not start in a cluster without split-brain protection
+    schedule_definition_changes(ws)
     assign_resources(ws)
     in_flight.revert_in_flight(ws)
     schedule_actions(ws)
@@ -139,10 +143,10 @@ def _create_early_actions(ws: WorkingSet) -> None:
         elif task == "demote":
             demote_action(ws, rsc, node, False)
         elif task == "clear_failcount":
-            clear_action = clear_fail_count(ws, rsc, node, detail)
+            clear_action = schedule_clear_fail_count(ws, rsc, node, detail)
             remote_node = ws.node_by_name.get(rsc.id)
             if ws.fencing_enabled and rsc.remote_reconnect_ms and remote_node is not None:
-                order(fence_action(ws, remote_node, None, True, None), clear_action, FIRST_IMPLIES_THEN)
+                order_actions(fence_action(ws, remote_node, None, True, None), clear_action, FIRST_IMPLIES_THEN)
         else:
             new_action(ws, rsc, detail, task, node, True)
 
@@ -162,8 +166,8 @@ def unpack_constraints(ws: WorkingSet) -> None:
         elif tag == "rsc_ticket":
             unpack_ticket(ws, element)
     unpack_update_preferences(ws)
-    loops.check_loops(ws)
-    configuration.check_values(ws)
+    loops.warn_about_constraint_loops(ws)
+    configuration.warn_about_invalid_values(ws)
 
 
 def apply_node_criteria(ws: WorkingSet) -> None:
@@ -172,8 +176,8 @@ def apply_node_criteria(ws: WorkingSet) -> None:
     apply_locations(ws)
     for rsc in ws.resources:
         apply_stickiness(ws, rsc)
-    apply_fail_limits(ws)
-    apply_bans(ws)
+    apply_migration_thresholds(ws)
+    apply_futile_clone_bans(ws)
     ban_remotes_while_frozen(ws)
     for rsc in ws.resources:
         apply_exclusive_discovery(ws, rsc)
@@ -187,10 +191,10 @@ def assign_resources(ws: WorkingSet) -> None:
     if ws.have_remote_nodes:
         for rsc in ws.resources:
             if rsc.is_remote_connection:
-                assign(ws, rsc, rsc.partial_target)
+                assign_resource(ws, rsc, rsc.partial_migration_target)
     for rsc in ws.resources:
         if not rsc.is_remote_connection:
-            assign(ws, rsc)
+            assign_resource(ws, rsc)
     utilization.record_capacities(ws, "Remaining")
 
 
@@ -201,7 +205,7 @@ def _sort_resources(ws: WorkingSet) -> None:
     node_order = sort_nodes(ws, [node.index for node in ws.nodes], None, None)
 
     def key(rsc: Resource) -> tuple[int, ...]:
-        scores = add_colocated_scores(ws, rsc, None, None, None, 1.0, SELECT_THIS_WITH) or rsc.allowed
+        scores = add_colocated_scores(ws, rsc, None, None, None, 1.0, SELECT_THIS_WITH) or rsc.allowed_node_scores
         current_host: Node | None = current_node(rsc)
         current_score = scores.get(current_host.index, -1_000_000) if current_host is not None else -1_000_000
         return (-rsc.priority, -current_score, *(-scores.get(index, -1_000_000) for index in node_order))
@@ -210,7 +214,7 @@ def _sort_resources(ws: WorkingSet) -> None:
 
 
 def schedule_actions(ws: WorkingSet) -> None:
-    run_deferred_checks(ws)
+    run_deferred_parameter_checks(ws)
     if ws.enable_startup_probes:
         schedule_probes(ws)
     if ws.stop_removed_resources:
@@ -223,39 +227,39 @@ def schedule_actions(ws: WorkingSet) -> None:
 # table. `follow` applies a colocation in which the resource is the dependent, and `attract` one in which it is the
 # primary.
 
-METHODS[:] = [
+VARIANT_METHODS[:] = [
     VariantMethods(  # primitive
-        internal_constraints=primitive_constraints,
+        internal_constraints=add_primitive_constraints,
         assign=assign_primitive,
-        follow=follow_primary,
-        attract=attract_to_primitive,
+        apply_colocation_as_dependent=colocate_dependent_primitive,
+        apply_colocation_as_primary=colocate_with_primitive,
         create_actions=create_primitive_actions,
         action_flags=primitive_flags,
         probe=probe_primitive,
     ),
     VariantMethods(  # group
-        internal_constraints=group_constraints,
+        internal_constraints=add_group_constraints,
         assign=assign_group,
-        follow=follow_with_group,
-        attract=attract_to_group,
+        apply_colocation_as_dependent=colocate_dependent_group,
+        apply_colocation_as_primary=colocate_with_group,
         create_actions=create_group_actions,
         action_flags=group_flags,
         probe=probe_group,
     ),
     VariantMethods(  # clone
-        internal_constraints=clone_constraints,
+        internal_constraints=add_clone_constraints,
         assign=assign_clone,
-        follow=ignore_colocation,
-        attract=attract_to_clone,
+        apply_colocation_as_dependent=ignore_colocation,
+        apply_colocation_as_primary=colocate_with_clone,
         create_actions=create_clone_actions,
         action_flags=clone_flags,
         probe=probe_clone,
     ),
     VariantMethods(  # bundle
-        internal_constraints=bundle_constraints,
+        internal_constraints=add_bundle_constraints,
         assign=assign_bundle,
-        follow=ignore_colocation,
-        attract=attract_to_bundle,
+        apply_colocation_as_dependent=ignore_colocation,
+        apply_colocation_as_primary=colocate_with_bundle,
         create_actions=create_bundle_actions,
         action_flags=bundle_flags,
         probe=probe_bundle,

@@ -10,11 +10,11 @@ from __future__ import annotations
 import msgspec
 
 from quorate.model.store.entries import Compare, Delete, KeyValue, Put, Transaction
-from quorate.model.store.requests import INTERNAL_PREFIX, Claimed
+from quorate.model.store.requests import INTERNAL_PREFIX, ClaimStatus
 from quorate.model.untrusted import decode_json
 
-PREFIX = INTERNAL_PREFIX + b"claims/"
-END = INTERNAL_PREFIX + b"claims0"  # The first key after all claim keys.
+CLAIM_KEY_PREFIX = INTERNAL_PREFIX + b"claims/"
+CLAIM_KEY_RANGE_END = INTERNAL_PREFIX + b"claims0"  # The first key after all claim keys.
 
 
 class ClaimHolder(msgspec.Struct, frozen=True, array_like=True):
@@ -26,7 +26,7 @@ class ClaimHolder(msgspec.Struct, frozen=True, array_like=True):
 
 
 def claim_key(name: str) -> bytes:
-    return PREFIX + name.encode()
+    return CLAIM_KEY_PREFIX + name.encode()
 
 
 def encode_holder(holder: ClaimHolder) -> bytes:
@@ -60,6 +60,8 @@ def release_transaction(name: str, holder_value: bytes) -> Transaction:
     return Transaction((Compare(claim_key(name), "value", holder_value),), (Delete(claim_key(name)),))
 
 
-def claim_reply(name: str, row: KeyValue | None, *, is_mine: bool) -> Claimed:
+def claim_reply(name: str, row: KeyValue | None, *, is_mine: bool) -> ClaimStatus:
     """Return the reply that names the claim's holder. `row` is the claim's row, or None if the claim is free."""
-    return Claimed(name, "" if row is None else holder_of(row).node, is_mine=row is not None and is_mine)
+    return ClaimStatus(
+        name, "" if row is None else holder_of(row).node, is_held_by_requester=row is not None and is_mine
+    )

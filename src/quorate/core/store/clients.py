@@ -11,7 +11,7 @@ A request that needs no write is answered from committed values. A change waits 
 that, its outcome is reported as unknown. A change that has not been sent to the other node yet is refused once that
 node has been absent for `PEER_GRACE_NS`.
 
-The reasons in `Unavailable` and `Refused` are message codes (`model/words/english/store`).
+The reasons in `UnavailableReply` and `RefusedReply` are message codes (`model/words/english/store`).
 """
 
 from __future__ import annotations
@@ -27,38 +27,38 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store.entries import (
     LEASES_MAX,
     REQUEST_BYTES_MAX,
-    Entry,
     KeyValue,
     Lease,
     LeasesEnded,
+    StoreEntry,
     TransactionEntry,
     encode,
     is_too_complex,
 )
 from quorate.model.store.requests import (
-    Claim,
-    Claimed,
     ClaimList,
-    Claims,
-    Do,
-    Grant,
-    Granted,
-    Read,
+    ClaimRequest,
+    ClaimStatus,
+    GrantLeaseRequest,
+    LeaseReply,
+    ListClaimsRequest,
+    ReadRequest,
     ReadResult,
-    Refused,
-    Release,
-    Renew,
-    Reply,
-    Restore,
-    Revoke,
+    RefusedReply,
+    ReleaseClaimRequest,
+    RenewLeaseRequest,
+    RestoreRequest,
+    RevokeLeaseRequest,
+    StoreReply,
     TransactionDone,
-    Unavailable,
+    TransactionRequest,
+    UnavailableReply,
 )
 
 from . import claims
-from .effects import Answer
+from .effects import AnswerClient
 from .events import ClientRequest
-from .leases import Leases
+from .leases import LeaseTracker
 from .log import StoreLog
 from .table import leases_of
 
@@ -72,10 +72,10 @@ CHANGES_PER_SECOND_MAX = 100  # The rate limit for changes.
 class PendingChange(msgspec.Struct):
     """A change that is not committed yet."""
 
-    client: int  # 0 if no client is waiting for the change.
-    entry: Entry
+    request_number: int = msgspec.field(name="client")  # 0 if no client is waiting for the change.
+    entry: StoreEntry
     requested_at: int = msgspec.field(name="since")
-    request: Claim | Release | Revoke | None = msgspec.field(
+    request: ClaimRequest | ReleaseClaimRequest | RevokeLeaseRequest | None = msgspec.field(
         default=None, name="about"
     )  # The original request, if the reply depends on it.
     is_answered: bool = False
@@ -99,67 +99,75 @@ class Availability(Protocol):
 class StoreClients:
     """Keeps the requests of this node's clients until they are answered.
 
-    A change moves from `waiting` to `proposed` to `logged`. `seed` is a random number from which lease IDs are derived.
+    A change moves from `queued_changes` to `proposed_changes` to `logged_changes`. `seed` is a random number from which lease IDs are derived.
     """
 
-    def __init__(self, node: str, boot: str, log: StoreLog, leases: Leases, seed: int) -> None:
+    def __init__(self, node: str, boot: str, log: StoreLog, leases: LeaseTracker, seed: int) -> None:
         self._node, self._boot, self._log, self._leases = node, boot, log, leases
         self._seed, self._grant_count = seed, 0
         self._no_ttl_lease_id = 0  # The lease shared by all claims without a TTL.
-        self.waiting: deque[PendingChange] = deque()  # Not proposed yet.
-        self.proposed: dict[int, PendingChange] = {}  # Proposed but not delivered yet, by proposal number.
-        self.logged: dict[int, PendingChange] = {}  # In the log but not committed yet, by log position.
+        self.queued_changes: deque[PendingChange] = deque()  # Not proposed yet.
+        self.proposed_changes: dict[int, PendingChange] = {}  # Proposed but not delivered yet, by proposal number.
+        self.logged_changes: dict[int, PendingChange] = {}  # In the log but not committed yet, by log position.
         # (required commit count, request number, request, arrival time)
-        self._reads: list[tuple[int, int, Read | Claims, int]] = []
+        self._reads: list[tuple[int, int, ReadRequest | ListClaimsRequest, int]] = []
         self.uncertain_releases: set[str] = set()  # Claims whose release may be in the other node's log.
-        self._tokens, self._filled_at = float(CHANGES_PER_SECOND_MAX), 0  # A token bucket for the rate limit.
+        self._tokens, self._tokens_refilled_at = float(CHANGES_PER_SECOND_MAX), 0  # A token bucket for the rate limit.
 
     @property
     def claim_count(self) -> int:
         """The number of claims that are held."""
-        return len(self._log.table.read_range(claims.PREFIX, claims.END))
+        return len(self._log.table.read_range(claims.CLAIM_KEY_PREFIX, claims.CLAIM_KEY_RANGE_END))
 
-    def on_request(self, event: ClientRequest, now: int, availability: Availability) -> Iterator[Answer]:
+    def on_request(self, event: ClientRequest, now: int, availability: Availability) -> Iterator[AnswerClient]:
         """Answer a client's request at once, or queue it."""
-        request, client = event.request, event.number
+        request, request_number = event.request, event.request_number
         can_answer = (
             availability.is_renewable
-            if isinstance(request, Renew | Grant)
-            else availability.is_readable or not isinstance(request, Read | Claims)
+            if isinstance(request, RenewLeaseRequest | GrantLeaseRequest)
+            else availability.is_readable or not isinstance(request, ReadRequest | ListClaimsRequest)
         )
         if availability.closed_reason or not can_answer:
-            yield Answer(client, Unavailable(availability.closed_reason or "starting"))
+            yield AnswerClient(request_number, UnavailableReply(availability.closed_reason or "starting"))
             return
         match request:
-            case Renew():
-                yield Answer(client, self._renew(request.lease))
-            case Grant() if len(self._leases.tracked) >= LEASES_MAX:
-                yield Answer(client, Refused(code="many-leases"))
-            case Grant():
-                yield Answer(client, self._grant(request.ttl_ms))
-            case Read() | Claims() if self._log.committed_count == self._log.length or (
-                isinstance(request, Read) and not request.is_fresh
+            case RenewLeaseRequest():
+                yield AnswerClient(request_number, self._renew(request.lease))
+            case GrantLeaseRequest() if len(self._leases.tracked_by_id) >= LEASES_MAX:
+                yield AnswerClient(request_number, RefusedReply(code="many-leases"))
+            case GrantLeaseRequest():
+                yield AnswerClient(request_number, self._grant(request.ttl_ms))
+            case ReadRequest() | ListClaimsRequest() if self._log.committed_count == self._log.length or (
+                isinstance(request, ReadRequest) and not request.is_linearizable
             ):
-                yield Answer(client, self._read(request))
-            case Read() | Claims():
-                self._reads.append((self._log.length, client, request, now))
-            case Claim() if request.ttl_ms == 0 and availability.is_readable and self._holds_without_ttl(request):
-                yield Answer(client, Claimed(request.name, self._node, is_mine=True))
-            case Do() | Claim() | Release() | Revoke() | Restore():
-                result = self._build_change(request, client, now)
+                yield AnswerClient(request_number, self._read(request))
+            case ReadRequest() | ListClaimsRequest():
+                self._reads.append((self._log.length, request_number, request, now))
+            case ClaimRequest() if (
+                request.ttl_ms == 0 and availability.is_readable and self._holds_without_ttl(request)
+            ):
+                yield AnswerClient(request_number, ClaimStatus(request.name, self._node, is_held_by_requester=True))
+            case (
+                TransactionRequest() | ClaimRequest() | ReleaseClaimRequest() | RevokeLeaseRequest() | RestoreRequest()
+            ):
+                result = self._build_change(request, request_number, now)
                 if isinstance(result, PendingChange):
-                    self.waiting.append(result)
+                    self.queued_changes.append(result)
                 else:
-                    yield Answer(client, result)
+                    yield AnswerClient(request_number, result)
 
-    def _renew(self, lease_id: int) -> Reply:
+    def _renew(self, lease_id: int) -> StoreReply:
         tracked_lease = self._leases.renew(lease_id)
         # A TTL of -1 reports that the lease no longer exists.
         if tracked_lease is None or tracked_lease.has_ended:
-            return Granted(lease_id, -1)
-        return Unavailable("lease-ending") if tracked_lease.is_ending else Granted(lease_id, tracked_lease.lease.ttl_ms)
+            return LeaseReply(lease_id, -1)
+        return (
+            UnavailableReply("lease-ending")
+            if tracked_lease.is_ending
+            else LeaseReply(lease_id, tracked_lease.lease.ttl_ms)
+        )
 
-    def _grant(self, ttl_ms: int) -> Granted:
+    def _grant(self, ttl_ms: int) -> LeaseReply:
         """Grant a new lease, which only this node knows until a change uses it.
 
         Anyone who knows a lease's ID can revoke it, so an ID must not be predictable from other IDs.
@@ -169,17 +177,23 @@ class StoreClients:
             int.from_bytes(hashlib.blake2b(b"%d %d" % (self._seed, self._grant_count), digest_size=8).digest()) >> 2
         )
         self._leases.add(Lease(lease_id, ttl_ms, self._node, self._boot))
-        return Granted(lease_id, ttl_ms)
+        return LeaseReply(lease_id, ttl_ms)
 
-    def _read(self, request: Read | Claims) -> Reply:
+    def _read(self, request: ReadRequest | ListClaimsRequest) -> StoreReply:
         table = self._log.table
-        if isinstance(request, Read):
+        if isinstance(request, ReadRequest):
             return ReadResult(revision=table.revision, rows=table.read_range(request.key, request.end))
-        start, end = (claims.claim_key(request.name), b"") if request.name else (claims.PREFIX, claims.END)
+        start, end = (
+            (claims.claim_key(request.name), b"")
+            if request.name
+            else (claims.CLAIM_KEY_PREFIX, claims.CLAIM_KEY_RANGE_END)
+        )
         rows = table.read_range(start, end)
         replies = [
             claims.claim_reply(
-                key[len(claims.PREFIX) :].decode(errors="replace"), row, is_mine=self._is_held_by_this_boot(row)
+                key[len(claims.CLAIM_KEY_PREFIX) :].decode(errors="replace"),
+                row,
+                is_mine=self._is_held_by_this_boot(row),
             )
             for key, row in rows
         ]
@@ -189,20 +203,20 @@ class StoreClients:
         holder = claims.holder_of(row)
         return (holder.node, holder.boot) == (self._node, self._boot)
 
-    def _holder_value(self, request: Claim | Release) -> bytes:
+    def _holder_value(self, request: ClaimRequest | ReleaseClaimRequest) -> bytes:
         """Return the value that the claim has when the requester holds it."""
         row = self._log.table.rows.get(claims.claim_key(request.name))
         if request.holder is None and row is not None and self._is_held_by_this_boot(row):
             return row.value
         return claims.encode_holder(claims.ClaimHolder(self._node, self._boot, request.holder or ""))
 
-    def _holds_without_ttl(self, request: Claim) -> bool:
+    def _holds_without_ttl(self, request: ClaimRequest) -> bool:
         """Return whether the requester already holds this claim without a TTL. Only this node could take such a claim
         away.
         """
         name, row = request.name, self._log.table.rows.get(claims.claim_key(request.name))
         lease = (
-            self._leases.tracked.get(row.lease)
+            self._leases.tracked_by_id.get(row.lease)
             if row is not None and row.value == self._holder_value(request)
             else None
         )
@@ -210,13 +224,14 @@ class StoreClients:
 
     def _is_releasing(self, name: str) -> bool:
         return name in self.uncertain_releases or any(
-            isinstance(change.request, Release) and change.request.name == name for change in self.pending_changes()
+            isinstance(change.request, ReleaseClaimRequest) and change.request.name == name
+            for change in self.pending_changes()
         )
 
     def pending_changes(self) -> Iterator[PendingChange]:
-        yield from self.waiting
-        yield from self.proposed.values()
-        yield from self.logged.values()
+        yield from self.queued_changes
+        yield from self.proposed_changes.values()
+        yield from self.logged_changes.values()
 
     def ending_leases(self) -> set[int]:
         """Return the IDs of the leases that a pending change will end."""
@@ -228,131 +243,144 @@ class StoreClients:
         }
 
     def _build_change(
-        self, request: Do | Claim | Release | Revoke | Restore, client: int, now: int
-    ) -> PendingChange | Reply:
+        self,
+        request: TransactionRequest | ClaimRequest | ReleaseClaimRequest | RevokeLeaseRequest | RestoreRequest,
+        request_number: int,
+        now: int,
+    ) -> PendingChange | StoreReply:
         """Validate and rate-limit a write request. Return the change to queue, or the reply that refuses it."""
         self._tokens = min(
-            CHANGES_PER_SECOND_MAX, self._tokens + (now - self._filled_at) * CHANGES_PER_SECOND_MAX / SECOND
+            CHANGES_PER_SECOND_MAX, self._tokens + (now - self._tokens_refilled_at) * CHANGES_PER_SECOND_MAX / SECOND
         )
-        self._filled_at = now
+        self._tokens_refilled_at = now
         if self._tokens < 1 or sum(1 for _ in self.pending_changes()) >= PENDING_CHANGES_MAX:
-            return Unavailable("too-many")
+            return UnavailableReply("too-many")
         match request:
-            case Revoke():
-                if (tracked := self._leases.tracked.get(request.lease)) is None or tracked.has_ended:
-                    return Refused(code="no-lease")
+            case RevokeLeaseRequest():
+                if (tracked := self._leases.tracked_by_id.get(request.lease)) is None or tracked.has_ended:
+                    return RefusedReply(code="no-lease")
                 self._leases.mark_ending(request.lease)
-                entry: Entry = LeasesEnded((request.lease,))
-            case Do() if is_too_complex(request.transaction):
-                return Refused(code="too-complex")
-            case Do():
+                entry: StoreEntry = LeasesEnded((request.lease,))
+            case TransactionRequest() if is_too_complex(request.transaction):
+                return RefusedReply(code="too-complex")
+            case TransactionRequest():
                 entry = TransactionEntry(request.transaction)
-            case Restore():
+            case RestoreRequest():
                 entry = request.part
-            case Release():
+            case ReleaseClaimRequest():
                 entry = TransactionEntry(claims.release_transaction(request.name, self._holder_value(request)))
-            case Claim():
+            case ClaimRequest():
                 lease = self._grant(request.ttl_ms).lease if request.ttl_ms else self._no_ttl_lease()
                 entry = TransactionEntry(claims.acquire_transaction(request.name, self._holder_value(request), lease))
         if isinstance(entry, TransactionEntry):
-            used_leases = [self._leases.tracked.get(number) for number in sorted(leases_of(entry.transaction))]
+            used_leases = [self._leases.tracked_by_id.get(number) for number in sorted(leases_of(entry.transaction))]
             if any(used_lease is None or used_lease.is_ending for used_lease in used_leases):
-                return Refused(code="no-lease")
+                return RefusedReply(code="no-lease")
             entry = TransactionEntry(
                 entry.transaction, tuple(used_lease.lease for used_lease in used_leases if used_lease is not None)
             )
         if len(encode(entry)) > REQUEST_BYTES_MAX:
-            return Refused(code="too-large")
+            return RefusedReply(code="too-large")
         self._tokens -= 1
-        return PendingChange(client, entry, now, None if isinstance(request, Do | Restore) else request)
+        return PendingChange(
+            request_number, entry, now, None if isinstance(request, TransactionRequest | RestoreRequest) else request
+        )
 
     def _no_ttl_lease(self) -> int:
         """Return the ID of the lease that this node's claims without a TTL share. Grant that lease if it does not
         exist.
         """
-        if self._no_ttl_lease_id not in self._leases.tracked:
+        if self._no_ttl_lease_id not in self._leases.tracked_by_id:
             leases_without_ttl = [
                 tracked
-                for tracked in self._leases.tracked.values()
+                for tracked in self._leases.tracked_by_id.values()
                 if not tracked.lease.ttl_ms and not tracked.is_ending
             ]
             self._no_ttl_lease_id = leases_without_ttl[0].lease.number if leases_without_ttl else self._grant(0).lease
         return self._no_ttl_lease_id
 
-    def on_committed(self, position: int, result: TransactionDone | Refused) -> Iterator[Answer]:
+    def on_committed(self, position: int, result: TransactionDone | RefusedReply) -> Iterator[AnswerClient]:
         """Answer the client whose entry at this log position has been committed."""
-        change = self.logged.pop(position, None)
+        change = self.logged_changes.pop(position, None)
         if change is not None:
             self._drop_unused_lease(change)
-        if change is None or change.is_answered or not change.client:
+        if change is None or change.is_answered or not change.request_number:
             return
-        is_claim = isinstance(change.request, Claim | Release) and isinstance(result, TransactionDone)
-        yield Answer(change.client, self._claim_reply(change.request) if is_claim else result)  # type: ignore[arg-type]
+        is_claim = isinstance(change.request, ClaimRequest | ReleaseClaimRequest) and isinstance(
+            result, TransactionDone
+        )
+        yield AnswerClient(change.request_number, self._claim_reply(change.request) if is_claim else result)  # type: ignore[arg-type]
 
     def _drop_unused_lease(self, change: PendingChange) -> None:
         """Drop the lease that was granted only for this claim, if the table does not use it."""
-        if isinstance(change.request, Claim) and change.request.ttl_ms and isinstance(change.entry, TransactionEntry):
+        if (
+            isinstance(change.request, ClaimRequest)
+            and change.request.ttl_ms
+            and isinstance(change.entry, TransactionEntry)
+        ):
             for lease in change.entry.leases:
                 if lease.number not in self._log.table.leases:
                     self._leases.drop(lease.number)
 
-    def _claim_reply(self, request: Claim | Release) -> Claimed:
+    def _claim_reply(self, request: ClaimRequest | ReleaseClaimRequest) -> ClaimStatus:
         row = self._log.table.rows.get(claims.claim_key(request.name))
         return claims.claim_reply(
             request.name, row, is_mine=row is not None and row.value == self._holder_value(request)
         )
 
-    def answer_due_requests(self, now: int, reason: str, lost_since: int | None) -> Iterator[Answer]:
+    def answer_due_requests(self, now: int, reason: str, lost_since: int | None) -> Iterator[AnswerClient]:
         """Answer the reads that can be served now, and fail the requests that have timed out.
 
         `reason` explains why nothing can be changed now. `lost_since` is the time at which the other node was lost, or
         None.
         """
         due_reads = [read for read in self._reads if read[0] <= self._log.committed_count]
-        for _, client, request, _ in due_reads:
-            yield Answer(client, self._read(request))
+        for _, request_number, request, _ in due_reads:
+            yield AnswerClient(request_number, self._read(request))
         overdue_reads = [read for read in self._reads if read not in due_reads and now - read[3] >= REQUEST_TIMEOUT_NS]
-        for _, client, _, _ in overdue_reads:
-            yield Answer(client, Unavailable(reason or "slow"))
+        for _, request_number, _, _ in overdue_reads:
+            yield AnswerClient(request_number, UnavailableReply(reason or "slow"))
         self._reads = [read for read in self._reads if read not in due_reads and read not in overdue_reads]
         is_grace_over = lost_since is not None and now - lost_since >= PEER_GRACE_NS
-        while self.waiting and (is_grace_over or now - self.waiting[0].requested_at >= REQUEST_TIMEOUT_NS):
-            dropped_change = self.waiting.popleft()
+        while self.queued_changes and (
+            is_grace_over or now - self.queued_changes[0].requested_at >= REQUEST_TIMEOUT_NS
+        ):
+            dropped_change = self.queued_changes.popleft()
             self._drop_unused_lease(dropped_change)
             if isinstance(dropped_change.entry, LeasesEnded):
                 for lease in {*dropped_change.entry.numbers} - self.ending_leases():
                     self._leases.cancel_ending(lease)
-            if dropped_change.client:
-                yield Answer(dropped_change.client, Unavailable(reason or "slow"))
-        for change in (*self.proposed.values(), *self.logged.values()):
-            if change.client and not change.is_answered and now - change.requested_at >= REQUEST_TIMEOUT_NS:
+            if dropped_change.request_number:
+                yield AnswerClient(dropped_change.request_number, UnavailableReply(reason or "slow"))
+        for change in (*self.proposed_changes.values(), *self.logged_changes.values()):
+            if change.request_number and not change.is_answered and now - change.requested_at >= REQUEST_TIMEOUT_NS:
                 change.is_answered = True
-                yield Answer(change.client, Unavailable(reason or "slow", may_take_effect=True))
+                yield AnswerClient(change.request_number, UnavailableReply(reason or "slow", may_take_effect=True))
 
-    def abandon_proposal(self, number: int, now: int) -> Iterator[Answer]:
+    def abandon_proposal(self, number: int, now: int) -> Iterator[AnswerClient]:
         """Give up on a proposal whose outcome is unknown. If it ends a lease, queue it again, because no other node
         will end that lease.
         """
-        change = self.proposed.pop(number, None)
+        change = self.proposed_changes.pop(number, None)
         if change is None:
             return
-        if isinstance(change.request, Release):
+        if isinstance(change.request, ReleaseClaimRequest):
             self.uncertain_releases.add(change.request.name)
         if isinstance(change.entry, LeasesEnded):
-            self.waiting.append(PendingChange(0, change.entry, now))
-        if change.client and not change.is_answered:
-            yield Answer(change.client, Unavailable("lost", may_take_effect=True))
+            self.queued_changes.append(PendingChange(0, change.entry, now))
+        if change.request_number and not change.is_answered:
+            yield AnswerClient(change.request_number, UnavailableReply("lost", may_take_effect=True))
 
     def drop_internal_changes(self) -> None:
         """Drop the queued lease expiries that no client requested.
 
         They may be wrong in the new view. Those that are still right are queued again.
         """
-        self.waiting = deque(change for change in self.waiting if change.client)
+        self.queued_changes = deque(change for change in self.queued_changes if change.request_number)
 
-    def abandon_logged_changes(self) -> Iterator[Answer]:
+    def abandon_logged_changes(self) -> Iterator[AnswerClient]:
         """Fail the logged changes with an unknown outcome, because the other node's log has replaced this one."""
-        logged_changes, self.logged = self.logged, {}
+        logged_changes, self.logged_changes = self.logged_changes, {}
         for change in logged_changes.values():
-            if change.client and not change.is_answered:
-                yield Answer(change.client, Unavailable("lost", may_take_effect=True))
+            if change.request_number and not change.is_answered:
+                yield AnswerClient(change.request_number, UnavailableReply("lost", may_take_effect=True))

@@ -15,13 +15,20 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.model.store.entries import REQUEST_BYTES_MAX, RULES, Image, ReplicaSet
+from quorate.model.store.entries import ENTRY_FORMAT_VERSION, REQUEST_BYTES_MAX, ReplicaSet, StoreSnapshot
 from quorate.model.store.peer_messages import ClaimReleased, ReleaseClaim, StoreHello
-from quorate.model.store.requests import Claim, Claimed, Refused, Release, Request, Unavailable
+from quorate.model.store.requests import (
+    ClaimRequest,
+    ClaimStatus,
+    RefusedReply,
+    ReleaseClaimRequest,
+    StoreRequest,
+    UnavailableReply,
+)
 from quorate.model.store.won import DISABLED
 
 from .clients import PENDING_CHANGES_MAX, REQUEST_TIMEOUT_NS
-from .effects import Answer, Effect, Send
+from .effects import AnswerClient, Effect, SendStoreMessage
 from .events import ClientRequest, Event, MessageDelivered, ViewStarted
 from .machine import Store
 
@@ -32,10 +39,12 @@ class DisabledStore(Store):
     `disk` and `replica_set` (the in-sync disks) are the last values that the failed store knew.
     """
 
-    def __init__(self, node: str, other: str, boot: str, disk: str, replica_set: ReplicaSet, now: int) -> None:
-        super().__init__(node, other, boot, disk, Image(replica_set=replica_set), None, 0, now, broken=DISABLED)
-        self._forwarded: dict[
-            int, tuple[Release, int]
+    def __init__(self, node: str, peer_name: str, boot: str, disk: str, replica_set: ReplicaSet, now: int) -> None:
+        super().__init__(
+            node, peer_name, boot, disk, StoreSnapshot(replica_set=replica_set), None, 0, now, load_error_code=DISABLED
+        )
+        self._forwarded_releases: dict[
+            int, tuple[ReleaseClaimRequest, int]
         ] = {}  # Releases sent to the other node, by request number, with their arrival times.
 
     def handle(self, event: Event, now: int) -> list[Effect]:
@@ -44,52 +53,60 @@ class DisabledStore(Store):
             case ViewStarted():
                 self._view, self._has_peer = event.view, event.has_peer
                 if event.has_peer:
-                    effects.append(Send(self._build_hello()))
+                    effects.append(SendStoreMessage(self._build_hello()))
             case MessageDelivered(message=ClaimReleased() as message) if message.view == self._view:
                 effects += self._on_released(message)
             case ClientRequest():
-                effects.append(self._on_request(event.number, event.request, now))
+                effects.append(self._on_request(event.request_number, event.request, now))
             case _:
                 pass
-        for number in [number for number, (_, since) in self._forwarded.items() if now - since >= REQUEST_TIMEOUT_NS]:
-            del self._forwarded[number]
-            effects.append(Answer(number, Unavailable(DISABLED, may_take_effect=True)))
+        for number in [
+            number
+            for number, (_, received_at) in self._forwarded_releases.items()
+            if now - received_at >= REQUEST_TIMEOUT_NS
+        ]:
+            del self._forwarded_releases[number]
+            effects.append(AnswerClient(number, UnavailableReply(DISABLED, may_take_effect=True)))
         return effects
 
     def _build_hello(self) -> StoreHello:
         return StoreHello(
             view=self._view,
             node=self.node,
-            boot=self.boot,
-            disk=self.disk,
-            cluster=0,
+            boot_id=self.boot,
+            disk_id=self.disk,
+            store_id=0,
             replica_set=self.log.replica_set,
-            length=0,
+            log_length=0,
             digest=0,
             is_unbroken=False,
             is_withdrawn=True,
-            rules=RULES,  # The newest log entry format that this release supports.
+            entry_format_version=ENTRY_FORMAT_VERSION,  # The newest log entry format that this release supports.
         )
 
-    def _on_request(self, number: int, request: Request, now: int) -> Effect:
-        if isinstance(request, Claim) and request.holder:
-            return Answer(
-                number, Unavailable("leaving")
+    def _on_request(self, number: int, request: StoreRequest, now: int) -> Effect:
+        if isinstance(request, ClaimRequest) and request.holder:
+            return AnswerClient(
+                number, UnavailableReply("leaving")
             )  # This is the only code that makes guardians of every quorate version stop their jobs.
-        if not isinstance(request, Release) or not self._has_peer or len(self._forwarded) >= PENDING_CHANGES_MAX:
-            return Answer(number, Unavailable(DISABLED))
+        if (
+            not isinstance(request, ReleaseClaimRequest)
+            or not self._has_peer
+            or len(self._forwarded_releases) >= PENDING_CHANGES_MAX
+        ):
+            return AnswerClient(number, UnavailableReply(DISABLED))
         holder = request.holder or ""
         if len((request.name + holder).encode()) > REQUEST_BYTES_MAX // 2:
-            return Answer(number, Refused(code="too-large"))
-        self._forwarded[number] = request, now
-        return Send(ReleaseClaim(view=self._view, name=request.name, holder=holder))
+            return AnswerClient(number, RefusedReply(code="too-large"))
+        self._forwarded_releases[number] = request, now
+        return SendStoreMessage(ReleaseClaim(view=self._view, name=request.name, holder=holder))
 
-    def _on_released(self, message: ClaimReleased) -> Iterator[Answer]:
-        for number, (request, _) in list(self._forwarded.items()):
+    def _on_released(self, message: ClaimReleased) -> Iterator[AnswerClient]:
+        for number, (request, _) in list(self._forwarded_releases.items()):
             if (request.name, request.holder or "") != (message.name, message.holder):
                 continue
-            del self._forwarded[number]
+            del self._forwarded_releases[number]
             if request.holder is None and message.node == self.node:
-                yield Answer(number, Refused(code="held-by-command", about=request.name))
+                yield AnswerClient(number, RefusedReply(code="held-by-command", subject=request.name))
             else:
-                yield Answer(number, Claimed(request.name, message.node, is_mine=False))
+                yield AnswerClient(number, ClaimStatus(request.name, message.node, is_held_by_requester=False))

@@ -9,51 +9,51 @@ from typing import Union
 import msgspec
 
 from quorate.model.store import entries
-from quorate.model.store.entries import Event
-from quorate.model.store.peer_messages import Message
-from quorate.model.store.requests import Reply
+from quorate.model.store.entries import KeyEvent
+from quorate.model.store.peer_messages import StorePeerMessage
+from quorate.model.store.requests import StoreReply
 
 
-class Send(msgspec.Struct, frozen=True):
+class SendStoreMessage(msgspec.Struct, frozen=True):
     """Send a message to the store's process group."""
 
-    message: Message
+    message: StorePeerMessage
 
 
-class Save(msgspec.Struct, frozen=True):
-    """Append these records to the journal durably. The host replies with `Saved` or `NotSaved` and the same number."""
+class AppendToJournal(msgspec.Struct, frozen=True):
+    """Append these records to the journal durably. The host replies with `Saved` or `WriteFailed` and the same number."""
 
-    number: int
-    records: tuple[entries.Record, ...]
+    write_number: int = msgspec.field(name="number")
+    records: tuple[entries.JournalRecord, ...]
 
 
-class Replace(msgspec.Struct, frozen=True):
+class RewriteStoreFiles(msgspec.Struct, frozen=True):
     """Write the whole state to new files and switch to them atomically. If an earlier write still hangs, it can only
     affect the old files.
     """
 
-    number: int
-    image: entries.Image
+    write_number: int = msgspec.field(name="number")
+    image: entries.StoreSnapshot
 
 
 class SetUnbrokenMark(msgspec.Struct, frozen=True):
-    """Write the `UnbrokenMark` to the run directory before executing the next effect. None deletes the mark.
+    """Write the `ContinuityMarker` to the run directory before executing the next effect. None deletes the mark.
 
     The mark records that this node has had the store's complete state during its current boot, and so knows that the
     other node has not continued without it (see `replica_set`).
     """
 
-    mark: entries.UnbrokenMark | None
+    mark: entries.ContinuityMarker | None
 
 
-class Rejoin(msgspec.Struct, frozen=True):
+class RejoinGroup(msgspec.Struct, frozen=True):
     """Leave the process group and join it again, so that the two nodes resynchronize."""
 
 
-class Changed(msgspec.Struct, frozen=True):
+class ChangesCommitted(msgspec.Struct, frozen=True):
     """Notify watchers that these changes have been committed."""
 
-    events: tuple[Event, ...]
+    events: tuple[KeyEvent, ...]
 
 
 class StateReplaced(msgspec.Struct, frozen=True):
@@ -66,7 +66,7 @@ class BackUpValues(msgspec.Struct, frozen=True):
     Values are discarded after an operator has accepted data loss, or after a fence device has made a false report.
     """
 
-    image: entries.Image
+    image: entries.StoreSnapshot
 
 
 class LogLine(msgspec.Struct, frozen=True):
@@ -77,11 +77,22 @@ class LogLine(msgspec.Struct, frozen=True):
     fields: dict[str, str] = {}
 
 
-class Answer(msgspec.Struct, frozen=True):
+class AnswerClient(msgspec.Struct, frozen=True):
     """Reply to the client request with this number."""
 
-    number: int
-    answer: Reply
+    request_number: int = msgspec.field(name="number")
+    reply: StoreReply = msgspec.field(name="answer")
 
 
-Effect = Union[Send, Save, Replace, SetUnbrokenMark, Rejoin, Changed, StateReplaced, BackUpValues, LogLine, Answer]
+Effect = Union[
+    SendStoreMessage,
+    AppendToJournal,
+    RewriteStoreFiles,
+    SetUnbrokenMark,
+    RejoinGroup,
+    ChangesCommitted,
+    StateReplaced,
+    BackUpValues,
+    LogLine,
+    AnswerClient,
+]

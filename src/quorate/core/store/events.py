@@ -6,8 +6,8 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.store.peer_messages import Message, View
-from quorate.model.store.requests import Request
+from quorate.model.store.peer_messages import StorePeerMessage, View
+from quorate.model.store.requests import StoreRequest
 
 
 class ViewStarted(msgspec.Struct, frozen=True):
@@ -20,27 +20,27 @@ class ViewStarted(msgspec.Struct, frozen=True):
 class MessageDelivered(msgspec.Struct, frozen=True):
     """A message has been delivered in the group's total order."""
 
-    message: Message
+    message: StorePeerMessage
     is_own: bool  # This node sent the message.
 
 
-class NotSent(msgspec.Struct, frozen=True):
+class ProposalDeliveryUnknown(msgspec.Struct, frozen=True):
     """It is unknown whether the other node has received this node's proposal with this number."""
 
-    number: int
+    proposal_number: int = msgspec.field(name="number")
 
 
-class Saved(msgspec.Struct, frozen=True):
-    """A `Save` or `Replace` is on disk, and so are all earlier ones."""
+class WriteCompleted(msgspec.Struct, frozen=True):
+    """A `AppendToJournal` or `RewriteStoreFiles` is on disk, and so are all earlier ones."""
 
-    number: int
+    write_number: int = msgspec.field(name="number")
 
 
-class NotSaved(msgspec.Struct, frozen=True):
-    """A write has failed. Later writes are not saved either, until the next `Replace`."""
+class WriteFailed(msgspec.Struct, frozen=True):
+    """A write has failed. Later writes are not saved either, until the next `RewriteStoreFiles`."""
 
-    number: int
-    why: str = ""  # For the log.
+    write_number: int = msgspec.field(name="number")
+    error_text: str = msgspec.field(default="", name="why")  # For the log.
     code: str = "disk"  # The reason, as the code of a `store` message.
 
 
@@ -52,7 +52,7 @@ class ManagerReport(msgspec.Struct, frozen=True, kw_only=True):
     is_off: bool = False
     has_left: bool = False  # True if the other node left the cluster cleanly and runs nothing.
     # True if this partition is permitted to fail over the other node's services.
-    may_take_over: bool = False
+    may_fail_over: bool = msgspec.field(default=False, name="may_take_over")
 
 
 class Tick(msgspec.Struct, frozen=True):
@@ -65,7 +65,7 @@ class LeaveRequested(msgspec.Struct, frozen=True):
     is_store_only: bool = msgspec.field(default=False, name="is_store")
 
 
-class AcceptLoss(msgspec.Struct, frozen=True):
+class DataLossAccepted(msgspec.Struct, frozen=True):
     """An operator declares this disk's values authoritative, and accepts the loss of any others."""
 
     at_ms: int  # Wall-clock time.
@@ -74,19 +74,19 @@ class AcceptLoss(msgspec.Struct, frozen=True):
 class ClientRequest(msgspec.Struct, frozen=True):
     """A client on this node has sent a request. The `Answer` carries the same number."""
 
-    number: int
-    request: Request
+    request_number: int = msgspec.field(name="number")
+    request: StoreRequest
 
 
 Event = Union[
     ViewStarted,
     MessageDelivered,
-    NotSent,
-    Saved,
-    NotSaved,
+    ProposalDeliveryUnknown,
+    WriteCompleted,
+    WriteFailed,
     ManagerReport,
     Tick,
     LeaveRequested,
-    AcceptLoss,
+    DataLossAccepted,
     ClientRequest,
 ]

@@ -14,18 +14,18 @@ from collections.abc import Iterable
 import msgspec
 
 from quorate.model.store.entries import (
-    Entry,
     EntryRecord,
-    Event,
-    Image,
+    KeyEvent,
     ReplicaSet,
     ReplicaSetRecord,
-    decode,
+    StoreEntry,
+    StoreSnapshot,
+    decode_entry,
     extend_digest,
 )
-from quorate.model.store.requests import Refused, TransactionDone
+from quorate.model.store.requests import RefusedReply, TransactionDone
 
-from .effects import Replace, Save
+from .effects import AppendToJournal, RewriteStoreFiles
 from .table import KeyTable
 
 JOURNAL_BYTES_MAX = 4 * 1024 * 1024  # A larger journal is compacted by rewriting the whole state.
@@ -38,8 +38,8 @@ class PendingWrite(msgspec.Struct, frozen=True, kw_only=True):
     length: int  # The length of the log including this write.
     started_at: int
     replica_set: ReplicaSet | None = None  # The in-sync replica set that the write saves.
-    image: Image | None = None  # A state that replaces this node's, usually the other node's.
-    is_full_rewrite: bool = False  # The write is a `Replace`.
+    image: StoreSnapshot | None = None  # A state that replaces this node's, usually the other node's.
+    is_full_rewrite: bool = False  # The write is a `RewriteStoreFiles`.
 
 
 class StoreLog:
@@ -49,25 +49,29 @@ class StoreLog:
     `replica_set` is the in-sync replica set as saved on disk.
     """
 
-    def __init__(self, image: Image) -> None:
+    def __init__(self, image: StoreSnapshot) -> None:
         self._last_write_number = 0
         self.journal_bytes_max = JOURNAL_BYTES_MAX
         self.pending_writes: dict[int, PendingWrite] = {}
         self._load_image(image)
 
-    def _load_image(self, image: Image) -> None:
+    def _load_image(self, image: StoreSnapshot) -> None:
         self.table = KeyTable(image)
         # The store's ID is random. The last attribute is the replica set generation in which an operator last accepted
         # a loss of data.
-        self.cluster, self.replica_set, self.accepted = image.cluster, image.replica_set, image.loss_accepted_generation
-        self.committed_count, self.digest = image.count, image.digest
-        self._tail = deque(image.tail)  # The encoded entries that are not committed yet.
+        self.store_id, self.replica_set, self.loss_accepted_generation = (
+            image.store_id,
+            image.replica_set,
+            image.loss_accepted_generation,
+        )
+        self.committed_count, self.digest = image.applied_count, image.digest
+        self._uncommitted_tail = deque(image.tail)  # The encoded entries that are not committed yet.
         self.saved_count = self.length
-        self._journal_bytes = sum(map(len, self._tail))
+        self._journal_bytes = sum(map(len, self._uncommitted_tail))
 
     @property
     def length(self) -> int:
-        return self.committed_count + len(self._tail)
+        return self.committed_count + len(self._uncommitted_tail)
 
     @property
     def oldest_write_started_at(self) -> int | None:
@@ -81,37 +85,37 @@ class StoreLog:
         """
         return any(write.replica_set is not None for write in self.pending_writes.values())
 
-    def image(self) -> Image:
+    def image(self) -> StoreSnapshot:
         return self.table.image(
-            cluster=self.cluster,
+            cluster=self.store_id,
             replica_set=self.replica_set,
             count=self.committed_count,
             digest=self.digest,
-            tail=tuple(self._tail),
-            accepted=self.accepted,
+            tail=tuple(self._uncommitted_tail),
+            loss_accepted_generation=self.loss_accepted_generation,
         )
 
-    def uncommitted_entries(self) -> Iterable[Entry]:
-        return map(decode, self._tail)
+    def uncommitted_entries(self) -> Iterable[StoreEntry]:
+        return map(decode_entry, self._uncommitted_tail)
 
-    def append(self, entry: bytes, now: int) -> Save:
-        self._tail.append(entry)
+    def append(self, entry: bytes, now: int) -> AppendToJournal:
+        self._uncommitted_tail.append(entry)
         self.digest = extend_digest(self.digest, entry)
         self._journal_bytes += len(entry) + _RECORD_BYTES
         number = self._register_write(PendingWrite(length=self.length, started_at=now))
-        return Save(number, (EntryRecord(self.length, entry),))
+        return AppendToJournal(number, (EntryRecord(self.length, entry),))
 
-    def save_replica_set(self, replica_set: ReplicaSet, now: int) -> Save:
+    def save_replica_set(self, replica_set: ReplicaSet, now: int) -> AppendToJournal:
         """Start saving a new in-sync replica set. It takes effect once it is on disk."""
-        return Save(
+        return AppendToJournal(
             self._register_write(PendingWrite(length=self.length, started_at=now, replica_set=replica_set)),
             (ReplicaSetRecord(replica_set),),
         )
 
-    def replace_state(self, image: Image, now: int) -> Replace:
+    def replace_state(self, image: StoreSnapshot, now: int) -> RewriteStoreFiles:
         """Start saving `image` in place of this node's state. It takes effect once it is on disk."""
-        length = image.count + len(image.tail)
-        return Replace(
+        length = image.applied_count + len(image.tail)
+        return RewriteStoreFiles(
             self._register_write(
                 PendingWrite(
                     length=length, started_at=now, image=image, replica_set=image.replica_set, is_full_rewrite=True
@@ -120,7 +124,7 @@ class StoreLog:
             image,
         )
 
-    def rewrite(self, now: int) -> Replace:
+    def rewrite(self, now: int) -> RewriteStoreFiles:
         """Start writing the whole state to new files, including the data of all writes in flight."""
         replica_set = next(
             (write.replica_set for write in reversed(self.pending_writes.values()) if write.replica_set is not None),
@@ -129,7 +133,7 @@ class StoreLog:
         self.pending_writes.clear()
         self._journal_bytes = 0
         image = self.image() if replica_set is None else msgspec.structs.replace(self.image(), replica_set=replica_set)
-        return Replace(
+        return RewriteStoreFiles(
             self._register_write(
                 PendingWrite(length=self.length, started_at=now, replica_set=replica_set, is_full_rewrite=True)
             ),
@@ -162,8 +166,8 @@ class StoreLog:
         self.pending_writes[self._last_write_number] = write
         return self._last_write_number
 
-    def commit(self) -> tuple[Entry, TransactionDone | Refused, list[Event]]:
+    def commit(self) -> tuple[StoreEntry, TransactionDone | RefusedReply, list[KeyEvent]]:
         """Apply the next uncommitted entry to the table. Return the entry, its result and the change events."""
-        entry = decode(self._tail.popleft())
+        entry = decode_entry(self._uncommitted_tail.popleft())
         self.committed_count += 1
         return (entry, *self.table.apply(entry))

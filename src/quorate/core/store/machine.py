@@ -12,7 +12,7 @@ cluster manager reports whether the other node has been fenced or has left. `rep
 saves a snapshot (an image) of the state of the other (the source). Both then save the two-disk replica set. No change
 is accepted meanwhile.
 * A node is "unbroken" if it has had the complete state and the two-disk replica set on its disk during its current
-boot. It then knows that the other node has not continued without it. An `UnbrokenMark` in the run directory records
+boot. It then knows that the other node has not continued without it. An `ContinuityMarker` in the run directory records
 this; it survives a restart of the process, but not a reboot.
 * After an exception the machine handles no more events, because it may have applied half an entry. `DisabledStore`
 replaces it.
@@ -31,57 +31,66 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store import peer_messages
 from quorate.model.store.backup import persistent_values
 from quorate.model.store.entries import (
+    ENTRY_FORMAT_VERSION,
     LEASES_MAX,
-    RULES,
-    Image,
+    ContinuityMarker,
     Lease,
     LeasesEnded,
     ReplicaSet,
+    StoreSnapshot,
     TransactionEntry,
-    UnbrokenMark,
-    decode,
-    decode_image,
+    decode_entry,
+    decode_snapshot,
     encode,
 )
 from quorate.model.store.entries import encode as encode_image
 from quorate.model.store.peer_messages import (
-    PIECE_BYTES,
+    SNAPSHOT_CHUNK_BYTES,
     AdoptReplicaSet,
     EntriesAck,
-    ImagePiece,
+    EntryProposal,
     JoinerReady,
-    Proposed,
+    SnapshotChunk,
     StoreHello,
 )
 
 from . import claims
 from . import replica_set as replica_rules
 from .clients import PendingChange, StoreClients
-from .effects import BackUpValues, Changed, Effect, LogLine, Rejoin, Send, SetUnbrokenMark, StateReplaced
+from .effects import (
+    BackUpValues,
+    ChangesCommitted,
+    Effect,
+    LogLine,
+    RejoinGroup,
+    SendStoreMessage,
+    SetUnbrokenMark,
+    StateReplaced,
+)
 from .events import (
-    AcceptLoss,
     ClientRequest,
+    DataLossAccepted,
     Event,
     LeaveRequested,
     ManagerReport,
     MessageDelivered,
-    NotSaved,
-    NotSent,
-    Saved,
+    ProposalDeliveryUnknown,
     Tick,
     ViewStarted,
+    WriteCompleted,
+    WriteFailed,
 )
-from .leases import Leases
+from .leases import LeaseTracker
 from .log import StoreLog
 
 TICK_NS = 250 * MILLISECOND
 DISK_TIMEOUT_NS = 5 * SECOND  # A write that takes longer counts as a disk failure.
 # This long after a node has left, the commands that ran under its claims (locks) have been stopped.
 LEAVE_GRACE_NS = 15 * SECOND
-DRIFT = 1.01  # The factor by which the other node's clock may run faster.
+CLOCK_DRIFT_FACTOR = 1.01  # The factor by which the other node's clock may run faster.
 
 
-class Mode(enum.Enum):
+class StoreMode(enum.Enum):
     """What the store on this node is doing."""
 
     WAITING = "waits"  # Alone, but the other node is not known to be off, or this node may not continue.
@@ -96,7 +105,7 @@ class Store:
     """The state machine of the store on one node.
 
     - `disk` is the ID of this node's disk.
-    - `image` is the state on disk, and `mark` the `UnbrokenMark` in the run directory.
+    - `image` is the state on disk, and `mark` the `ContinuityMarker` in the run directory.
     - `seed` is a random number below 2**40 that differs for each process.
     - `broken` is the code of a `store` message if the files cannot be read. The node still joins the group, so that the
       other node need not wait.
@@ -105,35 +114,38 @@ class Store:
     def __init__(
         self,
         node: str,
-        other: str,
+        peer_name: str,
         boot: str,
         disk: str,
-        image: Image,
-        mark: UnbrokenMark | None,
+        image: StoreSnapshot,
+        mark: ContinuityMarker | None,
         seed: int,
         now: int,
-        broken: str = "",
+        load_error_code: str = "",
     ) -> None:
-        self.node, self.other, self.boot, self.disk = node, other, boot, disk
-        self.log, self.leases = StoreLog(image), Leases(now)
+        self.node, self.peer_name, self.boot, self.disk = node, peer_name, boot, disk
+        self.log, self.leases = StoreLog(image), LeaseTracker(now)
         self.clients = StoreClients(node, boot, self.log, self.leases, seed)
         # The reason explains why nothing can be changed.
-        self.mode, self.reason = (Mode.CLOSED if broken else Mode.WAITING), broken
-        self.has_stepped_aside = broken != ""  # If True, the other node may continue alone.
-        self.is_released = False  # The other node has confirmed that it continues without this one.
+        self.mode, self.unavailable_reason = (
+            (StoreMode.CLOSED if load_error_code else StoreMode.WAITING),
+            load_error_code,
+        )
+        self.has_withdrawn = load_error_code != ""  # If True, the other node may continue alone.
+        self.is_withdrawal_confirmed = False  # The other node has confirmed that it continues without this one.
         self.manager_report = ManagerReport()
-        is_valid = mark is not None and mark.boot == boot and mark.generation == image.replica_set.generation
-        self.is_unbroken = is_valid
+        is_mark_valid = mark is not None and mark.boot_id == boot and mark.generation == image.replica_set.generation
+        self.is_unbroken = is_mark_valid
         # The other node's boot ID at the last hello.
-        self._peer_boot = mark.peer_boot if mark is not None and is_valid else ""
+        self._peer_boot = mark.peer_boot if mark is not None and is_mark_valid else ""
         # The other node has withdrawn or is off.
-        self._is_peer_gone = mark is not None and is_valid and mark.is_gone
-        self._is_peer_off = mark is not None and is_valid and mark.is_off
+        self._is_peer_withdrawn_or_off = mark is not None and is_mark_valid and mark.is_peer_gone
+        self._is_peer_off = mark is not None and is_mark_valid and mark.is_peer_off
         self._boot_reported_off = ""  # A boot of the other node that the manager reported as off.
         # The manager has reported `_peer_boot`, so any other boot that it reports later is newer.
         self._manager_saw_peer_boot = False
         # False until the store opens, because the commit position is not stored on disk.
-        self._knows_commits = False
+        self._knows_commit_position = False
         self._seed = seed
         self._view: peer_messages.View = ()
         self._has_peer = False  # The view contains both nodes.
@@ -144,14 +156,14 @@ class Store:
         self._peer_saved_count = 0  # The number of entries on the other node's disk.
         self._proposal_number = 0
         # When the other node was lost, or None while changes are possible.
-        self._lost_since: int | None = now
-        self._aside_since = 0  # A value of `Leases.age`.
-        self._left_since = 0  # When the other node left the cluster, on the same clock.
+        self._peer_lost_at: int | None = now
+        self._peer_withdrew_at = 0  # A value of `LeaseTracker.clock_ns`.
+        self._peer_left_at = 0  # When the other node left the cluster, on the same clock.
         self._disk_failed_at: int | None = None
-        self._disk_reason = "disk"  # The message code of the last disk failure.
+        self._disk_failure_code = "disk"  # The message code of the last disk failure.
         # Why this node wants to withdraw. It can do so only while the other node is present.
         self._leave_reason = ""
-        self._releases: dict[
+        self._peer_claim_releases: dict[
             tuple[str, str], bytes
         ] = {}  # The values of the claims that the other node's disabled store has released.
         self._has_failed = False
@@ -160,16 +172,16 @@ class Store:
 
     @property
     def is_open(self) -> bool:
-        return self.mode in (Mode.REPLICATING, Mode.ALONE)
+        return self.mode in (StoreMode.REPLICATING, StoreMode.ALONE)
 
     @property
     def is_replicating(self) -> bool:
-        return self.mode is Mode.REPLICATING
+        return self.mode is StoreMode.REPLICATING
 
     @property
     def is_readable(self) -> bool:
         """Whether this node knows the committed values, and its disk has every change that any client has seen."""
-        return not self.has_stepped_aside and (self.is_open or (self.is_unbroken and self._knows_commits))
+        return not self.has_withdrawn and (self.is_open or (self.is_unbroken and self._knows_commit_position))
 
     def handle(self, event: Event, now: int) -> list[Effect]:
         if self._has_failed:
@@ -181,41 +193,41 @@ class Store:
                 self._on_view_started(event, now)
             case MessageDelivered():
                 self._on_message(event.message, event.is_own, now)
-            case NotSent():
-                self._effects += self.clients.abandon_proposal(event.number, now)
-            case Saved():
-                self._on_saved(event.number, now)
-            case NotSaved():
+            case ProposalDeliveryUnknown():
+                self._effects += self.clients.abandon_proposal(event.proposal_number, now)
+            case WriteCompleted():
+                self._on_saved(event.write_number, now)
+            case WriteFailed():
                 self._on_save_failed(event, now)
             case ManagerReport():
                 self._on_manager_report(event)
             case LeaveRequested():
                 self._leave_reason = "left-store" if event.is_store_only else "leaving"
-                if self._may_step_aside():
-                    self._step_aside(self._leave_reason, now)
-            case AcceptLoss():
+                if self._may_withdraw():
+                    self._withdraw(self._leave_reason, now)
+            case DataLossAccepted():
                 self._accept_loss(event, now)
             case ClientRequest():
                 self._effects += self.clients.on_request(event, now, self)
             case Tick():
                 self._check_disk(now)
-        self._advance(now)
+        self._do_pending_work(now)
         effects, self._effects, self._has_failed = self._effects, [], False
         return effects
 
     @property
     def is_renewable(self) -> bool:
         """Whether this node knows all leases of its current boot."""
-        return not self.has_stepped_aside and (self.is_open or self.is_unbroken)
+        return not self.has_withdrawn and (self.is_open or self.is_unbroken)
 
     @property
     def closed_reason(self) -> str:
         """The reason why no request can be answered, or "" if requests can be answered now or after a wait."""
-        if self.has_stepped_aside or self.mode is Mode.CLOSED:
-            return self.reason
+        if self.has_withdrawn or self.mode is StoreMode.CLOSED:
+            return self.unavailable_reason
         if (
             self.is_readable
-            or self.mode is Mode.SYNCING
+            or self.mode is StoreMode.SYNCING
             or replica_rules.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
         ):
             return ""
@@ -223,17 +235,17 @@ class Store:
         return "never-met" if not self.log.replica_set.disks else "may-be-old"
 
     def _on_view_started(self, event: ViewStarted, now: int) -> None:
-        self._view, self._hellos, self._image_pieces, self._releases = event.view, {}, [], {}
-        for number in list(self.clients.proposed):
+        self._view, self._hellos, self._image_pieces, self._peer_claim_releases = event.view, {}, [], {}
+        for number in list(self.clients.proposed_changes):
             self._effects += self.clients.abandon_proposal(number, now)
         self.clients.drop_internal_changes()
         self._is_hello_due = self._has_peer = event.has_peer
         if event.has_peer:
-            self.mode = Mode.SYNCING
-        elif self.mode not in (Mode.ALONE, Mode.GOING_ALONE):
-            self.mode = Mode.WAITING
-        if self.mode is not Mode.ALONE and self._lost_since is None:
-            self._lost_since = now
+            self.mode = StoreMode.SYNCING
+        elif self.mode not in (StoreMode.ALONE, StoreMode.GOING_ALONE):
+            self.mode = StoreMode.WAITING
+        if self.mode is not StoreMode.ALONE and self._peer_lost_at is None:
+            self._peer_lost_at = now
 
     def _send_hello(self) -> None:
         self._is_hello_due = False
@@ -241,31 +253,31 @@ class Store:
         hello = StoreHello(
             view=self._view,
             node=self.node,
-            boot=self.boot,
-            disk=self.disk,
-            cluster=log.cluster,
+            boot_id=self.boot,
+            disk_id=self.disk,
+            store_id=log.store_id,
             replica_set=log.replica_set,
-            length=log.length,
+            log_length=log.length,
             digest=log.digest,
             is_unbroken=self.is_unbroken,
             presumed_off_boot=self._boot_reported_off,
-            is_withdrawn=self.has_stepped_aside,
-            rules=RULES,  # The newest log entry format that this release supports.
+            is_withdrawn=self.has_withdrawn,
+            entry_format_version=ENTRY_FORMAT_VERSION,  # The newest log entry format that this release supports.
             new_store_id=self._seed,
         )
-        self._effects.append(Send(hello))
+        self._effects.append(SendStoreMessage(hello))
 
     def _on_hellos_exchanged(self, now: int) -> None:
         """Decide from the two hellos how to resynchronize. Both nodes reach the same conclusion."""
-        own_hello, peer_hello = self._hellos[self.node], self._hellos[self.other]
-        if own_hello.presumed_off_boot == peer_hello.boot:
-            self.mode = Mode.WAITING  # This node will continue alone.
+        own_hello, peer_hello = self._hellos[self.node], self._hellos[self.peer_name]
+        if own_hello.presumed_off_boot == peer_hello.boot_id:
+            self.mode = StoreMode.WAITING  # This node will continue alone.
             # The other node was reported as off, so it must reboot before it may join.
-            self._log_event("warning", "shunned", node=self.other)  # "shunned": its hello is ignored.
+            self._log_event("warning", "shunned", node=self.peer_name)  # "shunned": its hello is ignored.
             return
-        self._peer_boot, self._manager_saw_peer_boot, self._is_peer_gone, self._boot_reported_off = (
-            peer_hello.boot,
-            self.manager_report.boot == peer_hello.boot,
+        self._peer_boot, self._manager_saw_peer_boot, self._is_peer_withdrawn_or_off, self._boot_reported_off = (
+            peer_hello.boot_id,
+            self.manager_report.boot == peer_hello.boot_id,
             False,
             "",
         )
@@ -273,40 +285,40 @@ class Store:
         self._on_manager_report(self.manager_report)  # The report may have arrived after the hello.
         if peer_hello.is_withdrawn and not own_hello.is_withdrawn:
             if (
-                peer_hello.replica_set.disks == (peer_hello.disk,)
+                peer_hello.replica_set.disks == (peer_hello.disk_id,)
                 and peer_hello.replica_set.generation > own_hello.replica_set.generation
             ):  # The other node has continued without this node's disk.
-                self.mode, self.reason = Mode.CLOSED, "may-be-old"
+                self.mode, self.unavailable_reason = StoreMode.CLOSED, "may-be-old"
                 self._set_unbroken(False)
                 return
-            self._on_peer_stepped_aside(now)
+            self._on_peer_withdrawn(now)
             return
         source = replica_rules.choose_source(own_hello, peer_hello)
         joiner = peer_hello if source is own_hello else own_hello
         reason = self._reason_to_stay_closed(own_hello, peer_hello, source, joiner)
         if reason:
-            self.mode, self.reason = Mode.CLOSED, reason
+            self.mode, self.unavailable_reason = StoreMode.CLOSED, reason
             self._set_unbroken(False)
             self._log_event("error", "closed", cause=reason)
             return
         has_same_state = source.replica_set.disks and (
-            source.cluster,
+            source.store_id,
             source.replica_set,
-            source.length,
+            source.log_length,
             source.digest,
         ) == (
-            joiner.cluster,
+            joiner.store_id,
             joiner.replica_set,
-            joiner.length,
+            joiner.log_length,
             joiner.digest,
         )
-        self._is_split_brain = own_hello.replica_set.disks == (own_hello.disk,) and peer_hello.replica_set.disks == (
-            peer_hello.disk,
+        self._is_split_brain = own_hello.replica_set.disks == (own_hello.disk_id,) and peer_hello.replica_set.disks == (
+            peer_hello.disk_id,
         )
         if source is own_hello:
             if not source.replica_set.disks:  # a new store
                 # `log.cluster` is the random ID of the store, which both disks share.
-                self.log.cluster = self._seed + 1
+                self.log.store_id = self._seed + 1
                 self._effects.append(self.log.rewrite(now))
             self._set_unbroken(self.is_unbroken or self.disk in source.replica_set.disks)
             if not has_same_state:
@@ -320,11 +332,11 @@ class Store:
         self, own_hello: StoreHello, peer_hello: StoreHello, source: StoreHello, joiner: StoreHello
     ) -> str:
         """Return the reason why the two nodes cannot open the store, or "" if they can."""
-        if peer_hello.presumed_off_boot == own_hello.boot:
+        if peer_hello.presumed_off_boot == own_hello.boot_id:
             return "held-for-off"  # This node was reported as off, so the other has continued alone.
         if own_hello.is_withdrawn:
-            return self.reason or "aside"  # "aside": this node has withdrawn.
-        if source.cluster != joiner.cluster and joiner.replica_set.disks:
+            return self.unavailable_reason or "aside"  # "aside": this node has withdrawn.
+        if source.store_id != joiner.store_id and joiner.replica_set.disks:
             return "other-store"
         if replica_rules.has_all_changes(source, joiner):
             return ""
@@ -332,13 +344,13 @@ class Store:
 
     def _send_image(self) -> None:
         data = encode_image(self.log.image())
-        for offset in range(0, len(data), PIECE_BYTES):
+        for offset in range(0, len(data), SNAPSHOT_CHUNK_BYTES):
             self._effects.append(
-                Send(
-                    ImagePiece(
+                SendStoreMessage(
+                    SnapshotChunk(
                         view=self._view,
-                        data=data[offset : offset + PIECE_BYTES],
-                        is_last=offset + PIECE_BYTES >= len(data),
+                        data=data[offset : offset + SNAPSHOT_CHUNK_BYTES],
+                        is_last=offset + SNAPSHOT_CHUNK_BYTES >= len(data),
                     )
                 )
             )
@@ -347,23 +359,23 @@ class Store:
         """Report to the other node that this one has the source's state on disk."""
         if self.log.replica_set.disks == self._disk_pair():
             self._set_unbroken(True)
-        self._effects.append(Send(JoinerReady(view=self._view, replica_set=self.log.replica_set)))
+        self._effects.append(SendStoreMessage(JoinerReady(view=self._view, replica_set=self.log.replica_set)))
 
     def _disk_pair(self) -> tuple[str, ...]:
-        return replica_rules.disk_pair(self._hellos[self.node], self._hellos[self.other])
+        return replica_rules.disk_pair(self._hellos[self.node], self._hellos[self.peer_name])
 
-    def _on_message(self, message: peer_messages.Message, is_own: bool, now: int) -> None:
+    def _on_message(self, message: peer_messages.StorePeerMessage, is_own: bool, now: int) -> None:
         if (
-            self.has_stepped_aside
+            self.has_withdrawn
             and message.view == self._view
             and isinstance(message, JoinerReady)
             and self.disk not in message.replica_set.disks
         ):
-            self.is_released = True
+            self.is_withdrawal_confirmed = True
         if isinstance(message, peer_messages.ReleaseClaim) and message.view == self._view:
             self._on_release(message, now)
-        if message.view != self._view or self.mode not in (Mode.SYNCING, Mode.REPLICATING):
-            if is_own and isinstance(message, Proposed):
+        if message.view != self._view or self.mode not in (StoreMode.SYNCING, StoreMode.REPLICATING):
+            if is_own and isinstance(message, EntryProposal):
                 self._effects += self.clients.abandon_proposal(message.number, now)
             return
         match message:
@@ -371,29 +383,29 @@ class Store:
                 self._hellos[message.node] = message
                 if len(self._hellos) == 2:
                     self._on_hellos_exchanged(now)
-            case ImagePiece() if not is_own:
+            case SnapshotChunk() if not is_own:
                 self._image_pieces.append(message.data)
                 if message.is_last:
-                    self._adopt_source_state(decode_image(b"".join(self._image_pieces)), now)
+                    self._adopt_source_state(decode_snapshot(b"".join(self._image_pieces)), now)
                     self._image_pieces = []
             case JoinerReady() if message.replica_set.disks == self._disk_pair():
                 self._open_on_both_nodes(now)
             case JoinerReady() if not is_own:
-                hellos = self._hellos[self.node], self._hellos[self.other]
+                hellos = self._hellos[self.node], self._hellos[self.peer_name]
                 self._effects.append(
                     self.log.save_replica_set(replica_rules.joint_replica_set(*hellos, self.log.replica_set), now)
                 )
             case AdoptReplicaSet() if not is_own:
                 self._effects.append(self.log.save_replica_set(message.replica_set, now))
-            case Proposed() if self.mode is Mode.REPLICATING:
+            case EntryProposal() if self.mode is StoreMode.REPLICATING:
                 self._append_entry(
-                    self.clients.proposed.pop(message.number, None) if is_own else None, message.entry, now
+                    self.clients.proposed_changes.pop(message.number, None) if is_own else None, message.entry, now
                 )
             case EntriesAck() if not is_own:
-                self._peer_saved_count = message.length
+                self._peer_saved_count = message.log_length
                 self._commit(min(self._peer_saved_count, self.log.saved_count))
             case peer_messages.Withdrawal() if not is_own:
-                self._on_peer_stepped_aside(now)
+                self._on_peer_withdrawn(now)
             case _:
                 pass
 
@@ -404,22 +416,22 @@ class Store:
             return
         if self._disk_failed_at is not None:
             self._disk_failed_at = None
-            was_aside_for_disk = self.has_stepped_aside and self.reason == self._disk_reason
-            if was_aside_for_disk:
-                self.has_stepped_aside, self.is_released, self.reason = False, False, ""
-            if was_aside_for_disk or (self.mode is Mode.SYNCING and not self._is_hello_due):
-                self._effects.append(Rejoin())  # The writes for this view were lost.
+            was_withdrawn_for_disk = self.has_withdrawn and self.unavailable_reason == self._disk_failure_code
+            if was_withdrawn_for_disk:
+                self.has_withdrawn, self.is_withdrawal_confirmed, self.unavailable_reason = False, False, ""
+            if was_withdrawn_for_disk or (self.mode is StoreMode.SYNCING and not self._is_hello_due):
+                self._effects.append(RejoinGroup())  # The writes for this view were lost.
         if write.image is not None:
             self._on_state_replaced(commit_count, old_replica_set)
         if write.replica_set is not None:
             self._on_replica_set_saved(write.replica_set, has_image=write.image is not None)
-        if self.mode is Mode.ALONE:
+        if self.mode is StoreMode.ALONE:
             self._commit(self.log.saved_count)
-        elif self.mode is Mode.REPLICATING:
-            self._effects.append(Send(EntriesAck(view=self._view, length=self.log.saved_count)))
+        elif self.mode is StoreMode.REPLICATING:
+            self._effects.append(SendStoreMessage(EntriesAck(view=self._view, log_length=self.log.saved_count)))
             self._commit(min(self._peer_saved_count, self.log.saved_count))
 
-    def _adopt_source_state(self, image: Image, now: int) -> None:
+    def _adopt_source_state(self, image: StoreSnapshot, now: int) -> None:
         """Start adopting the source's state. First back up the local values for the operator, if they differ from the
         source's after a split brain or an accepted data loss.
         """
@@ -427,7 +439,7 @@ class Store:
         if (
             local_values
             and local_values != persistent_values(image.rows)
-            and (self._is_split_brain or image.loss_accepted_generation != self.log.accepted)
+            and (self._is_split_brain or image.loss_accepted_generation != self.log.loss_accepted_generation)
         ):
             self._effects.append(BackUpValues(self.log.image()))
         self._effects.append(self.log.replace_state(image, now))
@@ -440,37 +452,37 @@ class Store:
         self._track_logged_leases()
 
     def _on_replica_set_saved(self, replica_set: ReplicaSet, *, has_image: bool) -> None:
-        if self.mode is Mode.GOING_ALONE and replica_set.disks == (self.disk,):
-            self.mode = Mode.ALONE
+        if self.mode is StoreMode.GOING_ALONE and replica_set.disks == (self.disk,):
+            self.mode = StoreMode.ALONE
             self._set_unbroken(True)
-            self._begin_open()
-            self._log_event("notice", "alone", node=self.other)
+            self._start_serving()
+            self._log_event("notice", "alone", node=self.peer_name)
             if self._has_peer:  # The other node has withdrawn and may be waiting for this message.
-                self._effects.append(Send(JoinerReady(view=self._view, replica_set=replica_set)))
+                self._effects.append(SendStoreMessage(JoinerReady(view=self._view, replica_set=replica_set)))
         elif not has_image and len(replica_set.disks) < 2:
             self._set_unbroken(self.is_unbroken)  # Rewrite the mark with the new generation.
         elif has_image:
-            if self.mode is Mode.SYNCING and len(self._hellos) == 2:
+            if self.mode is StoreMode.SYNCING and len(self._hellos) == 2:
                 self._confirm_joined()
         elif len(replica_set.disks) == 2:
             self._set_unbroken(True)
-            if self.mode is Mode.SYNCING and len(self._hellos) == 2:
+            if self.mode is StoreMode.SYNCING and len(self._hellos) == 2:
                 is_source = (
-                    replica_rules.choose_source(self._hellos[self.node], self._hellos[self.other]).node == self.node
+                    replica_rules.choose_source(self._hellos[self.node], self._hellos[self.peer_name]).node == self.node
                 )
                 self._effects.append(
-                    Send(
+                    SendStoreMessage(
                         AdoptReplicaSet(view=self._view, replica_set=replica_set)
                         if is_source
                         else JoinerReady(view=self._view, replica_set=replica_set)
                     )
                 )
 
-    def _on_save_failed(self, event: NotSaved, now: int) -> None:
-        write = self.log.pending_writes.get(event.number)
+    def _on_save_failed(self, event: WriteFailed, now: int) -> None:
+        write = self.log.pending_writes.get(event.write_number)
         if write is None:
             return
-        self._log_event("error", "disk-error", cause=event.why)
+        self._log_event("error", "disk-error", cause=event.error_text)
         if not write.is_full_rewrite:
             self._effects.append(self.log.rewrite(now))  # A second fsync may succeed although the data was lost.
             return
@@ -489,15 +501,15 @@ class Store:
 
     def _on_disk_failed(self, reason: str, now: int) -> None:
         """Abandon the writes in flight, and withdraw if the other node's disk has everything that this one has."""
-        if self.reason == self._disk_reason:
-            self.reason = reason
-        self._disk_reason = reason
+        if self.unavailable_reason == self._disk_failure_code:
+            self.unavailable_reason = reason
+        self._disk_failure_code = reason
         self.log.abandon_writes()
         self._disk_failed_at = now
-        if self.mode is Mode.GOING_ALONE:
-            self.mode = Mode.WAITING
-        if self._may_step_aside():
-            self._step_aside(reason, now)
+        if self.mode is StoreMode.GOING_ALONE:
+            self.mode = StoreMode.WAITING
+        if self._may_withdraw():
+            self._withdraw(reason, now)
 
     def _on_manager_report(self, report: ManagerReport) -> None:
         """Record the manager's report about the other node.
@@ -506,20 +518,20 @@ class Store:
         with a view change.
         """
         if report.has_left and not self.manager_report.has_left:
-            self._left_since = self.leases.age
+            self._peer_left_at = self.leases.clock_ns
         self.manager_report = report
         self._manager_saw_peer_boot |= report.boot != "" and report.boot == self._peer_boot
-        is_newer = self._manager_saw_peer_boot and report.boot not in ("", self._peer_boot)
-        if is_newer or (report.is_off and (not self._peer_boot or report.boot == self._peer_boot)):
-            if not is_newer:
+        has_peer_rebooted = self._manager_saw_peer_boot and report.boot not in ("", self._peer_boot)
+        if has_peer_rebooted or (report.is_off and (not self._peer_boot or report.boot == self._peer_boot)):
+            if not has_peer_rebooted:
                 self._boot_reported_off = report.boot
             if not self._is_peer_off:
-                self._is_peer_gone = self._is_peer_off = True
+                self._is_peer_withdrawn_or_off = self._is_peer_off = True
                 self._set_unbroken(self.is_unbroken)
 
-    def _on_peer_stepped_aside(self, now: int) -> None:
-        self._is_peer_gone, self._aside_since = True, self.leases.age
-        self.mode, self._lost_since = Mode.WAITING, now
+    def _on_peer_withdrawn(self, now: int) -> None:
+        self._is_peer_withdrawn_or_off, self._peer_withdrew_at = True, self.leases.clock_ns
+        self.mode, self._peer_lost_at = StoreMode.WAITING, now
         self._set_unbroken(self.is_unbroken)
 
     def _on_release(self, message: peer_messages.ReleaseClaim, now: int) -> None:
@@ -527,103 +539,103 @@ class Store:
         retry.
         """
         if (
-            self.mode is not Mode.ALONE
+            self.mode is not StoreMode.ALONE
             or self._disk_failed_at is not None
-            or (message.name, message.holder) in self._releases
+            or (message.name, message.holder) in self._peer_claim_releases
         ):
             return
-        value = self._releases[message.name, message.holder] = claims.encode_holder(
-            claims.ClaimHolder(self.other, self._peer_boot, message.holder)
+        value = self._peer_claim_releases[message.name, message.holder] = claims.encode_holder(
+            claims.ClaimHolder(self.peer_name, self._peer_boot, message.holder)
         )
         row = self.log.table.rows.get(claims.claim_key(message.name))
         if row is not None and row.value == value:
-            self.clients.waiting.append(
+            self.clients.queued_changes.append(
                 PendingChange(0, TransactionEntry(claims.release_transaction(message.name, value)), now)
             )
 
     def _confirm_releases(self) -> None:
-        for (name, holder), value in list(self._releases.items()):
+        for (name, holder), value in list(self._peer_claim_releases.items()):
             row = self.log.table.rows.get(claims.claim_key(name))
             if row is None or row.value != value:
-                del self._releases[name, holder]
+                del self._peer_claim_releases[name, holder]
                 node = claims.claim_reply(name, row, is_mine=False).node
                 self._effects.append(
-                    Send(peer_messages.ClaimReleased(view=self._view, name=name, holder=holder, node=node))
+                    SendStoreMessage(peer_messages.ClaimReleased(view=self._view, name=name, holder=holder, node=node))
                 )
 
-    def _may_step_aside(self) -> bool:
+    def _may_withdraw(self) -> bool:
         """Return whether the other node would receive a `Withdrawal`, and can have everything that this disk has."""
-        return self.mode is Mode.REPLICATING or (
-            self.mode is Mode.SYNCING and self.log.replica_set.disks != (self.disk,)
+        return self.mode is StoreMode.REPLICATING or (
+            self.mode is StoreMode.SYNCING and self.log.replica_set.disks != (self.disk,)
         )
 
-    def _step_aside(self, reason: str, now: int) -> None:
-        """Withdraw from the store. The `UnbrokenMark` is deleted first, because the other node may continue as soon as
+    def _withdraw(self, reason: str, now: int) -> None:
+        """Withdraw from the store. The `ContinuityMarker` is deleted first, because the other node may continue as soon as
         it gets the message.
         """
-        self.mode, self.has_stepped_aside, self.reason = Mode.CLOSED, True, reason
+        self.mode, self.has_withdrawn, self.unavailable_reason = StoreMode.CLOSED, True, reason
         self._set_unbroken(False)
         if self._is_hello_due:
             self._send_hello()
-        self._effects.append(Send(peer_messages.Withdrawal(view=self._view)))
+        self._effects.append(SendStoreMessage(peer_messages.Withdrawal(view=self._view)))
         self._log_event("warning", "aside", cause=reason)
 
     def _set_unbroken(self, is_unbroken: bool) -> None:
-        self.is_unbroken = is_unbroken and not self.has_stepped_aside
+        self.is_unbroken = is_unbroken and not self.has_withdrawn
         generation = self.log.replica_set.generation
-        mark = UnbrokenMark(
-            boot=self.boot,
+        mark = ContinuityMarker(
+            boot_id=self.boot,
             generation=generation,
             peer_boot=self._peer_boot,
-            is_gone=self._is_peer_gone,
-            is_off=self._is_peer_off,
+            is_peer_gone=self._is_peer_withdrawn_or_off,
+            is_peer_off=self._is_peer_off,
         )
         self._effects.append(SetUnbrokenMark(mark if self.is_unbroken else None))
 
-    def accept_loss_refusal(self) -> str:
+    def reason_to_refuse_data_loss(self) -> str:
         """Return the reason why an operator cannot accept data loss on this node now, or "" if that is possible."""
         if self.is_open:
             return "is-open"
-        if self.has_stepped_aside:
-            return self.reason
-        if self.mode in (Mode.SYNCING, Mode.GOING_ALONE):  # A healthy node's values would be discarded.
+        if self.has_withdrawn:
+            return self.unavailable_reason
+        if self.mode in (StoreMode.SYNCING, StoreMode.GOING_ALONE):  # A healthy node's values would be discarded.
             # "meeting": the nodes are resynchronizing.
-            return "meeting" if self.mode is Mode.SYNCING else "starting"
+            return "meeting" if self.mode is StoreMode.SYNCING else "starting"
         # The other node has values and this disk has none.
-        if self.mode is Mode.CLOSED and not self.log.replica_set.disks:
-            return self.reason
+        if self.mode is StoreMode.CLOSED and not self.log.replica_set.disks:
+            return self.unavailable_reason
         # "no-right": the other node is off, but this partition may not fail over yet. "not-off": it is not known to be
         # off.
-        return "" if self.manager_report.may_take_over else "no-right" if self.manager_report.is_off else "not-off"
+        return "" if self.manager_report.may_fail_over else "no-right" if self.manager_report.is_off else "not-off"
 
-    def _accept_loss(self, event: AcceptLoss, now: int) -> None:
+    def _accept_loss(self, event: DataLossAccepted, now: int) -> None:
         """Make this disk's values authoritative. The generation jumps to the current time, so that the later of two
         such decisions wins.
         """
-        if self.accept_loss_refusal():
+        if self.reason_to_refuse_data_loss():
             return
         image = self.log.image()
         replica_set = ReplicaSet(max(image.replica_set.generation + 1, event.at_ms // 1000), (self.disk,))
         image = msgspec.structs.replace(image, loss_accepted_generation=replica_set.generation)
-        revision, cluster = max(image.revision, event.at_ms), image.cluster or self._seed + 1
+        revision, cluster = max(image.revision, event.at_ms), image.store_id or self._seed + 1
         self._effects.append(
             self.log.replace_state(
-                msgspec.structs.replace(image, replica_set=replica_set, revision=revision, cluster=cluster), now
+                msgspec.structs.replace(image, replica_set=replica_set, revision=revision, store_id=cluster), now
             )
         )
-        if self.mode is Mode.WAITING:
-            self.mode = Mode.GOING_ALONE
+        if self.mode is StoreMode.WAITING:
+            self.mode = StoreMode.GOING_ALONE
         else:
-            self._effects.append(Rejoin())  # This node will then be the source.
+            self._effects.append(RejoinGroup())  # This node will then be the source.
 
     def _open_on_both_nodes(self, now: int) -> None:
         """Open the store on both nodes, which now have the same state and the two-disk replica set on disk."""
-        self.mode = Mode.REPLICATING
+        self.mode = StoreMode.REPLICATING
         self._peer_saved_count = self.log.length
-        self._begin_open()
+        self._start_serving()
 
-    def _begin_open(self) -> None:
-        self.reason, self._lost_since, self._knows_commits = "", None, True
+    def _start_serving(self) -> None:
+        self.unavailable_reason, self._peer_lost_at, self._knows_commit_position = "", None, True
         self._commit(self.log.saved_count)
         self.clients.uncertain_releases.clear()
         self.leases.cancel_unlogged_endings(self.clients.ending_leases())
@@ -631,20 +643,20 @@ class Store:
     def _append_entry(self, change: PendingChange | None, entry: bytes, now: int) -> None:
         self._effects.append(self.log.append(entry, now))
         if change is not None:
-            self.clients.logged[self.log.length] = change
-        decoded_entry = decode(entry)
+            self.clients.logged_changes[self.log.length] = change
+        decoded_entry = decode_entry(entry)
         if isinstance(decoded_entry, LeasesEnded):
             for number in decoded_entry.numbers:
                 self.leases.mark_ended(number)
 
-    def _commit(self, up_to: int) -> None:
-        while self.log.committed_count < up_to:
+    def _commit(self, target_count: int) -> None:
+        while self.log.committed_count < target_count:
             entry, result, events = self.log.commit()
             if isinstance(entry, LeasesEnded):
                 for number in entry.numbers:
                     self.leases.drop(number)
             if events:
-                self._effects.append(Changed(tuple(events)))
+                self._effects.append(ChangesCommitted(tuple(events)))
             self._effects += self.clients.on_committed(self.log.committed_count, result)
 
     def _track_logged_leases(self) -> None:
@@ -660,19 +672,19 @@ class Store:
                     self.leases.mark_ended(number)
 
     def _track_if_local(self, lease: Lease) -> None:
-        if (lease.node, lease.boot) == (self.node, self.boot):
+        if (lease.node, lease.boot_id) == (self.node, self.boot):
             self.leases.add(lease)
 
-    def _advance(self, now: int) -> None:
+    def _do_pending_work(self, now: int) -> None:
         """Do all work that has become possible. This runs after every event."""
-        if self._leave_reason and self.mode is Mode.REPLICATING:
-            self._step_aside(self._leave_reason, now)
+        if self._leave_reason and self.mode is StoreMode.REPLICATING:
+            self._withdraw(self._leave_reason, now)
         if self._is_hello_due and (
-            self.has_stepped_aside or (not self.log.pending_writes and self._disk_failed_at is None)
+            self.has_withdrawn or (not self.log.pending_writes and self._disk_failed_at is None)
         ):
             self._send_hello()
-        if self.mode is Mode.WAITING and self._can_continue_alone():
-            self.mode = Mode.GOING_ALONE
+        if self.mode is StoreMode.WAITING and self._can_continue_alone():
+            self.mode = StoreMode.GOING_ALONE
             self._effects.append(
                 self.log.save_replica_set(replica_rules.solo_replica_set(self.disk, self.log.replica_set), now)
             )
@@ -681,30 +693,32 @@ class Store:
             self._propose(now)
             self._confirm_releases()
         self._effects += self.clients.answer_due_requests(
-            now, self.write_refusal(), self._lost_since if self.mode is Mode.WAITING else None
+            now, self.reason_to_refuse_writes(), self._peer_lost_at if self.mode is StoreMode.WAITING else None
         )
 
     def _can_continue_alone(self) -> bool:
-        is_entitled = replica_rules.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
+        has_every_change = replica_rules.can_continue_alone(
+            self.disk, self.log.replica_set, is_unbroken=self.is_unbroken
+        )
         is_disk_ready = self._disk_failed_at is None and not self.log.is_saving_replica_set
         return (
-            self._is_peer_gone
-            and self.manager_report.may_take_over
-            and is_entitled
-            and not self.has_stepped_aside
+            self._is_peer_withdrawn_or_off
+            and self.manager_report.may_fail_over
+            and has_every_change
+            and not self.has_withdrawn
             and is_disk_ready
         )
 
-    def write_refusal(self) -> str:
+    def reason_to_refuse_writes(self) -> str:
         """Return the reason why nothing can be changed now, or "" if changes are possible."""
         if self._disk_failed_at is not None:
-            return self._disk_reason
+            return self._disk_failure_code
         if self.is_open:
             return ""
         return self.closed_reason or (
             # "meeting": the nodes are resynchronizing. "no-right": this partition may not fail over yet. "not-off": the
             # other node is not known to be off.
-            "meeting" if self.mode is Mode.SYNCING else "no-right" if self._is_peer_gone else "not-off"
+            "meeting" if self.mode is StoreMode.SYNCING else "no-right" if self._is_peer_withdrawn_or_off else "not-off"
         )
 
     def _end_leases(self, now: int) -> None:
@@ -718,7 +732,7 @@ class Store:
             ending_ids = self.clients.ending_leases()
             orphaned_ids = [lease_id for lease_id in orphaned_ids if lease_id not in ending_ids][:LEASES_MAX]
         if expired_ids or orphaned_ids:
-            self.clients.waiting.append(PendingChange(0, LeasesEnded((*expired_ids, *orphaned_ids)), now))
+            self.clients.queued_changes.append(PendingChange(0, LeasesEnded((*expired_ids, *orphaned_ids)), now))
 
     def _is_orphaned(self, lease: Lease) -> bool:
         """Return whether the lease belongs to another boot, of this node or the other, and this node must now end it.
@@ -726,27 +740,29 @@ class Store:
         The answer depends on the other node's clock rate only if that node has withdrawn and keeps running.
         """
         if lease.node == self.node:
-            return lease.boot != self.boot
-        if lease.node != self.other or self.mode is not Mode.ALONE:
+            return lease.boot_id != self.boot
+        if lease.node != self.peer_name or self.mode is not StoreMode.ALONE:
             return False  # The other node ends the leases of its earlier boots itself.
-        if self._is_peer_off or self._peer_boot not in ("", lease.boot):
+        if self._is_peer_off or self._peer_boot not in ("", lease.boot_id):
             return True
         # A node whose disk has failed keeps its claims. Its commands stop only when it leaves.
         if not lease.ttl_ms:
-            has_left = self.manager_report.has_left and self.manager_report.boot == lease.boot
-            return has_left and self.leases.age - max(self._aside_since, self._left_since) > LEAVE_GRACE_NS
-        return self.leases.age - self._aside_since > lease.ttl_ms * MILLISECOND * DRIFT
+            has_left = self.manager_report.has_left and self.manager_report.boot == lease.boot_id
+            return has_left and self.leases.clock_ns - max(self._peer_withdrew_at, self._peer_left_at) > LEAVE_GRACE_NS
+        return self.leases.clock_ns - self._peer_withdrew_at > lease.ttl_ms * MILLISECOND * CLOCK_DRIFT_FACTOR
 
     def _propose(self, now: int) -> None:
-        while self.clients.waiting:
-            change = self.clients.waiting.popleft()
-            if self.mode is Mode.ALONE:
+        while self.clients.queued_changes:
+            change = self.clients.queued_changes.popleft()
+            if self.mode is StoreMode.ALONE:
                 self._append_entry(change, encode(change.entry), now)
                 continue
             self._proposal_number += 1
-            self.clients.proposed[self._proposal_number] = change
+            self.clients.proposed_changes[self._proposal_number] = change
             self._effects.append(
-                Send(Proposed(view=self._view, number=self._proposal_number, entry=encode(change.entry)))
+                SendStoreMessage(
+                    EntryProposal(view=self._view, number=self._proposal_number, entry=encode(change.entry))
+                )
             )
 
     def _log_event(self, severity: str, code: str, **fields: str) -> None:

@@ -42,24 +42,30 @@ def joint_replica_set(first: StoreHello, second: StoreHello, replica_set: Replic
 
 
 def disk_pair(first: StoreHello, second: StoreHello) -> tuple[str, ...]:
-    return tuple(sorted((first.disk, second.disk)))
+    return tuple(sorted((first.disk_id, second.disk_id)))
 
 
 def choose_source(first: StoreHello, second: StoreHello) -> StoreHello:
     """Return the hello of the node whose state wins. Both nodes compute the same result."""
-    return max(first, second, key=_rank)
+    return max(first, second, key=_source_rank)
 
 
-def _rank(hello: StoreHello) -> tuple[bool, int, bool, int, str]:
+def _source_rank(hello: StoreHello) -> tuple[bool, int, bool, int, str]:
     replica_set = hello.replica_set
-    return bool(replica_set.disks), replica_set.generation, hello.disk in replica_set.disks, hello.length, hello.node
+    return (
+        bool(replica_set.disks),
+        replica_set.generation,
+        hello.disk_id in replica_set.disks,
+        hello.log_length,
+        hello.node,
+    )
 
 
 def has_all_changes(source: StoreHello, joiner: StoreHello) -> bool:
     """Return whether the source has every acknowledged change. Two empty disks start a new store."""
     if not source.replica_set.disks:
         return True
-    return source.is_unbroken or {*source.replica_set.disks} <= {source.disk, joiner.disk}
+    return source.is_unbroken or {*source.replica_set.disks} <= {source.disk_id, joiner.disk_id}
 
 
 def stays_unbroken(joiner: StoreHello, source: StoreHello) -> bool:

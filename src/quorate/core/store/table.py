@@ -4,7 +4,7 @@ table.
 This module defines what an entry does, and refuses entries if the store is full or a lease is gone. Source: the
 semantics of the etcd v3 API (revisions, transactions, leases). Unlike in etcd, the table keeps a lease only while a key
 uses it. Otherwise a client that keeps asking for a claim (lock) that another node holds would fill the store with
-leases. The node that granted a lease tracks it until it ends (`Leases`).
+leases. The node that granted a lease tracks it until it ends (`LeaseTracker`).
 
 The cost of an entry is proportional to its operations plus the rows that it deletes: no operation visits a row that it
 leaves unchanged. The number of operations is limited before the entry is logged (`clients`), never here, because an
@@ -25,18 +25,18 @@ from quorate.model.store.entries import (
     LEASES_MAX,
     Compare,
     Delete,
-    Entry,
-    Event,
-    Image,
+    KeyEvent,
     KeyValue,
     Put,
     ReplicaSet,
     RestorePart,
+    StoreEntry,
+    StoreSnapshot,
     Transaction,
     TransactionEntry,
-    is_within,
+    is_key_in_range,
 )
-from quorate.model.store.requests import Refused, TransactionDone
+from quorate.model.store.requests import RefusedReply, TransactionDone
 from quorate.model.store.won import WonKeysReport
 
 from . import claims
@@ -47,7 +47,7 @@ _ROW_OVERHEAD_BYTES = 64  # Approximate, in addition to key and value.
 class KeyTable:
     """The rows and leases at one revision, with indexes for range reads and lease expiry."""
 
-    def __init__(self, image: Image) -> None:
+    def __init__(self, image: StoreSnapshot) -> None:
         self.revision = image.revision
         self.rows = dict(image.rows)
         self.leases = dict(image.leases)
@@ -59,8 +59,8 @@ class KeyTable:
             self._keys_by_lease[row.lease].add(key)
         # A restore in progress: its ID, the number of parts received, and their rows.
         self.restore_id, self.restore_part_count, self.restored_rows = (
-            image.restore,
-            image.parts,
+            image.restore_id,
+            image.restore_part_count,
             dict(image.restored_values),
         )
         self._restore_bytes = sum(_size(*row) for row in self.restored_rows.items())
@@ -76,21 +76,21 @@ class KeyTable:
         count: int,
         digest: int,
         tail: tuple[bytes, ...],
-        accepted: int = 0,
-    ) -> Image:
-        """Return a snapshot of the whole store. The arguments are the fields of `Image` that the log keeps (see `log`)."""
-        return Image(
-            cluster=cluster,
+        loss_accepted_generation: int = 0,
+    ) -> StoreSnapshot:
+        """Return a snapshot of the whole store. The arguments are the fields of `StoreSnapshot` that the log keeps (see `log`)."""
+        return StoreSnapshot(
+            store_id=cluster,
             replica_set=replica_set,
-            count=count,
+            applied_count=count,
             digest=digest,
             tail=tail,
             revision=self.revision,
             rows=dict(self.rows),
             leases=dict(self.leases),
-            loss_accepted_generation=accepted,
-            restore=self.restore_id,
-            parts=self.restore_part_count,
+            loss_accepted_generation=loss_accepted_generation,
+            restore_id=self.restore_id,
+            restore_part_count=self.restore_part_count,
             restored_values=dict(self.restored_rows),
         )
 
@@ -115,43 +115,50 @@ class KeyTable:
         first_key = min((key for key, row in self.rows.items() if row.lease in node_leases), default=b"")
         return first_key.decode(errors="replace")
 
-    def won_counts(self, node: str) -> WonKeysReport:
+    def contested_key_counts(self, node: str) -> WonKeysReport:
         """Return two numbers for a node: how many contested keys other than claims it holds, and 1 if it holds any
         claim, otherwise 0.
         """
-        claim_count = sum(is_within(key, claims.PREFIX, claims.END) for key in self._contested_keys_of(node))
+        claim_count = sum(
+            is_key_in_range(key, claims.CLAIM_KEY_PREFIX, claims.CLAIM_KEY_RANGE_END)
+            for key in self._contested_keys_of(node)
+        )
         return WonKeysReport(len(self._contested_keys_of(node)) - claim_count, min(claim_count, 1))
 
     def contested_keys_without_claims(self, node: str) -> list[bytes]:
         """Return the contested keys that a node holds, excluding claims."""
-        return [key for key in self._contested_keys_of(node) if not is_within(key, claims.PREFIX, claims.END)]
+        return [
+            key
+            for key in self._contested_keys_of(node)
+            if not is_key_in_range(key, claims.CLAIM_KEY_PREFIX, claims.CLAIM_KEY_RANGE_END)
+        ]
 
     def _contested_keys_of(self, node: str) -> list[bytes]:
         node_leases = {lease.number for lease in self.leases.values() if lease.node == node}
         return [key for key in self._contested_keys if self.rows[key].lease in node_leases]
 
-    def apply(self, entry: Entry) -> tuple[TransactionDone | Refused, list[Event]]:
+    def apply(self, entry: StoreEntry) -> tuple[TransactionDone | RefusedReply, list[KeyEvent]]:
         """Apply an entry deterministically, and return its result and change events. An entry that changes nothing uses
         no revision.
         """
-        events: list[Event] = []
+        events: list[KeyEvent] = []
         if isinstance(entry, TransactionEntry):
             if reason := self._refusal_reason(entry):
-                return Refused(code=reason), []
+                return RefusedReply(code=reason), []
             for lease in entry.leases:
                 self.leases[lease.number] = lease
             result = self._execute(entry.transaction, self.revision + 1, events)
             self.leases = {number: lease for number, lease in self.leases.items() if number in self._keys_by_lease}
         elif isinstance(entry, RestorePart):
             if reason := self._apply_restore_part(entry, events):
-                return Refused(code=reason), []
+                return RefusedReply(code=reason), []
             result = TransactionDone(revision=0, succeeded=True)
         else:
             ended_leases = {number for number in entry.numbers if number in self.leases}
             ended_leases |= {
                 lease.number
                 for lease in self.leases.values()
-                if entry.boot and (lease.node, lease.boot) == (entry.node, entry.boot)
+                if entry.boot_id and (lease.node, lease.boot_id) == (entry.node, entry.boot_id)
             }
             for number in sorted(ended_leases):
                 del self.leases[number]
@@ -162,14 +169,19 @@ class KeyTable:
             self.revision += 1
         return msgspec.structs.replace(result, revision=self.revision), events
 
-    def _apply_restore_part(self, part: RestorePart, events: list[Event]) -> str:
+    def _apply_restore_part(self, part: RestorePart, events: list[KeyEvent]) -> str:
         """Apply one part of a restore. Return the reason if it is refused, otherwise "".
 
         Keys with a lease belong to running programs, so they are kept whatever the backup contains.
         """
         if part.index == 0:
-            self.restore_id, self.restore_part_count, self.restored_rows, self._restore_bytes = part.restore, 0, {}, 0
-        elif (part.restore, part.index) != (self.restore_id, self.restore_part_count):
+            self.restore_id, self.restore_part_count, self.restored_rows, self._restore_bytes = (
+                part.restore_id,
+                0,
+                {},
+                0,
+            )
+        elif (part.restore_id, part.index) != (self.restore_id, self.restore_part_count):
             return "other-restore"
         self.restore_part_count += 1
         for key, value in part.rows:
@@ -213,43 +225,47 @@ class KeyTable:
         )
         return "full" if is_full or len(lease_ids) > max(LEASES_MAX, len(self.leases)) else ""
 
-    def _execute(self, transaction: Transaction, revision: int, events: list[Event]) -> TransactionDone:
+    def _execute(self, transaction: Transaction, revision: int, events: list[KeyEvent]) -> TransactionDone:
         succeeded = all(map(self._is_satisfied, transaction.compare))
         absent_keys = {
             compare.key for compare in transaction.compare if compare.target == "created" and compare.expected == 0
         }
-        steps: list[TransactionDone | int | None] = []
+        step_results: list[TransactionDone | int | None] = []
         for step in transaction.then if succeeded else transaction.otherwise:
             match step:
                 case Put():
                     previous_row = self.rows.get(step.key)
                     created, version = (
-                        (previous_row.created, previous_row.version + 1) if previous_row is not None else (revision, 1)
+                        (previous_row.create_revision, previous_row.version + 1)
+                        if previous_row is not None
+                        else (revision, 1)
                     )
-                    is_won = step.lease != 0 and (
+                    is_contested = step.lease != 0 and (
                         _is_contested(step.key, absent_keys) if previous_row is None else previous_row.is_won
                     )
-                    row = self.rows[step.key] = KeyValue(step.value, created, revision, version, step.lease, is_won)
+                    row = self.rows[step.key] = KeyValue(
+                        step.value, created, revision, version, step.lease, is_contested
+                    )
                     if previous_row is None:
                         insort(self._sorted_keys, step.key)
                     else:
                         self._unindex(step.key, previous_row)
                     self._index(step.key, row)
-                    events.append(Event(revision, step.key, row))
-                    steps.append(None)
+                    events.append(KeyEvent(revision, step.key, row))
+                    step_results.append(None)
                 case Delete():
                     keys = [key for key, _ in self.read_range(step.key, step.end)]
                     for key in keys:
                         self._delete(key, revision, events)
-                    steps.append(len(keys))
+                    step_results.append(len(keys))
                 case Transaction():
-                    steps.append(self._execute(step, revision, events))
-        return TransactionDone(revision=revision, succeeded=succeeded, steps=tuple(steps))
+                    step_results.append(self._execute(step, revision, events))
+        return TransactionDone(revision=revision, succeeded=succeeded, steps=tuple(step_results))
 
-    def _delete(self, key: bytes, revision: int, events: list[Event]) -> None:
+    def _delete(self, key: bytes, revision: int, events: list[KeyEvent]) -> None:
         self._unindex(key, self.rows.pop(key))
         del self._sorted_keys[bisect_left(self._sorted_keys, key)]
-        events.append(Event(revision, key, None))
+        events.append(KeyEvent(revision, key, None))
 
     def _index(self, key: bytes, row: KeyValue) -> None:
         size = _size(key, row.value)
@@ -274,9 +290,9 @@ class KeyTable:
             case "value":
                 return row is not None and row.value == compare.expected
             case "created":
-                return (row.created if row is not None else 0) == compare.expected
+                return (row.create_revision if row is not None else 0) == compare.expected
             case _:
-                return (row.changed if row is not None else 0) == compare.expected
+                return (row.mod_revision if row is not None else 0) == compare.expected
 
 
 def _is_contested(key: bytes, absent_keys: Container[bytes]) -> bool:

@@ -11,7 +11,7 @@ import msgspec
 from quorate.core.quorum.conditions import is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib, options_at
-from quorate.model.cib.holdings import possibly_active
+from quorate.model.cib.holdings import possibly_active_resources
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.remotes import is_connected, remote_nodes
 from quorate.model.update import DAY_MINUTES, RESULT_ATTRIBUTE, OrderResult, parse_order_result
@@ -26,21 +26,21 @@ class UpdateFacts(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...]  # Cluster members and remote nodes.
     boot_ids: dict[str, str]  # The boot ID of each node that is online.
     remotes: tuple[str, ...] = ()
-    being_fenced: tuple[str, ...] = ()
-    active: dict[str, tuple[str, ...]] = {}  # The primitives that may be running on each node.
+    nodes_being_fenced: tuple[str, ...] = ()
+    primitives_by_node: dict[str, tuple[str, ...]] = {}  # The primitives that may be running on each node.
     failures: tuple[tuple[str, str], ...] = ()  # (node, primitive) failures that have not been cleaned up.
     # The result that each node's updater has reported during its current boot.
     updater_results: dict[str, OrderResult] = {}
     is_in_maintenance: bool = False  # The cluster is in maintenance mode.
     is_idle: bool = True  # The DC has no actions left to run.
-    waited_s: int = 0  # The time since this DC first saw the current step.
-    wall: int = 0
-    minute: int = 0
+    step_elapsed_s: int = 0  # The time since this DC first saw the current step.
+    wall_clock_s: int = 0
+    local_minute_of_day: int = 0
 
     @property
     def active_primitives(self) -> tuple[str, ...]:
         """The primitives that are active on any node."""
-        return tuple(sorted({name for names in self.active.values() for name in names}))
+        return tuple(sorted({name for names in self.primitives_by_node.values() for name in names}))
 
 
 def failures_in(cib: Cib) -> tuple[tuple[str, str], ...]:
@@ -66,15 +66,15 @@ def updater_results(state: ReplicatedState, nodes: Collection[str]) -> dict[str,
 def collect_facts(
     state: ReplicatedState,
     members: Collection[str],
-    online: Collection[str],
+    synced_members: Collection[str],
     now: int,
     *,
     is_idle: bool,
-    waited_s: int = 0,
+    step_elapsed_s: int = 0,
 ) -> UpdateFacts:
     """Return the facts that the next step of an update depends on.
 
-    `online` lists the members that have the replicated state of the current membership. A member can be present without
+    `synced_members` lists the members that have the replicated state of the current membership. A member can be present without
     having that state: briefly after each membership change, and while its manager restarts. `now` is in wall-clock
     seconds and carries its time zone.
     """
@@ -87,15 +87,16 @@ def collect_facts(
         nodes=(*members, *remotes),
         boot_ids={name: boots.get(name, "") for name in reachable_nodes},
         remotes=remotes,
-        being_fenced=tuple(sorted(state.being_fenced)),
-        active={
-            name: tuple(resource_id.partition(":")[0] for resource_id in possibly_active(cib, name)) for name in names
+        nodes_being_fenced=tuple(sorted(state.nodes_being_fenced)),
+        primitives_by_node={
+            name: tuple(resource_id.partition(":")[0] for resource_id in possibly_active_resources(cib, name))
+            for name in names
         },
         failures=failures_in(cib),
         updater_results=updater_results(state, reachable_nodes),
         is_in_maintenance=options_at(cib, now).maintenance_mode,
-        is_idle=is_idle and all(name in online for name in present_nodes),
-        waited_s=waited_s,
-        wall=int(now),
-        minute=(now + zone_of(now).offset(now)) // 60 % DAY_MINUTES,
+        is_idle=is_idle and all(name in synced_members for name in present_nodes),
+        step_elapsed_s=step_elapsed_s,
+        wall_clock_s=int(now),
+        local_minute_of_day=(now + zone_of(now).offset(now)) // 60 % DAY_MINUTES,
     )

@@ -12,8 +12,8 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from quorate.model.messages.update import UpdateChange
-from quorate.model.sentences import Said, say
-from quorate.model.update import PAUSED_STEPS, Turn, UpdateRun, Updates, UpdateStep
+from quorate.model.sentences import LocalizedText, say
+from quorate.model.update import PAUSED_STEPS, NodeUpdateTurn, UpdateRun, Updates, UpdateStep
 
 from .facts import UpdateFacts
 from .steps import cluster_problem, enter_step, with_run
@@ -24,19 +24,22 @@ _OUT_OF_SERVICE_STEPS = (  # In these steps the node must return before the run 
 )
 
 
-def apply_request(updates: Updates, request: UpdateChange, facts: UpdateFacts, user: str) -> Updates | Said:
+def apply_request(updates: Updates, request: UpdateChange, facts: UpdateFacts, user: str) -> Updates | LocalizedText:
     """Return the update state after the request, with its serial unchanged, or a message that says why the request is
     refused.
     """
     run = updates.run
     if request.verb == "plan":
         return _plan_run(updates, request, facts, user)
-    if run is None or request.run not in ("", run.id):
+    if run is None or request.run_id not in ("", run.id):
         return say("update.no-run")
     if request.verb == "abandon":
         is_node_out = run.step in _OUT_OF_SERVICE_STEPS
         return with_run(
-            updates, replace(run, is_ending=True) if is_node_out else enter_step(run, UpdateStep.ABANDONED, facts.wall)
+            updates,
+            replace(run, is_abandon_pending=True)
+            if is_node_out
+            else enter_step(run, UpdateStep.ABANDONED, facts.wall_clock_s),
         )
     if request.verb == "begin":
         next_run = _begin_run(run, request, facts) if run.step is UpdateStep.PLANNED else say("update.no-run")
@@ -45,40 +48,40 @@ def apply_request(updates: Updates, request: UpdateChange, facts: UpdateFacts, u
     return with_run(updates, next_run) if isinstance(next_run, UpdateRun) else next_run
 
 
-def _plan_run(updates: Updates, request: UpdateChange, facts: UpdateFacts, user: str) -> Updates | Said:
+def _plan_run(updates: Updates, request: UpdateChange, facts: UpdateFacts, user: str) -> Updates | LocalizedText:
     if updates.run is not None:
         return say("update.another", by=updates.run.requested_by)  # Another update is in progress.
-    if updates.rebooting is not None:
-        return say("update.reboots", node=updates.rebooting.node)
+    if updates.reboot_permit is not None:
+        return say("update.reboots", node=updates.reboot_permit.node)
     nodes = tuple(dict.fromkeys(turn.node for turn in request.turns))
     if unknown_node := next((name for name in nodes if name not in facts.nodes), None):
         return say("update.no-node", node=unknown_node, nodes=facts.nodes)
     if cause := cluster_problem(facts):
         return say("update.not-well", cause=cause)  # The cluster is not healthy.
-    turns = tuple(Turn(node=name) for name in nodes)
+    turns = tuple(NodeUpdateTurn(node=name) for name in nodes)
     run = UpdateRun(
-        id=request.run,
+        id=request.run_id,
         requested_by=request.requested_by or user,
-        began_at=facts.wall,
-        step_at=facts.wall,
+        began_at=facts.wall_clock_s,
+        step_began_at=facts.wall_clock_s,
         turns=turns,
         options=request.options,
     )
     return replace(updates, run=run)
 
 
-def _begin_run(run: UpdateRun, request: UpdateChange, facts: UpdateFacts) -> UpdateRun | Said:
+def _begin_run(run: UpdateRun, request: UpdateChange, facts: UpdateFacts) -> UpdateRun | LocalizedText:
     """Confirm a planned run. The request sets the order of the nodes, and the services to try on each updated node."""
     turn_by_node = {turn.node: turn for turn in run.turns}
     if sorted(turn.node for turn in request.turns) != sorted(turn_by_node):
         return say("update.no-run")
     if cause := cluster_problem(facts):
         return say("update.not-well", cause=cause)
-    turns = tuple(replace(turn_by_node[turn.node], trials=turn.trials) for turn in request.turns)
-    return enter_step(run, UpdateStep.FETCHING, facts.wall, turns=turns, is_approved=True)
+    turns = tuple(replace(turn_by_node[turn.node], trial_services=turn.trial_services) for turn in request.turns)
+    return enter_step(run, UpdateStep.FETCHING, facts.wall_clock_s, turns=turns, is_approved=True)
 
 
-def _resume_run(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | Said:
+def _resume_run(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | LocalizedText:
     """Resume a stopped or held run, normally with the package versions that the first node received.
 
     After a problem with a node the versions are looked up again, because a package may have been fixed or withdrawn.
@@ -89,11 +92,11 @@ def _resume_run(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | Said:
     if cause := cluster_problem(facts):
         return say("update.not-well", cause=cause)
     # A suspect node has been modified, and has not passed all checks since.
-    needs_survey = not run.is_fetched or (run.turn is not None and run.turn.is_suspect)
+    needs_survey = not run.is_download_done or (run.current_turn is not None and run.current_turn.is_suspect)
     return enter_step(
         run,
         UpdateStep.SURVEYING if needs_survey else UpdateStep.WAITING,
-        facts.wall,
+        facts.wall_clock_s,
         has_begun=False,
         is_fetched=not needs_survey,
     )

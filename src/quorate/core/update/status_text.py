@@ -5,12 +5,12 @@ A run is one rolling update of the cluster, and a turn is one node's part in it.
 
 from __future__ import annotations
 
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.update import PER_NODE_STEPS, UpdateRun, Updates, UpdateStep, format_window
 from quorate.model.words import message_or_fallback
 
 
-def cause_of(run: UpdateRun) -> Said:
+def last_stop_cause(run: UpdateRun) -> LocalizedText:
     """Return the cause of the run's last stop. If a later release wrote a message that this one does not know, return
     its code.
     """
@@ -22,17 +22,17 @@ def format_status(run: UpdateRun) -> Sentence:
     """Return a message that says what the run is doing or waiting for."""
     done_count, node_count = sum(turn.is_done for turn in run.turns), len(run.turns)
     if run.step is UpdateStep.STOPPED:
-        return say("update.is-stopped", cause=cause_of(run), left=_format_unfinished(run))
+        return say("update.is-stopped", cause=last_stop_cause(run), left=_format_unfinished(run))
     if run.step is UpdateStep.HELD:
         return say("update.is-held", done=done_count, count=node_count)
     if run.step is UpdateStep.DONE:
         return say("update.is-done", count=node_count)
     if run.step is UpdateStep.ABANDONED:
         return say("update.is-abandoned", done=done_count, count=node_count)
-    if run.step is UpdateStep.WAITING and run.options.window is not None and not run.has_begun:
+    if run.step is UpdateStep.WAITING and run.options.window is not None and not run.has_completed_node:
         return say("update.awaits-window", window=format_window(run.options.window))
     activity = _format_step(run)
-    if run.step in PER_NODE_STEPS and (run.pending_stop_reason or run.is_ending):
+    if run.step in PER_NODE_STEPS and (run.pending_stop_reason or run.is_abandon_pending):
         # The run ends after this node's turn.
         activity = say("update.and-then-ends", doing=activity, node=run.node)
     return say("update.runs", doing=activity, done=done_count, count=node_count)
@@ -45,7 +45,7 @@ def _format_step(run: UpdateRun) -> Sentence:
         UpdateStep.PLANNED: say("update.planned", by=run.requested_by),
         UpdateStep.FETCHING: say("update.fetching"),
         UpdateStep.WAITING: say("update.waiting"),
-        UpdateStep.CLEARING: say("update.clearing", node=node),
+        UpdateStep.AWAITING_CLEARANCE: say("update.clearing", node=node),
         UpdateStep.DRAINING: say("update.emptying", node=node),
         UpdateStep.INSTALLING: say("update.installing", node=node),
         UpdateStep.CHECKING: say("update.checking", node=node),
@@ -54,15 +54,17 @@ def _format_step(run: UpdateRun) -> Sentence:
     }.get(run.step, say("update.finishing"))
 
 
-def _format_unfinished(run: UpdateRun) -> Said:
+def _format_unfinished(run: UpdateRun) -> LocalizedText:
     """Return a message about the node that a stopped run has left drained or unverified, or ""."""
     if run.drained_node:
         return say("update.stays-empty", node=run.drained_node)
-    return say("update.unchecked", node=run.node) if run.turn is not None and run.turn.is_suspect else ""
+    return (
+        say("update.unchecked", node=run.node) if run.current_turn is not None and run.current_turn.is_suspect else ""
+    )
 
 
 def format_banner(updates: Updates) -> Sentence | None:
     """Return the status line for a reboot or a confirmed run, or None if there is neither."""
-    if updates.rebooting is not None:
-        return say("update.is-rebooting", node=updates.rebooting.node)
+    if updates.reboot_permit is not None:
+        return say("update.is-rebooting", node=updates.reboot_permit.node)
     return format_status(updates.run) if updates.run is not None and updates.run.is_approved else None

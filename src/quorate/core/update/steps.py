@@ -15,7 +15,7 @@ back first, because the cluster needs it. The run also waits for its node to com
 meanwhile (`run.is_ending`).
 
 A node is "suspect" if it has been modified and has not passed all checks since. During a node's "trial"
-(`Turn.is_tried`), chosen services prefer the updated node.
+(`NodeUpdateTurn.is_trial_started`), chosen services prefer the updated node.
 
 The texts for the `say` codes are in `model/words/english/update`.
 """
@@ -27,16 +27,16 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.update import (
     DAY_MINUTES,
     FINISHED_RUNS_MAX,
     PAUSED_STEPS,
-    STOPS_MAX,
+    STOP_REASONS_MAX,
     TEXT_MAX,
+    NodeUpdateTurn,
     OrderResult,
-    Rebooting,
-    Turn,
+    RebootPermit,
     UpdateRun,
     Updates,
     UpdateStep,
@@ -55,15 +55,15 @@ NOTES_MAX = 10
 
 def next_state(updates: Updates, facts: UpdateFacts) -> Updates | None:
     """Return the update state after the next step, with its serial unchanged, or None while the DC waits."""
-    if updates.rebooting is not None:
-        return _finish_reboot(updates, updates.rebooting, facts)
-    if (with_reboot_grant := _grant_reboot(updates, facts)) is not None:
-        return with_reboot_grant
+    if updates.reboot_permit is not None:
+        return _finish_reboot(updates, updates.reboot_permit, facts)
+    if (updates_with_reboot_grant := _grant_reboot(updates, facts)) is not None:
+        return updates_with_reboot_grant
     run = updates.run
     if run is None:
         return None
     if run.step in (UpdateStep.PLANNED, UpdateStep.STOPPED) and not run.is_approved:
-        return replace(updates, run=None) if facts.waited_s > PLAN_TIMEOUT_S else None
+        return replace(updates, run=None) if facts.step_elapsed_s > PLAN_TIMEOUT_S else None
     next_run = _STEP_HANDLERS[run.step](run, facts) if run.step in _STEP_HANDLERS else None
     return None if next_run is None else with_run(updates, next_run)
 
@@ -82,9 +82,9 @@ def with_run(updates: Updates, run: UpdateRun) -> Updates:
     )
 
 
-def enter_step(run: UpdateRun, step: UpdateStep, wall: int, **changes: Any) -> UpdateRun:
+def enter_step(run: UpdateRun, step: UpdateStep, wall_clock_s: int, **changes: Any) -> UpdateRun:
     """Return the run in a new step, with a new order number."""
-    return replace(run, step=step, order=run.order + 1, step_at=wall, **changes)
+    return replace(run, step=step, order_number=run.order_number + 1, step_began_at=wall_clock_s, **changes)
 
 
 def _with_turn(run: UpdateRun, **changes: Any) -> UpdateRun:
@@ -92,18 +92,18 @@ def _with_turn(run: UpdateRun, **changes: Any) -> UpdateRun:
     return replace(run, turns=tuple(replace(turn, **changes) if turn.node == run.node else turn for turn in run.turns))
 
 
-def _stop_run(run: UpdateRun, facts: UpdateFacts, cause: Said, *, keep_drained: bool = False) -> UpdateRun:
+def _stop_run(run: UpdateRun, facts: UpdateFacts, cause: LocalizedText, *, keep_drained: bool = False) -> UpdateRun:
     """Return the run stopped for this cause, or abandoned if it was already ending. Set `keep_drained` if the node
     itself has the problem.
     """
-    stops = (*run.stop_reasons, cause)[-STOPS_MAX:]
-    if run.is_ending and not keep_drained:
-        return enter_step(run, UpdateStep.ABANDONED, facts.wall, stop_reasons=stops)
+    stop_reasons = (*run.stop_reasons, cause)[-STOP_REASONS_MAX:]
+    if run.is_abandon_pending and not keep_drained:
+        return enter_step(run, UpdateStep.ABANDONED, facts.wall_clock_s, stop_reasons=stop_reasons)
     return enter_step(
         run,
         UpdateStep.STOPPED,
-        facts.wall,
-        stop_reasons=stops,
+        facts.wall_clock_s,
+        stop_reasons=stop_reasons,
         drained_node=run.node if keep_drained else "",
         pending_stop_reason="",
         is_ending=False,
@@ -113,11 +113,11 @@ def _stop_run(run: UpdateRun, facts: UpdateFacts, cause: Said, *, keep_drained: 
 def _order_result(run: UpdateRun, facts: UpdateFacts, node: str) -> OrderResult | None:
     """Return the node's result for the current order, or None."""
     result = facts.updater_results.get(node)
-    return result if result is not None and result.key == run.key else None
+    return result if result is not None and result.order_key == run.order_key else None
 
 
-def _is_late(run: UpdateRun, facts: UpdateFacts) -> bool:
-    return facts.waited_s > run.options.timeout_s
+def _has_step_timed_out(run: UpdateRun, facts: UpdateFacts) -> bool:
+    return facts.step_elapsed_s > run.options.timeout_s
 
 
 def _truncated_problem(result: OrderResult) -> str:
@@ -126,7 +126,7 @@ def _truncated_problem(result: OrderResult) -> str:
 
 def cluster_problem(
     facts: UpdateFacts, expected_boot_ids: Mapping[str, str] | None = None, except_node: str = ""
-) -> Said:
+) -> LocalizedText:
     """Return the first problem in the cluster, or "" if there is none.
 
     A node whose boot ID differs from the one in `expected_boot_ids` is a problem. `except_node` is checked elsewhere. A
@@ -135,7 +135,7 @@ def cluster_problem(
     for name in facts.nodes:
         if name == except_node:
             continue
-        if name in facts.being_fenced:
+        if name in facts.nodes_being_fenced:
             return say("update.fenced", node=name)
         if name not in facts.boot_ids and (facts.is_idle or name not in facts.remotes):
             return say("update.missing", node=name)
@@ -154,11 +154,11 @@ def cluster_problem(
 
 def _lost_services(run: UpdateRun, facts: UpdateFacts) -> tuple[str, ...]:
     """Return the services that ran when the turn began and run nowhere now that the cluster is idle."""
-    ignored_services = {*facts.active_primitives, *run.options.may_stop, run.node}
+    ignored_services = {*facts.active_primitives, *run.options.stoppable_primitives, run.node}
     return tuple(name for name in run.running_primitives if name not in ignored_services) if facts.is_idle else ()
 
 
-def _node_problem(run: UpdateRun, facts: UpdateFacts) -> Said:
+def _node_problem(run: UpdateRun, facts: UpdateFacts) -> LocalizedText:
     """Return the problem with the updated node since it rejoined, or ""."""
     if facts.boot_ids.get(run.node) != run.boot_ids.get(run.node) and (facts.is_idle or run.node not in facts.remotes):
         return say("update.lost-again", node=run.node)
@@ -189,16 +189,16 @@ def _collect_results(run: UpdateRun, facts: UpdateFacts) -> dict[str, OrderResul
     return results if len(results) == len(run.remaining_turns) else None
 
 
-def _order_problem(run: UpdateRun, facts: UpdateFacts, node: str, result: OrderResult | None) -> Said:
+def _order_problem(run: UpdateRun, facts: UpdateFacts, node: str, result: OrderResult | None) -> LocalizedText:
     """Return why an order has failed or timed out on a node that stays in the cluster, or "" if it has not."""
     if result is None:
-        return say("update.silent", node=node) if facts.waited_s > ANSWER_TIMEOUT_S else ""
+        return say("update.silent", node=node) if facts.step_elapsed_s > ANSWER_TIMEOUT_S else ""
     if result.outcome == "failed":
         # The node's updater has reported a problem.
         return say("update.told", node=node, problem=_truncated_problem(result))
     return (
         say("update.slow", node=node, seconds=run.options.timeout_s)
-        if result.outcome != "done" and _is_late(run, facts)
+        if result.outcome != "done" and _has_step_timed_out(run, facts)
         else ""
     )
 
@@ -210,18 +210,24 @@ def _on_surveying(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         return results
     surveys = {node: result.survey for node, result in results.items() if result.survey is not None}
     turns = tuple(
-        replace(turn, packages=surveys[turn.node].count, has_work=has_work(surveys[turn.node], run.options))
+        replace(turn, package_count=surveys[turn.node].count, has_work=has_work(surveys[turn.node], run.options))
         if turn.node in surveys
         else turn
         for turn in run.turns
     )
-    return enter_step(run, UpdateStep.FETCHING if run.is_approved else UpdateStep.PLANNED, facts.wall, turns=turns)
+    return enter_step(
+        run, UpdateStep.FETCHING if run.is_approved else UpdateStep.PLANNED, facts.wall_clock_s, turns=turns
+    )
 
 
 def _on_fetching(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait until every node has downloaded its packages."""
     results = _collect_results(run, facts)
-    return enter_step(run, UpdateStep.WAITING, facts.wall, is_fetched=True) if isinstance(results, dict) else results
+    return (
+        enter_step(run, UpdateStep.WAITING, facts.wall_clock_s, is_fetched=True)
+        if isinstance(results, dict)
+        else results
+    )
 
 
 def minutes_left(window: tuple[int, int], minute: int) -> int:
@@ -250,11 +256,11 @@ def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         (candidate for candidate in run.remaining_turns if candidate.has_work), None
     )
     if turn is None:
-        turns = tuple(replace(entry, is_done=True) for entry in run.turns)
+        turns = tuple(replace(finished_turn, is_done=True) for finished_turn in run.turns)
         return enter_step(
             run,
             UpdateStep.FINISHING,
-            facts.wall,
+            facts.wall_clock_s,
             turns=turns,
             node="",
             drained_node="",
@@ -262,10 +268,12 @@ def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
             boot_ids=facts.boot_ids,
         )
     keep_drained = bool(run.drained_node)
-    if run.options.window is not None and minutes_left(run.options.window, facts.minute) < _minutes_needed(run):
+    if run.options.window is not None and minutes_left(run.options.window, facts.local_minute_of_day) < _minutes_needed(
+        run
+    ):
         return (
             _stop_run(run, facts, say("update.window-over", node=turn.node), keep_drained=keep_drained)
-            if run.has_begun
+            if run.has_completed_node
             else None
         )
     if cause := cluster_problem(facts):
@@ -273,28 +281,28 @@ def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     if turn.node not in facts.nodes:
         return _stop_run(run, facts, say("update.missing", node=turn.node))
     if not facts.is_idle:
-        is_late = run.options.window is None and _is_late(run, facts)
+        has_timed_out = run.options.window is None and _has_step_timed_out(run, facts)
         return (
             # "restless": the cluster has not become idle.
             _stop_run(run, facts, say("update.restless", seconds=run.options.timeout_s), keep_drained=keep_drained)
-            if is_late
+            if has_timed_out
             else None
         )
     next_run = enter_step(
         run,
-        UpdateStep.CLEARING,
-        facts.wall,
+        UpdateStep.AWAITING_CLEARANCE,
+        facts.wall_clock_s,
         node=turn.node,
         boot_ids=facts.boot_ids,
         running_primitives=facts.active_primitives,
         has_begun=True,
     )
-    return _with_turn(next_run, began_at=facts.wall, is_tried=False, interruptions=0)
+    return _with_turn(next_run, began_at=facts.wall_clock_s, is_tried=False, interruptions=0)
 
 
 def _is_suspect(run: UpdateRun) -> bool:
     """Return whether an installation has been ordered on the current node and has not been verified yet."""
-    return run.turn is not None and run.turn.is_suspect
+    return run.current_turn is not None and run.current_turn.is_suspect
 
 
 def _on_clearing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
@@ -303,26 +311,28 @@ def _on_clearing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     if cause := cluster_problem(facts, run.boot_ids) or _order_problem(run, facts, run.node, result):
         return _stop_run(run, facts, cause, keep_drained=bool(run.drained_node))
     return (
-        enter_step(run, UpdateStep.DRAINING, facts.wall, drained_node=run.node)
+        enter_step(run, UpdateStep.DRAINING, facts.wall_clock_s, drained_node=run.node)
         if result is not None and result.outcome == "done"
         else None
     )
 
 
-def _on_emptying(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
+def _on_draining(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait until the node is drained and its services run elsewhere."""
     cause = cluster_problem(facts, run.boot_ids)
     if not cause and (lost_services := _lost_services(run, facts)):
         # The services cannot run on another node.
         cause = say("update.no-place", services=lost_services, node=run.node)
-    if not cause and facts.is_idle and not facts.active.get(run.node):
-        return _with_turn(enter_step(run, UpdateStep.INSTALLING, facts.wall), is_suspect=True, is_installed=False)
-    if not cause and _is_late(run, facts):
+    if not cause and facts.is_idle and not facts.primitives_by_node.get(run.node):
+        return _with_turn(
+            enter_step(run, UpdateStep.INSTALLING, facts.wall_clock_s), is_suspect=True, is_installed=False
+        )
+    if not cause and _has_step_timed_out(run, facts):
         cause = say("update.not-empty", node=run.node, seconds=run.options.timeout_s)
     return _stop_run(run, facts, cause, keep_drained=_is_suspect(run)) if cause else None
 
 
-def is_back(run: UpdateRun, result: OrderResult) -> bool:
+def has_node_returned(run: UpdateRun, result: OrderResult) -> bool:
     """Return whether the node is back. If it has rebooted, the result must come from a newer boot than the order."""
     return not result.has_rebooted or result.boot_id != run.boot_ids.get(run.node)
 
@@ -331,8 +341,10 @@ def _on_installing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait for the result of the installation and of any reboot."""
     node, result = run.node, _order_result(run, facts, run.node)
     outcome = result.outcome if result is not None else ""
-    if result is not None and outcome == "done" and is_back(run, result):
-        next_run = enter_step(run, UpdateStep.CHECKING, facts.wall, boot_ids={**run.boot_ids, node: result.boot_id})
+    if result is not None and outcome == "done" and has_node_returned(run, result):
+        next_run = enter_step(
+            run, UpdateStep.CHECKING, facts.wall_clock_s, boot_ids={**run.boot_ids, node: result.boot_id}
+        )
         notes = tuple(note[:TEXT_MAX] for note in result.notes[:NOTES_MAX])
         return _with_turn(next_run, is_installed=True, has_rebooted=result.has_rebooted, notes=notes)
     if result is not None and outcome == "failed":
@@ -343,17 +355,19 @@ def _on_installing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         return _retry_install(run, facts, result)
     if outcome == "skipped":
         is_untouched = (
-            not run.stop_reasons and run.turn is not None and not run.turn.interruptions
+            not run.stop_reasons and run.current_turn is not None and not run.current_turn.interruptions
         )  # Otherwise an earlier attempt may have left changes behind.
         next_run_if_skipped = _with_turn(run, is_suspect=False) if is_untouched else run
-        cause = run.pending_stop_reason or say("update.was-abandoned" if run.is_ending else "update.booted", node=node)
+        cause = run.pending_stop_reason or say(
+            "update.was-abandoned" if run.is_abandon_pending else "update.booted", node=node
+        )
         return _stop_run(next_run_if_skipped, facts, cause, keep_drained=not is_untouched)
-    if _is_late(run, facts):
-        return stop_as_late(run, facts)
+    if _has_step_timed_out(run, facts):
+        return stop_for_timeout(run, facts)
     return _with_first_problem(run, facts)
 
 
-def stop_as_late(run: UpdateRun, facts: UpdateFacts) -> UpdateRun:
+def stop_for_timeout(run: UpdateRun, facts: UpdateFacts) -> UpdateRun:
     """Stop the run because its node has timed out. The node stays drained if it returns later."""
     return _stop_run(run, facts, say("update.late", node=run.node, seconds=run.options.timeout_s), keep_drained=True)
 
@@ -362,13 +376,13 @@ def _retry_install(run: UpdateRun, facts: UpdateFacts, result: OrderResult) -> U
     """Repeat an interrupted installation once, so that the package manager completes it. The new order names the node's
     current boot.
     """
-    assert run.turn is not None
-    if run.turn.interruptions or run.pending_stop_reason or run.is_ending:
+    assert run.current_turn is not None
+    if run.current_turn.interruptions or run.pending_stop_reason or run.is_abandon_pending:
         return _stop_run(run, facts, say("update.interrupted", node=run.node), keep_drained=True)
-    if not facts.is_idle and not _is_late(run, facts):
+    if not facts.is_idle and not _has_step_timed_out(run, facts):
         return _with_first_problem(run, facts)
     return _with_turn(
-        enter_step(run, UpdateStep.INSTALLING, facts.wall, boot_ids={**run.boot_ids, run.node: result.boot_id}),
+        enter_step(run, UpdateStep.INSTALLING, facts.wall_clock_s, boot_ids={**run.boot_ids, run.node: result.boot_id}),
         interruptions=1,
     )
 
@@ -381,8 +395,8 @@ def _on_checking(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     if result is None or result.outcome != "done":
         return _with_first_problem(run, facts)
     return _with_turn(
-        enter_step(run, UpdateStep.RETURNING, facts.wall, drained_node=""),
-        is_tried=not run.pending_stop_reason and not run.is_ending,
+        enter_step(run, UpdateStep.RETURNING, facts.wall_clock_s, drained_node=""),
+        is_tried=not run.pending_stop_reason and not run.is_abandon_pending,
     )
 
 
@@ -391,8 +405,8 @@ def _on_returning(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     if cause := _node_problem(run, facts):
         return _stop_run(run, facts, cause, keep_drained=True)
     if facts.is_idle:
-        return enter_step(run, UpdateStep.WATCHING, facts.wall)
-    if _is_late(run, facts):
+        return enter_step(run, UpdateStep.WATCHING, facts.wall_clock_s)
+    if _has_step_timed_out(run, facts):
         return _stop_run(run, facts, run.pending_stop_reason or say("update.restless", seconds=run.options.timeout_s))
     return _with_first_problem(run, facts)
 
@@ -401,7 +415,7 @@ def _on_watching(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Watch the node and the services for the configured time, then complete the turn."""
     result = _order_result(run, facts, run.node)
     if cause := _node_problem(run, facts) or (
-        _order_problem(run, facts, run.node, result) if run.options.check else ""
+        _order_problem(run, facts, run.node, result) if run.options.check_command else ""
     ):
         return _stop_run(run, facts, cause, keep_drained=True)
     lost_services = _lost_services(run, facts)
@@ -411,19 +425,19 @@ def _on_watching(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         or (say("update.down", services=lost_services) if lost_services else "")
     ):
         return _stop_run(run, facts, cause)
-    if run.is_ending:
-        return enter_step(run, UpdateStep.ABANDONED, facts.wall)
-    if run.options.check and (result is None or result.outcome != "done"):
+    if run.is_abandon_pending:
+        return enter_step(run, UpdateStep.ABANDONED, facts.wall_clock_s)
+    if run.options.check_command and (result is None or result.outcome != "done"):
         return None
-    if facts.active.get(run.node) and facts.waited_s < run.options.watch_s:
+    if facts.primitives_by_node.get(run.node) and facts.step_elapsed_s < run.options.watch_s:
         return None
-    if not facts.is_idle and not _is_late(run, facts):
+    if not facts.is_idle and not _has_step_timed_out(run, facts):
         return None
-    completed_run = _with_turn(run, is_done=True, is_suspect=False, ended_at=facts.wall)
-    is_held = sum(turn.is_done for turn in completed_run.turns) == run.options.hold_after and any(
+    completed_run = _with_turn(run, is_done=True, is_suspect=False, ended_at=facts.wall_clock_s)
+    must_pause = sum(turn.is_done for turn in completed_run.turns) == run.options.pause_after_nodes and any(
         turn.has_work for turn in completed_run.remaining_turns
     )
-    return enter_step(completed_run, UpdateStep.HELD if is_held else UpdateStep.WAITING, facts.wall, node="")
+    return enter_step(completed_run, UpdateStep.HELD if must_pause else UpdateStep.WAITING, facts.wall_clock_s, node="")
 
 
 def _on_finishing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
@@ -433,17 +447,21 @@ def _on_finishing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         say("update.down", services=lost_services) if lost_services else ""
     ):
         return _stop_run(replace(run, turns=tuple(map(_without_trial, run.turns))), facts, cause)
-    return enter_step(run, UpdateStep.DONE, facts.wall) if facts.is_idle or _is_late(run, facts) else None
+    return (
+        enter_step(run, UpdateStep.DONE, facts.wall_clock_s)
+        if facts.is_idle or _has_step_timed_out(run, facts)
+        else None
+    )
 
 
-def _without_trial(turn: Turn) -> Turn:
+def _without_trial(turn: NodeUpdateTurn) -> NodeUpdateTurn:
     """Return the turn without its trial, in which chosen services prefer the updated node."""
-    return replace(turn, is_tried=False)
+    return replace(turn, is_trial_started=False)
 
 
 def _on_stopped(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Put a drained node back in service if its packages are fully installed and a service is down without it."""
-    is_usable = run.drained_node in facts.boot_ids and run.turn is not None and run.turn.is_installed
+    is_usable = run.drained_node in facts.boot_ids and run.current_turn is not None and run.current_turn.is_installed
     return (
         _with_turn(replace(run, drained_node=""), is_tried=False) if is_usable and _lost_services(run, facts) else None
     )
@@ -453,8 +471,8 @@ _STEP_HANDLERS: dict[UpdateStep, Callable[[UpdateRun, UpdateFacts], UpdateRun | 
     UpdateStep.SURVEYING: _on_surveying,
     UpdateStep.FETCHING: _on_fetching,
     UpdateStep.WAITING: _on_waiting,
-    UpdateStep.CLEARING: _on_clearing,
-    UpdateStep.DRAINING: _on_emptying,
+    UpdateStep.AWAITING_CLEARANCE: _on_clearing,
+    UpdateStep.DRAINING: _on_draining,
     UpdateStep.INSTALLING: _on_installing,
     UpdateStep.CHECKING: _on_checking,
     UpdateStep.RETURNING: _on_returning,
@@ -477,14 +495,14 @@ def _grant_reboot(updates: Updates, facts: UpdateFacts) -> Updates | None:
     if (
         node is None
         or not facts.is_idle
-        or facts.being_fenced
+        or facts.nodes_being_fenced
         or any(name not in facts.boot_ids for name in facts.nodes)
     ):
         return None
-    return replace(updates, rebooting=Rebooting(node=node, boot_id=facts.boot_ids[node]))
+    return replace(updates, reboot_permit=RebootPermit(node=node, boot_id=facts.boot_ids[node]))
 
 
-def _finish_reboot(updates: Updates, rebooting: Rebooting, facts: UpdateFacts) -> Updates | None:
+def _finish_reboot(updates: Updates, rebooting: RebootPermit, facts: UpdateFacts) -> Updates | None:
     """Clear the reboot permission once the node is back or has timed out. Return None until then."""
     has_returned = facts.boot_ids.get(rebooting.node, rebooting.boot_id) != rebooting.boot_id and facts.is_idle
-    return replace(updates, rebooting=None) if has_returned or facts.waited_s > REBOOT_TIMEOUT_S else None
+    return replace(updates, reboot_permit=None) if has_returned or facts.step_elapsed_s > REBOOT_TIMEOUT_S else None

@@ -18,19 +18,19 @@ from msgspec.structs import replace
 
 from quorate.model.update import (
     ALL_NODE_STEPS,
-    LISTED_MAX,
+    LISTED_PACKAGES_MAX,
     TEXT_MAX,
-    Options,
+    OrderOutcome,
     OrderResult,
-    Outcome,
-    Survey,
+    PackageSurvey,
+    UpdateOptions,
     UpdateRun,
     Updates,
     UpdateStep,
 )
 
 
-class Task(enum.Enum):
+class UpdaterTask(enum.Enum):
     SURVEY = "survey"  # List the available package updates.
     FETCH = "fetch"  # Download the packages.
     CLEAR = "clear"  # Check that the cluster can do without this node.
@@ -43,13 +43,13 @@ class Task(enum.Enum):
     VERIFY = "verify"  # Run the user's check command.
 
 
-FIRST_TASKS = {
-    UpdateStep.SURVEYING: Task.SURVEY,
-    UpdateStep.FETCHING: Task.FETCH,
-    UpdateStep.CLEARING: Task.CLEAR,
-    UpdateStep.INSTALLING: Task.LEAVE,
-    UpdateStep.CHECKING: Task.CHECK,
-    UpdateStep.WATCHING: Task.VERIFY,
+FIRST_TASK_BY_STEP = {
+    UpdateStep.SURVEYING: UpdaterTask.SURVEY,
+    UpdateStep.FETCHING: UpdaterTask.FETCH,
+    UpdateStep.AWAITING_CLEARANCE: UpdaterTask.CLEAR,
+    UpdateStep.INSTALLING: UpdaterTask.LEAVE,
+    UpdateStep.CHECKING: UpdaterTask.CHECK,
+    UpdateStep.WATCHING: UpdaterTask.VERIFY,
 }
 
 
@@ -57,27 +57,27 @@ class TaskResult(msgspec.Struct, frozen=True, kw_only=True):
     """The outcome of one task."""
 
     problem: str = ""  # Empty if the task succeeded.
-    survey: Survey | None = None
-    reboot: str = ""  # After an installation: why a reboot is needed.
-    kernel: str = ""  # After an installation: the kernel that is expected after the reboot.
+    survey: PackageSurvey | None = None
+    reboot_reason: str = ""  # After an installation: why a reboot is needed.
+    expected_kernel: str = ""  # After an installation: the kernel that is expected after the reboot.
     notes: tuple[str, ...] = ()
 
 
 class UpdateJob(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The last order that this node accepted, and its progress. It is saved to disk."""
 
-    key: str = ""
-    run: str = ""
+    order_key: str = msgspec.field(default="", name="key")
+    run_id: str = msgspec.field(default="", name="run")
     boot_id: str = ""  # The boot that `task` belongs to.
-    options: Options = msgspec.field(default_factory=Options)
-    task: Task | None = None  # The running or next task, or None when the order is finished.
-    outcome: Outcome = ""
+    options: UpdateOptions = msgspec.field(default_factory=UpdateOptions)
+    task: UpdaterTask | None = None  # The running or next task, or None when the order is finished.
+    outcome: OrderOutcome = ""
     problem: str = ""
-    survey: Survey | None = None  # The packages and versions to install in this run.
+    survey: PackageSurvey | None = None  # The packages and versions to install in this run.
     reports_survey: bool = msgspec.field(
         default=False, name="tells_survey"
     )  # The report for this order includes the survey.
-    kernel: str = ""
+    expected_kernel: str = msgspec.field(default="", name="kernel")
     has_rebooted: bool = False
     notes: tuple[str, ...] = ()
 
@@ -101,22 +101,22 @@ class Updater:
         """Return the saved job, adjusted for a reboot or a restart of this program in the middle of a task."""
         has_booted = job.boot_id != self._boot_id
         job = replace(job, boot_id=self._boot_id)
-        if job.task is Task.REBOOT and has_booted:
-            return replace(job, task=Task.CONFIRM, has_rebooted=True)
-        if job.task in (Task.LEAVE, Task.INSTALL):
-            return replace(job, task=Task.JOIN, outcome="interrupted")
-        if job.task in (None, Task.REBOOT, Task.CONFIRM, Task.JOIN):
+        if job.task is UpdaterTask.REBOOT and has_booted:
+            return replace(job, task=UpdaterTask.CONFIRM, has_rebooted=True)
+        if job.task in (UpdaterTask.LEAVE, UpdaterTask.INSTALL):
+            return replace(job, task=UpdaterTask.JOIN, outcome="interrupted")
+        if job.task in (None, UpdaterTask.REBOOT, UpdaterTask.CONFIRM, UpdaterTask.JOIN):
             return job
         # The task changed nothing, and runs again if it is still ordered.
-        return replace(job, key="", task=None)
+        return replace(job, order_key="", task=None)
 
-    def next_task(self, state: ClusterUpdateState | None) -> Task | None:
+    def next_task(self, state: ClusterUpdateState | None) -> UpdaterTask | None:
         """Accept a new order if there is one, and return the task to run. `state` is None if the cluster cannot be
         reached from this node.
         """
         if self.job.task is None and state is not None and state.is_authoritative:
             run = state.updates.run
-            if run is not None and run.key != self.job.key and self._is_for_this_node(run):
+            if run is not None and run.order_key != self.job.order_key and self._is_for_this_node(run):
                 self.job = self._new_job(run)
         return self.job.task
 
@@ -125,74 +125,79 @@ class Updater:
             return any(turn.node == self.node for turn in run.remaining_turns)
         return (
             run.node == self.node
-            and run.step in FIRST_TASKS
-            and (run.step is not UpdateStep.WATCHING or bool(run.options.check))
+            and run.step in FIRST_TASK_BY_STEP
+            and (run.step is not UpdateStep.WATCHING or bool(run.options.check_command))
         )
 
     def _new_job(self, run: UpdateRun) -> UpdateJob:
-        survey = self.job.survey if self.job.run == run.id else None
+        survey = self.job.survey if self.job.run_id == run.id else None
         job = UpdateJob(
-            key=run.key, run=run.id, boot_id=self._boot_id, options=run.options, survey=survey, outcome="working"
+            order_key=run.order_key,
+            run_id=run.id,
+            boot_id=self._boot_id,
+            options=run.options,
+            survey=survey,
+            outcome="working",
         )
         if run.step is UpdateStep.INSTALLING and self._must_skip_install(run):
             return replace(job, outcome="skipped")
         if run.step in (UpdateStep.FETCHING, UpdateStep.INSTALLING) and survey is None:
             return replace(job, outcome="failed", problem="it has lost the list of its packages")
-        return replace(job, task=FIRST_TASKS[run.step])
+        return replace(job, task=FIRST_TASK_BY_STEP[run.step])
 
     def _must_skip_install(self, run: UpdateRun) -> bool:
         return (
             run.boot_ids.get(self.node) != self._boot_id
             or bool(run.pending_stop_reason)
-            or run.is_ending
+            or run.is_abandon_pending
             or self.wants_reboot
         )
 
-    def on_task_done(self, task: Task, result: TaskResult) -> None:
+    def on_task_done(self, task: UpdaterTask, result: TaskResult) -> None:
         """Advance the job after a task has finished."""
         job = replace(self.job, notes=(*self.job.notes, *result.notes))
         if result.problem:
-            has_left_cluster = task in (Task.LEAVE, Task.INSTALL, Task.REBOOT, Task.CONFIRM)
+            has_left_cluster = task in (UpdaterTask.LEAVE, UpdaterTask.INSTALL, UpdaterTask.REBOOT, UpdaterTask.CONFIRM)
             self.job = replace(
                 job,
-                task=Task.JOIN if has_left_cluster else None,
+                task=UpdaterTask.JOIN if has_left_cluster else None,
                 outcome="failed",
                 problem=job.problem or result.problem[:TEXT_MAX],
             )
-        elif task is Task.LEAVE:
-            self.job = replace(job, task=Task.INSTALL)
-        elif task is Task.INSTALL:
+        elif task is UpdaterTask.LEAVE:
+            self.job = replace(job, task=UpdaterTask.INSTALL)
+        elif task is UpdaterTask.INSTALL:
             self.job = self._job_after_install(job, result)
-        elif task is Task.CONFIRM:
-            self.job = replace(job, task=Task.JOIN)
-        elif task is Task.SURVEY:
+        elif task is UpdaterTask.CONFIRM:
+            self.job = replace(job, task=UpdaterTask.JOIN)
+        elif task is UpdaterTask.SURVEY:
             self.job = replace(job, task=None, outcome="done", survey=result.survey, reports_survey=True)
         else:
             self.job = replace(job, task=None, outcome="done" if job.outcome == "working" else job.outcome)
 
     def _job_after_install(self, job: UpdateJob, result: TaskResult) -> UpdateJob:
-        if job.options.reboot == "always" or (job.options.reboot == "when-needed" and result.reboot):
-            return replace(job, task=Task.REBOOT, kernel=result.kernel)
-        notes = (f"it needs a reboot: {result.reboot}",) if result.reboot else ()
-        return replace(job, task=Task.JOIN, notes=(*job.notes, *notes))
+        if job.options.reboot == "always" or (job.options.reboot == "when-needed" and result.reboot_reason):
+            return replace(job, task=UpdaterTask.REBOOT, expected_kernel=result.expected_kernel)
+        notes = (f"it needs a reboot: {result.reboot_reason}",) if result.reboot_reason else ()
+        return replace(job, task=UpdaterTask.JOIN, notes=(*job.notes, *notes))
 
     def may_reboot(self, state: ClusterUpdateState | None) -> bool:
         """Return whether the cluster has granted the reboot that the operating system requested."""
-        grant = state.updates.rebooting if state is not None and state.is_authoritative else None
+        grant = state.updates.reboot_permit if state is not None and state.is_authoritative else None
         return grant is not None and (grant.node, grant.boot_id) == (self.node, self._boot_id)
 
     def order_result(self, state: ClusterUpdateState) -> OrderResult | None:
         """Return this node's progress report, or None if there is nothing to report."""
         job, run = self.job, state.updates.run
-        if run is None or run.id != job.run:
+        if run is None or run.id != job.run_id:
             return OrderResult(boot_id=self._boot_id, wants_reboot=True) if self.wants_reboot else None
         survey = job.survey if job.reports_survey else None
         return OrderResult(
             boot_id=self._boot_id,
-            key=job.key,
+            order_key=job.order_key,
             outcome="working" if job.task is not None else job.outcome,
             problem=job.problem,
-            survey=None if survey is None else replace(survey, packages=survey.packages[:LISTED_MAX]),
+            survey=None if survey is None else replace(survey, packages=survey.packages[:LISTED_PACKAGES_MAX]),
             has_rebooted=job.has_rebooted,
             notes=job.notes,
             wants_reboot=self.wants_reboot,

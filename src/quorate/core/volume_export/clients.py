@@ -2,7 +2,7 @@
 
 During a switchover the export holds (queues) requests. A client that is lost during such a hold may have retried its
 requests over its other path. A storage target cannot tell which requests are stuck, so a connection counts as lost
-until I/O has flowed for `FORGET_AFTER_NS` without it.
+until I/O has flowed for `FORGET_LOST_CLIENT_NS` without it.
 
 A client that disconnects cleanly counts as lost too. The only cost is that, if a hold begins within those seconds, the
 clients must log in again at its end.
@@ -16,23 +16,23 @@ import msgspec
 
 from quorate.model.ids import SECOND
 
-FORGET_AFTER_NS = 6 * SECOND  # Longer than a request can be stuck before its path fails.
-GAP_NS = 3 * SECOND  # A longer gap between two polls means that this node was stalled.
+FORGET_LOST_CLIENT_NS = 6 * SECOND  # Longer than a request can be stuck before its path fails.
+POLL_GAP_NS_MAX = 3 * SECOND  # A longer gap between two polls means that this node was stalled.
 
 
 class _Client(msgspec.Struct):
     lost_at: int | None = None
 
 
-class Clients:
+class ClientConnectionTracker:
     """Tracks the client connections of one volume export.
 
     A connection that has been silent for `silent_ns` is lost. That time must be longer than the clients' ping interval,
     and shorter than the time after which they fail over to another path.
     """
 
-    def __init__(self, silent_ns: int) -> None:
-        self._silent_ns = silent_ns
+    def __init__(self, silence_limit_ns: int) -> None:
+        self._silence_limit_ns = silence_limit_ns
         self._clients: dict[str, _Client] = {}
         self._flowing_since = 0
         self._polled_at = 0
@@ -43,17 +43,17 @@ class Clients:
         `connections` maps each established connection to the nanoseconds for which it has been silent. `is_flowing` is
         whether I/O is passing through the export.
         """
-        if not is_flowing or now - self._polled_at > GAP_NS:
+        if not is_flowing or now - self._polled_at > POLL_GAP_NS_MAX:
             self._flowing_since = now
         self._polled_at = now
         for name in connections:
             self._clients.setdefault(name, _Client())
         for name, client in list(self._clients.items()):
-            if connections.get(name, self._silent_ns) < self._silent_ns:
+            if connections.get(name, self._silence_limit_ns) < self._silence_limit_ns:
                 client.lost_at = None
             elif client.lost_at is None:
                 client.lost_at = now
-            elif is_flowing and now - max(client.lost_at, self._flowing_since) >= FORGET_AFTER_NS:
+            elif is_flowing and now - max(client.lost_at, self._flowing_since) >= FORGET_LOST_CLIENT_NS:
                 del self._clients[name]
         return any(client.lost_at is not None for client in self._clients.values())
 

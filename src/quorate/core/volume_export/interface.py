@@ -20,20 +20,20 @@ from typing import Union
 import msgspec
 
 
-class Table(enum.Enum):
+class DeviceMapperTable(enum.Enum):
     """The export's device-mapper table, which determines where client requests go."""
 
     FAIL = "fail"  # Every request fails.
-    WAIT = "wait"  # Requests are queued in the kernel.
-    REAL = "real"  # Requests go to the local volume.
+    QUEUE = "wait"  # Requests are queued in the kernel.
+    LOCAL = "real"  # Requests go to the local volume.
     REMOTE = "remote"  # Requests go to the volume that the other controller lends.
 
 
-class State(enum.Enum):
+class ExportState(enum.Enum):
     """What clients experience: their requests are held, served locally, forwarded to the peer, or refused."""
 
     HELD = "held"
-    REAL = "real"
+    LOCAL = "real"
     REMOTE = "remote"
     CLOSED = "closed"
 
@@ -42,7 +42,7 @@ class KernelState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of a volume export in the kernel."""
 
     exists: bool = False
-    table: Table = Table.FAIL
+    table: DeviceMapperTable = DeviceMapperTable.FAIL
     is_flowing: bool = msgspec.field(
         default=True, name="flows"
     )  # The path behind the table works. Otherwise requests are held, whatever the table says.
@@ -60,21 +60,21 @@ class KernelState(msgspec.Struct, frozen=True, kw_only=True):
     is_sized: bool = False
 
     @property
-    def state(self) -> State:
-        if self.table is Table.REAL and self.is_flowing:
-            return State.REAL
-        if self.table is Table.REMOTE and self.is_flowing:
-            return State.REMOTE
-        return State.CLOSED if self.table is Table.FAIL or not self.is_open else State.HELD
+    def state(self) -> ExportState:
+        if self.table is DeviceMapperTable.LOCAL and self.is_flowing:
+            return ExportState.LOCAL
+        if self.table is DeviceMapperTable.REMOTE and self.is_flowing:
+            return ExportState.REMOTE
+        return ExportState.CLOSED if self.table is DeviceMapperTable.FAIL or not self.is_open else ExportState.HELD
 
     @property
-    def may_wait(self) -> bool:
+    def may_have_queued_requests(self) -> bool:
         """Whether requests may be queued in the device, including those of clients whose sessions were closed."""
-        return self.exists and (self.table is Table.WAIT or not self.is_flowing)
+        return self.exists and (self.table is DeviceMapperTable.QUEUE or not self.is_flowing)
 
     @property
     def is_closed(self) -> bool:
-        return self.table is Table.FAIL and not self.is_open
+        return self.table is DeviceMapperTable.FAIL and not self.is_open
 
 
 # Events from the supervisor process. Each is passed to `handle` together with `now` (BOOTTIME ns).
@@ -85,11 +85,11 @@ class KernelState(msgspec.Struct, frozen=True, kw_only=True):
 class AgentRequest(msgspec.Struct, frozen=True, kw_only=True):
     """The resource agent has forwarded an action, and waits for the `AgentAnswer` with this number."""
 
-    number: int
+    request_number: int = msgspec.field(name="number")
     action: str
     owner: str = ""  # The other node that is promoted, or "".
     successor: str = ""  # The node that will be promoted next, or "".
-    notice: Notice | None = None
+    notice: CloneNotification | None = None
 
 
 class PollResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -107,15 +107,15 @@ class PollResult(msgspec.Struct, frozen=True, kw_only=True):
     )  # The number of good copies of the write-back journal, or None without a journal.
 
 
-class Done(msgspec.Struct, frozen=True, kw_only=True):
+class StepFinished(msgspec.Struct, frozen=True, kw_only=True):
     """The current step has finished."""
 
-    facts: KernelState  # The kernel state after the step.
+    kernel_state: KernelState = msgspec.field(name="facts")  # The kernel state after the step.
     error: str = msgspec.field(default="", name="why")  # Empty on success.
-    client_lost: bool = False  # The step was skipped because a client was lost (`LoadTable.checked`).
+    client_lost: bool = False  # The step was skipped because a client was lost (`LoadTable.only_if_no_client_lost`).
 
 
-class Resized(msgspec.Struct, frozen=True):
+class VolumeResized(msgspec.Struct, frozen=True):
     """The size of the volume no longer matches the size of the device."""
 
 
@@ -123,26 +123,26 @@ class TimerFired(msgspec.Struct, frozen=True, kw_only=True):
     name: str
 
 
-Event = Union[AgentRequest, PollResult, Done, Resized, TimerFired]
+Event = Union[AgentRequest, PollResult, StepFinished, VolumeResized, TimerFired]
 
 
-# Steps. Only one runs at a time, and the supervisor reports its end with `Done`.
+# Steps. Only one runs at a time, and the supervisor reports its end with `StepFinished`.
 
 
-class Create(msgspec.Struct, frozen=True):
+class CreateExport(msgspec.Struct, frozen=True):
     """Create the device and its export, closed to clients."""
 
 
-class Remove(msgspec.Struct, frozen=True):
+class RemoveExport(msgspec.Struct, frozen=True):
     """Remove the device and its export, which are no longer in use."""
 
 
 class LoadTable(msgspec.Struct, frozen=True, kw_only=True):
     """Load another device-mapper table. Queued requests are sent to the new target."""
 
-    table: Table
+    table: DeviceMapperTable
     # Proceed only if no client was lost since I/O last flowed. This is checked immediately before the change.
-    checked: bool = False
+    only_if_no_client_lost: bool = msgspec.field(default=False, name="checked")
 
 
 class OpenSessions(msgspec.Struct, frozen=True):
@@ -156,7 +156,7 @@ class CloseSessions(msgspec.Struct, frozen=True):
     """
 
 
-class Lend(msgspec.Struct, frozen=True):
+class LendVolume(msgspec.Struct, frozen=True):
     """Export the device to the peer, under a name that is never reused."""
 
 
@@ -170,13 +170,13 @@ class FindLender(msgspec.Struct, frozen=True, kw_only=True):
     owner: str
 
 
-class LogIn(msgspec.Struct, frozen=True, kw_only=True):
+class LogInToLender(msgspec.Struct, frozen=True, kw_only=True):
     """Log in to the volume that `owner` lends, after a successful `FindLender`."""
 
     owner: str
 
 
-class LogOut(msgspec.Struct, frozen=True):
+class LogOutOfLender(msgspec.Struct, frozen=True):
     """Log out of the peer's volume."""
 
     pass
@@ -191,20 +191,20 @@ class PreferPath(msgspec.Struct, frozen=True, kw_only=True):
 class SetWriteBack(msgspec.Struct, frozen=True, kw_only=True):
     """Turn the write-back mode of the RAID set's journal on or off."""
 
-    on: bool
+    is_enabled: bool = msgspec.field(name="on")
 
 
-Step = Union[
-    Create,
-    Remove,
+ExportStep = Union[
+    CreateExport,
+    RemoveExport,
     LoadTable,
     OpenSessions,
     CloseSessions,
-    Lend,
+    LendVolume,
     StopLending,
     FindLender,
-    LogIn,
-    LogOut,
+    LogInToLender,
+    LogOutOfLender,
     PreferPath,
     SetWriteBack,
 ]
@@ -213,7 +213,7 @@ Step = Union[
 class AgentAnswer(msgspec.Struct, frozen=True, kw_only=True):
     """The reply to the waiting agent."""
 
-    number: int
+    request_number: int = msgspec.field(name="number")
     code: int  # An OCF exit code.
     reason: str = ""  # One sentence, or "".
 
@@ -222,7 +222,7 @@ class SetTimer(msgspec.Struct, frozen=True, kw_only=True):
     """Set a timer, replacing any earlier one of the same name. It does no harm if the timer fires late."""
 
     name: str
-    at: int
+    fires_at: int = msgspec.field(name="at")
 
 
 class LogLine(msgspec.Struct, frozen=True, kw_only=True):
@@ -232,16 +232,16 @@ class LogLine(msgspec.Struct, frozen=True, kw_only=True):
     text: str
 
 
-Effect = Union[Step, AgentAnswer, SetTimer, LogLine]
+Effect = Union[ExportStep, AgentAnswer, SetTimer, LogLine]
 
 
 # Readers for the notification variables of a promotable clone (`notify=true`). Source: Pacemaker's CRM_meta_notify_*.
 
-_PREFIX = "OCF_RESKEY_CRM_meta_"
+_META_VARIABLE_PREFIX = "OCF_RESKEY_CRM_meta_"
 _OLD_NAMES = {"promoted_uname": "master_uname"}  # before Pacemaker 2.1
 
 
-class Notice(msgspec.Struct, frozen=True, kw_only=True):
+class CloneNotification(msgspec.Struct, frozen=True, kw_only=True):
     """A clone notification: `operation` is about to run (`is_before`) or has run on `nodes`."""
 
     is_before: bool
@@ -249,33 +249,41 @@ class Notice(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...] = ()
 
 
-def notice_in(environment: Mapping[str, str]) -> Notice | None:
+def parse_notification(environment: Mapping[str, str]) -> CloneNotification | None:
     """Return the notification that an agent's environment describes, or None if the action is not a notification."""
-    kind, operation = (environment.get(f"{_PREFIX}notify_{name}", "").strip() for name in ("type", "operation"))
+    kind, operation = (
+        environment.get(f"{_META_VARIABLE_PREFIX}notify_{name}", "").strip() for name in ("type", "operation")
+    )
     if kind not in ("pre", "post") or not operation:
         return None
-    return Notice(is_before=kind == "pre", operation=operation, nodes=nodes_in(environment, f"{operation}_uname"))
+    return CloneNotification(
+        is_before=kind == "pre", operation=operation, nodes=notification_nodes(environment, f"{operation}_uname")
+    )
 
 
-def nodes_in(environment: Mapping[str, str], name: str) -> tuple[str, ...]:
+def notification_nodes(environment: Mapping[str, str], name: str) -> tuple[str, ...]:
     """Return the nodes in a notification variable such as `promoted_uname`."""
-    value = environment.get(f"{_PREFIX}notify_{name}")
+    value = environment.get(f"{_META_VARIABLE_PREFIX}notify_{name}")
     if value is None:
-        value = environment.get(f"{_PREFIX}notify_{_OLD_NAMES.get(name, name)}", "")
+        value = environment.get(f"{_META_VARIABLE_PREFIX}notify_{_OLD_NAMES.get(name, name)}", "")
     return tuple(value.split())
 
 
-def successor_in(environment: Mapping[str, str]) -> str:
+def next_promoted_node(environment: Mapping[str, str]) -> str:
     """Return the node that will be promoted next, or ""."""
-    return next(iter(nodes_in(environment, "promote_uname")), "")
+    return next(iter(notification_nodes(environment, "promote_uname")), "")
 
 
-def owner_in(environment: Mapping[str, str], local_node: str) -> str:
+def promoted_peer(environment: Mapping[str, str], local_node: str) -> str:
     """Return the other node that is promoted and stays promoted, or "" if there is none or the environment does not
     say.
     """
-    leaving_nodes = nodes_in(environment, "demote_uname") + nodes_in(environment, "stop_uname")
+    leaving_nodes = notification_nodes(environment, "demote_uname") + notification_nodes(environment, "stop_uname")
     return next(
-        (node for node in nodes_in(environment, "promoted_uname") if node != local_node and node not in leaving_nodes),
+        (
+            node
+            for node in notification_nodes(environment, "promoted_uname")
+            if node != local_node and node not in leaving_nodes
+        ),
         "",
     )

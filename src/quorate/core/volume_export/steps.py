@@ -26,21 +26,21 @@ from quorate.model.reports import ExitCode
 
 from .interface import (
     CloseSessions,
-    Create,
+    CreateExport,
+    DeviceMapperTable,
+    ExportState,
+    ExportStep,
     FindLender,
     KernelState,
-    Lend,
+    LendVolume,
     LoadTable,
-    LogIn,
-    LogOut,
+    LogInToLender,
+    LogOutOfLender,
     OpenSessions,
     PreferPath,
-    Remove,
+    RemoveExport,
     SetWriteBack,
-    State,
-    Step,
     StopLending,
-    Table,
 )
 
 COPIES_FOR_WRITE_BACK = 2
@@ -51,10 +51,10 @@ class GoalKind(enum.Enum):
     peer.
     """
 
-    GONE = "gone"
+    REMOVED = "gone"
     CLOSED = "closed"
     HOLD = "hold"
-    REAL = "real"
+    LOCAL = "real"
     REMOTE = "remote"
 
 
@@ -76,95 +76,103 @@ class Observations(msgspec.Struct, kw_only=True):
     journal_copies: int | None = None
 
 
-def next_step(me: str, goal: Goal, facts: KernelState, observations: Observations) -> Step | None:
+def next_step(own_node: str, goal: Goal, kernel_state: KernelState, observations: Observations) -> ExportStep | None:
     """Return the next step towards the goal, or None if the export has reached it."""
-    if goal.kind is GoalKind.GONE:
-        return _removal_step(facts)
-    if not facts.exists:
-        return Create()
-    if observations.must_close and not facts.is_closed:
-        return _closing_step(facts)
+    if goal.kind is GoalKind.REMOVED:
+        return _removal_step(kernel_state)
+    if not kernel_state.exists:
+        return CreateExport()
+    if observations.must_close and not kernel_state.is_closed:
+        return _closing_step(kernel_state)
     match goal.kind:
         case GoalKind.CLOSED:
-            return _closing_step(facts) or _detaching_step(facts)
+            return _closing_step(kernel_state) or _detaching_step(kernel_state)
         case GoalKind.HOLD:
-            return _step_towards_hold(me, goal.owner, facts, observations)
-        case GoalKind.REAL:
-            return _step_towards_real(me, facts, observations)
+            return _step_towards_hold(own_node, goal.owner, kernel_state, observations)
+        case GoalKind.LOCAL:
+            return _step_towards_local(own_node, kernel_state, observations)
         case GoalKind.REMOTE:
-            return _step_towards_remote(goal.owner, facts, observations)
+            return _step_towards_remote(goal.owner, kernel_state, observations)
 
 
-def _closing_step(facts: KernelState) -> Step | None:
-    if facts.is_open:
+def _closing_step(kernel_state: KernelState) -> ExportStep | None:
+    if kernel_state.is_open:
         return CloseSessions()
-    return None if facts.table is Table.FAIL else LoadTable(table=Table.FAIL)
+    return None if kernel_state.table is DeviceMapperTable.FAIL else LoadTable(table=DeviceMapperTable.FAIL)
 
 
-def _detaching_step(facts: KernelState) -> Step | None:
+def _detaching_step(kernel_state: KernelState) -> ExportStep | None:
     """Return the next step that disconnects from the peer, or None."""
-    if facts.is_lending:
+    if kernel_state.is_lending:
         return StopLending()
-    return LogOut() if facts.session_node else None
+    return LogOutOfLender() if kernel_state.session_node else None
 
 
-def _removal_step(facts: KernelState) -> Step | None:
-    return _closing_step(facts) or _detaching_step(facts) or (Remove() if facts.exists else None)
+def _removal_step(kernel_state: KernelState) -> ExportStep | None:
+    return (
+        _closing_step(kernel_state)
+        or _detaching_step(kernel_state)
+        or (RemoveExport() if kernel_state.exists else None)
+    )
 
 
-def _step_towards_hold(me: str, successor: str, facts: KernelState, observations: Observations) -> Step | None:
-    if facts.is_lending and successor != me:
+def _step_towards_hold(
+    own_node: str, successor: str, kernel_state: KernelState, observations: Observations
+) -> ExportStep | None:
+    if kernel_state.is_lending and successor != own_node:
         return StopLending()
-    if facts.table in (Table.REAL, Table.REMOTE):
-        return LoadTable(table=Table.WAIT if facts.is_open else Table.FAIL)
-    if successor == me:
-        return Lend() if facts.is_sized and not facts.is_lending else None
-    if not successor or (facts.session_node == successor and facts.session_works):
+    if kernel_state.table in (DeviceMapperTable.LOCAL, DeviceMapperTable.REMOTE):
+        return LoadTable(table=DeviceMapperTable.QUEUE if kernel_state.is_open else DeviceMapperTable.FAIL)
+    if successor == own_node:
+        return LendVolume() if kernel_state.is_sized and not kernel_state.is_lending else None
+    if not successor or (kernel_state.session_node == successor and kernel_state.session_works):
         return None
     if not observations.is_lender_found:
         return FindLender(owner=successor)
-    return LogOut() if facts.session_node else LogIn(owner=successor)
+    return LogOutOfLender() if kernel_state.session_node else LogInToLender(owner=successor)
 
 
-def _step_towards_real(me: str, facts: KernelState, observations: Observations) -> Step | None:
-    if facts.state is not State.REAL or not facts.is_sized:
-        return LoadTable(table=Table.REAL, checked=facts.state is State.HELD)
+def _step_towards_local(own_node: str, kernel_state: KernelState, observations: Observations) -> ExportStep | None:
+    if kernel_state.state is not ExportState.LOCAL or not kernel_state.is_sized:
+        return LoadTable(table=DeviceMapperTable.LOCAL, only_if_no_client_lost=kernel_state.state is ExportState.HELD)
     may_write_back = observations.journal_copies is not None and observations.journal_copies >= COPIES_FOR_WRITE_BACK
-    if facts.write_back and observations.journal_copies is not None and not may_write_back:
-        return SetWriteBack(on=False)
-    if facts.preferred_node != me:
-        return PreferPath(node=me)
-    if not facts.is_open:
+    if kernel_state.write_back and observations.journal_copies is not None and not may_write_back:
+        return SetWriteBack(is_enabled=False)
+    if kernel_state.preferred_node != own_node:
+        return PreferPath(node=own_node)
+    if not kernel_state.is_open:
         return OpenSessions()
-    if facts.is_lending and observations.borrower_silent:
+    if kernel_state.is_lending and observations.borrower_silent:
         # The borrower may have stalled, and would forward requests that its clients have since retried.
         return StopLending()
-    if not facts.is_lending:
-        return Lend()
-    if facts.session_node:
-        return LogOut()
-    return SetWriteBack(on=True) if may_write_back and not facts.write_back else None
+    if not kernel_state.is_lending:
+        return LendVolume()
+    if kernel_state.session_node:
+        return LogOutOfLender()
+    return SetWriteBack(is_enabled=True) if may_write_back and not kernel_state.write_back else None
 
 
-def _step_towards_remote(owner: str, facts: KernelState, observations: Observations) -> Step | None:
-    if facts.is_lending:
+def _step_towards_remote(owner: str, kernel_state: KernelState, observations: Observations) -> ExportStep | None:
+    if kernel_state.is_lending:
         return StopLending()
-    if facts.table is Table.REAL:
-        return LoadTable(table=Table.WAIT if facts.is_open else Table.FAIL)
-    if facts.state is not State.REMOTE or facts.session_node != owner:
-        if facts.session_node == owner and facts.session_works:
-            return LoadTable(table=Table.REMOTE, checked=facts.state is State.HELD)
+    if kernel_state.table is DeviceMapperTable.LOCAL:
+        return LoadTable(table=DeviceMapperTable.QUEUE if kernel_state.is_open else DeviceMapperTable.FAIL)
+    if kernel_state.state is not ExportState.REMOTE or kernel_state.session_node != owner:
+        if kernel_state.session_node == owner and kernel_state.session_works:
+            return LoadTable(
+                table=DeviceMapperTable.REMOTE, only_if_no_client_lost=kernel_state.state is ExportState.HELD
+            )
         if not observations.is_lender_found:
             return FindLender(owner=owner)
-        if facts.table is Table.REMOTE:
+        if kernel_state.table is DeviceMapperTable.REMOTE:
             # The remote device disappears with the session.
-            return LoadTable(table=Table.WAIT if facts.is_open else Table.FAIL)
-        return LogOut() if facts.session_node else LogIn(owner=owner)
-    if not facts.is_sized:
-        return LoadTable(table=Table.REMOTE)
-    if facts.preferred_node != owner:
+            return LoadTable(table=DeviceMapperTable.QUEUE if kernel_state.is_open else DeviceMapperTable.FAIL)
+        return LogOutOfLender() if kernel_state.session_node else LogInToLender(owner=owner)
+    if not kernel_state.is_sized:
+        return LoadTable(table=DeviceMapperTable.REMOTE)
+    if kernel_state.preferred_node != owner:
         return PreferPath(node=owner)
-    return None if facts.is_open else OpenSessions()
+    return None if kernel_state.is_open else OpenSessions()
 
 
 # Completion of agent actions, and monitor results. The codes are OCF exit codes.
@@ -173,39 +181,50 @@ def _step_towards_remote(owner: str, facts: KernelState, observations: Observati
 class PendingAction(msgspec.Struct, frozen=True, kw_only=True):
     """An agent action that is waiting for its answer."""
 
-    number: int
+    request_number: int
     action: str
 
 
-def is_action_complete(action: str, me: str, goal: Goal, facts: KernelState) -> bool:
+def is_action_complete(action: str, own_node: str, goal: Goal, kernel_state: KernelState) -> bool:
     """Return whether the action can be reported as complete. Any remaining steps continue in the background."""
     if action == "stop":
-        return not facts.exists
-    if not facts.exists:
+        return not kernel_state.exists
+    if not kernel_state.exists:
         return False
     match goal.kind:
-        case GoalKind.REAL:
-            return facts.state is State.REAL and facts.is_open and facts.preferred_node == me and facts.is_lending
+        case GoalKind.LOCAL:
+            return (
+                kernel_state.state is ExportState.LOCAL
+                and kernel_state.is_open
+                and kernel_state.preferred_node == own_node
+                and kernel_state.is_lending
+            )
         case GoalKind.REMOTE:
-            return facts.state is State.REMOTE and facts.session_node == goal.owner and facts.is_open
+            return (
+                kernel_state.state is ExportState.REMOTE
+                and kernel_state.session_node == goal.owner
+                and kernel_state.is_open
+            )
         case GoalKind.HOLD:
-            return facts.table in (Table.WAIT, Table.FAIL) and (not facts.is_lending or goal.owner == me)
-    return facts.is_closed
+            return kernel_state.table in (DeviceMapperTable.QUEUE, DeviceMapperTable.FAIL) and (
+                not kernel_state.is_lending or goal.owner == own_node
+            )
+    return kernel_state.is_closed
 
 
-def monitor_result(facts: KernelState, goal: Goal, fault: str, *, is_attached: bool) -> tuple[int, str]:
+def monitor_result(kernel_state: KernelState, goal: Goal, fault: str, *, is_attached: bool) -> tuple[int, str]:
     """Return a monitor's exit code and reason. `is_attached` is False if connecting to the owner has been failing for a
     while.
     """
-    if not facts.exists:
+    if not kernel_state.exists:
         return ExitCode.NOT_RUNNING, ""
     if fault:
         return ExitCode.FAILED_PROMOTED, fault
-    if facts.state is State.REAL:
+    if kernel_state.state is ExportState.LOCAL:
         return ExitCode.PROMOTED, ""
-    if goal.kind is GoalKind.REAL:
+    if goal.kind is GoalKind.LOCAL:
         return ExitCode.FAILED_PROMOTED, "the volume is not served"
-    if goal.kind is GoalKind.REMOTE and not is_attached and facts.state is not State.REMOTE:
+    if goal.kind is GoalKind.REMOTE and not is_attached and kernel_state.state is not ExportState.REMOTE:
         return (
             ExitCode.DEGRADED,
             f"there is no way to the volume on {goal.owner}: look at the network between the controllers",

@@ -25,8 +25,8 @@ from quorate.host.timers import Loop
 from .process import Exit, RunningProcess, SpawnError
 
 DEBUG_LOG_VARIABLE = "HA_DEBUGLOG"
-BYTES_MAX = 1024 * 1024  # The file's size limit, checked before each action.
-AHEAD_BYTES = 256 * 1024  # Preallocated past the end of the file before each action.
+LOG_BYTES_MAX = 1024 * 1024  # The file's size limit, checked before each action.
+PREALLOCATED_BYTES = 256 * 1024  # Preallocated past the end of the file before each action.
 _KEEP_SIZE = 1  # FALLOC_FL_KEEP_SIZE
 _LIBC = ctypes.CDLL(None, use_errno=True)
 _fallocate = getattr(_LIBC, "fallocate64", None) or _LIBC.fallocate
@@ -56,7 +56,7 @@ class AgentsLog:
         """Return the offset at which the next line will be written. Empty the file first if it has grown too large."""
         try:
             size = os.stat(self.path).st_size
-            if size <= BYTES_MAX:
+            if size <= LOG_BYTES_MAX:
                 return size
             os.truncate(self.path, 0)
         except OSError:
@@ -79,12 +79,12 @@ class AgentsLog:
         try:
             with open(os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600), "wb") as file:
                 size = os.fstat(file.fileno()).st_size
-                if _fallocate(file.fileno(), _KEEP_SIZE, ctypes.c_int64(size), ctypes.c_int64(AHEAD_BYTES)) == 0:
+                if _fallocate(file.fileno(), _KEEP_SIZE, ctypes.c_int64(size), ctypes.c_int64(PREALLOCATED_BYTES)) == 0:
                     return True
                 if ctypes.get_errno() != errno.EOPNOTSUPP:
                     return False
                 stats = os.fstatvfs(file.fileno())
-                return not stats.f_blocks or stats.f_bavail * stats.f_frsize >= AHEAD_BYTES
+                return not stats.f_blocks or stats.f_bavail * stats.f_frsize >= PREALLOCATED_BYTES
         except OSError:
             return False
 

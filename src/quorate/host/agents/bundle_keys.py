@@ -28,9 +28,9 @@ class NoBundleKey(SaidError):
     """The key could not be provided. The container must not start, because nothing could connect to it."""
 
 
-def prepare(
+def update_bundle_key_file(
     effect: RunAgent,
-    key_of: KeyProvider | None,
+    key_provider: KeyProvider | None,
     directory: Path = Path(bundles.HOST_KEY_DIRECTORY),
     run_directory: Path | None = None,
 ) -> None:
@@ -39,7 +39,7 @@ def prepare(
     The reserved space in `run_directory` is used if the file system is full. Raises NoBundleKey.
     """
     node = effect.meta.get(bundles.NODE, "")
-    if not node or "/" in node or key_of is None:
+    if not node or "/" in node or key_provider is None:
         return
     file = directory / f"{node}.key"
     if effect.operation == "stop":
@@ -48,7 +48,7 @@ def prepare(
     elif effect.operation == "start":
         try:
             run_reserve.with_room((run_directory or directory) / file.name, lambda: directories.own(directory, 0o700))
-            run_reserve.write(file, key_of(effect.resource, node).encode(), 0o600, run=run_directory)
+            run_reserve.write(file, key_provider(effect.resource, node).encode(), 0o600, run=run_directory)
         except OSError as error:
             raise NoBundleKey(say("reasons.no-bundle-key", file=str(file), why=error.strerror or "")) from None
         except SaidError as error:

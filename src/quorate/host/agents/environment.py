@@ -48,18 +48,18 @@ def shared_environment(settings: AgentSettings, inherited: Mapping[str, str]) ->
     return environment | settings.variables
 
 
-def executor_environment(shared: Mapping[str, str]) -> dict[str, str]:
-    return {**shared, "OCF_OUTPUT_FORMAT": "text", "PCMK_service": "pacemaker-execd"}
+def executor_environment(shared_variables: Mapping[str, str]) -> dict[str, str]:
+    return {**shared_variables, "OCF_OUTPUT_FORMAT": "text", "PCMK_service": "pacemaker-execd"}
 
 
-def fence_environment(shared: Mapping[str, str]) -> dict[str, str]:
-    return {**shared, "OCF_OUTPUT_FORMAT": "log", "PCMK_service": "pacemaker-fenced"}
+def fence_environment(shared_variables: Mapping[str, str]) -> dict[str, str]:
+    return {**shared_variables, "OCF_OUTPUT_FORMAT": "log", "PCMK_service": "pacemaker-fenced"}
 
 
-def ocf_environment(shared: Mapping[str, str], settings: AgentSettings, effect: RunAgent) -> dict[str, str]:
+def ocf_environment(shared_variables: Mapping[str, str], settings: AgentSettings, effect: RunAgent) -> dict[str, str]:
     """Return the complete environment for one action of an OCF agent."""
-    environment = executor_environment(shared)
-    environment |= ocf_basics(settings, effect.provider or "", effect.agent)
+    environment = executor_environment(shared_variables)
+    environment |= basic_ocf_variables(settings, effect.provider or "", effect.agent)
     environment["OCF_RESOURCE_INSTANCE"] = effect.resource
     environment[LOG_VARIABLE] = str(settings.agents_log)
     environment["OCF_RESKEY_crm_feature_set"] = FEATURE_SET
@@ -80,7 +80,7 @@ def ocf_environment(shared: Mapping[str, str], settings: AgentSettings, effect: 
     return {name: value.replace("\0", "") for name, value in environment.items() if _is_valid_name(name)}
 
 
-def ocf_basics(settings: AgentSettings, provider: str, agent: str) -> dict[str, str]:
+def basic_ocf_variables(settings: AgentSettings, provider: str, agent: str) -> dict[str, str]:
     """Return the OCF variables that do not depend on a resource or an action."""
     return {
         "OCF_RA_VERSION_MAJOR": "1",

@@ -27,12 +27,12 @@ from quorate.host.services.processes import read_uid
 from .process import is_group_alive, kill_group
 
 # The environment variable that identifies a process whose PID is not in the ledger yet.
-MARK = "QUORATE_ACTION"
+ACTION_MARK_VARIABLE = "QUORATE_ACTION"
 EXIT_GRACE_S = 5.0
 _FORKED_WITHOUT_EXEC = 0x40  # PF_FORKNOEXEC, in the flags of /proc/PID/stat
 
 
-class Orphan(msgspec.Struct, frozen=True, kw_only=True):
+class OrphanedAction(msgspec.Struct, frozen=True, kw_only=True):
     """An action that a previous manager left behind, and what became of it."""
 
     key: str
@@ -41,16 +41,16 @@ class Orphan(msgspec.Struct, frozen=True, kw_only=True):
     outcome: str  # "ended" (killed now), "gone" (had already exited) or "survives" (could not be killed).
 
 
-class Ledger:
+class ActionLedger:
     """The directory of entries for the actions in flight."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
         self._boot_id = boot_id()
         self._entry_count = 0
-        self._prefix = f"{os.getpid()}-{time.clock_gettime_ns(time.CLOCK_BOOTTIME)}"
+        self._own_entry_prefix = f"{os.getpid()}-{time.clock_gettime_ns(time.CLOCK_BOOTTIME)}"
 
-    def begin(self, key: str, command_line: str) -> tuple[Path | None, str]:
+    def add_entry(self, key: str, command_line: str) -> tuple[Path | None, str]:
         """Record an action before its agent is executed. Return the entry's path, and the mark for the agent's
         environment.
 
@@ -58,14 +58,14 @@ class Ledger:
         mark.
         """
         self._entry_count += 1
-        name = f"{self._prefix}-{self._entry_count}"
+        name = f"{self._own_entry_prefix}-{self._entry_count}"
         path = self.directory / name
         text = "\t".join((_sanitize_field(key), self._boot_id, name, _sanitize_field(command_line))) + "\n"
         try:
             directories.make(self.directory, 0o700)
             _write(path, text)
         except OSError:
-            self.end(path)
+            self.remove_entry(path)
             return None, "\t".join(
                 (_sanitize_field(str(self.directory)), name, _sanitize_field(key), _sanitize_field(command_line))
             )
@@ -79,19 +79,21 @@ class Ledger:
             with contextlib.suppress(OSError), open(path, "a", encoding="utf-8") as file:
                 file.write(f"{pid}\t{start_time(pid) or 0}\n")
 
-    def end(self, path: Path | None) -> None:
+    def remove_entry(self, path: Path | None) -> None:
         """Remove an entry. A failure does no harm: the next manager will find that the process is gone."""
         if path is not None:
             with contextlib.suppress(OSError):
                 path.unlink()
 
-    def kill_orphans(self) -> list[Orphan]:
+    def kill_orphans(self) -> list[OrphanedAction]:
         """Kill every action of a previous manager that is still running, and wait up to `EXIT_GRACE_S` for them to
         exit.
         """
-        orphans: list[Orphan] = []
+        orphans: list[OrphanedAction] = []
         killed_actions: list[tuple[str, str, int, int]] = []
-        entries = [path for path in sorted(self.directory.glob("*")) if not path.name.startswith(self._prefix)]
+        entries = [
+            path for path in sorted(self.directory.glob("*")) if not path.name.startswith(self._own_entry_prefix)
+        ]
         for action in (*map(self._read_entry, entries), *self._find_unrecorded()):
             if action is not None:
                 key, command_line, pid, started_at = action
@@ -99,7 +101,7 @@ class Ledger:
                     kill_group(pid)
                     killed_actions.append(action)
                 else:
-                    orphans.append(Orphan(key=key, command_line=command_line, pid=pid, outcome="gone"))
+                    orphans.append(OrphanedAction(key=key, command_line=command_line, pid=pid, outcome="gone"))
         deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + EXIT_GRACE_S
         while killed_actions and time.clock_gettime(time.CLOCK_BOOTTIME) < deadline:
             exited_actions = [
@@ -108,23 +110,23 @@ class Ledger:
                 if not (is_same_process(entry[2], entry[3]) or is_group_alive(entry[2]))
             ]
             orphans.extend(
-                Orphan(key=key, command_line=command_line, pid=pid, outcome="ended")
+                OrphanedAction(key=key, command_line=command_line, pid=pid, outcome="ended")
                 for key, command_line, pid, _ in exited_actions
             )
             killed_actions = [entry for entry in killed_actions if entry not in exited_actions]
             if killed_actions:
                 time.sleep(0.005)
         orphans.extend(
-            Orphan(key=key, command_line=command_line, pid=pid, outcome="survives")
+            OrphanedAction(key=key, command_line=command_line, pid=pid, outcome="survives")
             for key, command_line, pid, _ in killed_actions
         )
         for path in entries:
-            self.end(path)
+            self.remove_entry(path)
         return orphans
 
     def _find_unrecorded(self) -> Iterator[tuple[str, str, int, int]]:
         """Yield (key, command line, PID, start time) of the agents that a previous manager ran without an entry."""
-        mark_bytes = os.fsencode(f"{MARK}={_sanitize_field(str(self.directory))}\t")
+        mark_bytes = os.fsencode(f"{ACTION_MARK_VARIABLE}={_sanitize_field(str(self.directory))}\t")
         for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
             try:
                 if (
@@ -140,7 +142,7 @@ class Ledger:
             )
             if (
                 len(fields) == 3
-                and not fields[0].startswith(self._prefix)
+                and not fields[0].startswith(self._own_entry_prefix)
                 and os.fsencode(fields[2].rpartition(" ")[0]) in command
             ):
                 yield fields[1], fields[2], pid, start_time(pid) or 0
@@ -157,16 +159,16 @@ class Ledger:
         key, _, mark, command_line = fields
         if len(lines) > 1 and len(numbers := lines[1].split("\t")) == 2 and all(part.isdigit() for part in numbers):
             return key, command_line, int(numbers[0]), int(numbers[1])
-        pid = find_marked(mark, command_line)
+        pid = find_marked_process(mark, command_line)
         return key, command_line, pid, (start_time(pid) or 0) if pid else 0
 
 
-def find_marked(mark: str, command_line: str) -> int:
+def find_marked_process(mark: str, command_line: str) -> int:
     """Return the PID of the process group leader that was spawned with this mark, or 0.
 
     Services that the agent has started inherit the mark, so the command line must match too.
     """
-    mark_bytes = f"{MARK}={mark}".encode()
+    mark_bytes = f"{ACTION_MARK_VARIABLE}={mark}".encode()
     argument = command_line.split(" ", 1)[0].encode()
     for entry in sorted((entry for entry in os.listdir("/proc") if entry.isdigit()), key=int):
         try:

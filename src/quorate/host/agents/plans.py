@@ -16,13 +16,13 @@ from pathlib import Path
 import msgspec
 
 from quorate.core.effects import RunAgent
-from quorate.model.agents import fence_input
+from quorate.model.agents import format_fence_agent_input
 from quorate.model.agents.programs import find_program
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
-from .environment import executor_environment, fence_environment, ocf_basics, ocf_environment
+from .environment import basic_ocf_variables, executor_environment, fence_environment, ocf_environment
 from .settings import AgentSettings
 
 OCF_OK, OCF_ERROR, OCF_UNIMPLEMENTED, OCF_PERMISSION, OCF_NOT_INSTALLED, OCF_NOT_RUNNING = 0, 1, 3, 4, 5, 7
@@ -42,17 +42,17 @@ class AgentCommand(msgspec.Struct, frozen=True, kw_only=True):
     argv: tuple[str, ...]
     environment: dict[str, str]
     stdin: bytes | None = None
-    lsb: bool = False
-    lsb_status: bool = False
+    has_lsb_exit_code: bool = False
+    is_lsb_status_call: bool = False
     may_stay_loaded: bool = False  # The agent may stay loaded between actions, if it supports that (`residents`).
 
     def ocf_code(self, exit_code: int) -> int:
         """Convert the process's exit code to an OCF code. Death by a signal is a generic error."""
         if exit_code < 0:
             return OCF_ERROR
-        if not self.lsb:
+        if not self.has_lsb_exit_code:
             return exit_code
-        if self.lsb_status:
+        if self.is_lsb_status_call:
             return _LSB_STATUS.get(exit_code, OCF_ERROR)
         return exit_code if exit_code <= OCF_NOT_RUNNING else OCF_ERROR
 
@@ -62,38 +62,45 @@ def find(settings: AgentSettings, agent_class: str, provider: str | None, agent:
     return find_program(settings.agent_directories(), agent_class, provider, agent, os.path.isfile)
 
 
-def ocf_plan(settings: AgentSettings, shared: Mapping[str, str], effect: RunAgent) -> AgentCommand:
+def ocf_command(settings: AgentSettings, shared_variables: Mapping[str, str], effect: RunAgent) -> AgentCommand:
     path = find(settings, "ocf", effect.provider, effect.agent)
-    environment = ocf_environment(shared, settings, effect)
+    environment = ocf_environment(shared_variables, settings, effect)
     return AgentCommand(argv=(path, effect.operation), environment=environment, may_stay_loaded=True)
 
 
-def ocf_metadata_plan(settings: AgentSettings, shared: Mapping[str, str], provider: str, agent: str) -> AgentCommand:
+def ocf_metadata_command(
+    settings: AgentSettings, shared_variables: Mapping[str, str], provider: str, agent: str
+) -> AgentCommand:
     path = find(settings, "ocf", provider, agent)
-    environment = executor_environment(shared) | ocf_basics(settings, provider, agent)
+    environment = executor_environment(shared_variables) | basic_ocf_variables(settings, provider, agent)
     environment["OCF_RESOURCE_INSTANCE"] = agent
     return AgentCommand(argv=(path, "meta-data"), environment=environment)
 
 
-def lsb_plan(settings: AgentSettings, shared: Mapping[str, str], effect: RunAgent) -> AgentCommand:
+def lsb_command(settings: AgentSettings, shared_variables: Mapping[str, str], effect: RunAgent) -> AgentCommand:
     path = find(settings, "lsb", None, effect.agent)
     action = "status" if effect.operation == "monitor" else effect.operation
     if action not in _LSB_ACTIONS:
         raise UnknownAction(say("reasons.script-no-action", operation=effect.operation))
     return AgentCommand(
-        argv=(path, action), environment=executor_environment(shared), lsb=True, lsb_status=action == "status"
+        argv=(path, action),
+        environment=executor_environment(shared_variables),
+        has_lsb_exit_code=True,
+        is_lsb_status_call=action == "status",
     )
 
 
-def fence_plan(
-    settings: AgentSettings, shared: Mapping[str, str], agent: str, action: str, parameters: Mapping[str, str]
+def fence_agent_command(
+    settings: AgentSettings, shared_variables: Mapping[str, str], agent: str, action: str, parameters: Mapping[str, str]
 ) -> AgentCommand:
     """Return the command for a fence agent. Options go to standard input, one per line, and never into arguments or the
     environment.
     """
     path = find(settings, "stonith", None, agent)
     options = {**parameters} if "action" in parameters else {"action": action, **parameters}
-    return AgentCommand(argv=(path,), environment=fence_environment(shared), stdin=fence_input(options))
+    return AgentCommand(
+        argv=(path,), environment=fence_environment(shared_variables), stdin=format_fence_agent_input(options)
+    )
 
 
 # Metadata for init scripts, from their header comment, and for systemd units. Neither has parameters.

@@ -20,7 +20,7 @@ import msgspec
 
 from quorate.host.realtime import with_ordinary_oom_score
 from quorate.host.timers import Loop
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import SaidError
 
 UMASK = 0o026
@@ -57,7 +57,7 @@ class SpawnError(SaidError):
     denied.
     """
 
-    def __init__(self, message: Said, *, missing: bool = False, forbidden: bool = False) -> None:
+    def __init__(self, message: LocalizedText, *, missing: bool = False, forbidden: bool = False) -> None:
         super().__init__(message)
         self.missing = missing
         self.forbidden = forbidden
@@ -72,7 +72,7 @@ def spawn_error(program: str, error_number: int) -> SpawnError:
     )
 
 
-class _Output(msgspec.Struct):
+class _OutputBuffer(msgspec.Struct):
     """The retained part of an output stream, and the last exit reason in the discarded part."""
 
     limit: int
@@ -107,7 +107,7 @@ class RunningProcess:
 
     - `on_exit` is called once, and never from inside the constructor.
     - `on_gone` is called if a process that was reported as unkillable exits later.
-    - `on_killing` is called with the PID just before the process group is killed.
+    - `before_keeper_kill` is called with the PID just before the process group is killed.
     """
 
     def __init__(
@@ -122,18 +122,18 @@ class RunningProcess:
         stdin: bytes | None = None,
         on_spawned: Callable[[int], None] | None = None,
         on_gone: Callable[[], None] | None = None,
-        on_killing: Callable[[int], None] | None = None,
+        before_kill: Callable[[int], None] | None = None,
     ) -> None:
         self._loop = loop
         self._on_exit = on_exit
         self._on_gone = on_gone
-        self._on_killing = on_killing
-        self._output = _Output(STDOUT_BYTES_MAX, keep_last=False)
-        self._errors = _Output(STDERR_BYTES_MAX, keep_last=True)
+        self._before_kill = before_kill
+        self._output = _OutputBuffer(STDOUT_BYTES_MAX, keep_last=False)
+        self._errors = _OutputBuffer(STDERR_BYTES_MAX, keep_last=True)
         self._timed_out = self._killed = self._is_reported = False
         self._started_at = time.clock_gettime(time.CLOCK_BOOTTIME)
         self.pid, self._pipes = self._spawn(argv, environment, directory, stdin)
-        self._open_pipes: dict[int, _Output] = {self._pipes[0]: self._output, self._pipes[1]: self._errors}
+        self._open_pipes: dict[int, _OutputBuffer] = {self._pipes[0]: self._output, self._pipes[1]: self._errors}
         if on_spawned is not None:
             on_spawned(self.pid)
         self._pidfd = os.pidfd_open(self.pid)
@@ -158,8 +158,8 @@ class RunningProcess:
         self._kill_group()
 
     def _kill_group(self) -> None:
-        if self._on_killing is not None:
-            self._on_killing(self.pid)
+        if self._before_kill is not None:
+            self._before_kill(self.pid)
         kill_group(self.pid)
         self._timer.cancel()
         self._timer = self._loop.call_later(KILL_GRACE_S, self._on_kill_timeout)
@@ -187,7 +187,7 @@ class RunningProcess:
         """Report the exit. After a timeout, first wait for the children too: a mount that hangs in the kernel may still
         complete.
         """
-        if self._timed_out and _groups.is_alive(self.pid):
+        if self._timed_out and _live_groups.is_alive(self.pid):
             self._loop.call_later(KILL_GRACE_S if self._is_reported else _POLL_S, self._report_when_group_exits, code)
             return
         self._timer.cancel()
@@ -254,7 +254,7 @@ def kill_group(pid: int) -> None:
         pass  # The group has no processes left.
 
 
-class _Groups:
+class _LiveGroupCache:
     """A cache of the process groups that contain a live (non-zombie) process.
 
     Finding them means scanning all of /proc, so one scan serves all callers for `_SCAN_S`. This matters when storage
@@ -262,9 +262,9 @@ class _Groups:
     """
 
     def __init__(self) -> None:
-        self._read_at = 0.0
-        self._alive: frozenset[int] = frozenset()
-        self._queried: set[int] = set()
+        self._scanned_at = 0.0
+        self._live_group_ids: frozenset[int] = frozenset()
+        self._queried_group_ids: set[int] = set()
 
     def is_alive(self, group: int) -> bool:
         try:
@@ -273,11 +273,14 @@ class _Groups:
             return False
         now = time.clock_gettime(time.CLOCK_BOOTTIME)
         if (
-            now - self._read_at > _SCAN_S or group not in self._queried
+            now - self._scanned_at > _SCAN_S or group not in self._queried_group_ids
         ):  # A new group may have started after the last scan.
-            self._read_at, self._alive = now, frozenset(self._scan_live_groups())
-            self._queried = {group, *(self._queried if len(self._queried) < _QUERIED_GROUPS_MAX else ())}
-        return group in self._alive
+            self._scanned_at, self._live_group_ids = now, frozenset(self._scan_live_groups())
+            self._queried_group_ids = {
+                group,
+                *(self._queried_group_ids if len(self._queried_group_ids) < _QUERIED_GROUPS_MAX else ()),
+            }
+        return group in self._live_group_ids
 
     @staticmethod
     def _scan_live_groups() -> Iterator[int]:
@@ -289,12 +292,12 @@ class _Groups:
                         yield int(fields[2])
 
 
-_groups = _Groups()
+_live_groups = _LiveGroupCache()
 
 
 def is_group_alive(group: int) -> bool:
     """Return whether a process group has a live process, even if its leader has exited."""
-    return _groups.is_alive(group)
+    return _live_groups.is_alive(group)
 
 
 def spawn(

@@ -47,10 +47,10 @@ def run_action(agent: dict[str, Any], action: str, environment: dict[str, str]) 
     return {"code": code, "output": output, "errors": errors}
 
 
-def move_to_cgroup(group: str) -> None:
+def move_to_cgroup(cgroup_path: str) -> None:
     """Move this process, and so the processes that it starts, into a cgroup. Do nothing if that is not permitted."""
     try:
-        with open(f"{group}/cgroup.procs", "w") as file:
+        with open(f"{cgroup_path}/cgroup.procs", "w") as file:
             file.write("0")
     except OSError:
         pass
@@ -75,12 +75,12 @@ def main() -> None:
     sys.argv[0] = sys.argv[1]
     for line in requests:
         request = json.loads(line)
-        if group := request.get("group"):  # Whatever this action leaves running belongs to the service's cgroup.
-            move_to_cgroup(group)
+        if cgroup_path := request.get("group"):  # Whatever this action leaves running belongs to the service's cgroup.
+            move_to_cgroup(cgroup_path)
         reply = run_action(agent, request["action"], request["environment"])
-        if group:
+        if cgroup_path:
             move_to_cgroup(
-                os.path.dirname(os.path.dirname(group))
+                os.path.dirname(os.path.dirname(cgroup_path))
             )  # Move back: `services/NAME` is inside this process's original cgroup.
         replies.write(json.dumps(reply).encode() + b"\n")
 

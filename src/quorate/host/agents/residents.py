@@ -30,7 +30,7 @@ _HEAD_BYTES = 2048
 _ModificationTimes = tuple[int, ...]  # The modification times of an agent's files.
 
 
-class _Answer(msgspec.Struct, frozen=True):
+class _ResidentReply(msgspec.Struct, frozen=True):
     """A resident's reply to one action."""
 
     code: int
@@ -38,11 +38,11 @@ class _Answer(msgspec.Struct, frozen=True):
     errors: str
 
 
-_ANSWER_DECODER = msgspec.json.Decoder(_Answer)
+_ANSWER_DECODER = msgspec.json.Decoder(_ResidentReply)
 _ENCODER = msgspec.json.Encoder()
 
 
-class Resident:
+class ResidentProcess:
     """A process that keeps an agent loaded between actions.
 
     `modification_times` describes the agent's files at the time of loading. Raises SpawnError.
@@ -53,22 +53,22 @@ class Resident:
     ) -> None:
         self.program, self.modification_times = program, modification_times
         argv = python.script_argv(str(resident_program.__file__), str(program))
-        source, self._requests = os.pipe()
+        request_read_end, self._request_pipe = os.pipe()
         try:
-            self.pid, self._pipes = spawn(argv, environment, directory, source)
+            self.pid, self._pipes = spawn(argv, environment, directory, request_read_end)
         except SpawnError:
-            os.close(self._requests)
+            os.close(self._request_pipe)
             raise
         finally:
-            os.close(source)
-        self._open_descriptors: tuple[int, ...] = (self._requests, *self._pipes)
+            os.close(request_read_end)
+        self._open_descriptors: tuple[int, ...] = (self._request_pipe, *self._pipes)
         self.is_busy = False  # While it is busy, only its `ResidentRun` may reap it.
         self._has_exited = False
 
     def send_request(self, request: bytes) -> None:
-        os.write(self._requests, request)
+        os.write(self._request_pipe, request)
 
-    def pipes(self) -> tuple[int, int]:
+    def duplicate_pipes(self) -> tuple[int, int]:
         """Return duplicates of the output and error pipes for one action, which must close them."""
         output, errors = self._pipes
         return os.dup(output), os.dup(errors)
@@ -109,7 +109,7 @@ class ResidentRun(RunningProcess):
     """
 
     def __init__(
-        self, loop: Loop, resident: Resident, request: bytes, on_free: Callable[[], None], **process_options: Any
+        self, loop: Loop, resident: ResidentProcess, request: bytes, on_free: Callable[[], None], **process_options: Any
     ) -> None:
         self._resident, self._on_free = resident, on_free
         self._has_exited = False  # The resident has exited, which also ends this action.
@@ -122,7 +122,7 @@ class ResidentRun(RunningProcess):
 
     def _spawn(self, *_: object) -> tuple[int, tuple[int, int]]:
         self._resident.is_busy = True
-        return self._resident.pid, self._resident.pipes()
+        return self._resident.pid, self._resident.duplicate_pipes()
 
     def _read_chunk(self, pipe: int) -> bool:
         has_more = super()._read_chunk(pipe)
@@ -141,7 +141,7 @@ class ResidentRun(RunningProcess):
         for pipe in list(self._open_pipes):
             self._close(pipe)
 
-    def _on_answer(self, answer: _Answer) -> None:
+    def _on_answer(self, answer: _ResidentReply) -> None:
         self._detach()
         self._output.data[:] = answer.output.encode()
         self._errors.add(answer.errors.encode())
@@ -164,30 +164,35 @@ class ResidentPool:
 
     def __init__(self, loop: Loop, environment: Mapping[str, str], directory: Path) -> None:
         self._loop, self._environment, self._directory = loop, environment, directory
-        self._idle: dict[Path, list[Resident]] = defaultdict(list)
-        self._residents: dict[Path, list[Resident]] = defaultdict(
+        self._idle_residents: dict[Path, list[ResidentProcess]] = defaultdict(list)
+        self._residents: dict[Path, list[ResidentProcess]] = defaultdict(
             list
         )  # Includes busy residents, and some that have exited.
-        self._loading: set[Path] = set()
+        self._agents_awaiting_load: set[Path] = set()
         # By agent: its modification time, and whether it has the marker.
         self._opt_in_cache: dict[Path, tuple[int, bool]] = {}
 
     def run(
-        self, program: Path, action: str, environment: Mapping[str, str], group: str = "", **process_options: Any
+        self,
+        program: Path,
+        action: str,
+        environment: Mapping[str, str],
+        service_cgroup: str = "",
+        **process_options: Any,
     ) -> ResidentRun | None:
         """Run an action in a resident. Return None if none is available.
 
-        `group` is the service's cgroup, for an action that may start the service. `process_options` are passed to
+        `service_cgroup` is the service's cgroup, for an action that may start the service. `process_options` are passed to
         `RunningProcess`.
         """
         modification_times = self._modification_times(program)
         if modification_times is None:
             return None
-        request = _ENCODER.encode({"action": action, "environment": environment, "group": group}) + b"\n"
+        request = _ENCODER.encode({"action": action, "environment": environment, "group": service_cgroup}) + b"\n"
         while (
             len(request) <= STDIN_BYTES_MAX and (resident := self._take_idle(program, modification_times)) is not None
         ):
-            release_resident = partial(self._idle[program].append, resident)
+            release_resident = partial(self._idle_residents[program].append, resident)
             try:
                 return ResidentRun(
                     self._loop, resident, request, release_resident, directory=self._directory, **process_options
@@ -215,10 +220,10 @@ class ResidentPool:
         except OSError:
             return None  # Running the agent normally will report the error.
 
-    def _take_idle(self, program: Path, modification_times: _ModificationTimes) -> Resident | None:
+    def _take_idle(self, program: Path, modification_times: _ModificationTimes) -> ResidentProcess | None:
         """Return an idle resident that has the current version of the agent, or None. Outdated ones are closed."""
-        while self._idle[program]:
-            resident = self._idle[program].pop()
+        while self._idle_residents[program]:
+            resident = self._idle_residents[program].pop()
             if resident.modification_times == modification_times and not resident.has_exited():
                 return resident
             resident.close()
@@ -226,23 +231,23 @@ class ResidentPool:
 
     def _load_later(self, program: Path) -> None:
         self._residents[program] = [resident for resident in self._residents[program] if not resident.has_exited()]
-        if len(self._residents[program]) < RESIDENTS_MAX and program not in self._loading:
-            self._loading.add(program)
+        if len(self._residents[program]) < RESIDENTS_MAX and program not in self._agents_awaiting_load:
+            self._agents_awaiting_load.add(program)
             self._loop.call_later(LOAD_DELAY_S, self._load, program)
 
     def _load(self, program: Path) -> None:
-        self._loading.discard(program)
+        self._agents_awaiting_load.discard(program)
         modification_times = self._modification_times(program)
         if modification_times is None:
             return
         try:
-            resident = Resident(program, modification_times, self._environment, self._directory)
+            resident = ResidentProcess(program, modification_times, self._environment, self._directory)
         except (OSError, SpawnError):
             return  # The next action runs as a normal process, and reports the error.
         self._residents[program].append(resident)
-        self._idle[program].append(resident)
+        self._idle_residents[program].append(resident)
 
     def close(self) -> None:
-        for idle in self._idle.values():
-            while idle:
-                idle.pop().close()
+        for idle_residents in self._idle_residents.values():
+            while idle_residents:
+                idle_residents.pop().close()

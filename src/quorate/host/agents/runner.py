@@ -31,7 +31,7 @@ import msgspec
 from quorate.base import directories
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.host.optional_parts import Guard
+from quorate.host.optional_parts import OptionalPartGuard
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.host.services.clearing import CleanupResult, format_processes
 from quorate.host.services.definition import ServiceDefinition
@@ -45,7 +45,7 @@ from quorate.model.words import SaidError
 from . import agents_log, bundle_keys
 from .agents_log import AgentsLog
 from .environment import shared_environment
-from .ledger import MARK, Ledger, Orphan
+from .ledger import ACTION_MARK_VARIABLE, ActionLedger, OrphanedAction
 from .plans import (
     OCF_ERROR,
     OCF_NOT_CONFIGURED,
@@ -57,42 +57,50 @@ from .plans import (
     OCF_UNIMPLEMENTED,
     AgentCommand,
     UnknownAction,
-    fence_plan,
+    fence_agent_command,
     find,
+    lsb_command,
     lsb_metadata,
-    lsb_plan,
-    ocf_metadata_plan,
-    ocf_plan,
+    ocf_command,
+    ocf_metadata_command,
 )
 from .process import Exit, RunningProcess, SpawnError, keep_descriptors_private, spawn_error
 from .residents import ResidentPool
 from .sampling import SampleTarget, SlowActionSampler
 from .settings import AgentSettings
-from .shutdown import Shutdown
-from .systemd import Systemd, has_systemd, unit_exists
+from .shutdown import SystemShutdownDetector
+from .systemd import SystemdClient, has_systemd, unit_exists
 from .systemd_bus import SystemdError
 
 METADATA_TIMEOUT_S = 30.0
-METADATA_KEPT_MAX = 1000
-AGENT_RESOURCES = Path("/run/resource-agents")  # where stock agents keep their state files (HA_RSCTMP)
+METADATA_CACHE_ENTRIES_MAX = 1000
+AGENT_STATE_DIRECTORY = Path("/run/resource-agents")  # where stock agents keep their state files (HA_RSCTMP)
 
-RELOADS = ("reload-agent", "reload")
+RELOAD_ACTIONS = ("reload-agent", "reload")
 SECRET_MASK = "******"
 _SUCCESS_CODES = (OCF_OK, OCF_PROMOTED)
 
-Deliver = Callable[[ev.AgentExited | ev.MetadataLoaded | ev.ServiceStopHint | ev.AgentSlow], None]
+EventCallback = Callable[[ev.AgentExited | ev.MetadataLoaded | ev.ServiceStopHint | ev.AgentSlow], None]
 MetadataCallback = Callable[[ev.MetadataLoaded], None]
 
 
 class AgentRunner:
     """Runs the actions of resource and fence agents for the manager. `deliver` is called on the loop with each answer."""
 
-    def __init__(self, loop: Loop, deliver: Deliver, settings: AgentSettings, events: Guard | None = None) -> None:
+    def __init__(
+        self,
+        loop: Loop,
+        deliver: EventCallback,
+        settings: AgentSettings,
+        service_event_guard: OptionalPartGuard | None = None,
+    ) -> None:
         """Set up the runner. The guard disables the watching of service events if that code has an internal error."""
         self.settings = settings
-        self.ledger = Ledger(settings.run_directory / "ledger")
-        self.services = ServiceTracker(loop, settings.run_directory, self._on_service_event, events or Guard("events"))
-        self._shutdown = Shutdown(loop)
+        self.ledger = ActionLedger(settings.run_directory / "ledger")
+        self.services = ServiceTracker(
+            loop, settings.run_directory, self._on_service_event, service_event_guard or OptionalPartGuard("events")
+        )
+        self._shutdown_detector = SystemShutdownDetector(loop)
         self._loop = loop
         self._deliver = deliver
         self._shared_environment = shared_environment(settings, os.environ)
@@ -100,20 +108,20 @@ class AgentRunner:
         self._samplers = SlowActionSampler(
             loop, self._shared_environment, lambda key, sample: deliver(ev.AgentSlow(key=key, sample=sample))
         )
-        self._running: dict[str, RunningProcess] = {}
-        self._tasks: dict[str, asyncio.Task[ev.AgentExited]] = {}
+        self._running_processes: dict[str, RunningProcess] = {}
+        self._unit_tasks: dict[str, asyncio.Task[ev.AgentExited]] = {}
         # A cache by agent: the modification time of its file, and its metadata XML.
-        self._metadata: dict[str, tuple[int, bytes]] = {}
+        self._metadata_cache: dict[str, tuple[int, bytes]] = {}
         self._metadata_tasks: set[asyncio.Task[None]] = set()  # Tasks that read the metadata of systemd units.
         # The waiting callbacks, by agent whose metadata is being read.
         self._metadata_callbacks: dict[str, list[MetadataCallback]] = {}
-        self._reloading: set[str] = set()  # keys of reloads that wait for their agent's metadata
-        self._systemd = Systemd(settings)
+        self._pending_reload_keys: set[str] = set()  # keys of reloads that wait for their agent's metadata
+        self._systemd = SystemdClient(settings)
         self._log = AgentsLog(settings.agents_log)
         self._secrets = SecretStore(settings.secrets) if settings.secrets is not None else None
         self._number = 0
 
-    def prepare(self) -> list[Orphan]:
+    def prepare(self) -> list[OrphanedAction]:
         """Prepare for the first action: create the directories that agents expect, and kill the actions that a previous
         manager left.
         """
@@ -122,9 +130,9 @@ class AgentRunner:
             directories.own(self.ledger.directory, 0o700)
         self.services.prepare()
         self._log.prepare()
-        if os.geteuid() == 0 and not AGENT_RESOURCES.exists():
+        if os.geteuid() == 0 and not AGENT_STATE_DIRECTORY.exists():
             with contextlib.suppress(OSError):  # An agent that needs it will report the error.
-                directories.own(AGENT_RESOURCES, 0o1755)
+                directories.own(AGENT_STATE_DIRECTORY, 0o1755)
         return self.ledger.kill_orphans()
 
     def perform(self, effect: fx.RunAgent | fx.RunFenceAgent | fx.KillAgent | fx.LoadMetadata) -> None:
@@ -141,32 +149,34 @@ class AgentRunner:
     @property
     def running_count(self) -> int:
         """The number of actions in flight."""
-        return len(self._running) + len(self._tasks) + len(self._reloading)
+        return len(self._running_processes) + len(self._unit_tasks) + len(self._pending_reload_keys)
 
-    def _run_agent(self, effect: fx.RunAgent, is_resolved: bool = False) -> None:
-        """Run an action of a resource agent. `is_resolved` means that a reload already has the action name that the
+    def _run_agent(self, effect: fx.RunAgent, is_reload_resolved: bool = False) -> None:
+        """Run an action of a resource agent. `is_reload_resolved` means that a reload already has the action name that the
         agent supports.
         """
         try:
             agent_class = self._resolve_class(effect.agent_class, effect.agent)
-            if agent_class == "ocf" and effect.operation in RELOADS and not is_resolved:
+            if agent_class == "ocf" and effect.operation in RELOAD_ACTIONS and not is_reload_resolved:
                 self._reload(effect)
                 return
             configured_parameters = effect.parameters
             effect = self._with_secret_values(effect)
-            bundle_keys.prepare(effect, self.settings.bundle_key, run_directory=self.settings.run_directory)
+            bundle_keys.update_bundle_key_file(
+                effect, self.settings.bundle_key_provider, run_directory=self.settings.run_directory
+            )
             if agent_class == "systemd":
                 self._run_unit(effect)
                 return
             if agent_class == "lsb":
-                command = lsb_plan(self.settings, self._shared_environment, effect)
+                command = lsb_command(self.settings, self._shared_environment, effect)
             elif agent_class == "ocf":
-                command = ocf_plan(self.settings, self._shared_environment, effect)
+                command = ocf_command(self.settings, self._shared_environment, effect)
             else:
                 raise NoSuchAgent(say("reasons.class-not-run", agent=f"{agent_class}:{effect.agent}"))
         except NoSuchAgent as error:
             self._deliver_soon(
-                ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, missing=True, **_reason_fields(error))
+                ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, is_not_installed=True, **_reason_fields(error))
             )
             return
         except UnknownAction as error:
@@ -180,7 +190,7 @@ class AgentRunner:
             return
         log_reader = partial(self._logged_errors, effect, self._log.end_offset())
         secrets = secret_values(configured_parameters, effect.parameters)
-        self._start(effect.key, command, effect.operation, effect.timeout_ms, secrets, log_reader, effect)
+        self._start_agent_process(effect.key, command, effect.operation, effect.timeout_ms, secrets, log_reader, effect)
 
     def _logged_errors(self, effect: fx.RunAgent, log_offset: int, exit: Exit) -> str:
         """Return what a failed agent wrote to its log, which is often its only error output."""
@@ -192,21 +202,21 @@ class AgentRunner:
     def _reload(self, effect: fx.RunAgent) -> None:
         """Pass changed parameters to a running resource, using the reload action that the agent's metadata names."""
 
-        def on_metadata(loaded: ev.MetadataLoaded) -> None:
-            if effect.key not in self._reloading:
+        def on_metadata(metadata_event: ev.MetadataLoaded) -> None:
+            if effect.key not in self._pending_reload_keys:
                 return  # it was killed
-            self._reloading.remove(effect.key)
+            self._pending_reload_keys.remove(effect.key)
             try:
-                operation = None if loaded.xml is None else parse_metadata(loaded.xml).reload_action
+                operation = None if metadata_event.xml is None else parse_metadata(metadata_event.xml).reload_action
             except AgentError:
                 operation = None
             if operation is not None:
-                self._run_agent(msgspec.structs.replace(effect, operation=operation), is_resolved=True)
+                self._run_agent(msgspec.structs.replace(effect, operation=operation), is_reload_resolved=True)
                 return
-            reason = loaded.error or "the agent cannot reload its parameters while the resource runs"
+            reason = metadata_event.error or "the agent cannot reload its parameters while the resource runs"
             self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, reason=reason))
 
-        self._reloading.add(effect.key)
+        self._pending_reload_keys.add(effect.key)
         self._load_metadata(f"ocf:{effect.provider}:{effect.agent}", on_metadata)
 
     def _with_secret_values(self, effect: fx.RunAgent) -> fx.RunAgent:
@@ -261,9 +271,9 @@ class AgentRunner:
             if effect.operation in ("start", "monitor") and rc == OCF_OK:
                 self._systemd.bus.watch(operation.path, partial(self._on_unit_stopping, effect.resource))
                 if effect.operation == "start" or not self.services.has_unit(effect.resource):
-                    self.services.set_unit_group(effect.resource, await operation.cgroup())
+                    self.services.set_unit_cgroup(effect.resource, await operation.cgroup())
             elif effect.operation == "stop" and rc == OCF_OK:
-                self.services.set_unit_group(effect.resource, "")
+                self.services.set_unit_cgroup(effect.resource, "")
             is_failed_start = effect.operation == "start" and rc != OCF_OK and not missing
             journal_text = (
                 await agents_log.journal_lines(self._loop, self._shared_environment, operation.unit, started_at)
@@ -272,37 +282,43 @@ class AgentRunner:
             )
             if is_failed_start and not journal_text:
                 reason = f"{reason}: see `journalctl -u {operation.unit}`"
-            return ev.AgentExited(key=effect.key, rc=rc, missing=missing, reason=reason, errors=journal_text)
+            return ev.AgentExited(key=effect.key, rc=rc, is_not_installed=missing, reason=reason, errors=journal_text)
 
         def on_task_done(task: asyncio.Task[ev.AgentExited]) -> None:
             """Report the task's result. This also covers a task that was cancelled before `run` began."""
-            self._tasks.pop(effect.key, None)
-            exited = ev.AgentExited(key=effect.key, rc=OCF_ERROR, killed=True) if task.cancelled() else task.result()
+            self._unit_tasks.pop(effect.key, None)
+            exit_event = (
+                ev.AgentExited(key=effect.key, rc=OCF_ERROR, killed=True) if task.cancelled() else task.result()
+            )
             elapsed_ms = int((time.clock_gettime(time.CLOCK_BOOTTIME) - start_time) * 1000)
-            exited = msgspec.structs.replace(exited, started_at=started_at, execution_ms=elapsed_ms)
+            exit_event = msgspec.structs.replace(exit_event, started_at=started_at, execution_ms=elapsed_ms)
             if effect.operation == "monitor":
-                self._deliver_monitor_result(effect.resource, exited, None)
+                self._deliver_monitor_result(effect.resource, exit_event, None)
             else:
-                self._deliver(exited)
+                self._deliver(exit_event)
 
-        task = self._tasks[effect.key] = asyncio.ensure_future(run())
+        task = self._unit_tasks[effect.key] = asyncio.ensure_future(run())
         task.add_done_callback(on_task_done)
 
     def _run_fence_agent(self, effect: fx.RunFenceAgent) -> None:
         try:
             parameters = with_secrets(self._secrets, effect.device, effect.parameters)
-            command = fence_plan(self.settings, self._shared_environment, effect.agent, effect.action, parameters)
+            command = fence_agent_command(
+                self.settings, self._shared_environment, effect.agent, effect.action, parameters
+            )
         except NoSuchAgent as error:
             self._deliver_soon(
-                ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, missing=True, **_reason_fields(error))
+                ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, is_not_installed=True, **_reason_fields(error))
             )
             return
         except SecretError as error:
             self._deliver_soon(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **_reason_fields(error)))
             return
-        self._start(effect.key, command, effect.action, effect.timeout_ms, secret_values(effect.parameters, parameters))
+        self._start_agent_process(
+            effect.key, command, effect.action, effect.timeout_ms, secret_values(effect.parameters, parameters)
+        )
 
-    def _start(
+    def _start_agent_process(
         self,
         key: str,
         command: AgentCommand,
@@ -326,7 +342,7 @@ class AgentRunner:
             else ServiceDefinition.from_parameters("", {})
         )
         started_at = int(time.time())
-        ledger_entry, mark = self.ledger.begin(key, f"{command.argv[0]} {operation}")
+        ledger_entry, mark = self.ledger.add_entry(key, f"{command.argv[0]} {operation}")
 
         if service and operation == "stop":
             self.services.on_stop_started(service)
@@ -335,27 +351,29 @@ class AgentRunner:
             self._samplers.on_action_finished(key)
             if not exit.survives:
                 # A surviving process keeps its entry, so that the next manager tries to kill it again.
-                self.ledger.end(ledger_entry)
-            process = self._running.pop(key, None)
-            exited = _exit_event(
+                self.ledger.remove_entry(ledger_entry)
+            process = self._running_processes.pop(key, None)
+            exit_event = _exit_event(
                 key, command, exit, started_at, secrets, log_reader(exit) if log_reader is not None else ""
             )
-            if service and operation == "stop" and exited.rc == OCF_OK and not (exit.timed_out or exit.killed):
+            if service and operation == "stop" and exit_event.rc == OCF_OK and not (exit.timed_out or exit.killed):
                 remaining_s = max(0.0, (timeout_ms - exit.execution_ms) / 1000)
                 self.services.on_stop_succeeded(
                     service,
                     definition,
                     remaining_s,
-                    lambda remains: self._deliver(_with_leftover_processes(exited, remains)),
+                    lambda cleanup_result: self._deliver(_with_leftover_processes(exit_event, cleanup_result)),
                 )
                 return
             if action is not None and operation == "monitor":
-                if exited.rc == OCF_NOT_RUNNING and not (action.interval_ms or exit.timed_out or exit.killed):
-                    exited = _fail_if_running(
-                        exited, format_processes(self.services.on_probed_as_stopped(service, definition))
+                if exit_event.rc == OCF_NOT_RUNNING and not (action.interval_ms or exit.timed_out or exit.killed):
+                    exit_event = _fail_if_running(
+                        exit_event, format_processes(self.services.on_probed_as_stopped(service, definition))
                     )
-                values = [value for name, value in command.environment.items() if name.startswith("OCF_RESKEY_")]
-                self._deliver_monitor_result(service, exited, values)
+                parameter_values = [
+                    value for name, value in command.environment.items() if name.startswith("OCF_RESKEY_")
+                ]
+                self._deliver_monitor_result(service, exit_event, parameter_values)
                 return
             killed_pid = process.pid if process is not None and (exit.killed or exit.timed_out) else 0
             spawn_errno = (
@@ -364,44 +382,44 @@ class AgentRunner:
                 else 0
             )
             self._deliver(
-                exited
+                exit_event
                 if not spawn_errno
                 else _spawn_failure_event(key, spawn_error(command.argv[0], spawn_errno), started_at)
             )
 
         def on_gone() -> None:
-            self.ledger.end(ledger_entry)
+            self.ledger.remove_entry(ledger_entry)
             self._deliver(ev.AgentExited(key=key, rc=OCF_ERROR, killed=True))
 
-        environment = {**self._log.environment_for_agent(command.environment), MARK: mark}
+        environment = {**self._log.environment_for_agent(command.environment), ACTION_MARK_VARIABLE: mark}
         process_options: dict[str, Any] = {"timeout_s": timeout_ms / 1000, "on_exit": on_exit, "on_gone": on_gone}
         process_options["on_spawned"] = lambda pid: self.ledger.record_pid(ledger_entry, pid)
         try:
             may_start_service = bool(service) and operation in SPAWNING_ACTIONS
-            group = self.services.on_action_started(service, definition) if may_start_service else ""
+            service_cgroup = self.services.on_action_started(service, definition) if may_start_service else ""
             # Without a ledger entry, only a new process can be found again.
             may_use_resident = command.may_stay_loaded and ledger_entry is not None
             resident = (
-                self._residents.run(Path(command.argv[0]), operation, environment, group, **process_options)
+                self._residents.run(Path(command.argv[0]), operation, environment, service_cgroup, **process_options)
                 if may_use_resident
                 else None
             )
             argv = (
-                self.services.keeper.command(service, group, command.argv)
+                self.services.keeper.wrap_command(service, service_cgroup, command.argv)
                 if may_start_service and resident is None
                 else list(command.argv)
             )
-            self._running[key] = resident or RunningProcess(
+            self._running_processes[key] = resident or RunningProcess(
                 self._loop,
                 argv,
                 environment,
                 directory=self.settings.working_directory,
                 stdin=command.stdin,
                 **process_options,
-                on_killing=partial(self.services.on_killing, service) if may_start_service else None,
+                before_kill=partial(self.services.before_keeper_kill, service) if may_start_service else None,
             )
         except SpawnError as error:
-            self.ledger.end(ledger_entry)
+            self.ledger.remove_entry(ledger_entry)
             self._deliver_soon(_spawn_failure_event(key, error, started_at))
             return
         if service:
@@ -409,7 +427,7 @@ class AgentRunner:
             self._samplers.on_action_started(
                 key,
                 timeout_ms / 1000,
-                partial(self._sample_target, self._running[key].pid, service, is_supervised=is_supervised),
+                partial(self._sample_target, self._running_processes[key].pid, service, is_supervised=is_supervised),
             )
 
     def _sample_target(self, pid: int, service: str, *, is_supervised: bool) -> SampleTarget:
@@ -418,42 +436,46 @@ class AgentRunner:
         )
 
     def _on_service_event(self, event: ev.ServiceStopHint) -> None:
-        self._shutdown.start_check()
+        self._shutdown_detector.start_check()
         self._deliver(event)
 
     def _on_unit_stopping(self, service: str, state: str) -> None:
         self._on_service_event(
             ev.ServiceStopHint(
-                about="service", name=service, has_crashed=state == "failed", was_stopped=state == "inactive"
+                subject_kind="service", name=service, has_crashed=state == "failed", was_stopped=state == "inactive"
             )
         )
 
-    def _deliver_monitor_result(self, service: str, exited: ev.AgentExited, values: Sequence[str] | None) -> None:
+    def _deliver_monitor_result(
+        self, service: str, exit_event: ev.AgentExited, parameter_values: Sequence[str] | None
+    ) -> None:
         """Deliver the result of a service's monitor.
 
         For a failure soon after a service event, the core must also know whether the whole machine is shutting down.
-        `values` are the service's parameter values, or None if systemd reports when the service stops.
+        `parameter_values` are the service's parameter values, or None if systemd reports when the service stops.
         """
-        if exited.rc in _SUCCESS_CODES:
-            self.services.on_monitor_success(service, exited.execution_ms / 1000)
+        if exit_event.rc in _SUCCESS_CODES:
+            self.services.on_monitor_success(service, exit_event.execution_ms / 1000)
             # True if only a monitor would show this node that the service has exited.
-            is_polled = values is not None and not self.services.is_failure_observable(service, values)
-            self._deliver(msgspec.structs.replace(exited, is_polled=is_polled) if is_polled else exited)
+            is_polled = parameter_values is not None and not self.services.is_failure_observable(
+                service, parameter_values
+            )
+            self._deliver(msgspec.structs.replace(exit_event, is_polled=is_polled) if is_polled else exit_event)
         else:
-            exited = msgspec.structs.replace(exited, is_recovering=self.services.is_recovering(service))
-            self._shutdown.call_with_result(
+            exit_event = msgspec.structs.replace(exit_event, is_recovering=self.services.is_recovering(service))
+            self._shutdown_detector.call_with_result(
                 lambda is_system_stopping: self._deliver(
-                    msgspec.structs.replace(exited, is_system_shutdown=is_system_stopping)
+                    msgspec.structs.replace(exit_event, is_system_shutdown=is_system_stopping)
                     if is_system_stopping
-                    else exited
+                    else exit_event
                 )
             )
 
     def _kill(self, key: str) -> None:
-        if key in self._reloading:
-            self._reloading.remove(key)
+        if key in self._pending_reload_keys:
+            self._pending_reload_keys.remove(key)
             self._deliver_soon(ev.AgentExited(key=key, rc=OCF_ERROR, killed=True))
-        process, task = self._running.get(key), self._tasks.get(key)
+        process, task = self._running_processes.get(key), self._unit_tasks.get(key)
         if process is not None:
             process.kill()
         if task is not None:
@@ -467,17 +489,19 @@ class AgentRunner:
         if agent in self._metadata_callbacks:
             self._metadata_callbacks[agent].append(callback)
             return
-        agent_class, _, rest = agent.partition(":")
-        provider, _, name = rest.rpartition(":")
+        agent_class, _, provider_and_name = agent.partition(":")
+        provider, _, name = provider_and_name.rpartition(":")
         try:
             match self._resolve_class(agent_class, name):
                 case "ocf":
                     self._read_metadata(
-                        agent, ocf_metadata_plan(self.settings, self._shared_environment, provider, name), callback
+                        agent, ocf_metadata_command(self.settings, self._shared_environment, provider, name), callback
                     )
                 case "stonith":
                     self._read_metadata(
-                        agent, fence_plan(self.settings, self._shared_environment, name, "metadata", {}), callback
+                        agent,
+                        fence_agent_command(self.settings, self._shared_environment, name, "metadata", {}),
+                        callback,
                     )
                 case "lsb":
                     xml = lsb_metadata(Path(find(self.settings, "lsb", None, name)))
@@ -503,7 +527,7 @@ class AgentRunner:
     def _read_metadata(self, agent: str, command: AgentCommand, callback: MetadataCallback) -> None:
         """Get the metadata by running the agent, unless it is cached and the agent's file is unchanged."""
         modified_ns = os.stat(command.argv[0]).st_mtime_ns
-        cached = self._metadata.get(agent)
+        cached = self._metadata_cache.get(agent)
         if cached is not None and cached[0] == modified_ns:
             self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=cached[1]))
             return
@@ -511,9 +535,9 @@ class AgentRunner:
         def on_exit(exit: Exit) -> None:
             error = _metadata_error(exit)
             if not error:
-                self._metadata[agent] = (modified_ns, exit.output)
-                if len(self._metadata) > METADATA_KEPT_MAX:
-                    self._metadata.pop(next(iter(self._metadata)))
+                self._metadata_cache[agent] = (modified_ns, exit.output)
+                if len(self._metadata_cache) > METADATA_CACHE_ENTRIES_MAX:
+                    self._metadata_cache.pop(next(iter(self._metadata_cache)))
             for waiter in self._metadata_callbacks.pop(agent, [callback]):
                 waiter(ev.MetadataLoaded(agent=agent, xml=None if error else exit.output, error=error))
 
@@ -534,7 +558,7 @@ class AgentRunner:
 
     def close(self) -> None:
         """Shut down with the daemon. Agent processes in flight stay in the ledger for the next manager."""
-        for task in (*self._tasks.values(), *self._metadata_tasks):
+        for task in (*self._unit_tasks.values(), *self._metadata_tasks):
             task.cancel()
         self._samplers.close()
         self._residents.close()
@@ -542,11 +566,15 @@ class AgentRunner:
         self.services.close()
 
 
-def secret_values(configured: Mapping[str, str], resolved: Mapping[str, str]) -> tuple[str, ...]:
+def secret_values(configured_parameters: Mapping[str, str], resolved_parameters: Mapping[str, str]) -> tuple[str, ...]:
     """Return the parameter values that appeared only when the secrets were filled in, longest first."""
     return tuple(
         sorted(
-            {value for name, value in resolved.items() if value and configured.get(name) != value},
+            {
+                value
+                for name, value in resolved_parameters.items()
+                if value and configured_parameters.get(name) != value
+            },
             key=len,
             reverse=True,
         )
@@ -574,7 +602,7 @@ def _exit_event(
         exit_code=exit.code if exit.code >= 0 else None,
         timed_out=exit.timed_out,
         killed=exit.killed,
-        alive=exit.survives,
+        is_still_alive=exit.survives,
         reason=_mask_secrets(secrets, reason),
         output=output
         if command.stdin is not None
@@ -593,32 +621,34 @@ def _reason_fields(error: SaidError) -> dict[str, Any]:
 
 def _spawn_failure_event(key: str, error: SpawnError, started_at: int) -> ev.AgentExited:
     rc = OCF_NOT_INSTALLED if error.missing else OCF_PERMISSION if error.forbidden else OCF_ERROR
-    return ev.AgentExited(key=key, rc=rc, missing=error.missing, started_at=started_at, **_reason_fields(error))
+    return ev.AgentExited(
+        key=key, rc=rc, is_not_installed=error.missing, started_at=started_at, **_reason_fields(error)
+    )
 
 
-def _with_leftover_processes(exited: ev.AgentExited, remains: CleanupResult) -> ev.AgentExited:
+def _with_leftover_processes(exit_event: ev.AgentExited, cleanup_result: CleanupResult) -> ev.AgentExited:
     """Add the processes that a stop left behind to its result. If any survives, the stop has failed, whatever the agent
     reported.
     """
-    exited = msgspec.structs.replace(
-        exited,
-        killed_leftovers=format_processes(remains.killed),
-        running_leftovers=format_processes(remains.left_running),
+    exit_event = msgspec.structs.replace(
+        exit_event,
+        killed_leftovers=format_processes(cleanup_result.killed),
+        running_leftovers=format_processes(cleanup_result.left_running),
     )
-    if not remains.surviving:
-        return exited
-    fields = _reason_fields(SaidError(say("reasons.not-stopped", processes=format_processes(remains.surviving))))
-    return msgspec.structs.replace(exited, rc=OCF_ERROR, exit_code=None, **fields)
+    if not cleanup_result.surviving:
+        return exit_event
+    fields = _reason_fields(SaidError(say("reasons.not-stopped", processes=format_processes(cleanup_result.surviving))))
+    return msgspec.structs.replace(exit_event, rc=OCF_ERROR, exit_code=None, **fields)
 
 
-def _fail_if_running(exited: ev.AgentExited, processes: tuple[str, ...]) -> ev.AgentExited:
+def _fail_if_running(exit_event: ev.AgentExited, processes: tuple[str, ...]) -> ev.AgentExited:
     """Turn a probe's "not running" into a failure if the service still has processes. The cluster then stops it before
     any start.
     """
     if not processes:
-        return exited
+        return exit_event
     fields = _reason_fields(SaidError(say("reasons.still-running", processes=processes)))
-    return msgspec.structs.replace(exited, rc=OCF_ERROR, exit_code=None, **fields)
+    return msgspec.structs.replace(exit_event, rc=OCF_ERROR, exit_code=None, **fields)
 
 
 def _metadata_error(exit: Exit) -> str:

@@ -48,13 +48,13 @@ class SampleTarget(msgspec.Struct, frozen=True):
     pid: int  # The PID of the action, or of the supervisor process that runs it.
     is_supervised: bool = False  # `pid` is the supervisor process.
     cgroup: str = ""  # The service's cgroup, if known.
-    processes: tuple[int, ...] = ()  # Empty if unknown.
+    service_pids: tuple[int, ...] = ()  # Empty if unknown.
 
 
 def sampler_argv(target: SampleTarget, window_s: float) -> list[str]:
     """Return the sampler's command line. It needs only the standard library, and starts faster without site packages."""
     import_root, window_ms = str(Path(quorate.__file__).parents[1]), str(int(window_s * 1000))
-    processes = " ".join(map(str, target.processes))
+    processes = " ".join(map(str, target.service_pids))
     # "kept" tells the sampler that the PID is the supervisor's.
     supervised_flag = "kept" if target.is_supervised else ""
     return [
@@ -88,7 +88,7 @@ class SlowActionSampler:
         self._loop, self._environment, self._on_sample = loop, python.without_python_variables(environment), on_sample
         self._timers: dict[str, list[Timer]] = {}
         self._key_by_pipe: dict[int, str] = {}  # The output pipes of the running samplers.
-        self._unreaped: list[int] = []  # The PIDs of samplers that have not been seen to exit.
+        self._unreaped_pids: list[int] = []  # The PIDs of samplers that have not been seen to exit.
 
     def on_action_started(self, key: str, timeout_s: float, get_target: Callable[[], SampleTarget]) -> None:
         """Schedule the samples for an action. `get_target` is called when a sample is due."""
@@ -98,13 +98,14 @@ class SlowActionSampler:
             if timeout_s * FIRST_SAMPLE_FRACTION <= last_sample_s - SAMPLER_TIME_S
             else [last_sample_s]
         )
-        limits = {
-            at: min(SAMPLER_TIME_S_MAX, timeout_s - at - _MARGIN_S)
-            for at in sample_times
+        time_limit_by_delay = {
+            delay_s: min(SAMPLER_TIME_S_MAX, timeout_s - delay_s - _MARGIN_S)
+            for delay_s in sample_times
             if timeout_s >= SAMPLED_TIMEOUT_S_MIN
         }
         self._timers[key] = [
-            self._loop.call_later(at, self._start_sampler, key, get_target, limit) for at, limit in limits.items()
+            self._loop.call_later(delay_s, self._start_sampler, key, get_target, limit)
+            for delay_s, limit in time_limit_by_delay.items()
         ]
 
     def on_action_finished(self, key: str) -> None:
@@ -113,14 +114,14 @@ class SlowActionSampler:
 
     def _start_sampler(self, key: str, get_target: Callable[[], SampleTarget], limit_s: float) -> None:
         self._reap()
-        if len(self._key_by_pipe) >= CONCURRENT_SAMPLERS_MAX or len(self._unreaped) >= HUNG_SAMPLERS_MAX:
+        if len(self._key_by_pipe) >= CONCURRENT_SAMPLERS_MAX or len(self._unreaped_pids) >= HUNG_SAMPLERS_MAX:
             return
         try:
             pid, (output, errors) = spawn(sampler_argv(get_target(), WINDOW_S), self._environment, Path("/"), None)
         except SpawnError:
             return  # The delay will go unexplained.
         os.close(errors)
-        self._unreaped.append(pid)
+        self._unreaped_pids.append(pid)
         self._key_by_pipe[output] = key
         output_buffer = bytearray()
         timeout_timer = self._loop.call_later(limit_s, self._finish_sampler, output, pid, output_buffer)
@@ -148,17 +149,17 @@ class SlowActionSampler:
             self._on_sample(key, sample)
 
     def _reap(self) -> None:
-        for pid in list(self._unreaped):
+        for pid in list(self._unreaped_pids):
             try:
                 has_ended = os.waitpid(pid, os.WNOHANG) != (0, 0)
             except ChildProcessError:
                 has_ended = True
             if has_ended:
-                self._unreaped.remove(pid)
+                self._unreaped_pids.remove(pid)
 
     def close(self) -> None:
         for key in list(self._timers):
             self.on_action_finished(key)
-        for pid in self._unreaped:
+        for pid in self._unreaped_pids:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)

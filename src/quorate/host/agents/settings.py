@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 
 from quorate import _build
-from quorate.base.locations import prefixes
+from quorate.base.locations import installation_prefixes
 from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, AgentDirectories
 
 from .bundle_keys import KeyProvider
@@ -20,12 +20,12 @@ FENCE_PATH_VARIABLE = "QUORATE_FENCE_PATH"
 FENCE_DIRECTORIES = ("/usr/sbin",)
 
 
-def shipped_directory(kind: str) -> Path:
+def shipped_agents_directory(kind: str) -> Path:
     """Return the directory of quorate's own agents of this kind: in the installed package data, or else in the source
     checkout.
     """
     directories = {"resource": "ocf/resource.d", "fence": "fence", "alert": "alerts"}
-    for prefix in prefixes():
+    for prefix in installation_prefixes():
         if (installed := prefix / "share" / "quorate" / directories[kind]).is_dir():
             return installed
     return Path(_build.installed_directory()).parents[1] / "agents" / kind
@@ -37,7 +37,7 @@ def command_directory() -> Path:
     The Debian package keeps them in a directory without a Python interpreter, because one there would shadow the
     system's in PATH.
     """
-    candidates = (prefix / name for prefix in prefixes() for name in ("sbin", "bin"))
+    candidates = (prefix / name for prefix in installation_prefixes() for name in ("sbin", "bin"))
     return next(
         (candidate for candidate in candidates if (candidate / "crm_master").exists()), Path(sys.executable).parent
     )
@@ -48,14 +48,16 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
 
     run_directory: Path  # This node's run directory, which also holds the ledger of running actions.
     ocf_root: Path = Path(OCF_ROOT)
-    resource_directories: tuple[Path, ...] = msgspec.field(default_factory=lambda: (shipped_directory("resource"),))
+    resource_directories: tuple[Path, ...] = msgspec.field(
+        default_factory=lambda: (shipped_agents_directory("resource"),)
+    )
     fence_directories: tuple[Path, ...] = msgspec.field(default_factory=lambda: fence_directories())
     init_directory: Path = Path(INIT_DIRECTORY)
     command_directory: Path = msgspec.field(default_factory=lambda: command_directory())
     working_directory: Path = Path("/")
     variables: dict[str, str] = msgspec.field(default_factory=dict)  # Added to every agent's environment.
     secrets: Path | None = None  # The directory of the values that appear as lrm:// in the CIB.
-    bundle_key: KeyProvider | None = None  # Returns the key for the connection to a bundle's container.
+    bundle_key_provider: KeyProvider | None = None  # Returns the key for the connection to a bundle's container.
     system_bus: str | None = None  # The D-Bus address for systemd, or None for the default.
     systemd_directory: Path = Path("/run/systemd/system")
 
@@ -79,4 +81,4 @@ def fence_directories() -> tuple[Path, ...]:
     distribution's.
     """
     configured = [Path(part) for part in os.environ.get(FENCE_PATH_VARIABLE, "").split(":") if part]
-    return (*configured, shipped_directory("fence"), *(Path(part) for part in FENCE_DIRECTORIES))
+    return (*configured, shipped_agents_directory("fence"), *(Path(part) for part in FENCE_DIRECTORIES))

@@ -22,7 +22,7 @@ CACHE_NS = 2 * SECOND  # How long an answer stays valid.
 STOPPING = b"stopping"
 
 
-class Shutdown:
+class SystemShutdownDetector:
     """Checks whether the whole machine is shutting down. Call `start_check` when a service has stopped, and
     `call_with_result` for the result.
     """

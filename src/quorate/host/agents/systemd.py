@@ -27,7 +27,16 @@ from quorate.model.agents.programs import SERVICE_SUFFIX, UNIT_DIRECTORIES, unit
 
 from .plans import OCF_ERROR, OCF_NOT_INSTALLED, OCF_NOT_RUNNING, OCF_OK, OCF_UNIMPLEMENTED, service_metadata
 from .settings import AgentSettings
-from .systemd_bus import MANAGER, MANAGER_PATH, PROPERTIES, SERVICE_UNIT, UNIT, SystemdBus, SystemdError, Unanswered
+from .systemd_bus import (
+    MANAGER_INTERFACE,
+    MANAGER_PATH,
+    PROPERTIES_INTERFACE,
+    SERVICE_INTERFACE,
+    UNIT_INTERFACE,
+    NoSystemdReply,
+    SystemdBus,
+    SystemdError,
+)
 
 POLL_S_FIRST, POLL_S_MAX = 0.02, 2.0
 RETRY_PAUSE_S_MAX = 1.0  # The longest pause before an unanswered call is repeated.
@@ -39,20 +48,20 @@ CGROUP_TIMEOUT_S = 1.0  # The timeout for reading a unit's cgroup. No decision d
 # The cluster's own unit on a cluster member and on a remote node, respectively.
 CLUSTER_UNITS = ("quorate.service", "quorate-remote.service")
 OVERRIDE_NAME = "50-quorate.conf"
-OVERRIDE = """\
+OVERRIDE_TEMPLATE = """\
 # While the cluster runs this unit: only the cluster stops and restarts it. At shutdown, systemd waits for the cluster.
 [Unit]
 Description=Cluster Controlled {agent}
 Before=quorate.service quorate-remote.service
 """
-OVERRIDE_OF_SERVICE = """
+OVERRIDE_SERVICE_SECTION = """
 [Service]
 Restart=no
 """
 # In every other state the unit is running.
-_STOPPED, _TRANSITIONAL = ("inactive", "failed", "maintenance"), ("activating", "deactivating")
+_STOPPED_STATES, _TRANSITIONAL_STATES = ("inactive", "failed", "maintenance"), ("activating", "deactivating")
 # Errors that mean that systemd has unloaded the unit since `LoadUnit`.
-_UNLOADED = (".UnknownObject", ".UnknownInterface")
+_UNIT_UNLOADED_ERRORS = (".UnknownObject", ".UnknownInterface")
 
 UnitResult = tuple[int, str, bool]  # OCF code, reason, whether the unit is missing
 
@@ -72,30 +81,30 @@ def unit_exists(agent: str) -> bool:
 class UnitState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of a systemd unit, taken from a single reply."""
 
-    load: str
-    active: str
-    sub: str
-    job: int  # The ID of the unit's queued or running job, or 0.
+    load_state: str
+    active_state: str
+    sub_state: str
+    job_id: int  # The ID of the unit's queued or running job, or 0.
     is_outdated: bool  # its file has changed since systemd read it
     description: str
     finished_job_count: int  # The number of finished jobs that were known when the state was requested.
 
     @property
     def is_stopped(self) -> bool:
-        return self.active in _STOPPED
+        return self.active_state in _STOPPED_STATES
 
     @property
     def is_absent(self) -> bool:
         """Whether the unit has no file and is not running. A unit keeps running when its file is removed or renamed."""
-        return self.load == "not-found" and self.is_stopped
+        return self.load_state == "not-found" and self.is_stopped
 
     @property
     def is_settled(self) -> bool:
         """Whether the unit has no job and is not changing state."""
-        return self.active not in _TRANSITIONAL and not self.job
+        return self.active_state not in _TRANSITIONAL_STATES and not self.job_id
 
 
-class Systemd:
+class SystemdClient:
     """The state that all unit operations share: the D-Bus connection, daemon reloads and override files."""
 
     def __init__(self, settings: AgentSettings) -> None:
@@ -119,7 +128,7 @@ class Systemd:
                 state = await operation.query_state()
         except TimeoutError:
             raise SystemdError(operation.wait_reason or "systemd does not answer") from None
-        if state.load == "not-found":
+        if state.load_state == "not-found":
             raise SystemdError(f"systemd knows no unit {operation.unit}")
         actions = (("start", "100"), ("stop", "100"), ("status", "100"), ("monitor", "100"), ("meta-data", "5"))
         return service_metadata(agent, f"systemd unit file for {agent}", state.description, actions)
@@ -162,24 +171,24 @@ class Systemd:
             pass
 
     def remove_override(self, unit_operation: UnitOperation, override: Path) -> None:
-        self.keep_override(override)
+        self.cancel_override_removal(override)
         if _remove_override_file(override):
             self.reload_daemon_later(unit_operation)
 
     def remove_override_later(self, unit_operation: UnitOperation, override: Path) -> None:
-        self.keep_override(override)
+        self.cancel_override_removal(override)
         self._scheduled_removals[override] = asyncio.get_running_loop().call_later(
             RESTART_WINDOW_S, self.remove_override, unit_operation, override
         )
 
-    def keep_override(self, override: Path) -> None:
+    def cancel_override_removal(self, override: Path) -> None:
         """Keep an override file whose removal was scheduled."""
         if (removal := self._scheduled_removals.pop(override, None)) is not None:
             removal.cancel()
 
     def close(self) -> None:
         for override in list(self._scheduled_removals):
-            self.keep_override(override)
+            self.cancel_override_removal(override)
             _remove_override_file(override)
         for task in self._reload_tasks:
             task.cancel()
@@ -201,7 +210,7 @@ def _remove_override_file(override: Path) -> bool:
 class UnitOperation:
     """One operation on one unit. It takes as long as systemd does, so the caller must enforce the timeout."""
 
-    def __init__(self, systemd: Systemd, agent: str, operation: str) -> None:
+    def __init__(self, systemd: SystemdClient, agent: str, operation: str) -> None:
         self.agent, self.unit = agent, unit_name(agent)
         self.wait_reason = ""  # What the operation is waiting for, to be reported at a timeout.
         self.path = ""  # The unit's D-Bus object path, set by `query_state`.
@@ -234,7 +243,7 @@ class UnitOperation:
         A running unit with a queued job is reported at once, unless `wait_for_job` is set.
         """
         state = await self.query_state()
-        while not state.is_settled and (wait_for_job or state.is_stopped or state.active in _TRANSITIONAL):
+        while not state.is_settled and (wait_for_job or state.is_stopped or state.active_state in _TRANSITIONAL_STATES):
             state = await self._poll_state(state)
         if state.is_absent:
             return self._missing_result()
@@ -243,11 +252,11 @@ class UnitOperation:
         return (OCF_NOT_RUNNING, self._format_stop_reason(state), False) if state.is_stopped else (OCF_OK, "", False)
 
     async def _start(self) -> UnitResult:
-        self._systemd.keep_override(self._override)
+        self._systemd.cancel_override_removal(self._override)
         state = await self.query_state()
-        if state.is_outdated or state.load == "not-found":
+        if state.is_outdated or state.load_state == "not-found":
             await self._systemd.reload_daemon(self)
-            if (await self.query_state()).load == "not-found":
+            if (await self.query_state()).load_state == "not-found":
                 return self._missing_result()
         is_override_new = self._write_override()
         try:
@@ -266,8 +275,8 @@ class UnitOperation:
 
     def _write_override(self) -> bool:
         """Write the unit's override file. Return False if it already exists or cannot be written."""
-        text = OVERRIDE + (
-            OVERRIDE_OF_SERVICE if self.unit.endswith(SERVICE_SUFFIX) else ""
+        text = OVERRIDE_TEMPLATE + (
+            OVERRIDE_SERVICE_SECTION if self.unit.endswith(SERVICE_SUFFIX) else ""
         )  # systemd would complain about a [Service] section in a timer.
         data = text.format(agent=self.agent).encode()
         with contextlib.suppress(OSError):
@@ -284,8 +293,10 @@ class UnitOperation:
 
     async def _stop(self) -> UnitResult:
         self._systemd.unwritten_overrides.discard(self._override)
-        remove = self._systemd.remove_override if await self._stop_and_wait() else self._systemd.remove_override_later
-        remove(self, self._override)
+        remove_override = (
+            self._systemd.remove_override if await self._stop_and_wait() else self._systemd.remove_override_later
+        )
+        remove_override(self, self._override)
         return OCF_OK, "", False
 
     async def _stop_and_wait(self) -> bool:
@@ -298,7 +309,7 @@ class UnitOperation:
             try:
                 state = await self.query_state()
                 self._systemd.bus.unwatch(self.path)
-                if state.is_stopped and not state.job:
+                if state.is_stopped and not state.job_id:
                     return was_running
                 was_running = True
                 await self.call_manager("StopUnit", self.unit, "replace")
@@ -313,20 +324,22 @@ class UnitOperation:
                 raise
             if state.is_stopped:
                 return True
-            self.wait_reason = f"{self.unit} is still {state.active}"
+            self.wait_reason = f"{self.unit} is still {state.active_state}"
             await asyncio.sleep(pause_s)
             pause_s = min(pause_s * 2, POLL_S_MAX)
 
     async def _is_cluster_stopping(self) -> bool:
         """Return whether systemd is stopping the cluster's own unit.
 
-        In that case `OVERRIDE` makes systemd delay this unit's stop until the cluster has exited, while the cluster
+        In that case `OVERRIDE_TEMPLATE` makes systemd delay this unit's stop until the cluster has exited, while the cluster
         waits for this unit.
         """
         for unit in CLUSTER_UNITS:
             try:
                 path = await self.call_manager("LoadUnit", unit)
-                state = await self._call_with_retry(path, PROPERTIES, "Get", (UNIT, "ActiveState"), CALL_TIMEOUT_S)
+                state = await self._call_with_retry(
+                    path, PROPERTIES_INTERFACE, "Get", (UNIT_INTERFACE, "ActiveState"), CALL_TIMEOUT_S
+                )
             except SystemdError:
                 continue  # The cluster is not running as this unit.
             if state.value == "deactivating":
@@ -337,10 +350,10 @@ class UnitOperation:
         return OCF_NOT_INSTALLED, f"systemd knows no unit {self.unit}", True
 
     def _format_stop_reason(self, state: UnitState) -> str:
-        return f"{self.unit} has failed: see `journalctl -u {self.unit}`" if state.active == "failed" else ""
+        return f"{self.unit} has failed: see `journalctl -u {self.unit}`" if state.active_state == "failed" else ""
 
     def _format_start_failure(self, state: UnitState, job_result: str) -> str:
-        if state.active == "failed":
+        if state.active_state == "failed":
             return f"{self.unit} has failed"
         if job_result == "dependency":
             return f"another unit that {self.unit} needs did not start"
@@ -357,19 +370,21 @@ class UnitOperation:
             finished_job_count = self._systemd.bus.finished_job_count
             self.path = path = str(await self.call_manager("LoadUnit", self.unit))
             try:
-                properties = await self._call_with_retry(path, PROPERTIES, "GetAll", (UNIT,), CALL_TIMEOUT_S)
+                properties = await self._call_with_retry(
+                    path, PROPERTIES_INTERFACE, "GetAll", (UNIT_INTERFACE,), CALL_TIMEOUT_S
+                )
             except SystemdError as error:
-                if not error.name.endswith(_UNLOADED):
+                if not error.name.endswith(_UNIT_UNLOADED_ERRORS):
                     raise
                 self.wait_reason = str(error)
                 await asyncio.sleep(POLL_S_FIRST)
                 continue
             values = {name: variant.value for name, variant in properties.items()}
             return UnitState(
-                load=values["LoadState"],
-                active=values["ActiveState"],
-                sub=values.get("SubState", ""),
-                job=values["Job"][0],
+                load_state=values["LoadState"],
+                active_state=values["ActiveState"],
+                sub_state=values.get("SubState", ""),
+                job_id=values["Job"][0],
                 is_outdated=values.get("NeedDaemonReload", False),
                 description=values.get("Description", ""),
                 finished_job_count=finished_job_count,
@@ -383,7 +398,9 @@ class UnitOperation:
             return ""
         try:
             async with asyncio.timeout(CGROUP_TIMEOUT_S):
-                reply = await self._systemd.bus.call(self.path, PROPERTIES, "Get", "ss", [SERVICE_UNIT, "ControlGroup"])
+                reply = await self._systemd.bus.call(
+                    self.path, PROPERTIES_INTERFACE, "Get", "ss", [SERVICE_INTERFACE, "ControlGroup"]
+                )
         except (SystemdError, TimeoutError):
             return ""
         return str(reply.value)
@@ -394,12 +411,12 @@ class UnitOperation:
             state = await self._poll_state(state)
         return state
 
-    async def _poll_state(self, previous: UnitState) -> UnitState:
+    async def _poll_state(self, previous_state: UnitState) -> UnitState:
         """Return the unit's state after a pause, or sooner if a job finishes."""
-        self.wait_reason = f"{self.unit} is {previous.active} ({previous.sub})" + (
-            ", its job has not finished" if previous.job else ""
+        self.wait_reason = f"{self.unit} is {previous_state.active_state} ({previous_state.sub_state})" + (
+            ", its job has not finished" if previous_state.job_id else ""
         )
-        await self._systemd.bus.wait_for_job(previous.finished_job_count, self._poll_interval_s)
+        await self._systemd.bus.wait_for_job(previous_state.finished_job_count, self._poll_interval_s)
         self._poll_interval_s = min(self._poll_interval_s * 1.5, POLL_S_MAX)
         return await self.query_state()
 
@@ -407,7 +424,7 @@ class UnitOperation:
 
     async def call_manager(self, member: str, *arguments: str, timeout_s: float = CALL_TIMEOUT_S) -> Any:
         """Call a method of systemd's Manager interface with string arguments."""
-        return await self._call_with_retry(MANAGER_PATH, MANAGER, member, arguments, timeout_s)
+        return await self._call_with_retry(MANAGER_PATH, MANAGER_INTERFACE, member, arguments, timeout_s)
 
     async def _call_with_retry(
         self, path: str, interface: str, member: str, arguments: tuple[str, ...], timeout_s: float
@@ -421,7 +438,7 @@ class UnitOperation:
             except TimeoutError:
                 self.wait_reason = f"systemd has not answered {member} within {timeout_s:g} s"
                 timeout_s *= 2
-            except Unanswered as error:
+            except NoSystemdReply as error:
                 self.wait_reason = str(error)
             await asyncio.sleep(pause_s)
             pause_s = min(pause_s * 2, RETRY_PAUSE_S_MAX)

@@ -1,7 +1,7 @@
 """A D-Bus connection to systemd that all unit resources share: method calls, job results, and signals of units that
 stop on their own.
 
-Only a reply from systemd itself, a result or a refusal, counts as an answer. Every other failure raises `Unanswered`,
+Only a reply from systemd itself, a result or a refusal, counts as an answer. Every other failure raises `NoSystemdReply`,
 which says nothing about any unit: the bus is not up yet, the bus was restarted, or systemd is re-executing itself
 (`daemon-reexec`, on each systemd upgrade). The caller should retry.
 
@@ -16,16 +16,16 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-SERVICE = "org.freedesktop.systemd1"
+SYSTEMD_BUS_NAME = "org.freedesktop.systemd1"
 MANAGER_PATH = "/org/freedesktop/systemd1"
-MANAGER = "org.freedesktop.systemd1.Manager"
-UNIT = "org.freedesktop.systemd1.Unit"
-SERVICE_UNIT = "org.freedesktop.systemd1.Service"
-PROPERTIES = "org.freedesktop.DBus.Properties"
+MANAGER_INTERFACE = "org.freedesktop.systemd1.Manager"
+UNIT_INTERFACE = "org.freedesktop.systemd1.Unit"
+SERVICE_INTERFACE = "org.freedesktop.systemd1.Service"
+PROPERTIES_INTERFACE = "org.freedesktop.DBus.Properties"
 JOB_RESULTS_MAX = 256
 # Our name on the bus. The policy in share/dbus-1/system.d/quorate.conf keeps other local users from sending anything to
 # it.
-OWN_NAME = "quorate.Node"
+OWN_BUS_NAME = "quorate.Node"
 _DBUS_ERROR = "org.freedesktop.DBus.Error."
 _NO_ANSWER_ERRORS = frozenset(
     _DBUS_ERROR + name
@@ -52,7 +52,7 @@ class SystemdError(Exception):
         self.name = name
 
 
-class Unanswered(SystemdError):
+class NoSystemdReply(SystemdError):
     """No reply came from systemd. The caller should retry."""
 
 
@@ -68,10 +68,10 @@ class SystemdBus:
         self._address = address
         self._bus: Any = None
         self._connect_lock = asyncio.Lock()
-        self._disconnected: asyncio.Future[None] | None = None
+        self._disconnect_future: asyncio.Future[None] | None = None
         self._job_results: OrderedDict[str, str] = OrderedDict()
         self._job_waiters: set[asyncio.Future[None]] = set()
-        self._watched: dict[str, Callable[[str], None]] = {}  # by the unit's object path
+        self._stop_callbacks: dict[str, Callable[[str], None]] = {}  # by the unit's object path
 
     async def call(self, path: str, interface: str, member: str, signature: str, arguments: list[str]) -> Any:
         """Call a method of systemd. Raises SystemdError and Unanswered."""
@@ -79,19 +79,24 @@ class SystemdBus:
 
         bus = await self._ensure_connected()
         message = Message(
-            destination=SERVICE, path=path, interface=interface, member=member, signature=signature, body=arguments
+            destination=SYSTEMD_BUS_NAME,
+            path=path,
+            interface=interface,
+            member=member,
+            signature=signature,
+            body=arguments,
         )
         try:
             reply = await bus.call(message)
         except (OSError, EOFError) as error:
             self.close()
-            raise Unanswered(f"the connection to systemd is lost: {error}") from error
+            raise NoSystemdReply(f"the connection to systemd is lost: {error}") from error
         if reply is None:
-            raise Unanswered("the connection to systemd is lost")
+            raise NoSystemdReply("the connection to systemd is lost")
         if reply.message_type == MessageType.ERROR:
             name, text = reply.error_name or "", str(reply.body[0]) if reply.body else "no reason given"
             if name in _NO_ANSWER_ERRORS or name.startswith(_SPAWN_ERROR_PREFIX):
-                raise Unanswered(f"systemd does not answer: {text}", name)
+                raise NoSystemdReply(f"systemd does not answer: {text}", name)
             raise SystemdError(f"systemd refused {member}: {text}", name)
         return reply.body[0] if reply.body else None
 
@@ -105,14 +110,14 @@ class SystemdBus:
         """Call `on_stop` with the unit's new state whenever the unit stops, until `unwatch` is called. `unit` is its
         object path.
         """
-        is_new = unit not in self._watched
-        self._watched[unit] = on_stop
+        is_new = unit not in self._stop_callbacks
+        self._stop_callbacks[unit] = on_stop
         if is_new:
             self._update_match(self._bus, "AddMatch", unit)
 
     def unwatch(self, unit: str) -> None:
         """Stop watching the unit with this object path."""
-        if self._watched.pop(unit, None) is not None:
+        if self._stop_callbacks.pop(unit, None) is not None:
             self._update_match(self._bus, "RemoveMatch", unit)
 
     async def wait_for_job(self, known_count: int, seconds: float) -> None:
@@ -152,9 +157,9 @@ class SystemdBus:
             else:
                 bus = await MessageBus(bus_type=BusType.SYSTEM).connect()
         except Exception as error:  # the library raises many types; all mean that the bus is unreachable
-            raise Unanswered(f"cannot reach systemd over D-Bus: {error}") from error
-        self._disconnected = asyncio.ensure_future(bus.wait_for_disconnect())
-        self._disconnected.add_done_callback(_ignore_result)  # the bus may be restarted: the next call reconnects
+            raise NoSystemdReply(f"cannot reach systemd over D-Bus: {error}") from error
+        self._disconnect_future = asyncio.ensure_future(bus.wait_for_disconnect())
+        self._disconnect_future.add_done_callback(_ignore_result)  # the bus may be restarted: the next call reconnects
         bus.add_message_handler(self._on_message)
         self._subscribe(bus)
         return bus
@@ -167,7 +172,7 @@ class SystemdBus:
         """
         from dbus_fast import Message, MessageFlag
 
-        rule = f"type='signal',sender='{SERVICE}',interface='{MANAGER}',member='JobRemoved'"
+        rule = f"type='signal',sender='{SYSTEMD_BUS_NAME}',interface='{MANAGER_INTERFACE}',member='JobRemoved'"
         bus_message = partial(
             Message,
             destination="org.freedesktop.DBus",
@@ -176,18 +181,18 @@ class SystemdBus:
             flags=MessageFlag.NO_REPLY_EXPECTED,
         )
         for message in (
-            bus_message(member="RequestName", signature="su", body=[OWN_NAME, 0]),
+            bus_message(member="RequestName", signature="su", body=[OWN_BUS_NAME, 0]),
             bus_message(member="AddMatch", signature="s", body=[rule]),
             Message(
-                destination=SERVICE,
+                destination=SYSTEMD_BUS_NAME,
                 path=MANAGER_PATH,
-                interface=MANAGER,
+                interface=MANAGER_INTERFACE,
                 member="Subscribe",
                 flags=MessageFlag.NO_REPLY_EXPECTED,
             ),
         ):
             bus.send(message).add_done_callback(_ignore_result)
-        for unit in self._watched:
+        for unit in self._stop_callbacks:
             self._update_match(bus, "AddMatch", unit)
 
     def _update_match(self, bus: Any, method: str, unit: str) -> None:
@@ -196,7 +201,7 @@ class SystemdBus:
 
         if bus is None or not bus.connected:
             return  # the next connection adds the rules for all watched units
-        rule = f"type='signal',sender='{SERVICE}',interface='{PROPERTIES}',member='PropertiesChanged',path='{unit}',arg0='{UNIT}'"
+        rule = f"type='signal',sender='{SYSTEMD_BUS_NAME}',interface='{PROPERTIES_INTERFACE}',member='PropertiesChanged',path='{unit}',arg0='{UNIT_INTERFACE}'"
         message = Message(
             destination="org.freedesktop.DBus",
             path="/org/freedesktop/DBus",
@@ -209,12 +214,12 @@ class SystemdBus:
         bus.send(message).add_done_callback(_ignore_result)
 
     def _on_message(self, message: Any) -> None:
-        if message.member == "PropertiesChanged" and message.path in self._watched and len(message.body) == 3:
+        if message.member == "PropertiesChanged" and message.path in self._stop_callbacks and len(message.body) == 3:
             state = message.body[1].get("ActiveState")
-            if message.body[0] == UNIT and state is not None and state.value in _STOPPED_STATES:
-                self._watched[message.path](state.value)
+            if message.body[0] == UNIT_INTERFACE and state is not None and state.value in _STOPPED_STATES:
+                self._stop_callbacks[message.path](state.value)
             return
-        if message.member != "JobRemoved" or message.interface != MANAGER or len(message.body) != 4:
+        if message.member != "JobRemoved" or message.interface != MANAGER_INTERFACE or len(message.body) != 4:
             return
         _, job, _, result = message.body
         self._job_results[str(job)] = str(result)

@@ -77,30 +77,30 @@ class Links:
     `quorate answer`.
     """
 
-    def __init__(self, cluster: str, key_file: Path, base: str = "", registry_path: Path | None = None) -> None:
+    def __init__(self, cluster: str, key_file: Path, receiver_url: str = "", registry_path: Path | None = None) -> None:
         self._cluster = cluster
         self._key_file = key_file
-        self._base = base.rstrip("/")
+        self._receiver_url = receiver_url.rstrip("/")
         self._registry_path = registry_path
 
-    def token(self, question: alerts.TakeoverQuestion, decision: str, addressee: str, until: int) -> str:
+    def token(self, question: alerts.TakeoverQuestion, decision: str, addressee: str, expires_at: int) -> str:
         """Return a signed token for one possible answer to a question, or "" if there is no usable key.
 
-        `addressee` is the alert's recipient, and `until` is the expiry time in seconds since the epoch.
+        `addressee` is the alert's recipient, and `expires_at` is the expiry time in seconds since the epoch.
         """
         signing_keys = self._keys()
         if not signing_keys:
             return ""
         answered_by = addressee[:ADDRESSEE_CHARACTERS_MAX]
         answer = answers.SignedAnswer(
-            self._cluster, question.target, question.boot_id, decision, answered_by, until, question.loss
+            self._cluster, question.target, question.boot_id, decision, answered_by, expires_at, question.loss
         )
         return answers.sign(answer, signing_keys[0])
 
     def url(self, token: str) -> str:
         """Return the link that submits `token`, or "" if neither a receiver nor a console is available."""
-        if self._base:
-            return f"{self._base}{PATH}?t={quote(token)}"
+        if self._receiver_url:
+            return f"{self._receiver_url}{PATH}?t={quote(token)}"
         registry = load_registry(self._registry_path) if self._registry_path else Book()
         return f"{registry.url}{PATH}?t={quote(token)}&s={mark(token, registry.key)}" if registry.url else ""
 

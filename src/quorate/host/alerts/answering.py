@@ -21,7 +21,7 @@ from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model.alerts import answers
 from quorate.model.messages import protocol
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
@@ -51,7 +51,7 @@ _BUTTON_LABELS = {"now": "Fail over now", "no": "Do not fail over"}
 class Refused(Exception):
     """Raised to reject a request. It carries the HTTP `status` and a one-sentence localized message in `said`."""
 
-    def __init__(self, status: int, said: Said) -> None:
+    def __init__(self, status: int, said: Sentence | str) -> None:
         super().__init__(in_words(said))
         self.status, self.said = status, said
 
@@ -59,7 +59,7 @@ class Refused(Exception):
 class ManagerUnavailable(Refused):
     """The answer is well-formed, but no manager was available to validate it."""
 
-    def __init__(self, message: Said) -> None:
+    def __init__(self, message: Sentence | str) -> None:
         super().__init__(503, message)
 
 
@@ -67,7 +67,7 @@ class Response(msgspec.Struct, frozen=True):
     """The response to a request, before it is rendered as a page or as JSON."""
 
     status: int
-    said: Said  # the localized message
+    said: Sentence | str  # the localized message
     token: str = ""
     button: str = ""  # The button submits `token`. "" for a page without a button.
 

@@ -29,10 +29,10 @@ import msgspec
 
 from quorate.base import atomic_file
 from quorate.host import clock
-from quorate.host.optional_parts import Guard, guarded
+from quorate.host.optional_parts import OptionalPartGuard, guarded
 from quorate.model import alerts
 
-Report = Callable[[str, str, dict[str, str]], None]
+ReportCallback = Callable[[str, str, dict[str, str]], None]
 FILE_NAME = "alerts.journal"
 _HEADER = struct.Struct(">II")  # the length and the CRC of the record's body
 _SEQUENCE_NUMBER = struct.Struct(">Q")
@@ -45,8 +45,10 @@ class AlertJournal:
     error in the journal from crashing the manager.
     """
 
-    def __init__(self, run_dir: Path, state_dir: Path, report: Report, guard: Guard | None = None) -> None:
-        self.guard = guard or Guard("alerts")
+    def __init__(
+        self, run_dir: Path, state_dir: Path, report: ReportCallback, guard: OptionalPartGuard | None = None
+    ) -> None:
+        self.guard = guard or OptionalPartGuard("alerts")
         self._run_file = _JournalFile(run_dir / FILE_NAME, report, durable=False)
         self._state_file = _JournalFile(state_dir / FILE_NAME, report, durable=True)
         self._last_sequence = 0  # sequence number of the last record
@@ -54,26 +56,26 @@ class AlertJournal:
         self._wake = threading.Event()
         self._stopping = False
 
-    def load(self) -> tuple[alerts.Record, ...]:
+    def load(self) -> tuple[alerts.JournalRecord, ...]:
         """Read all records, in order. Unreadable records are reported and skipped."""
         self._last_sequence, records = max(
             self._run_file.read(), self._state_file.read(), key=lambda contents: contents[0]
         )
         return tuple(records)
 
-    def store(self, record: alerts.Record, replaces: bool) -> None:
+    def store(self, record: alerts.JournalRecord, replaces_earlier: bool) -> None:
         """Store a record. It is in the run directory on return, and in the state directory soon after.
 
-        If `replaces` is true, the record supersedes all earlier ones.
+        If `replaces_earlier` is true, the record supersedes all earlier ones.
         """
-        if isinstance(record, alerts.Queued) and not record.event.wall_us:
+        if isinstance(record, alerts.AlertQueued) and not record.event.wall_us:
             record = msgspec.structs.replace(record, event=with_wall_time(record.event))
         self._last_sequence += 1
         body = _SEQUENCE_NUMBER.pack(self._last_sequence) + alerts.encode(record)
         data = _HEADER.pack(len(body), zlib.crc32(body)) + body
-        self._run_file.add(data, replaces)
+        self._run_file.add(data, replaces_earlier)
         self._run_file.write()
-        self._state_file.add(data, replaces)
+        self._state_file.add(data, replaces_earlier)
         if self._thread is None:
             self._thread = threading.Thread(target=self._run_writer, name="alerts-journal", daemon=True)
             self._thread.start()
@@ -105,16 +107,16 @@ class _JournalFile:
     the pending ones.
     """
 
-    def __init__(self, path: Path, report: Report, *, durable: bool) -> None:
+    def __init__(self, path: Path, report: ReportCallback, *, durable: bool) -> None:
         self._path = path
         self._report = report
         self._durable = durable
         self._lock = threading.Lock()
         self._pending: list[bytes] = []
-        self._replaces = False  # the first pending record replaces the content of the file
+        self._pending_replaces_file = False  # the first pending record replaces the content of the file
         self._error_reported = False
 
-    def read(self) -> tuple[int, list[alerts.Record]]:
+    def read(self) -> tuple[int, list[alerts.JournalRecord]]:
         """Return the number of the last record, and all records."""
         try:
             data = self._path.read_bytes()
@@ -123,7 +125,7 @@ class _JournalFile:
         except OSError as error:
             self._report_problem("error", str(error.strerror))
             return 0, []
-        records: list[alerts.Record] = []
+        records: list[alerts.JournalRecord] = []
         offset = last_sequence = 0
         while offset < len(data):
             if len(data) - offset < _HEADER.size:
@@ -143,29 +145,29 @@ class _JournalFile:
             offset += _HEADER.size + length
         return last_sequence, records
 
-    def add(self, data: bytes, replaces: bool) -> None:
+    def add(self, data: bytes, replaces_earlier: bool) -> None:
         with self._lock:
-            if replaces:
-                self._pending, self._replaces = [], True
+            if replaces_earlier:
+                self._pending, self._pending_replaces_file = [], True
             self._pending.append(data)
 
     def write(self) -> None:
         """Write the pending records. If that fails, they stay pending."""
         with self._lock:
-            pending, replaces = self._pending, self._replaces
-            self._pending, self._replaces = [], False
+            pending, replaces_file = self._pending, self._pending_replaces_file
+            self._pending, self._pending_replaces_file = [], False
         if not pending:
             return
         try:
-            if replaces:
+            if replaces_file:
                 atomic_file.write(self._path, b"".join(pending), 0o600, durable=self._durable)
             else:
                 _append(self._path, b"".join(pending), durable=self._durable)
             self._error_reported = False
         except OSError as error:
             with self._lock:
-                if not self._replaces:
-                    self._pending, self._replaces = pending + self._pending, replaces
+                if not self._pending_replaces_file:
+                    self._pending, self._pending_replaces_file = pending + self._pending, replaces_file
             if not self._error_reported:
                 self._error_reported = True
                 self._report_problem("error", str(error.strerror or error))

@@ -52,7 +52,7 @@ HEAD_BYTES_MAX = 8 * 1024
 BODY_BYTES_MAX = 4 * 1024
 
 
-class Exchange:
+class HttpExchange:
     """One HTTP request and its response, without I/O.
 
     Pass incoming bytes to `receive_data` until it returns a request. Then call `encode_response` for the bytes to send.
@@ -138,7 +138,7 @@ _HEADERS = {
 }
 
 
-class Receiver:
+class AnswerReceiver:
     """The web server that receives answers to alerts. `socket` is the path of the local socket to which it forwards
     tokens.
     """
@@ -159,7 +159,7 @@ class Receiver:
                 writer.close()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        exchange = Exchange()
+        exchange = HttpExchange()
         try:
             async with asyncio.timeout(REQUEST_SECONDS):
                 request = await _read_request(exchange, reader, writer)
@@ -184,7 +184,9 @@ class Receiver:
         return await respond(self._socket, request, "answers")
 
 
-async def _read_request(exchange: Exchange, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> HttpRequest:
+async def _read_request(
+    exchange: HttpExchange, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+) -> HttpRequest:
     while data := await reader.read(READ_BYTES):
         if (request := exchange.receive_data(data)) is not None:
             return request
@@ -192,7 +194,7 @@ async def _read_request(exchange: Exchange, reader: asyncio.StreamReader, writer
     raise ConnectionResetError(None, "closed before the request was complete")
 
 
-def _render_response(exchange: Exchange, cluster: str, response: Response, message: str) -> bytes:
+def _render_response(exchange: HttpExchange, cluster: str, response: Response, message: str) -> bytes:
     """Render a response as HTTP bytes, with a JSON or HTML body. `message` is the response's message as text."""
     if exchange.wants_json:
         content_type = "application/json"
@@ -220,7 +222,7 @@ def _format_page(cluster: str, message: str, token: str, button_label: str) -> s
 def _warm_up() -> None:
     """Trigger all lazy imports now, because the unprivileged user may not be able to read the Python installation."""
     for media_type in (b"application/json", b"text/html"):
-        exchange = Exchange()
+        exchange = HttpExchange()
         exchange.receive_data(b"GET /answer?t=x HTTP/1.1\r\nHost: x\r\nAccept: " + media_type + b"\r\n\r\n")
         _render_response(exchange, "", Response(200, "", "x", "x"), "")
     protocol.decode_answer(protocol.encode(protocol.Reply(serial=1)))
@@ -242,7 +244,7 @@ async def serve(
     if alert_settings.certificate:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(alert_settings.certificate, alert_settings.certificate_key)
-    receiver = Receiver(node_settings.cluster, paths.run / SOCKET, log)
+    receiver = AnswerReceiver(node_settings.cluster, paths.run / SOCKET, log)
     _warm_up()
     server = None
     if ANSWERS in sockets:

@@ -29,9 +29,9 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents.environment import PATH_DEFAULT
-from quorate.host.agents.ledger import MARK, Ledger
+from quorate.host.agents.ledger import ACTION_MARK_VARIABLE, ActionLedger
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
-from quorate.host.agents.settings import shipped_directory
+from quorate.host.agents.settings import shipped_agents_directory
 from quorate.host.timers import Loop, Timer
 from quorate.model import alerts, python
 from quorate.model.agents.programs import is_unsafe_variable
@@ -55,7 +55,7 @@ DEFAULT_USERS = ("hacluster", "nobody")
 _Account = pwd.struct_passwd | None  # None: keep the privileges of this process
 
 
-class NoUser(Exception):
+class AlertUserError(Exception):
     """The configured user cannot be used. The message is one sentence."""
 
 
@@ -69,7 +69,7 @@ AccountCallback = Callable[[_Account | Exception], None]
 def look_up_account(name: str) -> _Account:
     """Return the account under which alert agents run, or None if no change of user is needed or possible.
 
-    An empty `name` selects the default user. Raises NoUser.
+    An empty `name` selects the default user. Raises AlertUserError.
     """
     if os.geteuid() != 0:
         return None
@@ -79,7 +79,7 @@ def look_up_account(name: str) -> _Account:
         except KeyError:
             continue
         return account if account.pw_uid != 0 else None
-    raise NoUser(
+    raise AlertUserError(
         f"there is no user {name or ' or '.join(DEFAULT_USERS)}; create it, or set alerts.user to another user in quorate.toml"
     )
 
@@ -139,12 +139,12 @@ class _AccountCache:
 
 
 SETPRIV = "/usr/bin/setpriv"
-NOT_RUN = 69  # EX_UNAVAILABLE: the exit code reported when the agent cannot be run; a retry would not help
+EXIT_CANNOT_RUN = 69  # EX_UNAVAILABLE: the exit code reported when the agent cannot be run; a retry would not help
 _INHERITED_VARIABLES = ("PATH", "LANG", "LC_ALL", "LC_CTYPE", "TZ")
 _REASON_CHARACTERS_MAX = 300
 
-Deliver = Callable[[ev.AlertExited], None]
-Report = Callable[[str, str, dict[str, str]], None]
+ExitCallback = Callable[[ev.AlertExited], None]
+ReportCallback = Callable[[str, str, dict[str, str]], None]
 
 
 class AlertSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -154,26 +154,28 @@ class AlertSettings(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     cluster: str
     user: str = ""  # "" selects the default user
-    commands: Path | None = None  # a directory that is put first in the agent's PATH
+    command_directory: Path | None = None  # a directory that is put first in the agent's PATH
     # the directory of the alert agents that are shipped with quorate
-    agents: Path = msgspec.field(default_factory=lambda: shipped_directory("alert"))
+    agents_directory: Path = msgspec.field(default_factory=lambda: shipped_agents_directory("alert"))
     variables: dict[str, str] = msgspec.field(default_factory=dict)  # environment variables for every agent
 
 
 class AlertRunner:
     """Executes `RunAlert` effects, and passes an `AlertExited` event to `deliver` for each."""
 
-    def __init__(self, loop: Loop, deliver: Deliver, settings: AlertSettings, links: Links, report: Report) -> None:
+    def __init__(
+        self, loop: Loop, deliver: ExitCallback, settings: AlertSettings, links: Links, report: ReportCallback
+    ) -> None:
         self._loop = loop
         self._deliver = deliver
         self._settings = settings
         self._links = links
         self._report = report
-        self._refused: set[tuple[str, str]] = (
+        self._refused_attributes: set[tuple[str, str]] = (
             set()
         )  # the (alert, attribute) pairs already logged as refused; bounded by the configuration
-        self._ledger = Ledger(settings.run_directory / "ledger")
-        self._running: dict[str, RunningProcess] = {}
+        self._ledger = ActionLedger(settings.run_directory / "ledger")
+        self._running_processes: dict[str, RunningProcess] = {}
         self._accounts = _AccountCache(loop, settings.user)
 
     def perform(self, effect: fx.RunAlert) -> None:
@@ -189,7 +191,7 @@ class AlertRunner:
         except Exception as error:
             reason, timed_out = f"{effect.path} cannot be run: {error}", isinstance(error, _LookupTimeout)
             self._loop.call_soon(
-                self._deliver, ev.AlertExited(key=effect.key, rc=NOT_RUN, timed_out=timed_out, reason=reason)
+                self._deliver, ev.AlertExited(key=effect.key, rc=EXIT_CANNOT_RUN, timed_out=timed_out, reason=reason)
             )
 
     def _find_executable(self, path: str) -> Path:
@@ -198,7 +200,7 @@ class AlertRunner:
         """
         if not path.startswith("/") and not is_plain_file_name(path):
             raise SpawnError(say("reasons.whole-path"), missing=True)
-        executable = Path(path) if path.startswith("/") else self._settings.agents / path
+        executable = Path(path) if path.startswith("/") else self._settings.agents_directory / path
         if not executable.is_file():
             raise SpawnError(say("reasons.no-file"), missing=True)
         if not os.access(executable, os.X_OK):
@@ -216,19 +218,19 @@ class AlertRunner:
             stdin = b"".join(os.fsencode(f"{name}={value}\0") for name, value in attributes.items())
         else:
             argv = [*setpriv_argv(account), str(path)]
-        entry, marker = self._ledger.begin(effect.key, f"{path} alert")
+        entry, marker = self._ledger.add_entry(effect.key, f"{path} alert")
 
         def on_exit(exit: Exit) -> None:
             if not exit.survives:
-                self._ledger.end(entry)
-            self._running.pop(effect.key, None)
+                self._ledger.remove_entry(entry)
+            self._running_processes.pop(effect.key, None)
             self._deliver(_exit_event(effect.key, exit))
 
         try:
-            self._running[effect.key] = RunningProcess(
+            self._running_processes[effect.key] = RunningProcess(
                 self._loop,
                 argv,
-                {**environment, MARK: marker},
+                {**environment, ACTION_MARK_VARIABLE: marker},
                 directory=Path("/"),
                 stdin=stdin,
                 timeout_s=effect.recipient.timeout_ms / 1000,
@@ -236,7 +238,7 @@ class AlertRunner:
                 on_spawned=lambda pid: self._ledger.record_pid(entry, pid),
             )
         except BaseException:
-            self._ledger.end(entry)
+            self._ledger.remove_entry(entry)
             raise
 
     def _attributes(self, effect: fx.RunAlert, environment: dict[str, str]) -> dict[str, str]:
@@ -248,8 +250,8 @@ class AlertRunner:
         variables: dict[str, str] = {}
         for name, value in effect.recipient.parameters.items():
             if is_unsafe_variable(name):
-                if (effect.alert, name) not in self._refused:
-                    self._refused.add((effect.alert, name))
+                if (effect.alert, name) not in self._refused_attributes:
+                    self._refused_attributes.add((effect.alert, name))
                     self._report("warning", "alert-variable", {"alert": effect.alert, "name": name})
             elif (
                 name
@@ -269,7 +271,7 @@ class AlertRunner:
         settings, recipient = self._settings, effect.recipient
         environment = {name: os.environ[name] for name in _INHERITED_VARIABLES if name in os.environ}
         path = environment.get("PATH", PATH_DEFAULT)
-        environment["PATH"] = f"{settings.commands}:{path}" if settings.commands else path
+        environment["PATH"] = f"{settings.command_directory}:{path}" if settings.command_directory else path
         environment |= settings.variables
         environment |= pacemaker_variables(event, recipient)
         environment |= {
@@ -289,10 +291,10 @@ class AlertRunner:
     def _answer_variables(self, question: alerts.TakeoverQuestion, addressee: str) -> dict[str, str]:
         """Return the QUORATE_answer_* variables: the expiry time, and a token and a link for each possible answer."""
         now_seconds = int(time.time())
-        until = question.until or now_seconds + ANSWER_SECONDS
-        variables = {"QUORATE_answer_until": str(until)}
+        expires_at = question.fail_over_at or now_seconds + ANSWER_SECONDS
+        variables = {"QUORATE_answer_until": str(expires_at)}
         for decision in answers.DECISIONS:
-            token = self._links.token(question, decision, addressee, until)
+            token = self._links.token(question, decision, addressee, expires_at)
             if token:
                 variables[f"QUORATE_answer_{decision}_token"] = token
                 variables[f"QUORATE_answer_{decision}"] = self._links.url(token)

@@ -11,10 +11,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 from quorate.core import effects, events
-from quorate.core.manager.clients.answers import reply
+from quorate.core.manager.clients.answers import reply_to_request
 from quorate.host import clock
 from quorate.host.agents.settings import command_directory
-from quorate.host.optional_parts import Guard, GuardedLoop, guarded
+from quorate.host.optional_parts import GuardedLoop, OptionalPartGuard, guarded
 from quorate.host.places import Places
 from quorate.host.timers import Loop
 from quorate.model import alerts, settings
@@ -47,37 +47,37 @@ class AlertService:
         loop: Loop,
         post: Callable[[events.Event], None],
         report: Callable[[str, str, dict[str, str]], None],
-        guard: Guard | None = None,
+        guard: OptionalPartGuard | None = None,
     ) -> None:
-        self.guard = guard or Guard("alerts")
+        self.guard = guard or OptionalPartGuard("alerts")
         self._node = node_settings.node
         self._report = report
         self._refusal_logged_at = -SECOND
-        self._journal = AlertJournal(paths.run, paths.state, report, self.guard)
+        self._journal = AlertJournal(paths.run, paths.state_dir, report, self.guard)
         self._links = Links(
             node_settings.cluster,
             Path(node_settings.key_file),
             node_settings.alerts.base,
-            paths.console / REGISTRY_FILE,
+            paths.console_dir / REGISTRY_FILE,
         )
         alert_settings = AlertSettings(
             run_directory=paths.run,
             node=node_settings.node,
             cluster=node_settings.cluster,
             user=node_settings.alerts.user,
-            commands=command_directory(),
+            command_directory=command_directory(),
             variables={"QUORATE_CONFIG": node_settings.source, "QUORATE_RUN": str(paths.run)},
         )
         self._runner = AlertRunner(GuardedLoop(loop, self.guard), post, alert_settings, self._links, report)
 
     @guarded(())
-    def load(self) -> tuple[alerts.Record, ...]:
+    def load(self) -> tuple[alerts.JournalRecord, ...]:
         return self._journal.load()
 
     @guarded(None)
     def perform(self, effect: effects.JournalAlert | effects.RunAlert) -> None:
         if isinstance(effect, effects.JournalAlert):
-            self._journal.store(effect.record, effect.replaces)
+            self._journal.store(effect.record, effect.replaces_journal)
         else:
             self._runner.perform(effect)
 
@@ -87,7 +87,7 @@ class AlertService:
         """
         self._journal.close()
 
-    def screen_event(self, event: events.Event) -> events.Event | effects.Answer:
+    def screen_event(self, event: events.Event) -> events.Event | effects.AnswerClient:
         """Check an event before the manager sees it, and return either the event to handle or a direct reply to the
         client.
 
@@ -98,17 +98,21 @@ class AlertService:
             return event
         request = event.request
         if isinstance(request, protocol.AnswerGiven | protocol.AnswerQuery):
-            return self._read_token(event, request) or self._refuse(event)
-        return self._refuse(event) if isinstance(request, protocol.AlertRaised) and self.guard.is_disabled else event
+            return self._read_token(event, request) or self._disabled_reply(event)
+        return (
+            self._disabled_reply(event)
+            if isinstance(request, protocol.RaiseAlertRequest) and self.guard.is_disabled
+            else event
+        )
 
-    def _refuse(self, event: events.Asked) -> effects.Answer:
+    def _disabled_reply(self, event: events.Asked) -> effects.AnswerClient:
         """Return the error reply that says that the alert service is disabled."""
-        return reply(event, rc=_RC_DISABLED, message=next(format_parts(self._node, ["alerts"])))
+        return reply_to_request(event, rc=_RC_DISABLED, message=next(format_parts(self._node, ["alerts"])))
 
     @guarded(None)
     def _read_token(
         self, event: events.Asked, request: protocol.AnswerGiven | protocol.AnswerQuery
-    ) -> events.Event | effects.Answer | None:
+    ) -> events.Event | effects.AnswerClient | None:
         try:
             answer = self._links.read(request.token)
         except answers.AnswerError as error:
@@ -117,19 +121,23 @@ class AlertService:
             ):  # rate limit: anonymous clients must not be able to fill the disk
                 self._refusal_logged_at = clock.now()
                 self._report("warning", "answer-refused", {"code": error.code, "error": str(error)})
-            return reply(event, rc=_RC_BY_TOKEN_ERROR[error.code], message=error.said, data={"code": error.code})
+            return reply_to_request(
+                event, rc=_RC_BY_TOKEN_ERROR[error.code], message=error.said, data={"code": error.code}
+            )
         if isinstance(request, protocol.AnswerQuery):
             # "word" is the operator's decision.
-            return reply(event, data={"word": answer.decision, "target": answer.target})
-        self._report("notice", "answer-taken", {"word": answer.decision, "target": answer.target, "by": answer.by})
-        takeover_request = protocol.TakeoverAsked(
+            return reply_to_request(event, data={"word": answer.decision, "target": answer.target})
+        self._report(
+            "notice", "answer-taken", {"word": answer.decision, "target": answer.target, "by": answer.recipient}
+        )
+        takeover_request = protocol.FailoverDecisionRequest(
             serial=request.serial,
             request=answer.request_id,
             node=answer.target,
             boot_id=answer.boot_id,
             decision=answer.decision,
-            decided_by=answer.by,
-            once=True,
-            loss_number=answer.loss,
+            decided_by=answer.recipient,
+            refuse_repeat=True,
+            loss_number=answer.loss_id,
         )
-        return events.Asked(client=event.client, uid=0, user=answer.by, request=takeover_request)
+        return events.Asked(client=event.client, uid=0, user=answer.recipient, request=takeover_request)

@@ -44,9 +44,9 @@ class Driver(Protocol):
     async def close(self) -> None: ...
 
 
-def open_driver(arbiter: Arbiter, surroundings: Surroundings) -> Driver:
+def open_driver(arbiter: Arbiter, local_node: Surroundings) -> Driver:
     """Import the driver for the arbiter's kind and create an instance. Raises `ValueError`, with a one-sentence
     message, for invalid options.
     """
     module = importlib.import_module(f"{__name__}.{arbiter.kind}")
-    return cast(Driver, module.Driver(arbiter, surroundings))
+    return cast(Driver, module.Driver(arbiter, local_node))

@@ -2,10 +2,10 @@
 answers as events, with one task per question.
 
 Arbiters are the third parties (quorum disk, lock service, witness, ...) that help to decide whether a partition may run
-resources. `try_arbiters` also tests each of them once, without a running cluster.
+resources. `probe_arbiters` also tests each of them once, without a running cluster.
 
 Bounds: the core asks each arbiter one question at a time. A question that exceeds the arbiter's `timeout_ms` by
-`MARGIN_SECONDS` is cancelled and gets the verdict SILENT (no answer). If a driver cannot be opened or raises an
+`TIMEOUT_MARGIN_SECONDS` is cancelled and gets the verdict SILENT (no answer). If a driver cannot be opened or raises an
 exception, the verdict is also SILENT, and the answer includes the cause.
 """
 
@@ -26,7 +26,7 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Qu
 from quorate.model.files.authkey import AuthKeyError
 from quorate.model.settings import SerialLink, Settings
 
-MARGIN_SECONDS = 0.5
+TIMEOUT_MARGIN_SECONDS = 0.5
 SHUTDOWN_SECONDS = 3.0  # how long to wait for lease releases that are in flight when the manager exits
 # something that a driver needs may not be ready yet, such as a file or the correct time
 OPEN_RETRY_SECONDS = 5.0
@@ -44,14 +44,14 @@ class ArbiterClient:
     def __init__(
         self,
         arbiters: tuple[Arbiter, ...],
-        surroundings: Callable[[], Surroundings],
+        get_node_context: Callable[[], Surroundings],
         post: Callable[[events.Event], None],
-        open_: DriverFactory = open_driver,
+        driver_factory: DriverFactory = open_driver,
     ) -> None:
         self._arbiters: Mapping[str, Arbiter] = {arbiter.name: arbiter for arbiter in arbiters}
-        self._get_node_context = surroundings
+        self._get_node_context = get_node_context
         self._post = post
-        self._open = open_
+        self._driver_factory = driver_factory
         self._drivers: dict[str, tuple[Arbiter, Driver]] = {}  # by name
         self._tasks: set[asyncio.Task[None]] = set()
         self._open_tasks: list[asyncio.Task[None]] = []
@@ -83,7 +83,7 @@ class ArbiterClient:
         cached = self._drivers.get(arbiter.name)
         if cached is not None and cached[0] == arbiter:
             return cached[1]
-        driver = self._open(arbiter, self._get_node_context())
+        driver = self._driver_factory(arbiter, self._get_node_context())
         self._drivers[arbiter.name] = arbiter, driver
         if cached is not None:  # left over from a settings change that was rolled back
             self._start_task(cached[1].close())
@@ -122,7 +122,7 @@ class ArbiterClient:
             return _silent_event(question, "no such arbiter is configured").answer
         try:
             return await asyncio.wait_for(
-                self._driver(arbiter).ask(question), arbiter.timeout_ms / 1000 + MARGIN_SECONDS
+                self._driver(arbiter).ask(question), arbiter.timeout_ms / 1000 + TIMEOUT_MARGIN_SECONDS
             )
         except TimeoutError:
             return _silent_event(question, f"no answer within {arbiter.timeout_ms} ms").answer
@@ -148,7 +148,7 @@ def node_context(settings: Settings, paths: Places) -> Surroundings:
         boot_id=clock.boot_id(),
         nodes=tuple((node.name, node.id) for node in settings.nodes),
         run_dir=paths.run,
-        state_dir=paths.state,
+        state_dir=paths.state_dir,
         secret=secret,
         addresses=tuple(link.addresses[settings.node] for link in settings.links if not isinstance(link, SerialLink)),
     )
@@ -166,12 +166,12 @@ def _silent_event(question: Question, detail: str) -> events.ArbiterAnswered:
 # that the node has left).
 
 
-# `try_arbiters` skips these kinds. A quorum disk's process answers only while the node runs; `quorate disk check` reads
+# `probe_arbiters` skips these kinds. A quorum disk's process answers only while the node runs; `quorate disk check` reads
 # the device directly.
 UNTESTED_KINDS = ("disk",)
 
 
-def try_arbiters(arbiters: tuple[Arbiter, ...], surroundings: Callable[[], Surroundings]) -> dict[str, str]:
+def probe_arbiters(arbiters: tuple[Arbiter, ...], get_node_context: Callable[[], Surroundings]) -> dict[str, str]:
     """Test the arbiters. Return a one-sentence problem, by name, for each that cannot be used or does not answer."""
     problems: dict[str, str] = {}
     drivers: list[tuple[Arbiter, Driver]] = []
@@ -180,14 +180,16 @@ def try_arbiters(arbiters: tuple[Arbiter, ...], surroundings: Callable[[], Surro
         if arbiter.nature is Nature.POSTPONE or arbiter.kind in UNTESTED_KINDS:
             continue
         try:
-            drivers.append((arbiter, open_driver(arbiter, surroundings())))
+            drivers.append((arbiter, open_driver(arbiter, get_node_context())))
         except (ValueError, OSError) as error:
             problems[arbiter.name] = str(error).removeprefix(f"arbiter {arbiter.name}: ")
-    return problems | asyncio.run(_probe_all(drivers, surroundings)) if drivers else problems
+    return problems | asyncio.run(_probe_all(drivers, get_node_context)) if drivers else problems
 
 
-async def _probe_all(drivers: list[tuple[Arbiter, Driver]], surroundings: Callable[[], Surroundings]) -> dict[str, str]:
-    answers = await asyncio.gather(*(_probe(arbiter, driver, surroundings()) for arbiter, driver in drivers))
+async def _probe_all(
+    drivers: list[tuple[Arbiter, Driver]], get_node_context: Callable[[], Surroundings]
+) -> dict[str, str]:
+    answers = await asyncio.gather(*(_probe(arbiter, driver, get_node_context()) for arbiter, driver in drivers))
     return {arbiter.name: problem for (arbiter, _), problem in zip(drivers, answers, strict=True) if problem}
 
 
@@ -205,7 +207,7 @@ async def _probe(arbiter: Arbiter, driver: Driver, local_node: Surroundings) -> 
         members=(local_node.node,),
     )
     try:
-        answer = await asyncio.wait_for(driver.ask(question), arbiter.timeout_ms / 1000 + MARGIN_SECONDS)
+        answer = await asyncio.wait_for(driver.ask(question), arbiter.timeout_ms / 1000 + TIMEOUT_MARGIN_SECONDS)
     except TimeoutError:
         return f"no answer within {arbiter.timeout_ms} ms"
     except OSError as error:

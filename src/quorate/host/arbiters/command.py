@@ -29,13 +29,13 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
 REASON_CHARACTERS_MAX = 200
 _OPTIONS = ("command", "clear", "reboot")
 _ARGUMENTS_MAX = 64
-_SHARE_OF_TIMEOUT = 0.9  # the fraction of the arbiter's timeout that the program may use
+_TIMEOUT_FRACTION = 0.9  # the fraction of the arbiter's timeout that the program may use
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class CheckCommand(msgspec.Struct, frozen=True, kw_only=True):
     argv: tuple[str, ...]
-    clear: frozenset[int]  # the exit codes that mean "no objection"
+    passing_exit_codes: frozenset[int]  # the exit codes that mean "no objection"
 
 
 def read_options(name: str, options: Mapping[str, str]) -> CheckCommand:
@@ -60,16 +60,16 @@ def read_options(name: str, options: Mapping[str, str]) -> CheckCommand:
         code.isascii() and code.isdigit() and len(code) < 10 and int(code) <= 255 for code in codes
     ):
         raise ValueError(f"arbiter {name}: clear = {options.get('clear', '')!r}; use exit codes from 0 to 255")
-    return CheckCommand(argv=argv, clear=frozenset(int(code) for code in codes))
+    return CheckCommand(argv=argv, passing_exit_codes=frozenset(int(code) for code in codes))
 
 
 class Driver:
-    def __init__(self, arbiter: Arbiter, surroundings: Surroundings) -> None:
-        self._check = read_options(arbiter.name, arbiter.options)
+    def __init__(self, arbiter: Arbiter, local_node: Surroundings) -> None:
+        self._check_command = read_options(arbiter.name, arbiter.options)
         self._arbiter = arbiter
-        self._surroundings = surroundings
-        self._timeout_s = arbiter.timeout_ms / 1000 * _SHARE_OF_TIMEOUT
-        self._running: RunningProcess | None = None
+        self._local_node = local_node
+        self._timeout_s = arbiter.timeout_ms / 1000 * _TIMEOUT_FRACTION
+        self._running_process: RunningProcess | None = None
         self._unkillable_pid = 0  # PID of a run that could not be killed; 0 if there is none
         self._waiters: list[asyncio.Future[Exit]] = []
 
@@ -77,7 +77,9 @@ class Driver:
         """Run the program and return its verdict. Questions that arrive while it runs share the result of that run."""
         if self._unkillable_pid and Path(f"/proc/{self._unkillable_pid}").exists():
             return self._answer(
-                question, Verdict.SILENT, f"{self._check.argv[0]} (process {self._unkillable_pid}) cannot be killed"
+                question,
+                Verdict.SILENT,
+                f"{self._check_command.argv[0]} (process {self._unkillable_pid}) cannot be killed",
             )
         self._unkillable_pid = 0
         try:
@@ -86,31 +88,31 @@ class Driver:
             return self._answer(question, Verdict.SILENT, f"{error}; install it or correct `command`")
         except TimeoutError:
             return self._answer(
-                question, Verdict.SILENT, f"{self._check.argv[0]} does not exit; check what it is waiting for"
+                question, Verdict.SILENT, f"{self._check_command.argv[0]} does not exit; check what it is waiting for"
             )
         if result.timed_out or result.survives:
             cause = "could not be killed" if result.survives else f"did not exit within {self._timeout_s:.1f} s"
-            return self._answer(question, Verdict.SILENT, f"{self._check.argv[0]} {cause}")
+            return self._answer(question, Verdict.SILENT, f"{self._check_command.argv[0]} {cause}")
         reason = _format_reason(result)
         if result.code < 0:
             return self._answer(
-                question, Verdict.SILENT, f"{self._check.argv[0]} was killed by signal {-result.code}{reason}"
+                question, Verdict.SILENT, f"{self._check_command.argv[0]} was killed by signal {-result.code}{reason}"
             )
-        verdict = Verdict.CLEAR if result.code in self._check.clear else Verdict.OBJECTS
-        return self._answer(question, verdict, f"{self._check.argv[0]} exit {result.code}{reason}")
+        verdict = Verdict.CLEAR if result.code in self._check_command.passing_exit_codes else Verdict.OBJECTS
+        return self._answer(question, verdict, f"{self._check_command.argv[0]} exit {result.code}{reason}")
 
     async def close(self) -> None:
-        if self._running is not None:
-            self._running.kill()
+        if self._running_process is not None:
+            self._running_process.kill()
 
     async def _run_program(self, question: Question) -> Exit:
         """Start the program unless it is already running, and wait for it to exit."""
         loop = asyncio.get_running_loop()
         waiter: asyncio.Future[Exit] = loop.create_future()
-        if self._running is None:
-            self._running = RunningProcess(
+        if self._running_process is None:
+            self._running_process = RunningProcess(
                 loop,
-                self._check.argv,
+                self._check_command.argv,
                 self._environment(question),
                 directory=Path("/"),
                 timeout_s=self._timeout_s,
@@ -125,9 +127,9 @@ class Driver:
                 self._waiters.remove(waiter)
 
     def _on_exit(self, result: Exit) -> None:
-        if result.survives and self._running is not None:
-            self._unkillable_pid = self._running.pid
-        self._running = None
+        if result.survives and self._running_process is not None:
+            self._unkillable_pid = self._running_process.pid
+        self._running_process = None
         for waiter in self._waiters:
             if not waiter.done():
                 waiter.set_result(result)
@@ -138,9 +140,9 @@ class Driver:
             "PATH": _PATH,
             "LC_ALL": "C.UTF-8",
             "QUORATE_ARBITER": self._arbiter.name,
-            "QUORATE_CLUSTER": self._surroundings.cluster,
-            "QUORATE_NODE": self._surroundings.node,
-            "QUORATE_NODE_ID": str(self._surroundings.node_id),
+            "QUORATE_CLUSTER": self._local_node.cluster,
+            "QUORATE_NODE": self._local_node.node,
+            "QUORATE_NODE_ID": str(self._local_node.node_id),
             "QUORATE_MEMBERS": " ".join(question.members),
         }
 

@@ -32,12 +32,12 @@ class Driver:
     Answers may arrive out of order, and are matched to questions by their key.
     """
 
-    def __init__(self, arbiter: Arbiter, surroundings: Surroundings) -> None:
+    def __init__(self, arbiter: Arbiter, local_node: Surroundings) -> None:
         if not arbiter.options.get("device"):
             raise ValueError(f'arbiter {arbiter.name}: has no device; write device = "/dev/..." under its options')
         self._arbiter = arbiter
-        self._run_dir = surroundings.run_dir
-        self._path = socket_of(surroundings.run_dir, arbiter.name)
+        self._run_dir = local_node.run_dir
+        self._socket_path = socket_of(local_node.run_dir, arbiter.name)
         self._writer: asyncio.StreamWriter | None = None
         self._reader_task: asyncio.Task[None] | None = None
         self._pending_answers: dict[int, asyncio.Future[ArbiterAnswer]] = {}
@@ -89,7 +89,7 @@ class Driver:
     async def _send(self, question: Question) -> None:
         async with self._connect_lock:
             if self._writer is None:
-                reader, self._writer = await asyncio.open_unix_connection(str(self._path))
+                reader, self._writer = await asyncio.open_unix_connection(str(self._socket_path))
                 self._reader_task = asyncio.ensure_future(self._read_answers(reader))
             writer = self._writer
         writer.write(frames.frame(msgspec.msgpack.encode(question)))

@@ -76,15 +76,15 @@ class HttpClient:
         self._host = parts.hostname or ""
         self._port = parts.port or (443 if parts.scheme == "https" else 80)
         self._context = context if parts.scheme == "https" else None
-        self._base = parts.path.rstrip("/")
+        self._base_path = parts.path.rstrip("/")
         self.origin = f"{parts.scheme}://{parts.netloc}"
         self._netloc = parts.netloc
-        self._idle: list[_Connection] = []
+        self._idle_connections: list[_Connection] = []
 
     async def ask(self, method: str, path: str, headers: dict[str, str] | None = None, body: bytes = b"") -> HttpAnswer:
         """Send a request and return the response. Raises `OSError` (including TLS errors) and `HttpError`."""
-        while self._idle:
-            connection = self._idle.pop()
+        while self._idle_connections:
+            connection = self._idle_connections.pop()
             try:
                 return await self._exchange(connection, method, path, headers or {}, body)
             except OSError:
@@ -114,9 +114,9 @@ class HttpClient:
         except h11.ProtocolError as error:
             raise HttpError(f"{self.origin}: HTTP protocol error: {error}") from None
         finally:
-            if is_complete and len(self._idle) < IDLE_CONNECTIONS_MAX:
+            if is_complete and len(self._idle_connections) < IDLE_CONNECTIONS_MAX:
                 connection.state.start_next_cycle()
-                self._idle.append(connection)
+                self._idle_connections.append(connection)
             else:
                 connection.close()
 
@@ -126,7 +126,7 @@ class HttpClient:
         fields = {"Host": self._netloc, "Content-Length": str(len(body)), **headers}
         state, writer = connection.state, connection.writer
         request_bytes = (
-            state.send(h11.Request(method=method, target=self._base + path, headers=list(fields.items()))) or b""
+            state.send(h11.Request(method=method, target=self._base_path + path, headers=list(fields.items()))) or b""
         )
         if body:
             request_bytes += state.send(h11.Data(data=body)) or b""
@@ -150,5 +150,5 @@ class HttpClient:
                 raise HttpError(f"{self.origin}: closed the connection in the middle of a response")
 
     def close(self) -> None:
-        while self._idle:
-            self._idle.pop().close()
+        while self._idle_connections:
+            self._idle_connections.pop().close()

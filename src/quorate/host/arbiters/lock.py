@@ -30,7 +30,7 @@ from .http import HttpAnswer, HttpClient, HttpError
 OPTIONS = tuple(option.name for option in KIND_OPTIONS["lock"])
 TOKEN_BYTES_MAX = 256
 # Larger numbers could not be sent to other nodes.
-_Number = Annotated[int, msgspec.Meta(ge=-INTEGER_MAX, le=INTEGER_MAX)]
+_BoundedInt = Annotated[int, msgspec.Meta(ge=-INTEGER_MAX, le=INTEGER_MAX)]
 
 
 class LockAnswer(msgspec.Struct, frozen=True, kw_only=True):
@@ -39,10 +39,10 @@ class LockAnswer(msgspec.Struct, frozen=True, kw_only=True):
     outcome: str
     lock: str = ""
     owner: str = ""
-    token: _Number = 0  # the number of the grant; not the client's authentication token
-    expires_in_ms: _Number = 0
-    epoch: _Number = 0  # With `lineage`, the version of the configuration that the service has recorded.
-    lineage: _Number = 0
+    token: _BoundedInt = 0  # the number of the grant; not the client's authentication token
+    expires_in_ms: _BoundedInt = 0
+    epoch: _BoundedInt = 0  # With `lineage`, the version of the configuration that the service has recorded.
+    lineage: _BoundedInt = 0
     message: str = ""
 
 
@@ -90,7 +90,7 @@ def read_token(path: str) -> str:
 
 
 class Driver:
-    def __init__(self, arbiter: Arbiter, surroundings: Surroundings) -> None:
+    def __init__(self, arbiter: Arbiter, local_node: Surroundings) -> None:
         options = arbiter.options
         unknown_options = sorted(set(options) - set(OPTIONS))
         if unknown_options:
@@ -114,7 +114,7 @@ class Driver:
         except (ValueError, tls.TlsError) as error:
             raise ValueError(f"arbiter {arbiter.name}: {error}") from None
         self._arbiter = arbiter
-        self._path = f"/v1/locks/{options.get('name') or surroundings.cluster}"
+        self._path = f"/v1/locks/{options.get('name') or local_node.cluster}"
 
     async def ask(self, question: Question) -> ArbiterAnswer:
         origin = self._client.origin

@@ -26,12 +26,12 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question, Verdict
 ADDRESSES_MAX = 16
 METHODS = ("icmp", "arp", "either")
 _OPTIONS = ("addresses", "need", "method", "interface", "reboot")
-_SHARE_OF_TIMEOUT = 0.9  # the rest covers event loop delays, so that the answer arrives in time
+_TIMEOUT_FRACTION = 0.9  # the rest covers event loop delays, so that the answer arrives in time
 
 
 class ReferenceOptions(msgspec.Struct, frozen=True, kw_only=True):
     addresses: tuple[str, ...]
-    need: int
+    required_responses: int
     method: str
     interface: str
 
@@ -62,13 +62,15 @@ def read_options(name: str, options: Mapping[str, str]) -> ReferenceOptions:
         raise ValueError(f"arbiter {name}: need = {need} of {len(addresses)} addresses; use 1 to {len(addresses)}")
     if method not in METHODS:
         raise ValueError(f"arbiter {name}: method {method}; use one of {', '.join(METHODS)}")
-    return ReferenceOptions(addresses=addresses, need=int(need), method=method, interface=options.get("interface", ""))
+    return ReferenceOptions(
+        addresses=addresses, required_responses=int(need), method=method, interface=options.get("interface", "")
+    )
 
 
 class Driver:
-    def __init__(self, arbiter: Arbiter, surroundings: Surroundings) -> None:
+    def __init__(self, arbiter: Arbiter, local_node: Surroundings) -> None:
         self._options = read_options(arbiter.name, arbiter.options)
-        self._timeout_s = arbiter.timeout_ms / 1000 * _SHARE_OF_TIMEOUT
+        self._timeout_s = arbiter.timeout_ms / 1000 * _TIMEOUT_FRACTION
 
     async def ask(self, question: Question) -> ArbiterAnswer:
         options = self._options
@@ -78,7 +80,7 @@ class Driver:
             responders = await self._probe(targets)
         except ProbeError as error:
             return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=str(error))
-        verdict = Verdict.CLEAR if len(responders) >= options.need else Verdict.OBJECTS
+        verdict = Verdict.CLEAR if len(responders) >= options.required_responses else Verdict.OBJECTS
         return ArbiterAnswer(
             arbiter=question.arbiter,
             key=question.key,
@@ -93,16 +95,16 @@ class Driver:
         """Probe the addresses and return those that responded, in the configured order. Raises ProbeError if no method
         could be used.
         """
-        need = self._options.need
+        required_responses = self._options.required_responses
         if not addresses:
             return []
         probes = []
         if self._options.method in ("icmp", "either"):
-            probes.append(self._probe_by_echo(addresses, need))
+            probes.append(self._probe_by_echo(addresses, required_responses))
         if self._options.method in ("arp", "either"):
             probes.append(self._probe_by_neighbour(addresses))
         outcomes = await asyncio.gather(*probes, return_exceptions=True)
-        reachable: set[str] = set()
+        reachable_addresses: set[str] = set()
         failures = []
         for outcome in outcomes:
             if isinstance(outcome, ProbeError):
@@ -110,13 +112,15 @@ class Driver:
             elif isinstance(outcome, BaseException):
                 raise outcome
             else:
-                reachable |= outcome
+                reachable_addresses |= outcome
         if len(failures) == len(probes):
             raise failures[0]
-        return [address for address in addresses if address in reachable]
+        return [address for address in addresses if address in reachable_addresses]
 
-    async def _probe_by_echo(self, addresses: list[str], need: int) -> set[str]:
-        results = await echo.ask(addresses, self._timeout_s, enough=need, interface=self._options.interface)
+    async def _probe_by_echo(self, addresses: list[str], required_responses: int) -> set[str]:
+        results = await echo.ask(
+            addresses, self._timeout_s, enough=required_responses, interface=self._options.interface
+        )
         return {address for address, result in results.items() if result.answered_us is not None}
 
     async def _probe_by_neighbour(self, addresses: list[str]) -> set[str]:
@@ -149,4 +153,4 @@ def _format_detail(options: ReferenceOptions, responders: list[str], local_addre
         parts.append(f"no answer from {', '.join(unresponsive_addresses)}")
     if local_addresses:
         parts.append(f"{', '.join(local_addresses)} is this node's own and proves nothing")
-    return f"{'; '.join(parts)} ({options.need} needed)"
+    return f"{'; '.join(parts)} ({options.required_responses} needed)"

@@ -58,35 +58,35 @@ def renew(context: ssl.SSLContext, certificate: str, key: str, *, checks_time: b
     context.load_cert_chain(certificate, key)
 
 
-def client_context(authority: str = "") -> ssl.SSLContext:
+def client_context(ca_file: str = "") -> ssl.SSLContext:
     """Return a TLS context for a client that verifies the chain and the host name.
 
-    `authority` is a PEM file with the CA certificate. If it is empty, the system's CAs are used. Raises `TlsError`.
+    `ca_file` is a PEM file with the CA certificate. If it is empty, the system's CAs are used. Raises `TlsError`.
 
     Since 3.13, Python requires extensions that plain openssl does not write (key usage, authority key identifier). Many
     sites have certificates without them, and refusing those gains nothing, so the strict check is off and all versions
     accept the same certificates.
     """
-    if authority:
-        _check_readable(authority, "authority")
+    if ca_file:
+        _check_readable(ca_file, "authority")
     try:
-        context = ssl.create_default_context(cafile=authority or None)
+        context = ssl.create_default_context(cafile=ca_file or None)
     except ssl.SSLError:
         raise TlsError(
-            f"authority {authority}: holds no certificate in PEM form; give the one that signed the server's"
+            f"authority {ca_file}: holds no certificate in PEM form; give the one that signed the server's"
         ) from None
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
 
 
-def reload_authority(context: ssl.SSLContext, authority: str, error: BaseException) -> None:
+def reload_authority(context: ssl.SSLContext, ca_file: str, error: BaseException) -> None:
     """Reload the CA file if `error` is a certificate verification error. The file may have been updated for a renewed
     certificate.
     """
-    if authority and isinstance(error, ssl.SSLCertVerificationError):
+    if ca_file and isinstance(error, ssl.SSLCertVerificationError):
         with contextlib.suppress(OSError):
-            context.load_verify_locations(authority)
+            context.load_verify_locations(ca_file)
 
 
 def validity_problem(certificate: str, *, soon_days: int = 0) -> str:
@@ -97,19 +97,21 @@ def validity_problem(certificate: str, *, soon_days: int = 0) -> str:
 
     _check_readable(certificate, "certificate")
     try:
-        parsed = x509.load_pem_x509_certificate(Path(certificate).read_bytes())
+        parsed_certificate = x509.load_pem_x509_certificate(Path(certificate).read_bytes())
     except ValueError:
         return f"certificate {certificate}: is not a certificate in PEM form; give another"
     now = clock.wall()
-    valid_from = int(parsed.not_valid_before_utc.astimezone(UTC).timestamp())
-    valid_until = int(parsed.not_valid_after_utc.astimezone(UTC).timestamp())
+    valid_from = int(parsed_certificate.not_valid_before_utc.astimezone(UTC).timestamp())
+    valid_until = int(parsed_certificate.not_valid_after_utc.astimezone(UTC).timestamp())
     if now < valid_from:
-        start_date = f"{parsed.not_valid_before_utc:%F}"
+        start_date = f"{parsed_certificate.not_valid_before_utc:%F}"
         return f"certificate {certificate}: is not valid before {start_date}; correct this machine's clock or the certificate"
     if now >= valid_until:
-        return f"certificate {certificate}: has expired on {parsed.not_valid_after_utc:%F}; renew it"
+        return f"certificate {certificate}: has expired on {parsed_certificate.not_valid_after_utc:%F}; renew it"
     if now >= valid_until - soon_days * 86_400:
-        return f"certificate {certificate}: expires on {parsed.not_valid_after_utc:%F}; renew it before then"
+        return (
+            f"certificate {certificate}: expires on {parsed_certificate.not_valid_after_utc:%F}; renew it before then"
+        )
     return ""
 
 

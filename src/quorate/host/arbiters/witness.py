@@ -45,7 +45,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Driver:
-    def __init__(self, arbiter: Arbiter, surroundings: Surroundings) -> None:
+    def __init__(self, arbiter: Arbiter, local_node: Surroundings) -> None:
         options = arbiter.options
         unknown_options = sorted(set(options) - set(_OPTIONS))
         if unknown_options:
@@ -67,11 +67,11 @@ class Driver:
         except (ValueError, tls.TlsError) as error:
             raise ValueError(f"arbiter {arbiter.name}: {error}") from None
         self._arbiter = arbiter
-        self._surroundings = surroundings
+        self._local_node = local_node
         self._report_interval_s = int(options.get("report_ms", str(REPORT_MS_DEFAULT))) / 1000
-        self._path = f"/v1/clusters/{surroundings.cluster}"
-        self._facts_source = ManagerFactsSource(surroundings)
-        self._highest_token = 0
+        self._path = f"/v1/clusters/{local_node.cluster}"
+        self._facts_source = ManagerFactsSource(local_node)
+        self._highest_grant_number = 0
         self._report_task: asyncio.Task[None] | None = None
         self.start_reporting()
 
@@ -103,7 +103,7 @@ class Driver:
             self._report_task = None
             with contextlib.suppress(TimeoutError, OSError, UnicodeError, HttpError):
                 async with asyncio.timeout(_LEAVING_SECONDS):
-                    await self._send_state(NodeFacts(members=(self._surroundings.node,)), leaving=True)
+                    await self._send_state(NodeFacts(members=(self._local_node.node,)), leaving=True)
         self._client.close()
 
     async def _report_periodically(self) -> None:
@@ -117,7 +117,7 @@ class Driver:
 
     async def _send_state(self, facts: NodeFacts, *, leaving: bool = False) -> None:
         state = {
-            "boot_id": self._surroundings.boot_id,
+            "boot_id": self._local_node.boot_id,
             "members": facts.members,
             "serves": facts.active_resources,
             "faulty_links": facts.faulty_links,
@@ -143,17 +143,17 @@ class Driver:
         except msgspec.DecodeError:
             return _silent_answer(question, f"{origin}: the response is not from a witness")
         verdict = verdict_of(lock_answer, question)
-        if verdict is None or lock_answer.lock != self._surroundings.cluster:
+        if verdict is None or lock_answer.lock != self._local_node.cluster:
             return _silent_answer(
                 question, f"{origin}: its answer ({lock_answer.outcome!r}) does not match the request"
             )
-        if verdict is Verdict.GRANTED and lock_answer.token < self._highest_token:
+        if verdict is Verdict.GRANTED and lock_answer.token < self._highest_grant_number:
             return _silent_answer(
                 question,
-                f"{origin}: its token has gone back from {self._highest_token} to {lock_answer.token}: it has lost its store, or two "
+                f"{origin}: its token has gone back from {self._highest_grant_number} to {lock_answer.token}: it has lost its store, or two "
                 "witnesses answer there; it is not trusted",
             )
-        self._highest_token = max(self._highest_token, lock_answer.token)
+        self._highest_grant_number = max(self._highest_grant_number, lock_answer.token)
         return ArbiterAnswer(
             arbiter=question.arbiter,
             key=question.key,
@@ -169,10 +169,10 @@ class Driver:
 class ManagerFactsSource:
     """Collects `NodeFacts` from the local manager's socket."""
 
-    def __init__(self, surroundings: Surroundings) -> None:
-        self._socket = surroundings.run_dir / "manager.sock"
-        self._node = surroundings.node
-        self._addresses = surroundings.addresses
+    def __init__(self, local_node: Surroundings) -> None:
+        self._socket = local_node.run_dir / "manager.sock"
+        self._node = local_node.node
+        self._addresses = local_node.addresses
         self._active_resources = 0
         self._query_count = 0
 

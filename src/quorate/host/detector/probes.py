@@ -1,8 +1,8 @@
 """Runs one round of the probes of the split-brain detector (`quorate detect`), on all nodes, services and virtual
 (floating) IPs in detect.toml.
 
-The probes run concurrently, each with its own timeout. Their results form an `Observation`, which `core/detector`
-evaluates. Most results are a `Truth`: YES, NO or UNKNOWN. A probe that could not be run is reported as a
+The probes run concurrently, each with its own timeout. Their results form an `ClusterObservation`, which `core/detector`
+evaluates. Most results are a `ProbeAnswer`: YES, NO or UNKNOWN. A probe that could not be run is reported as a
 `ProbeFailure`.
 """
 
@@ -23,16 +23,16 @@ import msgspec
 
 from quorate.core.detector import (
     AddressObservation,
+    ClusterObservation,
     DetectorFinding,
+    ExpectedNodeRole,
     NodeObservation,
-    Observation,
+    ProbeAnswer,
     ProbeFailure,
-    Role,
-    Truth,
 )
 from quorate.core.detector import keepalived as mismatches
 from quorate.host.arbiters import tls
-from quorate.host.detector.programs import ProbePrograms
+from quorate.host.detector.programs import ProbeProgramRunner
 from quorate.host.probes import ProbeError, echo, interface, neighbour
 from quorate.model.files import detector as detector_file
 from quorate.model.files import keepalived as keepalived_conf
@@ -55,7 +55,7 @@ async def probe_service(service: WatchedService, address: str, timeout_s: float)
     target = service.address or address
     if service.kind == "icmp":
         result = (await echo.ask([target], timeout_s))[target]
-        return result.answered_us is not None, result.cause or "no answer"
+        return result.answered_us is not None, result.send_error or "no answer"
     port = service.port or _DEFAULT_PORTS[service.kind]
     try:
         async with asyncio.timeout(timeout_s):
@@ -132,16 +132,16 @@ async def _read_response(
     return status, body
 
 
-_ADDRESS = lazy_pattern(r"\binet6?\s+([0-9A-Fa-f:.]+)")
-_NAME = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
-_NO_DC = frozenset({"none", "null", "(null)", "unknown", "<none>"})
+_ADDRESS_PATTERN = lazy_pattern(r"\binet6?\s+([0-9A-Fa-f:.]+)")
+_NODE_NAME_PATTERN = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
+_NO_DC_WORDS = frozenset({"none", "null", "(null)", "unknown", "<none>"})
 _T = TypeVar("_T")
 
 
 class ProbeRound(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one round of probes."""
 
-    observation: Observation
+    observation: ClusterObservation
     # differences between the nodes' keepalived.conf files; these need no confirmation by further rounds
     mismatches: tuple[DetectorFinding, ...]
 
@@ -152,7 +152,7 @@ class Prober:
     def __init__(self, config: detector_file.DetectorFile) -> None:
         self._config = config
         self._timeout_s = config.timeout_ms / 1000
-        self._programs = ProbePrograms()
+        self._program_runner = ProbeProgramRunner()
         # the last seen MAC addresses by node, so that a dead node's NIC is still recognized
         self._macs: dict[str, frozenset[str]] = {}
 
@@ -164,39 +164,41 @@ class Prober:
         nodes, address_results = await asyncio.gather(
             self._probe_nodes(failures, addresses), asyncio.gather(*address_probes)
         )
-        observation = Observation(nodes=nodes, addresses=tuple(address_results), failures=tuple(failures))
+        observation = ClusterObservation(nodes=nodes, addresses=tuple(address_results), failures=tuple(failures))
         return ProbeRound(observation=observation, mismatches=mismatches.check_configurations(configurations))
 
-    def _virtual_ips(self, configurations: dict[str, KeepalivedConf]) -> list[detector_file.Address]:
+    def _virtual_ips(self, configurations: dict[str, KeepalivedConf]) -> list[detector_file.WatchedAddress]:
         """Return the virtual IPs: those in the detector's file, plus those that the keepalived configurations name."""
         by_address = {str(ip_address(entry.address)): entry for entry in self._config.addresses}
-        for address, primary in mismatches.primaries(configurations).items():
-            by_address.setdefault(address, detector_file.Address(address=address, primary=primary))
+        for address, primary in mismatches.primary_nodes_by_address(configurations).items():
+            by_address.setdefault(address, detector_file.WatchedAddress(address=address, primary=primary))
         return list(by_address.values())
 
     async def _probe_nodes(
-        self, failures: list[ProbeFailure], addresses: Sequence[detector_file.Address]
+        self, failures: list[ProbeFailure], addresses: Sequence[detector_file.WatchedAddress]
     ) -> tuple[NodeObservation, ...]:
-        echoes = await _await_or_record(
+        ping_results = await _await_or_record(
             echo.ask([node.address for node in self._config.nodes], self._timeout_s), "echo", failures
         )
         return tuple(
-            await asyncio.gather(*(self._probe_node(node, echoes, failures, addresses) for node in self._config.nodes))
+            await asyncio.gather(
+                *(self._probe_node(node, ping_results, failures, addresses) for node in self._config.nodes)
+            )
         )
 
     async def _probe_node(
         self,
         node: detector_file.WatchedNode,
-        echoes: dict[str, echo.PingResult] | None,
+        ping_results: dict[str, echo.PingResult] | None,
         failures: list[ProbeFailure],
-        addresses: Sequence[detector_file.Address],
+        addresses: Sequence[detector_file.WatchedAddress],
     ) -> NodeObservation:
-        outcomes, macs, (command_succeeded, held_addresses, dc, locks) = await asyncio.gather(
+        service_results, mac_probe, (command_succeeded, held_addresses, dc, locks) = await asyncio.gather(
             asyncio.gather(*(self._probe_service(node, service, failures) for service in node.services)),
             self._probe_macs(node),
             self._query_node(node, failures, addresses),
         )
-        services = {service.name: truth for service, truth in zip(node.services, outcomes, strict=True)}
+        services = {service.name: truth for service, truth in zip(node.services, service_results, strict=True)}
         virtual_ips = {ip_address(entry.address) for entry in addresses}
         services_on_virtual_ips = {
             service.name for service in node.services if service.address and ip_address(service.address) in virtual_ips
@@ -205,34 +207,40 @@ class Prober:
         is_local = echo.is_own(node.address)
         if is_local:
             held_addresses = {
-                entry.address: Truth.YES if echo.is_own(entry.address) else Truth.NO for entry in addresses
+                entry.address: ProbeAnswer.YES if echo.is_own(entry.address) else ProbeAnswer.NO for entry in addresses
             }
-        has_answered = echoes is not None and echoes[node.address].answered_us is not None
-        if is_local or command_succeeded or has_answered or macs.has_responded or Truth.YES in node_service_results:
-            alive = Truth.YES
-        elif echoes is None and not macs.was_probed and Truth.NO not in node_service_results:
-            alive = Truth.UNKNOWN
+        has_answered = ping_results is not None and ping_results[node.address].answered_us is not None
+        if (
+            is_local
+            or command_succeeded
+            or has_answered
+            or mac_probe.has_responded
+            or ProbeAnswer.YES in node_service_results
+        ):
+            liveness = ProbeAnswer.YES
+        elif ping_results is None and not mac_probe.was_probed and ProbeAnswer.NO not in node_service_results:
+            liveness = ProbeAnswer.UNKNOWN
         else:
-            alive = Truth.NO
+            liveness = ProbeAnswer.NO
         return NodeObservation(
             name=node.name,
-            role=Role(node.role),
-            alive=alive,
-            macs=macs.macs,
+            role=ExpectedNodeRole(node.role),
+            alive=liveness,
+            macs=mac_probe.macs,
             services=services,
             has_virtual_ip_service=bool(services_on_virtual_ips),
-            holds=held_addresses,
+            held_addresses=held_addresses,
             dc=dc,
             locks=locks,
         )
 
     async def _probe_service(
         self, node: detector_file.WatchedNode, service: detector_file.WatchedService, failures: list[ProbeFailure]
-    ) -> Truth:
+    ) -> ProbeAnswer:
         result = await _await_or_record(
             probe_service(service, node.address, self._timeout_s), f"{node.name}/{service.name}", failures
         )
-        return Truth.UNKNOWN if result is None else Truth.YES if result[0] else Truth.NO
+        return ProbeAnswer.UNKNOWN if result is None else ProbeAnswer.YES if result[0] else ProbeAnswer.NO
 
     async def _probe_macs(self, node: detector_file.WatchedNode) -> _MacProbeResult:
         if echo.is_own(node.address):
@@ -251,8 +259,11 @@ class Prober:
         return _MacProbeResult(macs=known_macs, was_probed=True, has_responded=bool(macs))
 
     async def _query_node(
-        self, node: detector_file.WatchedNode, failures: list[ProbeFailure], addresses: Sequence[detector_file.Address]
-    ) -> tuple[bool, dict[str, Truth], str | None, dict[str, Truth]]:
+        self,
+        node: detector_file.WatchedNode,
+        failures: list[ProbeFailure],
+        addresses: Sequence[detector_file.WatchedAddress],
+    ) -> tuple[bool, dict[str, ProbeAnswer], str | None, dict[str, ProbeAnswer]]:
         """Run the node's query commands. Return whether any succeeded, which addresses the node holds, its DC, and
         which locks it holds.
         """
@@ -260,18 +271,20 @@ class Prober:
         timeout_s = self._config.command_timeout_ms / 1000
         results = await asyncio.gather(
             *(
-                _await_or_record(self._programs.run(c.argv, timeout_s), f"{node.name}/{c.what}", failures)
+                _await_or_record(self._program_runner.run(c.argv, timeout_s), f"{node.name}/{c.what}", failures)
                 for c in commands
             )
         )
-        held_addresses: dict[str, Truth] = {}
+        held_addresses: dict[str, ProbeAnswer] = {}
         dc: str | None = None
-        locks: dict[str, Truth] = {}
+        locks: dict[str, ProbeAnswer] = {}
         for command, result in zip(commands, results, strict=True):
             text = "" if result is None else result.output.decode("utf-8", "replace")
             if command.what == "lock":
                 code = None if result is None else result.code
-                locks[command.name] = {0: Truth.YES, 1: Truth.NO}.get(-1 if code is None else code, Truth.UNKNOWN)
+                locks[command.name] = {0: ProbeAnswer.YES, 1: ProbeAnswer.NO}.get(
+                    -1 if code is None else code, ProbeAnswer.UNKNOWN
+                )
                 if result is not None and code not in (0, 1):
                     failures.append(_exit_failure(node.name, command, code))
             elif result is None:
@@ -281,7 +294,9 @@ class Prober:
             elif command.what == "addresses":
                 node_addresses = parse_addresses(text)
                 held_addresses = {
-                    entry.address: Truth.YES if str(ip_address(entry.address)) in node_addresses else Truth.NO
+                    entry.address: ProbeAnswer.YES
+                    if str(ip_address(entry.address)) in node_addresses
+                    else ProbeAnswer.NO
                     for entry in addresses
                 }
             else:
@@ -289,7 +304,7 @@ class Prober:
         return any(result is not None and result.code == 0 for result in results), held_addresses, dc, locks
 
     async def _probe_address(
-        self, virtual_ip: detector_file.Address, failures: list[ProbeFailure]
+        self, virtual_ip: detector_file.WatchedAddress, failures: list[ProbeFailure]
     ) -> AddressObservation:
         address, is_local = virtual_ip.address, echo.is_own(virtual_ip.address)
         try:
@@ -334,7 +349,7 @@ class Prober:
                 if command.what != "keepalived":
                     continue
                 result = await _await_or_record(
-                    self._programs.run(command.argv, timeout_s), f"{node.name}/keepalived", failures
+                    self._program_runner.run(command.argv, timeout_s), f"{node.name}/keepalived", failures
                 )
                 if result is not None and result.code == 0:
                     configurations[node.name] = keepalived_conf.parse(
@@ -367,14 +382,14 @@ async def _await_or_record(probe: Awaitable[_T], subject: str, failures: list[Pr
         return None
 
 
-def _exit_failure(node: str, command: detector_file.Command, code: int | None) -> ProbeFailure:
+def _exit_failure(node: str, command: detector_file.NodeQueryCommand, code: int | None) -> ProbeFailure:
     return ProbeFailure(subject=f"{node}/{command.what}", problem=f"{' '.join(command.argv)[:200]}: exit {code}")
 
 
 def parse_addresses(text: str) -> frozenset[str]:
     """Parse IP addresses from the output of `ip address`, or from a text with one address per line."""
     addresses: set[str] = set()
-    for word in {*_ADDRESS.findall(text), *(line.strip().partition("/")[0] for line in text.splitlines())}:
+    for word in {*_ADDRESS_PATTERN.findall(text), *(line.strip().partition("/")[0] for line in text.splitlines())}:
         if ":" not in word and word.count(".") != 3:  # `ip_address` is slow to reject a word
             continue
         try:
@@ -390,7 +405,7 @@ def parse_dc(text: str) -> str:
         words = line.replace(",", " ").split()
         if words:
             name = words[-1].strip("\"'")
-            return name if _NAME.fullmatch(name) and name.lower() not in _NO_DC else ""
+            return name if _NODE_NAME_PATTERN.fullmatch(name) and name.lower() not in _NO_DC_WORDS else ""
     return ""
 
 

@@ -16,7 +16,7 @@ from quorate.host.probes import ProbeError
 CONCURRENT_MAX = 16
 
 
-class ProbePrograms:
+class ProbeProgramRunner:
     """Runs at most CONCURRENT_MAX programs at a time. Further ones wait."""
 
     def __init__(self) -> None:

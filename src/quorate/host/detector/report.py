@@ -1,7 +1,7 @@
 """Formats the findings of the split-brain detector (`quorate detect`) as text, as JSON, as a monitoring plugin's status
 line, or as Prometheus metrics.
 
-An `Observation` holds the raw results of one round of probes, and a `DetectorFinding` is one finding that was derived from
+An `ClusterObservation` holds the raw results of one round of probes, and a `DetectorFinding` is one finding that was derived from
 them.
 """
 
@@ -10,7 +10,14 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 
-from quorate.core.detector import DetectorFinding, Observation, PluginState, Truth, holders, worst_state
+from quorate.core.detector import (
+    ClusterObservation,
+    DetectorFinding,
+    PluginState,
+    ProbeAnswer,
+    address_holders,
+    worst_state,
+)
 from quorate.model.escaping import escape_one_line
 from quorate.model.words import in_words
 
@@ -26,18 +33,18 @@ _PLUGIN_LABELS = {
     PluginState.SPLIT_BRAIN: "CRITICAL",
     PluginState.UNKNOWN: "UNKNOWN",
 }
-_METRIC_VALUES = {Truth.YES: "1", Truth.NO: "0", Truth.UNKNOWN: "NaN"}
+_METRIC_VALUES = {ProbeAnswer.YES: "1", ProbeAnswer.NO: "0", ProbeAnswer.UNKNOWN: "NaN"}
 _PLUGIN_FINDINGS_MAX = 3
 
 
-def format_text(findings: Sequence[DetectorFinding], observation: Observation) -> str:
+def format_text(findings: Sequence[DetectorFinding], observation: ClusterObservation) -> str:
     """Format the findings, the addresses and the nodes as text for people."""
     lines = [STATE_LABELS[worst_state(findings)]]
     for finding in findings:
         remedy = f"; {in_words(finding.remedy)}" if finding.remedy else ""
         lines.append(f"{_PLUGIN_LABELS[finding.state].lower()} {finding.code}: {in_words(finding.problem)}{remedy}")
     for address in observation.addresses:
-        holder_names = ", ".join(holders(address, observation.nodes)) or (
+        holder_names = ", ".join(address_holders(address, observation.nodes)) or (
             "nobody" if address.was_probed and not address.macs else "unknown"
         )
         mac_note = f" (answered by {', '.join(sorted(address.macs))})" if address.macs else ""
@@ -48,7 +55,7 @@ def format_text(findings: Sequence[DetectorFinding], observation: Observation) -
     return "\n".join(map(escape_one_line, lines))
 
 
-def format_json(findings: Sequence[DetectorFinding], observation: Observation) -> str:
+def format_json(findings: Sequence[DetectorFinding], observation: ClusterObservation) -> str:
     state = worst_state(findings)
     document = {
         "state": state.name.lower().replace("_", "-"),
@@ -67,7 +74,7 @@ def format_json(findings: Sequence[DetectorFinding], observation: Observation) -
         "addresses": [
             {
                 "address": address.address,
-                "holders": list(holders(address, observation.nodes)),
+                "holders": list(address_holders(address, observation.nodes)),
                 "macs": sorted(address.macs),
                 "asked": address.was_probed,
             }
@@ -88,21 +95,21 @@ def format_json(findings: Sequence[DetectorFinding], observation: Observation) -
     return json.dumps(document, separators=(",", ":"))
 
 
-def format_plugin_line(findings: Sequence[DetectorFinding], observation: Observation) -> str:
+def format_plugin_line(findings: Sequence[DetectorFinding], observation: ClusterObservation) -> str:
     """Format one status line with performance data, as monitoring plugins print it."""
     state = worst_state(findings)
     descriptions = [f"{finding.code}: {in_words(finding.problem)}" for finding in findings if finding.state == state][
         :_PLUGIN_FINDINGS_MAX
     ]
     summary = "; ".join(descriptions).replace("|", "/") or STATE_LABELS[state]
-    alive_count = sum(node.alive is Truth.YES for node in observation.nodes)
+    alive_count = sum(node.alive is ProbeAnswer.YES for node in observation.nodes)
     return escape_one_line(
         f"DETECT {_PLUGIN_LABELS[state]} - {summary} | nodes_alive={alive_count};;;0;{len(observation.nodes)} "
-        f"split_brains={_count(findings, PluginState.SPLIT_BRAIN)};;1;0; warnings={_count(findings, PluginState.WARNING)};1;;0;"
+        f"split_brains={_count_findings(findings, PluginState.SPLIT_BRAIN)};;1;0; warnings={_count_findings(findings, PluginState.WARNING)};1;;0;"
     )
 
 
-def format_metrics(findings: Sequence[DetectorFinding], observation: Observation, wall_s: int) -> str:
+def format_metrics(findings: Sequence[DetectorFinding], observation: ClusterObservation, wall_s: int) -> str:
     """Format the findings as metrics in Prometheus' text format."""
     lines: list[str] = []
 
@@ -114,49 +121,61 @@ def format_metrics(findings: Sequence[DetectorFinding], observation: Observation
     add_metric("state", "0 all well, 1 warning, 2 split brain, 3 unknown.", [({}, str(int(worst_state(findings))))])
     add_metric("look_timestamp_seconds", "When the last round of probes ran.", [({}, str(wall_s))])
     add_metric(
-        "split_brain", "Findings that are a split brain.", [({}, str(_count(findings, PluginState.SPLIT_BRAIN)))]
+        "split_brain",
+        "Findings that are a split brain.",
+        [({}, str(_count_findings(findings, PluginState.SPLIT_BRAIN)))],
     )
     add_metric(
         "finding",
         "1 for each finding.",
-        [({"code": f.code, "subject": f.subject, "nodes": " ".join(f.nodes)}, "1") for f in _distinct(findings)],
+        [
+            ({"code": finding.code, "subject": finding.subject, "nodes": " ".join(finding.nodes)}, "1")
+            for finding in _distinct_findings(findings)
+        ],
     )
     add_metric(
         "node_alive",
         "Whether the node answers.",
-        [({"node": n.name}, _METRIC_VALUES[n.alive]) for n in observation.nodes],
+        [({"node": node.name}, _METRIC_VALUES[node.alive]) for node in observation.nodes],
     )
     add_metric(
         "service_up",
         "Whether the service answers.",
         [
-            ({"node": n.name, "service": s}, _METRIC_VALUES[truth])
-            for n in observation.nodes
-            for s, truth in n.services.items()
+            ({"node": node.name, "service": service_name}, _METRIC_VALUES[truth])
+            for node in observation.nodes
+            for service_name, truth in node.services.items()
         ],
     )
     add_metric(
         "address_held",
         "Whether the node holds the address.",
         [
-            ({"address": a.address, "node": n.name}, "1" if n.name in holders(a, observation.nodes) else "0")
-            for a in observation.addresses
-            for n in observation.nodes
+            (
+                {"address": address.address, "node": node.name},
+                "1" if node.name in address_holders(address, observation.nodes) else "0",
+            )
+            for address in observation.addresses
+            for node in observation.nodes
         ],
     )
     add_metric(
         "address_cards",
         "How many NICs answer for the address.",
-        [({"address": a.address}, str(len(a.macs))) for a in observation.addresses if a.was_probed],
+        [
+            ({"address": address.address}, str(len(address.macs)))
+            for address in observation.addresses
+            if address.was_probed
+        ],
     )
     return "\n".join(lines) + "\n"
 
 
-def _distinct(findings: Sequence[DetectorFinding]) -> list[DetectorFinding]:
+def _distinct_findings(findings: Sequence[DetectorFinding]) -> list[DetectorFinding]:
     return list({finding.key: finding for finding in findings}.values())
 
 
-def _count(findings: Sequence[DetectorFinding], state: PluginState) -> int:
+def _count_findings(findings: Sequence[DetectorFinding], state: PluginState) -> int:
     return sum(finding.state == state for finding in findings)
 
 

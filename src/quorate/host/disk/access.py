@@ -26,7 +26,7 @@ import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from quorate.core.arbitration import disk_format as form
+from quorate.core.arbitration import disk_format
 from quorate.core.arbitration.disk_format import Fault, Header, Letter, Record
 from quorate.host import ioctl
 
@@ -117,7 +117,7 @@ class QuorumDisk:
         self.file = file
         self.header = header
         self.keys = keys
-        self._failures = 0
+        self._consecutive_failures = 0
         # The keys with which the header on disk is assumed to be authenticated. If there are several keys, the first
         # record write rewrites the header.
         self._header_keys = keys[:1]
@@ -129,7 +129,8 @@ class QuorumDisk:
                 write_header(file, self.header, keys)
                 self._header_keys = keys
             file.write(
-                form.record_at(self.header.block_bytes, slot, copy), form.encode_record(record, slot, self.header)
+                disk_format.record_at(self.header.block_bytes, slot, copy),
+                disk_format.encode_record(record, slot, self.header),
             )
 
     def read_records(self) -> tuple[Record | Fault, ...]:
@@ -139,28 +140,28 @@ class QuorumDisk:
         """
         block_bytes, nodes = self.header.block_bytes, self.header.nodes
         with self._device() as file:
-            data = file.read(0, form.record_at(block_bytes, len(nodes), 0))
-        self.header = form.read_again(data, self.header) or self.header
+            data = file.read(0, disk_format.record_at(block_bytes, len(nodes), 0))
+        self.header = disk_format.read_again(data, self.header) or self.header
         if len(self.header.nodes) > len(nodes):
             return self.read_records()
         records: list[Record | Fault] = []
         for slot, node in enumerate(nodes):
-            offsets = [form.record_at(block_bytes, slot, copy) for copy in (0, 1)]
+            offsets = [disk_format.record_at(block_bytes, slot, copy) for copy in (0, 1)]
             copies = [data[offset : offset + block_bytes] for offset in offsets]
             if node:
-                records.append(form.read_record(copies, slot, node, self.header))
+                records.append(disk_format.read_record(copies, slot, node, self.header))
             else:
-                records.append(Record(node_id=0, boot=form.NO_BOOT))
+                records.append(Record(node_id=0, boot=disk_format.NO_BOOT))
         return tuple(records)
 
     @contextlib.contextmanager
     def _device(self) -> Iterator[DiskFile]:
         """Yield the device and count failed operations. Reopen the device first if too many have failed in a row."""
-        if self._failures >= _FAILURES_MAX:
+        if self._consecutive_failures >= _FAILURES_MAX:
             self._reopen()
-        self._failures += 1
+        self._consecutive_failures += 1
         yield self.file
-        self._failures = 0
+        self._consecutive_failures = 0
 
     def _reopen(self) -> None:
         """Reopen the disk by its path. The kernel treats a device that was removed and has returned as a new one, and
@@ -168,7 +169,7 @@ class QuorumDisk:
         """
         new_file = DiskFile(self.file.path)
         try:
-            header = form.read_again(new_file.read(0, 8192), self.header)
+            header = disk_format.read_again(new_file.read(0, 8192), self.header)
             if header is None:
                 raise DiskError(
                     f"{new_file.path}: is not the quorum disk that was here before; connect that one, or restart quorate on this node"
@@ -182,12 +183,15 @@ class QuorumDisk:
     def read_letter(self, slot: int) -> Letter | Fault | None:
         """Read the poison pill in a slot. Return None if there is none."""
         block_bytes = self.header.block_bytes
-        return form.read_letter(self.file.read(form.letter_at(block_bytes, slot), block_bytes), slot, self.header)
+        return disk_format.read_letter(
+            self.file.read(disk_format.letter_at(block_bytes, slot), block_bytes), slot, self.header
+        )
 
     def write_letter(self, slot: int, poison_pill: Letter) -> None:
         """Write a poison pill to a slot."""
         self.file.write(
-            form.letter_at(self.header.block_bytes, slot), form.encode_letter(poison_pill, slot, self.header)
+            disk_format.letter_at(self.header.block_bytes, slot),
+            disk_format.encode_letter(poison_pill, slot, self.header),
         )
 
     def read_all(self, slot: int) -> tuple[tuple[Record | Fault, ...], Letter | Fault | None]:
@@ -201,7 +205,7 @@ def open_disk(path: Path, cluster: str, keys: tuple[bytes, ...], *, writable: bo
     """
     file = DiskFile(path, writable=writable)
     try:
-        header = form.read_header(file.read(0, 8192), cluster, keys, file.size)
+        header = disk_format.read_header(file.read(0, 8192), cluster, keys, file.size)
         if isinstance(header, Fault):
             raise DiskError(f"{path}: {header.text}")
         logical_sector_bytes, _ = file.sector_bytes()
@@ -225,7 +229,7 @@ def write_header(file: DiskFile, header: Header, keys: tuple[bytes, ...]) -> Non
     During a key rotation, a node with either key can therefore open the disk.
     """
     for copy, key in ((1, keys[-1]), (0, keys[0])):  # copy 0 last: it is what marks the device as a quorum disk
-        file.write(form.header_at(header.block_bytes, copy), form.encode_header(header, key))
+        file.write(disk_format.header_at(header.block_bytes, copy), disk_format.encode_header(header, key))
 
 
 class DiskThread:

@@ -20,14 +20,14 @@ from quorate.model.decoding import decoded
 _DECODER = msgspec.msgpack.Decoder(tuple[Arbiter, ...])
 
 
-def list_path(run_dir: Path) -> Path:
+def pending_disks_path(run_dir: Path) -> Path:
     return run_dir / "disks-coming"
 
 
 def noted(run_dir: Path) -> tuple[Arbiter, ...]:
     """Return the quorum disks that are being added. They have temporary names, with the suffix `COMING`."""
     try:
-        return decoded(_DECODER, list_path(run_dir).read_bytes())
+        return decoded(_DECODER, pending_disks_path(run_dir).read_bytes())
     except (OSError, msgspec.MsgspecError):
         return ()  # there are none, or the next query to the disk records them again
 
@@ -37,9 +37,9 @@ def note(run_dir: Path, arbiter: Arbiter) -> None:
     recorded_disks = noted(run_dir)
     if arbiter not in recorded_disks:
         other_disks = tuple(disk for disk in recorded_disks if disk.name != arbiter.name)
-        run_reserve.write(list_path(run_dir), msgspec.msgpack.encode((*other_disks, arbiter)), 0o600)
+        run_reserve.write(pending_disks_path(run_dir), msgspec.msgpack.encode((*other_disks, arbiter)), 0o600)
 
 
 def clear_pending(run_dir: Path) -> None:
     with contextlib.suppress(OSError):
-        list_path(run_dir).unlink()
+        pending_disks_path(run_dir).unlink()

@@ -90,7 +90,7 @@ def disk_keys(path: Path) -> tuple[bytes, ...]:
 
 class DiskService:
     """The process that reads and writes one quorum disk. `run_once` runs one iteration of the loop, and `run` loops
-    until `stopped` is set.
+    until `is_stop_requested` is set.
     """
 
     def __init__(self, local_settings: settings.Settings, paths: places.Places, arbiter: Arbiter, log: Log) -> None:
@@ -123,15 +123,15 @@ class DiskService:
         self._clients: dict[int, tuple[socket.socket, frames.FrameReader]] = {}
         self._deadlines = Deadlines()
         # request number -> descriptor of the connection that waits for the answer
-        self._pending: dict[int, int] = {}
+        self._descriptor_by_request: dict[int, int] = {}
         self._last_question_number = 0
         self._poll = select.poll()
         for file in (self._thread.readable, self._listener):
             self._poll.register(file, select.POLLIN)
-        self.stopped = False
+        self.is_stop_requested = False
 
     def run(self) -> None:
-        while not self.stopped:
+        while not self.is_stop_requested:
             self.run_once()
 
     def close(self) -> None:
@@ -151,7 +151,9 @@ class DiskService:
         now = clock.now()
         self._open_disk_if_due(now)
         opens_at = None if self._disk is not None or self._is_opening else self._next_open_at
-        deadline = min(at for at in (self._timers.next_at(), self._next_tick_at, opens_at) if at is not None)
+        deadline = min(
+            due_at for due_at in (self._timers.next_at(), self._next_tick_at, opens_at) if due_at is not None
+        )
         ready_descriptors = {
             descriptor for descriptor, _ in self._poll.poll(max(0, -((now - deadline) // MILLISECOND)))
         }
@@ -375,7 +377,7 @@ class DiskService:
         self._deadlines.heard(descriptor, reader, clock.now())
         for question in questions:
             self._last_question_number += 1
-            self._pending[self._last_question_number] = descriptor
+            self._descriptor_by_request[self._last_question_number] = descriptor
             # `party` is the arbiter's own settings, which a question carries during a settings change
             is_for_this_device = question.party is None or question.party.option("device") == self._arbiter.option(
                 "device"
@@ -394,7 +396,7 @@ class DiskService:
                 self._dispatch(disk.QuestionReceived(client=self._last_question_number, question=question))
 
     def _reply(self, question_number: int, answer: ArbiterAnswer) -> None:
-        descriptor = self._pending.pop(question_number, -1)
+        descriptor = self._descriptor_by_request.pop(question_number, -1)
         if descriptor not in self._clients:
             return
         try:
@@ -405,7 +407,11 @@ class DiskService:
     def _disconnect(self, descriptor: int) -> None:
         connection, _ = self._clients.pop(descriptor)
         self._deadlines.gone(descriptor)
-        self._pending = {client: waiter for client, waiter in self._pending.items() if waiter != descriptor}
+        self._descriptor_by_request = {
+            request_number: waiting_descriptor
+            for request_number, waiting_descriptor in self._descriptor_by_request.items()
+            if waiting_descriptor != descriptor
+        }
         self._poll.unregister(connection)
         connection.close()
 
@@ -439,7 +445,7 @@ def run(local_settings: settings.Settings, name: str) -> int:
         log.write("warning", "realtime-refused", {"what": refusal})
 
     def stop(*_: object) -> None:
-        service.stopped = True
+        service.is_stop_requested = True
 
     signal.signal(signal.SIGTERM, stop)
     signal.signal(signal.SIGINT, stop)

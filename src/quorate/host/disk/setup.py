@@ -18,7 +18,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.core.arbitration import disk_format as form
+from quorate.core.arbitration import disk_format
 from quorate.core.arbitration.disk_format import Fault, Header, Record
 from quorate.host import clock
 
@@ -44,7 +44,7 @@ def active_slots(disk: QuorumDisk, sleep: Callable[[float], None] = time.sleep) 
 
 
 def _changed_slots(header: Header, before: bytes, after: bytes) -> list[int]:
-    offsets = [form.record_at(header.block_bytes, slot, 0) for slot in range(len(header.nodes) + 1)]
+    offsets = [disk_format.record_at(header.block_bytes, slot, 0) for slot in range(len(header.nodes) + 1)]
     return [slot for slot, (begin, end) in enumerate(pairwise(offsets)) if before[begin:end] != after[begin:end]]
 
 
@@ -58,29 +58,29 @@ def create_disk(
     sleep: Callable[[float], None] = time.sleep,
 ) -> Header:
     """Create a quorum disk on a device. `keys` are the cluster's keys, oldest first. Raises DiskError."""
-    _refuse_busy(path)
+    _refuse_busy_device(path)
     file = DiskFile(path)
     try:
-        _refuse_foreign(file, path, cluster, keys, force, sleep)
+        _refuse_nonempty_device(file, path, cluster, keys, force, sleep)
         logical, physical = file.sector_bytes()
         block_bytes = 4096 if max(logical, physical) > 512 else 512
         if logical > 4096:
             raise DiskError(f"{path}: writes {logical} bytes at a time, more than 4096; use another device")
-        needed_bytes = form.disk_bytes(block_bytes)
+        needed_bytes = disk_format.disk_bytes(block_bytes)
         if file.size < needed_bytes:
             raise DiskError(
                 f"{path}: is too small: {file.size} bytes, and a quorum disk needs {needed_bytes}; use a larger one"
             )
         header = Header(
-            disk=os.urandom(form.ID_BYTES),
-            key=os.urandom(form.KEY_BYTES),
+            disk=os.urandom(disk_format.ID_BYTES),
+            key=os.urandom(disk_format.KEY_BYTES),
             block_bytes=block_bytes,
             cluster=cluster,
-            created=clock.wall(),
+            created_at=clock.wall(),
             base_term=clock.wall() << _BASE_TERM_SHIFT,
             nodes=nodes,
         )
-        _write_slots(file, header, range(form.SLOTS_MAX))
+        _write_slots(file, header, range(disk_format.SLOTS_MAX))
         write_header(file, header, keys)
         return header
     except OSError as error:
@@ -97,8 +97,8 @@ def add_slots(path: Path, cluster: str, nodes: tuple[int, ...], keys: tuple[byte
     with _closing(disk):
         new_nodes = [node for node in nodes if node not in disk.header.nodes]
         slots = [*disk.header.nodes]
-        if len(slots) + len(new_nodes) > form.SLOTS_MAX:
-            raise DiskError(f"{path}: has {form.SLOTS_MAX} slots and no room for {len(new_nodes)} more")
+        if len(slots) + len(new_nodes) > disk_format.SLOTS_MAX:
+            raise DiskError(f"{path}: has {disk_format.SLOTS_MAX} slots and no room for {len(new_nodes)} more")
         header = msgspec.structs.replace(disk.header, nodes=(*slots, *new_nodes))
         _write_slots(disk.file, header, range(len(slots), len(header.nodes)))
         write_header(disk.file, header, keys)
@@ -118,10 +118,10 @@ def reset_slot(
             raise DiskError(f"{path}: has no slot for node {node}; give it one with `quorate disk init --add`")
         if slot in active_slots(disk, sleep):
             raise DiskError(f"{path}: the slot of node {node} is being written: stop quorate there first")
-        newest_decided = max(  # `decided` is the highest term whose lease holder is known
-            (record.decided for record in disk.read_records() if isinstance(record, Record)), default=0
+        highest_decided_term = max(  # `decided` is the highest term whose lease holder is known
+            (record.decided_term for record in disk.read_records() if isinstance(record, Record)), default=0
         )
-        _write_slots(disk.file, disk.header, [slot], newest_decided)
+        _write_slots(disk.file, disk.header, [slot], highest_decided_term)
 
 
 class _closing:
@@ -137,7 +137,7 @@ class _closing:
         self._disk.file.close()
 
 
-def _refuse_busy(path: Path) -> None:
+def _refuse_busy_device(path: Path) -> None:
     """Refuse a block device that is mounted or part of a volume. An exclusive open detects both."""
     if not path.is_block_device():
         return
@@ -149,14 +149,14 @@ def _refuse_busy(path: Path) -> None:
         raise DiskError(f"{path}: cannot be opened: {error.strerror}; it must be a disk that root may write") from None
 
 
-def _refuse_foreign(
+def _refuse_nonempty_device(
     file: DiskFile, path: Path, cluster: str, keys: tuple[bytes, ...], force: bool, sleep: Callable[[float], None]
 ) -> None:
     """Refuse a device that holds data, unless `force` is set. Even then, refuse it if something is writing to it."""
     before = file.read(0, BUFFER_BYTES)
     if not any(before):
         return
-    header = form.read_header(before[:8192], cluster, keys, file.size)
+    header = disk_format.read_header(before[:8192], cluster, keys, file.size)
     if not force:
         raise DiskError(f"{path}: {_describe_content(before, header)}")
     sleep(_FOREIGN_SAMPLE_SECONDS)
@@ -178,11 +178,13 @@ def _describe_content(data: bytes, header: Header | Fault) -> str:
     return f"{description}; what is on it now will be lost, so use --force if this is the right device"
 
 
-def _write_slots(file: DiskFile, header: Header, slots: range | list[int], decided: int = 0) -> None:
+def _write_slots(file: DiskFile, header: Header, slots: range | list[int], decided_term: int = 0) -> None:
     block_bytes = header.block_bytes
     for slot in slots:
         node = header.nodes[slot] if slot < len(header.nodes) else 0
-        blank_record = form.encode_record(Record(node_id=node, boot=form.NO_BOOT, decided=decided), slot, header)
+        blank_record = disk_format.encode_record(
+            Record(node_id=node, boot=disk_format.NO_BOOT, decided_term=decided_term), slot, header
+        )
         for copy in (0, 1):
-            file.write(form.record_at(block_bytes, slot, copy), blank_record)
-        file.write(form.letter_at(block_bytes, slot), bytes(block_bytes))
+            file.write(disk_format.record_at(block_bytes, slot, copy), blank_record)
+        file.write(disk_format.letter_at(block_bytes, slot), bytes(block_bytes))

@@ -9,7 +9,7 @@ the manager does not read is buffered here up to a limit, beyond which the manag
 Corosync itself is a separate program (see `corosync_process`). While it is not running, this process waits for it. When
 it dies, the manager is notified at once that it has no engine, and all handles are recreated.
 
-When the cluster has agreed on new settings, the manager passes them to the engine with `Reconfigure`. Their `epoch` is
+When the cluster has agreed on new settings, the manager passes them to the engine with `ReconfigureRequest`. Their `epoch` is
 their version number.
 """
 
@@ -34,9 +34,9 @@ from quorate.model import settings
 from quorate.model.engine import control as engine_control
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import corosync as corosync_conf
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import LANGUAGES, table
 
 from . import corosync_process
@@ -62,10 +62,10 @@ _RETRY_NS = 50 * MILLISECOND
 _LINK_POLL_NS = SECOND
 _EVENT_ROUNDS_MAX = 10_000  # limit on multicasts per loop iteration
 _UNSAFE_RECHECK_NS = SECOND  # time until a Corosync with unsafe settings is checked again
-_PEER_WAIT_NS = 30 * SECOND  # after this time, a node that has not joined is logged once
-_FIRST_WAIT_NS = 15 * SECOND  # after this time, an unresponsive Corosync is logged
+_ABSENT_PEER_WARNING_NS = 30 * SECOND  # after this time, a node that has not joined is logged once
+_COROSYNC_MISSING_ERROR_NS = 15 * SECOND  # after this time, an unresponsive Corosync is logged
 # a small stack for the thread that reconfigures Corosync, because all memory of this process is locked
-STACK_BYTES = 256 * 1024
+RECONFIGURATION_STACK_BYTES = 256 * 1024
 # codes of reports that a connected manager logs too, so they are logged here only at debug level
 _LOGGED_BY_MANAGER = frozenset({"view", "paused"})
 
@@ -80,34 +80,36 @@ class CorosyncEngine:
         self,
         node_settings: settings.Settings,
         listener: socket.socket,
-        stamp: StampReader,
+        manager_liveness: StampReader,
         log: Log,
-        first_number: int = 0,
+        first_view_number: int = 0,
     ) -> None:
         for table_name in ("conf", "flaws"):
             table(LANGUAGES[0], table_name)  # load the message tables now: an upgrade may replace the files later
         self._settings = node_settings
         self._log = log
-        self._machine = CorosyncGroup(NodeId(node_settings.node_id), node_settings.token_ms, first_number)
+        self._state_machine = CorosyncGroup(NodeId(node_settings.node_id), node_settings.token_ms, first_view_number)
         self._timers = Timers()
         self._events: list[interface.Event] = []
         self._poll = select.epoll()
         # serves the process groups of applications
-        layer = GroupLayer(NodeId(node_settings.node_id), {NodeId(node.id): node.name for node in node_settings.nodes})
+        group_layer = GroupLayer(
+            NodeId(node_settings.node_id), {NodeId(node.id): node.name for node in node_settings.nodes}
+        )
         stall_ns = node_settings.manager_stall_ms * MILLISECOND
-        self._local_socket = LocalSocket(self._poll, listener, stamp, stall_ns, layer, self, log)
+        self._local_socket = LocalSocket(self._poll, listener, manager_liveness, stall_ns, group_layer, self, log)
         self._group: GroupHandle | None = None
         self._group_descriptor = -1
         self._quorum: QuorumHandle | None = None
         self._quorum_descriptor = -1
         self._wants_group = False
-        self._links = LinkMonitor(node_settings)
+        self._link_monitor = LinkMonitor(node_settings)
         # since when each configured peer has been absent from the ring; -1 once that is logged
         self._absent_since: dict[int, int] = {}
         self._signal_socket: socket.socket | None = None
-        self._reconfiguration: corosync_process.Reconfiguration | None = None
+        self._reconfiguration: corosync_process.ReconfigurationThread | None = None
         self._pending_settings: list[
-            Agreed
+            AgreedSettings
         ] = []  # settings to apply; while `_reconfiguration` is set, the first is being applied
         self._reconfiguration_problem = ""
         self._token_ns = node_settings.token_ms * MILLISECOND
@@ -117,13 +119,13 @@ class CorosyncEngine:
         self._join_at = 0
         self._poll_links_at = now
         self._poll_timeout_ns = 0
-        self._missing_since = now
-        self._missing_logged = False
-        self._unsafe_logged = False
+        self._corosync_missing_since = now
+        self._is_corosync_missing_logged = False
+        self._is_unsafe_config_logged = False
 
-    def watch_signals(self, wakeups: socket.socket) -> None:
-        self._signal_socket = wakeups
-        self._poll.register(wakeups.fileno(), select.EPOLLIN)
+    def watch_signals(self, wakeup_socket: socket.socket) -> None:
+        self._signal_socket = wakeup_socket
+        self._poll.register(wakeup_socket.fileno(), select.EPOLLIN)
 
     def run_once(self) -> None:
         ready_events = self._poll.poll(self._next_timeout())
@@ -161,22 +163,22 @@ class CorosyncEngine:
         try:
             quorum.open()
             self._quorum_descriptor = quorum.fileno()
-            if not self._is_safe(now):
+            if not self._has_safe_corosync_settings(now):
                 quorum.close()
                 return
         except CorosyncError as error:
             quorum.close()
-            if not self._missing_logged and now - self._missing_since > _FIRST_WAIT_NS:
-                self._missing_logged = True
+            if not self._is_corosync_missing_logged and now - self._corosync_missing_since > _COROSYNC_MISSING_ERROR_NS:
+                self._is_corosync_missing_logged = True
                 self._log.write("error", "corosync-missing", {"error": str(error)})
             return
         self._quorum = quorum
         self._poll.register(self._quorum_descriptor, select.EPOLLIN)
-        self._missing_logged = False
+        self._is_corosync_missing_logged = False
         self._log.write("notice", "corosync-found", {})
         self._events.append(interface.CorosyncFound())
 
-    def _is_safe(self, now: int) -> bool:
+    def _has_safe_corosync_settings(self, now: int) -> bool:
         """Return whether the running Corosync has safe settings. It may have been started externally, with an earlier
         configuration file.
 
@@ -189,12 +191,12 @@ class CorosyncEngine:
             cmap.close()
         faults = corosync_conf.check_running(totem_values, self._settings)
         if not faults:
-            self._unsafe_logged = False
+            self._is_unsafe_config_logged = False
             return True
         self._connect_at = now + _UNSAFE_RECHECK_NS
-        if not self._unsafe_logged:
-            self._unsafe_logged = True
-            fields: dict[str, Said] = {
+        if not self._is_unsafe_config_logged:
+            self._is_unsafe_config_logged = True
+            fields: dict[str, LocalizedText] = {
                 "error": say("flaws.together", sentences=tuple(faults)),
                 "file": str(locations.corosync_conf_path()),
             }
@@ -208,9 +210,9 @@ class CorosyncEngine:
             self._unregister(self._quorum_descriptor)
             self._quorum.close()
             self._quorum = None
-        self._links.close()
-        self._missing_since = clock.now()
-        self._connect_at = self._missing_since + _RETRY_NS
+        self._link_monitor.close()
+        self._corosync_missing_since = clock.now()
+        self._connect_at = self._corosync_missing_since + _RETRY_NS
         self._events.append(interface.CorosyncLost(cause=f"Corosync is gone ({error})"))
 
     def _unregister(self, descriptor: int) -> None:
@@ -219,7 +221,7 @@ class CorosyncEngine:
         except OSError:
             pass  # the library has closed it already
 
-    def _join(self, now: int) -> None:
+    def _join_group(self, now: int) -> None:
         """Join the process group. Each manager session gets a new handle, so that nothing is left from the previous
         one.
         """
@@ -265,7 +267,7 @@ class CorosyncEngine:
             return
         self._events += events
         if is_drained:
-            self._events.append(interface.Drained())
+            self._events.append(interface.GroupStreamDrained())
 
     def _multicast(self, data: bytes) -> None:
         if self._group is None:
@@ -275,7 +277,7 @@ class CorosyncEngine:
         except CorosyncError as error:
             self._on_corosync_error(error)
             return
-        self._events.append(interface.Sent(accepted=accepted))
+        self._events.append(interface.MulticastResult(accepted=accepted))
 
     def _poll_links(self, now: int) -> None:
         """Ask Corosync for the state of the links. This also detects a frozen Corosync, because the call blocks until
@@ -285,7 +287,7 @@ class CorosyncEngine:
         if self._quorum is None:
             return
         try:
-            changes = self._links.poll()
+            changes = self._link_monitor.poll()
         except CorosyncError as error:
             if error.code == TRY_AGAIN:
                 return
@@ -293,7 +295,7 @@ class CorosyncEngine:
             return
         for change in changes:
             self._local_socket.send_to_manager(change, now)
-        for fault in self._links.faults(now):
+        for fault in self._link_monitor.faults(now):
             self._local_socket.send_to_manager(fault, now)
         self._check_missing_peers(now)
 
@@ -301,7 +303,7 @@ class CorosyncEngine:
         """Log peers that have been absent from the ring for a long time. Such a peer may be running quorate's own
         engine, which Corosync cannot see, so its absence is the only sign of that mistake.
         """
-        ring_nodes = self._machine.ring_nodes
+        ring_nodes = self._state_machine.ring_nodes
         if ring_nodes is None:
             self._absent_since = {}
             return
@@ -311,25 +313,25 @@ class CorosyncEngine:
                 self._absent_since.pop(node.id, None)
                 continue
             since = self._absent_since.setdefault(node.id, now)
-            if since >= 0 and now - since > _PEER_WAIT_NS:
+            if since >= 0 and now - since > _ABSENT_PEER_WARNING_NS:
                 self._absent_since[node.id] = -1
                 missing_nodes.append(node.name)
         if missing_nodes:
-            fields = {"nodes": " ".join(missing_nodes), "seconds": str(_PEER_WAIT_NS // SECOND)}
+            fields = {"nodes": " ".join(missing_nodes), "seconds": str(_ABSENT_PEER_WARNING_NS // SECOND)}
             self._log.write("warning", "peer-missing", fields)
 
     def _detect_pause(self, gap_ns: int, now: int) -> None:
         """Report a pause if this process has not run for more than half the token timeout."""
         if gap_ns > self._token_ns // 2:
-            self._local_socket.on_pause(now)
-            self._events.append(interface.Paused(gap_ms=gap_ns // MILLISECOND))
+            self._local_socket.on_engine_stalled(now)
+            self._events.append(interface.ProcessPaused(gap_ms=gap_ns // MILLISECOND))
 
     def on_manager_request(self, request: group.EngineRequest) -> None:
-        if isinstance(request, group.StatusAsked):
+        if isinstance(request, group.EngineStatusRequest):
             self._process_events()
             self._local_socket.send_to_manager(self._status(), clock.now())
-        elif isinstance(request, group.Reconfigure):
-            self._pending_settings.append(request.agreed)
+        elif isinstance(request, group.ReconfigureRequest):
+            self._pending_settings.append(request.settings)
         else:
             self._events.append(interface.ManagerRequest(request=request))
 
@@ -337,10 +339,10 @@ class CorosyncEngine:
         self._events.append(interface.ManagerGone(cause=cause))
 
     def on_manager_back(self) -> None:
-        self._events.append(interface.ManagerBack())
+        self._events.append(interface.ManagerRevived())
 
     def on_control_request(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
-        return engine_control.Unsupported(
+        return engine_control.UnsupportedRequestReply(
             cause="this engine is Corosync, and the key is its own: put the new one on all nodes, then `corosync-cfgtool -R`"
         )
 
@@ -349,60 +351,64 @@ class CorosyncEngine:
         if self._reconfiguration is not None and self._reconfiguration.is_alive():
             return
         if self._reconfiguration is not None:
-            self._finish_change(self._pending_settings.pop(0), self._reconfiguration)
+            self._finish_reconfiguration(self._pending_settings.pop(0), self._reconfiguration)
             self._reconfiguration = None
         while self._pending_settings and self._reconfiguration is None:
             cluster_settings = self._pending_settings[0]
             own_name = cluster_settings.name_of(self._settings.node_id)
-            if cluster_settings.epoch < self._machine.epoch:
+            if cluster_settings.epoch < self._state_machine.epoch:
                 self._send_reconfigured(self._reconfiguration_problem, now)
             elif own_name is None or cluster_settings.cluster != self._settings.cluster:
                 self._send_reconfigured(_format_mismatch(cluster_settings, self._settings), now)
             else:
                 new_settings = msgspec.structs.replace(cluster_settings.apply_to(self._settings), node=own_name)
                 is_running = self._quorum is not None or locations.is_corosync_running()
-                self._reconfiguration = corosync_process.Reconfiguration(self._settings, new_settings, is_running)
-                threading.stack_size(STACK_BYTES)
+                self._reconfiguration = corosync_process.ReconfigurationThread(self._settings, new_settings, is_running)
+                threading.stack_size(RECONFIGURATION_STACK_BYTES)
                 self._reconfiguration.start()
                 return
             self._pending_settings.pop(0)
 
-    def _finish_change(self, cluster_settings: Agreed, change: corosync_process.Reconfiguration) -> None:
+    def _finish_reconfiguration(
+        self, cluster_settings: AgreedSettings, reconfiguration: corosync_process.ReconfigurationThread
+    ) -> None:
         """Handle a finished reconfiguration. Changes that Corosync refused are tried again with the next settings."""
-        self._reconfiguration_problem = change.problem
-        if change.problem:
-            self._log.write("error", "corosync-unchanged", {"error": change.problem})
+        self._reconfiguration_problem = reconfiguration.problem
+        if reconfiguration.problem:
+            self._log.write("error", "corosync-unchanged", {"error": reconfiguration.problem})
         else:
-            node_settings = self._settings = change.new_settings
+            node_settings = self._settings = reconfiguration.new_settings
             self._token_ns = node_settings.token_ms * MILLISECOND
-            self._links.close()
-            self._links = LinkMonitor(node_settings)
+            self._link_monitor.close()
+            self._link_monitor = LinkMonitor(node_settings)
             self._local_socket.update_names({NodeId(node.id): node.name for node in node_settings.nodes})
-        self._events.append(interface.ManagerRequest(request=group.Reconfigure(agreed=cluster_settings)))
+        self._events.append(interface.ManagerRequest(request=group.ReconfigureRequest(settings=cluster_settings)))
 
     def _send_reconfigured(self, problem: str, now: int) -> None:
-        self._local_socket.send_to_manager(group.Reconfigured(epoch=self._machine.epoch, problem=problem), now)
+        self._local_socket.send_to_manager(
+            group.ReconfigureReply(epoch=self._state_machine.epoch, problem=problem), now
+        )
 
     def _status(self) -> group.EngineStatus:
         try:
-            links = self._links.statuses() if self._quorum is not None else ()
+            links = self._link_monitor.statuses() if self._quorum is not None else ()
         except CorosyncError:
             links = ()
-        counters = {**self._machine.counters, "votequorum": int(self._machine.is_quorate)}
+        counters = {**self._state_machine.counters, "votequorum": int(self._state_machine.is_quorate)}
         return group.EngineStatus(
             engine="corosync",
             node=NodeId(self._settings.node_id),
             token_ms=self._settings.token_ms,
-            view=self._machine.view,
+            view=self._state_machine.view,
             links=links,
             counters=counters,
-            epoch=self._machine.epoch,
+            epoch=self._state_machine.epoch,
         )
 
     def _next_timeout(self) -> float:
         """Return the seconds until the next piece of work is due, and remember that time for pause detection."""
         now = clock.now()
-        deadlines = [self._local_socket.check_at, self._poll_links_at]
+        deadlines = [self._local_socket.next_deadline_check_at, self._poll_links_at]
         if self._pending_settings:
             deadlines.append(now + _RETRY_NS)
         timer = self._timers.next_at()
@@ -418,12 +424,12 @@ class CorosyncEngine:
     def _run_due_work(self, now: int) -> None:
         while (name := self._timers.pop_due(now)) is not None:
             self._events.append(interface.TimerFired(name=name))
-        if now >= self._local_socket.check_at:
+        if now >= self._local_socket.next_deadline_check_at:
             self._local_socket.check_deadlines(now)
         if self._quorum is None and now >= self._connect_at:
             self._connect(now)
         if self._quorum is not None and self._wants_group and self._group is None and now >= self._join_at:
-            self._join(now)
+            self._join_group(now)
         if now >= self._poll_links_at:
             self._poll_links(now)
         if self._pending_settings:
@@ -436,16 +442,16 @@ class CorosyncEngine:
             if not self._events:
                 return
             events, self._events = self._events, []
-            for effect in self._machine.handle_all(events, clock.now()):
+            for effect in self._state_machine.handle_all(events, clock.now()):
                 self._perform(effect)
 
     def _perform(self, effect: interface.Effect) -> None:
         match effect:
-            case interface.ToManager(event=group.Reconfigured()):
+            case interface.ToManager(event=group.ReconfigureReply()):
                 self._send_reconfigured(self._reconfiguration_problem, clock.now())
             case interface.ToManager(event=event):
                 self._local_socket.dispatch(event, clock.now())
-            case interface.Multicast(data=data):
+            case interface.SendMulticast(data=data):
                 self._multicast(data)
             case interface.SetTimer(name=name, at=at):
                 self._timers.set(name, at)
@@ -453,7 +459,7 @@ class CorosyncEngine:
                 self._timers.cancel(name)
             case interface.JoinGroup():
                 self._wants_group = True
-                self._join(clock.now())
+                self._join_group(clock.now())
             case interface.LeaveGroup():
                 self._wants_group = False
                 self._local_socket.flush_output(
@@ -465,15 +471,15 @@ class CorosyncEngine:
                 self._log.write("debug" if is_logged_by_manager else "notice", code, dict(fields))
 
 
-def _format_mismatch(cluster_settings: Agreed, current: settings.Settings) -> str:
+def _format_mismatch(cluster_settings: AgreedSettings, current_settings: settings.Settings) -> str:
     """Explain why settings do not apply here: they name another cluster, or do not include this node."""
-    if cluster_settings.cluster != current.cluster:
+    if cluster_settings.cluster != current_settings.cluster:
         return (
-            f"the cluster is {current.cluster} to this node's engine and {cluster_settings.cluster} in these "
+            f"the cluster is {current_settings.cluster} to this node's engine and {cluster_settings.cluster} in these "
             "settings; a cluster gets another "
             "name only while all its nodes are stopped"
         )
-    return f"this node (id {current.node_id}) is not in these settings; it keeps its previous settings"
+    return f"this node (id {current_settings.node_id}) is not in these settings; it keeps its previous settings"
 
 
 def run(node_settings: settings.Settings, is_restart: bool) -> int:

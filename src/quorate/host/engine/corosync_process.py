@@ -21,7 +21,7 @@ from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings import corosync_change
 from quorate.model.words import in_words
 
-DIRECTORIES = (
+COROSYNC_DIRECTORIES = (
     Path("/var/lib/corosync"),
     Path("/var/log/corosync"),
 )  # since Corosync 3.1.10 only its systemd unit creates these, and the unit may never have run
@@ -41,11 +41,11 @@ def check_configuration(node_settings: settings.Settings) -> None:
         raise PlaceError(f"{path}: there is no such file; `quorate init --engine corosync` writes one") from None
     except OSError as error:
         raise PlaceError(f"{path}: cannot be read: {error.strerror}; run as root") from None
-    text = _correct_file(path, text, node_settings)
-    problems = corosync_conf.check(text, node_settings, str(path))
+    text = _correct_ping_settings(path, text, node_settings)
+    problems = corosync_conf.check_conf(text, node_settings, str(path))
     faults = [str(problem) for problem in problems if problem.severity == "error"]
     if not faults:
-        fault = key_file_problem(Path(corosync_conf.key_file(text, str(path))))
+        fault = key_file_problem(Path(corosync_conf.key_file_path(text, str(path))))
         faults += [fault] if fault else []
     if faults:
         raise PlaceError("\n".join(faults))
@@ -65,7 +65,7 @@ def _activate_pending_conf(path: Path) -> None:
         os.replace(pending_conf_path(path), path.resolve())
 
 
-def _correct_file(path: Path, text: str, node_settings: settings.Settings) -> str:
+def _correct_ping_settings(path: Path, text: str, node_settings: settings.Settings) -> str:
     """Correct the links' ping settings in corosync.conf if Corosync is not running, and return the text now in the
     file.
 
@@ -81,18 +81,20 @@ def _correct_file(path: Path, text: str, node_settings: settings.Settings) -> st
     return corrected_text
 
 
-class Reconfiguration(threading.Thread):
+class ReconfigurationThread(threading.Thread):
     """A thread that writes new settings to corosync.conf and makes Corosync reload it, which may be slow.
 
     `problem` is valid once the thread has finished, and is "" on success.
     """
 
-    def __init__(self, current_settings: settings.Settings, new_settings: settings.Settings, is_running: bool) -> None:
+    def __init__(
+        self, current_settings: settings.Settings, new_settings: settings.Settings, is_corosync_running: bool
+    ) -> None:
         super().__init__(daemon=True)
         self.new_settings = new_settings
         self.problem = ""
         self._current_settings = current_settings
-        self._is_running = is_running
+        self._is_corosync_running = is_corosync_running
 
     def run(self) -> None:
         path = locations.corosync_conf_path()
@@ -107,26 +109,26 @@ class Reconfiguration(threading.Thread):
         """Update corosync.conf for the new settings. Return the problem, or "" if there is none."""
         text = path.read_text(encoding="utf-8", errors="replace")
         plan = corosync_change.plan_reloads(text, self._current_settings, self.new_settings)
-        if plan.final == text:
+        if plan.final_text == text:
             return ""
         try:
-            problem = self._install(path, text, plan)
+            problem = self._install_conf(path, text, plan)
         except OSError:
             if plan.is_required:
                 raise
             return ""  # the file stays unchanged; `quorate check` reports the timing values
         return problem if plan.is_required else ""
 
-    def _install(self, path: Path, text: str, plan: corosync_change.ReloadPlan) -> str:
+    def _install_conf(self, path: Path, text: str, plan: corosync_change.ReloadPlan) -> str:
         """Write the new file and, if Corosync is running, reload it step by step. Return the problem, or "" on success."""
-        if not self._is_running:
-            _write_conf(path, plan.final)
+        if not self._is_corosync_running:
+            _write_conf(path, plan.final_text)
             return ""
-        _write_conf(path, plan.final, pending_conf_path(path))
-        for number, step in enumerate(plan.steps):
+        _write_conf(path, plan.final_text, pending_conf_path(path))
+        for number, step in enumerate(plan.step_texts):
             time.sleep(_STEP_PAUSE_SECONDS if number else 0)
             _write_conf(path, step)
-            if problem := _reload():
+            if problem := _reload_corosync():
                 _write_conf(path, text)
                 return f"Corosync does not accept its new file ({problem}); it is used from the next start on"
         if plan.problem is None:
@@ -149,7 +151,7 @@ def _write_conf(path: Path, text: str, destination: Path | None = None) -> None:
     )
 
 
-def _reload() -> str:
+def _reload_corosync() -> str:
     """Make Corosync reload its configuration. Return its error message, or "" on success."""
     program = locations.corosync_program("corosync-cfgtool")
     if program is None:
@@ -164,16 +166,16 @@ def _reload() -> str:
     return "" if result.returncode == 0 and lines[-1] == "Done" else lines[-1]
 
 
-def key_file_problem(key: Path) -> str:
+def key_file_problem(key_path: Path) -> str:
     """Return the problem with Corosync's key file, including its path, or "" if there is none."""
     try:
-        status = os.stat(key)
+        status = os.stat(key_path)
     except FileNotFoundError:
-        return f"{key}: there is no key file; `quorate init --engine corosync` makes one, the same for all nodes"
+        return f"{key_path}: there is no key file; `quorate init --engine corosync` makes one, the same for all nodes"
     except OSError as error:
-        return f"{key}: cannot be read ({error.strerror}); run as root"
-    problem = corosync_conf.key_problem(status.st_size, stat.S_IMODE(status.st_mode), status.st_uid)
-    return f"{key}: {in_words(problem)}" if problem else ""
+        return f"{key_path}: cannot be read ({error.strerror}); run as root"
+    problem = corosync_conf.key_file_problem(status.st_size, stat.S_IMODE(status.st_mode), status.st_uid)
+    return f"{key_path}: {in_words(problem)}" if problem else ""
 
 
 def child_commands() -> list[list[str]]:
@@ -188,7 +190,7 @@ def child_commands() -> list[list[str]]:
             'corosync is not installed, and engine = "corosync" needs it: apt-get install corosync, or use '
             'engine = "heartbeat"'
         )
-    for directory in DIRECTORIES:
+    for directory in COROSYNC_DIRECTORIES:
         try:
             directories.make(directory, 0o755)
         except OSError as error:

@@ -36,7 +36,7 @@ import msgspec
 from quorate.base import atomic_file, frames
 from quorate.core.groups.machine import GroupLayer
 from quorate.core.membership import configuration
-from quorate.core.membership.configuration import configuration_of
+from quorate.core.membership.configuration import engine_configuration_for
 from quorate.core.messaging import interface, replay
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.host import clock, confinement, keys, places
@@ -50,7 +50,7 @@ from quorate.model.engine import control as engine_control
 from quorate.model.engine import group, wire
 from quorate.model.files import authkey
 from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import LANGUAGES, table
 
 from . import parts
@@ -60,7 +60,7 @@ from .carrier import interface_news, read_news
 from .link_set import LinkSet, make_links, open_links
 from .local_socket import LocalSocket, open_socket
 from .process import report_start_failure, run_until_stopped
-from .rotation import Rotation
+from .rotation import KeyRotation
 from .seal import DecryptionError, PacketCipher, warm_up_crypto
 
 if TYPE_CHECKING:
@@ -69,7 +69,7 @@ if TYPE_CHECKING:
 _PACKETS_PER_ITERATION = 128  # per link
 _SERIAL_TICK_NS = 5 * MILLISECOND
 # an unexpected gap of this length between two iterations counts as a stall of this process
-_PAUSE_NS = SECOND
+_STALL_THRESHOLD_NS = SECOND
 # time between updates of the lease renewals, which the process that feeds the watchdog reads
 _RENEWALS_INTERVAL_NS = 150 * MILLISECOND
 _EVENT_ROUNDS_MAX = 100  # events that remain after this many rounds wait for the next loop iteration
@@ -94,48 +94,50 @@ class EngineProcess:
         key_file: Path,
         incarnation: int,
         listener: socket.socket,
-        counter_file: Path,
+        view_counter_file: Path,
         liveness_file: Path,
         stall_ms: int,
         log: Log,
-        random: Callable[[int], bytes] = os.urandom,
-        renewals: RecordWriter | None = None,
+        random_bytes: Callable[[int], bytes] = os.urandom,
+        renewals_writer: RecordWriter | None = None,
     ) -> None:
-        self._renewals_writer = renewals
-        self._renewals_at = 0
-        self._renewals_view: ViewId | None = None
-        self._engine = HeartbeatEngine(config)
+        self._renewals_writer = renewals_writer
+        self._renewals_published_at = 0
+        self._renewals_published_view: ViewId | None = None
+        self._state_machine = HeartbeatEngine(config)
         self._cipher = PacketCipher(auth_keys, config.cluster, config.node, incarnation)
         self._key_file = key_file
         self._incarnation = incarnation
         self._cluster_tag = wire.cluster_tag(config.cluster)
-        self._random = random
+        self._random_bytes = random_bytes
         self._log = log
         self._poll = select.epoll()
         self._links = LinkSet(links, self._poll, log)
-        self._pending_settings: Agreed | None = None  # new settings that the state machine has not answered yet
-        self._last_reconfigured: group.Reconfigured | None = None  # the state machine's answer to the latest settings
+        self._pending_settings: AgreedSettings | None = None  # new settings that the state machine has not answered yet
+        self._last_reconfigured: group.ReconfigureReply | None = (
+            None  # the state machine's answer to the latest settings
+        )
         self._reported_problem = ""
-        self._replay_guard = replay.Gatekeeper(())
-        self._rotation = Rotation({}, tuple(key.epoch for key in auth_keys))
-        self._cipher.set_send_epoch(self._rotation.send_epoch)
+        self._replay_guard = replay.ReplayGuard(())
+        self._key_rotation = KeyRotation({}, tuple(key.epoch for key in auth_keys))
+        self._cipher.set_send_epoch(self._key_rotation.send_epoch)
         self._keys_check_at = 0
         self._reported_key_state: group.KeyState | None = None
         self._timers = Timers()
         self._events: list[interface.Event] = []
         # reassembles fragmented packets; `parts` is the fragmentation module
-        self._assembler = parts.Assembler()
+        self._assembler = parts.PacketReassembler()
         # the second of the last report, by (code, peer, link number)
         self._problem_reported_at: dict[tuple[str, NodeId | None, int], int] = {}
         self._iteration_began_at = 0
         # the view counter numbers the views, and is kept on disk across restarts
-        self._counter_file = counter_file
-        self._counter_requested = 0
+        self._view_counter_file = view_counter_file
+        self._highest_counter_to_store = 0
         self._counter_writer: threading.Thread | None = None
-        layer = GroupLayer(config.node, {node.id: node.name for node in config.nodes})
+        group_layer = GroupLayer(config.node, {node.id: node.name for node in config.nodes})
         manager_liveness = StampReader(liveness_file)
         self._local_socket = LocalSocket(
-            self._poll, listener, manager_liveness, stall_ms * MILLISECOND, layer, self, log
+            self._poll, listener, manager_liveness, stall_ms * MILLISECOND, group_layer, self, log
         )
         self._adopt_configuration(config)
         self._iteration_ended_at = 0
@@ -145,40 +147,40 @@ class EngineProcess:
         if self._netlink is not None:
             self._poll.register(self._netlink.fileno(), select.EPOLLIN)
 
-    def watch_signals(self, wakeups: socket.socket) -> None:
+    def watch_signals(self, wakeup_socket: socket.socket) -> None:
         """Watch the signal wake-up socket, so that a signal interrupts the wait in `run_once` (see
         signal.set_wakeup_fd).
         """
-        self._signal_socket = wakeups
-        self._poll.register(wakeups.fileno(), select.EPOLLIN)
+        self._signal_socket = wakeup_socket
+        self._poll.register(wakeup_socket.fileno(), select.EPOLLIN)
 
     def start(self) -> None:
         now = clock.now()
         self._iteration_ended_at = now
         self._links.start(now)
-        self._enqueue(interface.Started(incarnation=self._incarnation, counter_floor=self._counter_floor()))
+        self._enqueue(interface.Started(incarnation=self._incarnation, counter_floor=self._load_view_counter()))
         self._process_events(now)
 
     def run_once(self) -> None:
         ready_events = self._poll.poll(self._next_timeout())
         self._iteration_began_at = now = clock.now()
-        if now - self._iteration_ended_at > _PAUSE_NS + self._poll_timeout_ns:
-            self._local_socket.on_pause(now)
+        if now - self._iteration_ended_at > _STALL_THRESHOLD_NS + self._poll_timeout_ns:
+            self._local_socket.on_engine_stalled(now)
         other_descriptors: list[int] = []
         for descriptor, _ in ready_events:
             link = self._links.link_for_descriptor(descriptor)
             if link is None:
                 other_descriptors.append(descriptor)
             else:
-                self._drain(link, now)
+                self._drain_link(link, now)
         for descriptor in other_descriptors:
-            self._serve(descriptor, now)
+            self._on_descriptor_ready(descriptor, now)
         self._process_events(now)
         self._iteration_ended_at = now = clock.now()
         self._run_due_work(now)
         self._flush(now)
 
-    def _serve(self, descriptor: int, now: int) -> None:
+    def _on_descriptor_ready(self, descriptor: int, now: int) -> None:
         if self._local_socket.owns_descriptor(descriptor):
             self._local_socket.on_ready(descriptor, now)
         elif self._signal_socket is not None and descriptor == self._signal_socket.fileno():
@@ -187,7 +189,7 @@ class EngineProcess:
             read_news(self._netlink)
             # with a short token timeout, a node may be declared lost before the next regular poll
             if self._config.token_min_ms:
-                self._links.carriers.changed(now)
+                self._links.carrier_monitor.changed(now)
 
     def stop(self, cause: str) -> None:
         """Notify the peers that this engine is leaving. `run_once` must not be called afterwards."""
@@ -202,14 +204,14 @@ class EngineProcess:
             self._netlink.close()
         self._poll.close()
 
-    def _drain(self, link: Link, now: int) -> None:
+    def _drain_link(self, link: Link, now: int) -> None:
         try:
             datagrams = link.receive(_PACKETS_PER_ITERATION)
         except OSError as error:
             self._on_link_failed(link, str(error.strerror), now)
             return
         for datagram, source in datagrams:
-            if datagram[:1] != parts.MAGIC:
+            if datagram[:1] != parts.FRAGMENT_MAGIC:
                 self._on_datagram(link, datagram, source, now)
             elif (packet := self._reassemble(link, datagram, source, now)) is not None:
                 self._on_datagram(link, packet, source, now)
@@ -250,7 +252,7 @@ class EngineProcess:
         if is_peer and header.link != link.number:
             self._report_problem("garbage", sender, link, source=source)
             return
-        if sender in self._config.leaving and not link.is_from(sender, source):
+        if sender in self._config.leaving_nodes and not link.is_from(sender, source):
             return  # the sender was removed from the cluster and does not know yet
         if is_peer and not link.is_from(sender, source):
             self._report_problem("address-mismatch", sender, link, source=source, configured=link.address_of(sender))
@@ -259,10 +261,13 @@ class EngineProcess:
             self._report_problem("replay", sender, link, source=source)
             return
         try:
-            body = self._cipher.open(header, datagram, now)
+            body = self._cipher.unseal(header, datagram, now)
         except DecryptionError as error:
             if error.code == "key-epoch":
-                epoch, accepted_epochs = str(header.key_epoch), " and ".join(map(str, self._rotation.accepted_epochs))
+                epoch, accepted_epochs = (
+                    str(header.key_epoch),
+                    " and ".join(map(str, self._key_rotation.accepted_epochs)),
+                )
                 self._report_problem(
                     error.code, sender if is_peer else None, link, source=source, epoch=epoch, held=accepted_epochs
                 )
@@ -274,14 +279,16 @@ class EngineProcess:
             self._report_problem("duplicate-id", sender, link, source=source)
             return
         if not wire.VERSION_OLDEST <= header.version <= wire.VERSION_NEWEST:
-            self._report_problem("version", sender, link, version=str(header.version), oldest=str(header.oldest))
+            self._report_problem(
+                "version", sender, link, version=str(header.version), oldest=str(header.oldest_version)
+            )
             return
         try:
             packet = wire.decode(body)
         except ValueError:
             self._report_problem("undecodable", sender, link, source=source)
             return
-        if self._rotation.is_superseded(sender, header.incarnation, header.key_epoch):
+        if self._key_rotation.is_superseded(sender, header.incarnation, header.key_epoch):
             return  # the sender already uses a newer key, so this packet is late or forged
         self._on_packet(link, header, packet, len(datagram), now)
 
@@ -293,7 +300,7 @@ class EngineProcess:
         """
         sender_id = link.sender_at(source) if link.kind != "serial" else None
         peer = NodeId(sender_id) if sender_id is not None else None
-        if code == "garbage" and peer is not None and not self._engine.detector.hears(peer):
+        if code == "garbage" and peer is not None and not self._state_machine.detector.hears(peer):
             self._report_problem("other-engine", peer, link, source=source)
         else:
             self._report_problem(code, None, link, source=source)
@@ -304,27 +311,27 @@ class EngineProcess:
         """
         sender = NodeId(header.source)
         is_admitted = header.incarnation == self._replay_guard.admitted_incarnation(sender)
-        nonce = 0 if is_admitted else int.from_bytes(self._random(8), "big") >> (64 - _NONCE_BITS)
+        nonce = 0 if is_admitted else int.from_bytes(self._random_bytes(8), "big") >> (64 - _NONCE_BITS)
         outcome = self._replay_guard.check_packet(
             sender, header.link, header.incarnation, header.sequence, packet, now, nonce
         )
-        if outcome.admitted:
-            self._cipher.admit(header)
+        if outcome.is_newly_admitted:
+            self._cipher.admit_incarnation(header)
         if outcome.code is not None:
             self._report_problem(outcome.code, sender, link)
-        peer_keys = self._rotation.peer_epochs[sender]
+        peer_keys = self._key_rotation.peer_epochs[sender]
         if (peer_keys.send_epoch != header.key_epoch or peer_keys.incarnation != header.incarnation) and (
-            outcome.admitted
+            outcome.is_newly_admitted
             or (outcome.code is None and header.incarnation == self._replay_guard.admitted_incarnation(sender))
         ):
             is_probe = isinstance(packet, wire.Challenge | wire.ChallengeAnswer)
-            self._rotation.on_packet(sender, header.incarnation, header.key_epoch, is_probe)
+            self._key_rotation.on_packet(sender, header.incarnation, header.key_epoch, is_probe)
         control = interface.Priority.CONTROL
         for answer in outcome.answers:
             self._send(
                 [interface.SendPacket(link.name, (sender,), answer, control, header.version)], now, header.key_epoch
             )
-        if outcome.deliver:
+        if outcome.should_deliver:
             self._enqueue(
                 interface.PacketReceived(
                     link=self._link_names.get(link.number, link.name),
@@ -346,49 +353,51 @@ class EngineProcess:
         if len(self._problem_reported_at) >= _PROBLEM_KINDS_MAX:
             self._problem_reported_at.clear()
         self._problem_reported_at[problem_key] = second
-        self._enqueue(interface.LinkProblem(code=code, peer=peer, link=link.name, fields=tuple(sorted(fields.items()))))
+        self._enqueue(
+            interface.PacketRefused(code=code, peer=peer, link=link.name, fields=tuple(sorted(fields.items())))
+        )
 
-    def _send(self, batch: list[interface.SendPacket], now: int, epoch: int = 0) -> None:
+    def _send(self, batch: list[interface.SendPacket], now: int, key_epoch: int = 0) -> None:
         """Send a batch of packets through the link's adapter. While the link is being reconfigured, also send through
         the previous adapter.
         """
-        first = batch[0]
-        link_config = self._link_configs.get(first.link)
+        first_packet = batch[0]
+        link_config = self._link_configs.get(first_packet.link)
         if link_config is None:
             return  # the link was removed in the meantime
         if fault := self._links.open_error(link_config.number):
             self._report_not_open(link_config, fault)
             return
-        peers = link_config.recipients(first.peers, first.packet)
+        peers = link_config.recipients(first_packet.peers, first_packet.packet)
         bodies = [(wire.encode(item.packet), item.version) for item in batch]
         adapters = self._links.adapters_for(link_config.number)
         causes = []
         for link in adapters:
             datagrams: list[bytes] = []
             for body, version in bodies:
-                sealed = self._cipher.seal(link_config.number, body, version, epoch)
-                may_fragment = version >= wire.LARGE_BLOCKS_SINCE and not link_config.is_slow
-                datagram_bytes = first.datagram_bytes or (link_config.mtu_bytes if may_fragment else len(sealed))
+                sealed = self._cipher.seal(link_config.number, body, version, key_epoch)
+                may_fragment = version >= wire.LARGE_BLOCKS_MIN_VERSION and not link_config.is_slow
+                datagram_bytes = first_packet.datagram_bytes or (link_config.mtu_bytes if may_fragment else len(sealed))
                 datagrams += parts.split_packet(sealed, datagram_bytes)
-            cause = link.send(peers, datagrams, int(first.priority))
+            cause = link.send(peers, datagrams, int(first_packet.priority))
             if cause is not None and link.kind == "serial":
                 self._on_link_failed(link, cause, now)
             elif cause is not None:
                 causes.append(cause)
         if causes and len(causes) == len(adapters):
-            self._enqueue(interface.LinkFault(link=first.link, cause=causes[0]))
+            self._enqueue(interface.LinkSendFailed(link=first_packet.link, cause=causes[0]))
 
     def _report_not_open(self, link_config: configuration.LinkConfiguration, fault: str) -> None:
         """Report a link that cannot be opened. The fencing logic must also learn that this node cannot send on it."""
         cause = fault.removeprefix(f"link {link_config.name}: ")
         self._report_problem("not-open", None, self._links.adapters_for(link_config.number)[0], cause=cause)
-        self._enqueue(interface.LinkFault(link=link_config.name, cause=cause))
+        self._enqueue(interface.LinkSendFailed(link=link_config.name, cause=cause))
 
     def _on_link_failed(self, link: Link, cause: str, now: int) -> None:
         """Close a link whose device has disappeared, and report that once."""
         if self._links.on_failure(link, now):
             self._log.write("warning", "link-fault", {"link": link.name, "cause": cause})
-            self._enqueue(interface.LinkFault(link=link.name, cause=cause))
+            self._enqueue(interface.LinkSendFailed(link=link.name, cause=cause))
 
     def _adopt_configuration(self, config: configuration.EngineConfiguration) -> None:
         """Update the tables of peers, links and names from the configuration that the state machine now uses."""
@@ -398,24 +407,24 @@ class EngineProcess:
         self._mtu_bytes = max((link.mtu_bytes for link in config.links), default=0)
         names = {node.id: node.name for node in config.nodes}
         peer_names = {int(node): name for node, name in names.items() if node != config.node}
-        self._names = {int(node): name for node, name in names.items()}
+        self._node_names = {int(node): name for node, name in names.items()}
         self._peers = frozenset(peer_names)
         self._replay_guard.set_peers(tuple(NodeId(peer) for peer in peer_names))
-        self._rotation.set_peers(peer_names)
+        self._key_rotation.set_peers(peer_names)
         self._local_socket.update_names(names)
 
     def _on_configuration_changed(self, now: int) -> None:
         """Update the links after the state machine has adopted new settings or has finished with the previous ones."""
-        config = self._engine.configuration
+        config = self._state_machine.configuration
         if self._pending_settings is not None and config.epoch == self._pending_settings.epoch:
             self._links.reconfigure(make_links(self._pending_settings, config.node), now)
             self._pending_settings = None
         self._adopt_configuration(config)
-        if self._engine.is_settled:  # the state machine has finished with the previous settings
+        if self._state_machine.is_changeover_finished:  # the state machine has finished with the previous settings
             self._links.finish_reconfiguration(now)
             self._resend_changed_problem(now)
 
-    def _send_reconfigured(self, answer: group.Reconfigured, now: int) -> None:
+    def _send_reconfigured(self, answer: group.ReconfigureReply, now: int) -> None:
         self._pending_settings = None
         self._last_reconfigured = answer
         self._reported_problem = answer.problem or self._links.problem
@@ -431,30 +440,30 @@ class EngineProcess:
         ):
             self._send_reconfigured(self._last_reconfigured, now)
 
-    def _reopen(self, now: int) -> None:
+    def _reopen_links(self, now: int) -> None:
         self._links.reopen(now)
         self._resend_changed_problem(now)
 
     def on_manager_request(self, request: group.EngineRequest) -> None:
-        if isinstance(request, group.StatusAsked):
+        if isinstance(request, group.EngineStatusRequest):
             self._reported_key_state = None
             self._send_key_state()
-        elif isinstance(request, group.Reconfigure):
+        elif isinstance(request, group.ReconfigureRequest):
             self._process_events(clock.now())  # finish any earlier reconfiguration first
-            self._pending_settings = request.agreed
+            self._pending_settings = request.settings
         self._enqueue(interface.ManagerRequest(request=request))
 
     def on_manager_gone(self, cause: str) -> None:
         self._enqueue(interface.ManagerGone(cause=cause))
 
     def on_manager_back(self) -> None:
-        self._enqueue(interface.ManagerBack())
+        self._enqueue(interface.ManagerRevived())
 
     def on_control_request(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
-        problem = self.reload_keys() if isinstance(request, engine_control.KeysReload) else ""
+        problem = self.reload_keys() if isinstance(request, engine_control.ReloadKeysRequest) else ""
         # `quorate keygen --finish` reads the key state from the manager, so update the manager before answering
         self._send_key_state()
-        return self._rotation.status(self._engine.detector.heard_peers, problem)
+        return self._key_rotation.status(self._state_machine.detector.heard_peers, problem)
 
     def reload_keys(self) -> str:
         """Reload the key file. Return why it was rejected, in which case the running keys stay in use, or "" on
@@ -472,36 +481,42 @@ class EngineProcess:
                 key.epoch for key in file_keys if running_secrets.get(key.epoch, key.secret) != key.secret
             ]
             epochs = tuple(key.epoch for key in file_keys)
-            if altered_epochs and not self._engine.detector.heard_peers:  # no peer is in contact, so none can be lost
+            if (
+                altered_epochs and not self._state_machine.detector.heard_peers
+            ):  # no peer is in contact, so none can be lost
                 self._cipher.set_accepted_epochs((), ())
-                self._rotation.reset(epochs)
+                self._key_rotation.reset(epochs)
             elif altered_epochs:
                 problem = (
                     f"{self._key_file}: the key of epoch {altered_epochs[0]} differs from the one in use; copy the file of a node "
                     "where it works, and change a key with `quorate keygen --rotate` only"
                 )
             else:
-                refusal = self._rotation.reload(epochs, self._engine.detector.heard_peers, now)
+                refusal = self._key_rotation.reload(epochs, self._state_machine.detector.heard_peers, now)
                 problem = f"{self._key_file}: {refusal}" if refusal else ""
         if problem:
             self._log.write("error", "keys-refused", {"error": problem})
             return problem
-        is_same = tuple(running_secrets) == self._rotation.accepted_epochs and not altered_epochs
-        self._cipher.set_accepted_epochs(file_keys, self._rotation.accepted_epochs)
-        self._cipher.set_send_epoch(self._rotation.send_epoch)
+        are_keys_unchanged = tuple(running_secrets) == self._key_rotation.accepted_epochs and not altered_epochs
+        self._cipher.set_accepted_epochs(file_keys, self._key_rotation.accepted_epochs)
+        self._cipher.set_send_epoch(self._key_rotation.send_epoch)
         self._keys_check_at = now
         self._send_key_state()
-        if is_same:
+        if are_keys_unchanged:
             return ""  # log nothing: SIGHUP is also sent for log rotation
-        epochs_text = " and ".join(map(str, self._rotation.accepted_epochs))
-        self._log.write("notice", "keys-read", {"accepts": epochs_text, "sends": str(self._rotation.send_epoch)})
+        epochs_text = " and ".join(map(str, self._key_rotation.accepted_epochs))
+        self._log.write("notice", "keys-read", {"accepts": epochs_text, "sends": str(self._key_rotation.send_epoch)})
         return ""
 
     def _send_key_state(self) -> None:
         """Send the key state to the manager if it has changed."""
-        lagging_peers = tuple(NodeId(peer) for peer in self._rotation.lagging_peers(self._engine.detector.heard_peers))
+        lagging_peers = tuple(
+            NodeId(peer) for peer in self._key_rotation.lagging_peers(self._state_machine.detector.heard_peers)
+        )
         state = group.KeyState(
-            newest=self._rotation.newest_epoch, sending_epoch=self._rotation.send_epoch, behind=lagging_peers
+            newest_epoch=self._key_rotation.newest_epoch,
+            sending_epoch=self._key_rotation.send_epoch,
+            lagging_nodes=lagging_peers,
         )
         if state != self._reported_key_state:
             self._reported_key_state = state
@@ -511,31 +526,31 @@ class EngineProcess:
         """Reload the key file on SIGHUP, which is also sent when logs are rotated."""
         self.reload_keys()
 
-    def _check_keys(self, now: int) -> None:
+    def _advance_key_rotation(self, now: int) -> None:
         """Advance a key rotation. This is called once a second while one is in progress."""
         self._keys_check_at = now + SECOND
-        for notice in self._rotation.tick(self._engine.detector.heard_peers, now):
+        for notice in self._key_rotation.tick(self._state_machine.detector.heard_peers, now):
             severity = "warning" if notice.code in ("key-waiting", "key-old") else "notice"
             self._log.write(severity, notice.code, notice.fields)
-        self._cipher.set_accepted_epochs((), self._rotation.accepted_epochs)
-        self._cipher.set_send_epoch(self._rotation.send_epoch)
+        self._cipher.set_accepted_epochs((), self._key_rotation.accepted_epochs)
+        self._cipher.set_send_epoch(self._key_rotation.send_epoch)
         self._send_key_state()
-        if self._rotation.wants_probe:
-            probe = wire.Challenge(int.from_bytes(self._random(8), "big") >> (64 - _NONCE_BITS))
+        if self._key_rotation.wants_probe:
+            probe = wire.Challenge(int.from_bytes(self._random_bytes(8), "big") >> (64 - _NONCE_BITS))
             for name, link in self._link_configs.items():
                 peers = tuple(peer for peer, _ in link.peers)
                 send_effect = interface.SendPacket(name, peers, probe, interface.Priority.CONTROL, wire.VERSION_OLDEST)
-                self._send([send_effect], now, self._rotation.newest_epoch)
+                self._send([send_effect], now, self._key_rotation.newest_epoch)
 
     def _next_timeout(self) -> float:
         now = clock.now()
-        deadline = self._local_socket.check_at
+        deadline = self._local_socket.next_deadline_check_at
         timer = self._timers.next_at()
         if timer is not None and timer < deadline:
             deadline = timer
         if (reopen_at := self._links.next_reopen_at) is not None:
             deadline = min(deadline, reopen_at)
-        if self._rotation.is_in_progress:
+        if self._key_rotation.is_in_progress:
             deadline = min(deadline, self._keys_check_at)
         for link in self._links.paced_links:
             if link.wants_write:
@@ -546,17 +561,17 @@ class EngineProcess:
     def _run_due_work(self, now: int) -> None:
         while (name := self._timers.pop_due(now)) is not None:
             self._enqueue(interface.TimerFired(name=name))
-        if now >= self._local_socket.check_at:
+        if now >= self._local_socket.next_deadline_check_at:
             self._local_socket.check_deadlines(now)
         if self._links.next_reopen_at is not None:
-            self._reopen(now)
+            self._reopen_links(now)
         self._assembler.expire(now)
-        for link, cause in self._links.carriers.faults(now):
-            self._enqueue(interface.LinkFault(link=link, cause=cause))
-        for link, has_carrier in self._links.carriers.turns():
+        for link, cause in self._links.carrier_monitor.faults(now):
+            self._enqueue(interface.LinkSendFailed(link=link, cause=cause))
+        for link, has_carrier in self._links.carrier_monitor.turns():
             self._enqueue(interface.CarrierChanged(link=link, has_carrier=has_carrier))
-        if self._rotation.is_in_progress and now >= self._keys_check_at:
-            self._check_keys(now)
+        if self._key_rotation.is_in_progress and now >= self._keys_check_at:
+            self._advance_key_rotation(now)
         self._process_events(now)
 
     def _flush(self, now: int) -> None:
@@ -581,8 +596,8 @@ class EngineProcess:
             if not self._events:
                 return
             events, self._events = self._events, []
-            effects = self._engine.handle_all(events, now)
-            if self._engine.configuration is not self._config:
+            effects = self._state_machine.handle_all(events, now)
+            if self._state_machine.configuration is not self._config:
                 self._on_configuration_changed(now)
             self._publish_renewals(now)
             for effect in interface.batch_effects(effects):
@@ -592,18 +607,18 @@ class EngineProcess:
         """Publish the lease renewals for the process that feeds the watchdog. A new view is published before the
         manager learns of it.
         """
-        renewals = self._engine.renewals
+        renewals = self._state_machine.renewals
         if self._renewals_writer is not None and (
-            now >= self._renewals_at + _RENEWALS_INTERVAL_NS or renewals.view != self._renewals_view
+            now >= self._renewals_published_at + _RENEWALS_INTERVAL_NS or renewals.view != self._renewals_published_view
         ):
-            self._renewals_at, self._renewals_view = now, renewals.view
+            self._renewals_published_at, self._renewals_published_view = now, renewals.view
             self._renewals_writer.write(renewals.snapshot())
 
     def _perform(self, effect: list[interface.SendPacket] | interface.LocalEffect, now: int) -> None:
         if isinstance(effect, list):
             self._send(effect, now)
         elif isinstance(effect, interface.ToManager):
-            if isinstance(effect.event, group.Reconfigured):
+            if isinstance(effect.event, group.ReconfigureReply):
                 self._send_reconfigured(effect.event, now)
             else:
                 self._local_socket.dispatch(effect.event, now)
@@ -611,88 +626,88 @@ class EngineProcess:
             self._timers.set(effect.name, effect.at)
         elif isinstance(effect, interface.CancelTimer):
             self._timers.cancel(effect.name)
-        elif isinstance(effect, interface.StoreCounter):
-            self._store_counter(effect)
+        elif isinstance(effect, interface.StoreViewCounter):
+            self._store_view_counter(effect)
         else:
-            self._report(effect)
+            self._log_report(effect)
 
-    def _report(self, effect: interface.EngineReport) -> None:
+    def _log_report(self, effect: interface.EngineReport) -> None:
         """Write a report to the engine's log. Reports that a connected manager also logs are written only at debug
         level.
         """
         fields = dict(effect.fields)
         if fields.get("peer", "").isdecimal():
-            fields["peer"] = self._names.get(int(fields["peer"]), fields["peer"])
+            fields["peer"] = self._node_names.get(int(fields["peer"]), fields["peer"])
         is_logged_by_manager = self._local_socket.has_manager and effect.code in _LOGGED_BY_MANAGER
         self._log.write("debug" if is_logged_by_manager else "notice", effect.code, fields)
 
-    def _counter_floor(self) -> int:
+    def _load_view_counter(self) -> int:
         """Return the last stored view counter. On a new or damaged disk, return the wall-clock time, which exceeds any
         earlier counter.
         """
         try:
-            return int(self._counter_file.read_text())
+            return int(self._view_counter_file.read_text())
         except FileNotFoundError:
             return clock.wall()
         except (OSError, ValueError) as error:
-            self._log.write("warning", "counter-damaged", {"file": str(self._counter_file), "error": str(error)})
+            self._log.write("warning", "counter-damaged", {"file": str(self._view_counter_file), "error": str(error)})
             return clock.wall()
 
-    def _store_counter(self, effect: interface.StoreCounter) -> None:
+    def _store_view_counter(self, effect: interface.StoreViewCounter) -> None:
         """Store the view counter in a thread.
 
         A disk write may take longer than the token timeout, and when one engine starts, all engines store at the same
         moment.
         """
-        if effect.value > self._counter_requested:
-            self._counter_requested = effect.value
+        if effect.value > self._highest_counter_to_store:
+            self._highest_counter_to_store = effect.value
             previous_writer = self._counter_writer
             threading.stack_size(_STACK_BYTES)
             self._counter_writer = threading.Thread(
-                target=self._write_counter, args=(effect.value, previous_writer), daemon=True
+                target=self._write_view_counter, args=(effect.value, previous_writer), daemon=True
             )
             self._counter_writer.start()
         # a view depends on the stored value, so wait for the write
-        if effect.is_used and self._counter_writer is not None:
+        if effect.must_wait_for_write and self._counter_writer is not None:
             self._counter_writer.join()
 
-    def _write_counter(self, value: int, previous_writer: threading.Thread | None) -> None:
+    def _write_view_counter(self, value: int, previous_writer: threading.Thread | None) -> None:
         if previous_writer is not None:
             previous_writer.join()
         try:
-            atomic_file.write(self._counter_file, str(value).encode(), 0o644)
+            atomic_file.write(self._view_counter_file, str(value).encode(), 0o644)
         except OSError as error:
             self._log.write("error", "storage-failed", {"what": "The engine's counter", "error": str(error.strerror)})
 
 
-def run(node_settings: settings.Settings, tolerant: bool) -> int:
+def run(node_settings: settings.Settings, may_start_without_links: bool) -> int:
     """Run the engine until SIGTERM, and return the exit code."""
     for table_name in ("flaws", "keys"):
         # load the message tables now: the key file is reloaded at run time, when no other file may be read
         table(LANGUAGES[0], table_name)
     paths = places.places(node_settings)
     log = Log(node_settings.node, "engine", node_settings.log_file)
-    cluster_settings = Agreed.from_settings(node_settings)
+    cluster_settings = AgreedSettings.from_settings(node_settings)
     links = make_links(cluster_settings, node_settings.node_id)
     incarnation = int.from_bytes(os.urandom(16), "big")
     try:
         places.make_places(paths)
         auth_keys = keys.load_keys(Path(node_settings.key_file))
-        open_links(links, tolerant, log)
+        open_links(links, may_start_without_links, log)
     except (places.PlaceError, authkey.AuthKeyError, LinkError) as error:
         return report_start_failure(error, log, node_settings)
     process = EngineProcess(
-        configuration_of(cluster_settings, NodeId(node_settings.node_id)),
+        engine_configuration_for(cluster_settings, NodeId(node_settings.node_id)),
         links,
         auth_keys,
         Path(node_settings.key_file),
         incarnation,
         open_socket(paths.engine_socket),
-        paths.view_counter,
+        paths.view_counter_file,
         paths.stamp,
         node_settings.manager_stall_ms,
         log,
-        renewals=RecordWriter(paths.renewals),
+        renewals_writer=RecordWriter(paths.lease_renewals_file),
     )
     confinement.enter_and_log("engine", _needed_paths(node_settings, paths), log)
     process.stop(run_until_stopped(process, log, process.start, process.on_sighup, warm_up_crypto))
@@ -708,9 +723,9 @@ def _needed_paths(node_settings: settings.Settings, paths: places.Places) -> lis
     return [
         Need("read", node_settings.key_file),
         Need("run", str(paths.run)),
-        Need("state", str(paths.state)),
+        Need("state", str(paths.state_dir)),
         Need("read", str(paths.stamp)),
-        Need("read", str(paths.view_counter)),
+        Need("read", str(paths.view_counter_file)),
         *(Need("device", device) for device in serial_devices),
     ]
 

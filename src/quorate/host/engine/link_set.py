@@ -17,7 +17,7 @@ from collections.abc import Iterable
 from quorate.host.log import Log
 from quorate.model import settings
 from quorate.model.ids import SECOND
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 
 from .adapters import Link, LinkError
 from .adapters.udp import UdpLink
@@ -30,32 +30,35 @@ class LinkSet:
     """The engine's links. Each link is either open or retried every second."""
 
     def __init__(self, links: Iterable[Link], poll: select.epoll, log: Log) -> None:
-        self._current = {link.number: link for link in links}
+        self._current_adapters = {link.number: link for link in links}
         # adapters of the previous settings that are still open, by link number
-        self._previous: dict[int, list[Link]] = {}
+        self._previous_adapters: dict[int, list[Link]] = {}
         self._poll = poll
         self._log = log
-        self._watched: dict[int, Link] = {}
+        self._adapter_by_descriptor: dict[int, Link] = {}
         self._reopen_at: dict[int, int] = {}  # by link number
-        self._faults: dict[int, str] = {}  # by link number
+        self._open_errors: dict[int, str] = {}  # by link number
         self._rebuild_indexes()
 
     def _rebuild_indexes(self) -> None:
         """Rebuild the NIC monitor and the list of links that need paced writing."""
-        self.carriers = Carriers(link for link in self._current.values() if isinstance(link, UdpLink))
+        self.carrier_monitor = Carriers(link for link in self._current_adapters.values() if isinstance(link, UdpLink))
         self.paced_links = tuple(link for link in self.all_adapters() if link.kind == "serial")
 
     def all_adapters(self) -> list[Link]:
-        return [*self._current.values(), *(link for links in self._previous.values() for link in links)]
+        return [
+            *self._current_adapters.values(),
+            *(link for links in self._previous_adapters.values() for link in links),
+        ]
 
     def adapters_for(self, number: int) -> list[Link]:
         """Return the adapters of a link: the current one, if any, and during a reconfiguration also the previous ones."""
-        current = self._current.get(number)
-        return [*([current] if current is not None else []), *self._previous.get(number, ())]
+        current = self._current_adapters.get(number)
+        return [*([current] if current is not None else []), *self._previous_adapters.get(number, ())]
 
     def link_for_descriptor(self, descriptor: int) -> Link | None:
         """Return the link that has this file descriptor, or None."""
-        return self._watched.get(descriptor)
+        return self._adapter_by_descriptor.get(descriptor)
 
     @property
     def next_reopen_at(self) -> int | None:
@@ -67,14 +70,16 @@ class LinkSet:
         """Why links of the current settings are not open. A link that only waits for its previous adapter to close is
         not listed.
         """
-        return "; ".join(fault for number, fault in sorted(self._faults.items()) if not self._previous.get(number))
+        return "; ".join(
+            fault for number, fault in sorted(self._open_errors.items()) if not self._previous_adapters.get(number)
+        )
 
     def open_error(self, number: int) -> str:
         """Return why a link cannot be opened, or "" if it is open or only waits for its previous adapter to close."""
-        return "" if self._previous.get(number) else self._faults.get(number, "")
+        return "" if self._previous_adapters.get(number) else self._open_errors.get(number, "")
 
     def start(self, now: int) -> None:
-        for link in self._current.values():
+        for link in self._current_adapters.values():
             if link.fileno() >= 0:
                 self._watch(link)
             else:
@@ -88,76 +93,76 @@ class LinkSet:
         """Close a link whose device has disappeared, and retry it every second. Return whether it was open."""
         if link.fileno() < 0:
             return False
-        self._unwatch(link)
-        if link is self._current.get(link.number):
+        self._unwatch_and_close(link)
+        if link is self._current_adapters.get(link.number):
             self._reopen_at[link.number] = now + REOPEN_INTERVAL_NS
         return True
 
     def reopen(self, now: int) -> None:
         for number, reopen_at in list(self._reopen_at.items()):
-            if reopen_at <= now and self._open(self._current[number], now):
-                self._log.write("notice", "link-open", {"link": self._current[number].name})
+            if reopen_at <= now and self._open(self._current_adapters[number], now):
+                self._log.write("notice", "link-open", {"link": self._current_adapters[number].name})
 
     def _open(self, link: Link, now: int) -> bool:
         try:
             link.open()
         except LinkError as error:
-            self._faults[link.number] = str(error)
+            self._open_errors[link.number] = str(error)
             self._reopen_at[link.number] = now + REOPEN_INTERVAL_NS
             return False
-        self._faults.pop(link.number, None)
+        self._open_errors.pop(link.number, None)
         self._reopen_at.pop(link.number, None)
         self._watch(link)
         return True
 
     def _watch(self, link: Link) -> None:
-        self._watched[link.fileno()] = link
+        self._adapter_by_descriptor[link.fileno()] = link
         self._poll.register(link.fileno(), select.EPOLLIN)
 
-    def _unwatch(self, link: Link) -> None:
+    def _unwatch_and_close(self, link: Link) -> None:
         if link.fileno() >= 0:
-            del self._watched[link.fileno()]
+            del self._adapter_by_descriptor[link.fileno()]
             self._poll.unregister(link.fileno())
             link.close()
 
     def reconfigure(self, links: Iterable[Link], now: int) -> None:
         """Switch to the links of new settings. `links` are unopened adapters that were built from those settings."""
-        old_links, self._current = self._current, {}
+        old_links, self._current_adapters = self._current_adapters, {}
         self._reopen_at.clear()
-        self._faults.clear()
-        to_open = []
+        self._open_errors.clear()
+        links_to_open = []
         for link in links:
             old_link = old_links.get(link.number)
             # `adopt` keeps the socket and takes on the new settings, if it can
             if old_link is not None and old_link.fileno() >= 0 and old_link.adopt(link):
-                self._current[link.number] = old_links.pop(link.number)
+                self._current_adapters[link.number] = old_links.pop(link.number)
             else:
-                self._current[link.number] = link
-                to_open.append(link)
+                self._current_adapters[link.number] = link
+                links_to_open.append(link)
         for old_link in old_links.values():
             if old_link.fileno() >= 0:
-                self._previous.setdefault(old_link.number, []).append(old_link)
-        for link in to_open:
+                self._previous_adapters.setdefault(old_link.number, []).append(old_link)
+        for link in links_to_open:
             if self._open(link, now):
                 self._log.write("notice", "link-open", {"link": link.name})
             elif self.problem:
-                self._log.write("error", "link-fault", {"link": link.name, "cause": self._faults[link.number]})
+                self._log.write("error", "link-fault", {"link": link.name, "cause": self._open_errors[link.number]})
         self._rebuild_indexes()
 
     def finish_reconfiguration(self, now: int) -> None:
         """Finish a settings change: close the previous adapters, and open the links that were waiting for that."""
-        previous_adapters, self._previous = self._previous, {}
+        previous_adapters, self._previous_adapters = self._previous_adapters, {}
         for links in previous_adapters.values():
             for link in links:
-                self._unwatch(link)
-        for link in self._current.values():
+                self._unwatch_and_close(link)
+        for link in self._current_adapters.values():
             link.settle()  # stop accepting what only the previous settings allowed
         for number in list(self._reopen_at):
-            self._open(self._current[number], now)
+            self._open(self._current_adapters[number], now)
         self._rebuild_indexes()
 
 
-def make_links(cluster_settings: Agreed, node: int) -> tuple[Link, ...]:
+def make_links(cluster_settings: AgreedSettings, node: int) -> tuple[Link, ...]:
     """Create this node's adapters, unopened. Each adapter module is imported only if it is used, to keep the process
     small.
     """
@@ -180,17 +185,17 @@ def make_links(cluster_settings: Agreed, node: int) -> tuple[Link, ...]:
     return tuple(adapters)
 
 
-def _serial_link(cluster_settings: Agreed, link: settings.SerialLink, own_name: str) -> Link:
+def _serial_link(cluster_settings: AgreedSettings, link: settings.SerialLink, own_name: str) -> Link:
     from .adapters.serial import SerialLink
 
     peer = next(node.id for node in cluster_settings.nodes if node.name in link.devices and node.name != own_name)
     return SerialLink(link.name, link.number, link.devices[own_name], peer, link.baud)
 
 
-def open_links(links: tuple[Link, ...], tolerant: bool, log: Log) -> None:
+def open_links(links: tuple[Link, ...], may_start_without_links: bool, log: Log) -> None:
     """Open the links that work, and log the others, which `LinkSet` retries later.
 
-    Raises LinkError if no link works, unless `tolerant` is set. That is the case after an engine restart, when the node
+    Raises LinkError if no link works, unless `may_start_without_links` is set. That is the case after an engine restart, when the node
     is already running.
     """
     errors: dict[str, LinkError] = {}
@@ -199,7 +204,7 @@ def open_links(links: tuple[Link, ...], tolerant: bool, log: Log) -> None:
             link.open()
         except LinkError as error:
             errors[link.name] = error
-    if errors and len(errors) == len(links) and not tolerant:
+    if errors and len(errors) == len(links) and not may_start_without_links:
         raise LinkError("; ".join(map(str, errors.values())))
     for name, fault in errors.items():
         log.write("error", "link-fault", {"link": name, "cause": str(fault)})

@@ -36,7 +36,7 @@ from quorate.core.groups.machine import GroupLayer
 from quorate.host import clock
 from quorate.host.log import Log
 from quorate.host.sockets import credentials, listen_for_group
-from quorate.host.sockets.half_sent import Deadlines, user_with_most
+from quorate.host.sockets.half_sent import Deadlines, heaviest_user
 from quorate.host.stamp import StampReader
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, ENGINE
@@ -50,16 +50,16 @@ CONNECTIONS_MAX = ENGINE.limits[CONNECTIONS].others
 # A connection that is closed because of the limit stays open until its client has read why. At most this many may be in
 # that state; further connections are closed at once.
 _EXCESS_CONNECTIONS_MAX = 16
-PROGRAM_PENDING_MAX = 4 * 1024 * 1024
-_MANAGER_PENDING_MAX = 48 * 1024 * 1024
+PROGRAM_OUTPUT_BYTES_MAX = 4 * 1024 * 1024
+_MANAGER_OUTPUT_BYTES_MAX = 48 * 1024 * 1024
 _MANAGER_FRAME_MAX = group.MESSAGE_BYTES_MAX + 4096
 _PROGRAM_FRAME_MAX = applications.MESSAGE_BYTES_MAX + 4096
 _LIVENESS_CHECK_NS = 500 * MILLISECOND
-_FINAL_MESSAGE_NS = 5 * SECOND
+_FINAL_MESSAGE_TIMEOUT_NS = 5 * SECOND
 
 _FirstMessage = group.EngineRequest | applications.GroupRequest | engine_control.ControlRequest
 _Request = TypeVar("_Request")
-_first_decoder: msgspec.msgpack.Decoder[_FirstMessage] = msgspec.msgpack.Decoder(_FirstMessage)
+_first_message_decoder: msgspec.msgpack.Decoder[_FirstMessage] = msgspec.msgpack.Decoder(_FirstMessage)
 
 
 class EngineCallbacks(Protocol):
@@ -89,7 +89,7 @@ class _Connection(msgspec.Struct):
     # "new" until the first message, then "manager", "program" or "operator"; "closing" while the final message is sent
     state: str = "new"
     event_mask: int = select.EPOLLIN  # the registered epoll events
-    held: bool = False  # for flow control
+    held_bytes: bool = False  # for flow control
     drop_at: int = 0  # when a closing connection is dropped
     # random ID of the client as a member of application groups
     member_id: int = msgspec.field(default_factory=lambda: int.from_bytes(os.urandom(8), "big") >> 1)
@@ -105,9 +105,9 @@ def _authorize(connection: _Connection, request: _Request) -> _Request:
     if not ENGINE.allows(connection.role, request):
         raise ValueError(f"{type(request).__name__} is not allowed")
     if (
-        isinstance(request, applications.GroupJoin)
+        isinstance(request, applications.GroupJoinRequest)
         and not connection.is_trusted
-        and applications.is_reserved(request.name)
+        and applications.is_reserved_group_name(request.name)
     ):
         raise ValueError(f"groups whose names begin with {applications.RESERVED_PREFIX} are the cluster's own")
     return request
@@ -126,7 +126,7 @@ class LocalSocket:
         listener: socket.socket,
         manager_liveness: StampReader,
         stall_ns: int,
-        layer: GroupLayer,
+        group_layer: GroupLayer,
         engine: EngineCallbacks,
         log: Log,
     ) -> None:
@@ -134,33 +134,33 @@ class LocalSocket:
         self._listener = listener
         self._manager_liveness = manager_liveness
         self._stall_ns = stall_ns
-        self._layer = layer
+        self._group_layer = group_layer
         self._engine = engine
         self._log = log
         self._connections: dict[int, _Connection] = {}  # by descriptor
         self._programs: dict[int, _Connection] = {}  # by number
         self._manager: _Connection | None = None
         self._unflushed: dict[int, _Connection] = {}  # connections with queued output
-        self._deadlines = Deadlines()  # by descriptor
-        self._last_number = 0
+        self._read_deadlines = Deadlines()  # by descriptor
+        self._last_connection_number = 0
         self._is_manager_stalled = False
-        self._awake_since = clock.now()
-        self.check_at = self._awake_since
+        self._silence_counted_from = clock.now()
+        self.next_deadline_check_at = self._silence_counted_from
         self._client_gid = credentials.group_id(credentials.CLIENT_GROUP)
         poll.register(listener.fileno(), select.EPOLLIN)
 
     def update_names(self, names: Mapping[NodeId, str]) -> None:
         """Use these node names from now on."""
-        self._layer.update_names(names)
+        self._group_layer.update_names(names)
 
     @property
     def has_manager(self) -> bool:
         return self._manager is not None
 
-    def on_pause(self, now: int) -> None:
+    def on_engine_stalled(self, now: int) -> None:
         """Record that this process was stalled, so that the clients are not blamed for their silence until now."""
-        self._awake_since = now
-        self._deadlines.on_pause(now)
+        self._silence_counted_from = now
+        self._read_deadlines.on_process_stalled(now)
 
     def owns_descriptor(self, descriptor: int) -> bool:
         return descriptor in self._connections or descriptor == self._listener.fileno()
@@ -177,10 +177,10 @@ class LocalSocket:
             # message
             if frames.read_available(connection.socket) == b"":
                 self._drop(connection)
-        elif not connection.held:
+        elif not connection.held_bytes:
             self._receive(connection, now)
         # a paused connection is not read, so its hang-up would be reported again and again
-        elif _is_hung_up(descriptor):
+        elif _has_peer_hung_up(descriptor):
             self._on_disconnect(connection, "its connection ended", now)
 
     def close(self) -> None:
@@ -196,10 +196,10 @@ class LocalSocket:
 
     def dispatch(self, event: group.EngineEvent, now: int) -> None:
         """Pass an engine event to the clients that it concerns."""
-        if type(event) is group.Delivered and not event.payload.startswith(applications.ENVELOPE_PREFIX):
+        if type(event) is group.MessageDelivered and not event.payload.startswith(applications.ENVELOPE_PREFIX):
             self._queue_for_manager(event, now)  # fast path for most of the traffic
             return
-        self._perform(self._layer.handle(interface.FromEngine(event), now), now)
+        self._perform(self._group_layer.handle(interface.FromEngine(event), now), now)
 
     def send_to_manager(self, event: group.EngineEvent, now: int) -> None:
         """Send the manager an event that does not concern programs."""
@@ -211,23 +211,23 @@ class LocalSocket:
             self._flush(connection, now)
 
     def check_deadlines(self, now: int) -> None:
-        """Check the deadlines of the connections. Call this at `check_at`.
+        """Check the deadlines of the connections. Call this at `next_deadline_check_at`.
 
         It drops clients that do not complete a message or do not read their final one, and checks the manager's
         liveness timestamp. Time during which this process itself was stalled does not count.
         """
-        self.check_at = now + _LIVENESS_CHECK_NS
+        self.next_deadline_check_at = now + _LIVENESS_CHECK_NS
         for connection in list(self._connections.values()):
             if connection.state == "closing" and now >= connection.drop_at:
                 self._drop(connection)
-        for descriptor in self._deadlines.late(now):
+        for descriptor in self._read_deadlines.late(now):
             # handling an earlier timeout in this loop may have closed this connection too
             if descriptor in self._connections:
                 self._on_protocol_error(self._connections[descriptor], "it did not complete a message in time", now)
         if self._manager is None:
             return
         liveness = self._manager_liveness.read()
-        last_alive_at = max(liveness[1] if liveness else 0, self._awake_since)
+        last_alive_at = max(liveness[1] if liveness else 0, self._silence_counted_from)
         is_stalled = now - last_alive_at > self._stall_ns
         if is_stalled and not self._is_manager_stalled:
             self._on_manager_gone(f"no sign of life for {(now - last_alive_at) // MILLISECOND} ms", now)
@@ -254,21 +254,23 @@ class LocalSocket:
             self._log.write("warning", "client-refused", {"uid": str(uid), "group": credentials.CLIENT_GROUP})
             client_socket.close()
             return
-        self._last_number += 1
+        self._last_connection_number += 1
         connection = _Connection(
-            self._last_number,
+            self._last_connection_number,
             client_socket,
             client_socket.fileno(),
             is_trusted,
             uid,
             frames.FrameReader(_MANAGER_FRAME_MAX if is_trusted else _PROGRAM_FRAME_MAX),
-            frames.FrameWriter(_MANAGER_PENDING_MAX),
+            frames.FrameWriter(_MANAGER_OUTPUT_BYTES_MAX),
         )
         self._connections[connection.descriptor] = connection
         self._poll.register(connection.descriptor, select.EPOLLIN)
         # start the timeout for the first message
-        self._deadlines.heard(connection.descriptor, connection.reader, now)
-        same_trust_count = sum(1 for other in self._connections.values() if other.is_trusted == is_trusted)
+        self._read_deadlines.heard(connection.descriptor, connection.reader, now)
+        same_trust_count = sum(
+            1 for open_connection in self._connections.values() if open_connection.is_trusted == is_trusted
+        )
         if same_trust_count > (2 * CONNECTIONS_MAX if is_trusted else CONNECTIONS_MAX + _EXCESS_CONNECTIONS_MAX):
             self._drop(connection)
         elif same_trust_count > CONNECTIONS_MAX and not is_trusted:
@@ -278,11 +280,19 @@ class LocalSocket:
         """Enforce the connection limit for programs by closing the oldest connection of the user who has the most. If
         that is the new connection's user, close the new connection instead.
         """
-        programs = [other for other in self._connections.values() if not other.is_trusted and other.state != "closing"]
+        programs = [
+            open_connection
+            for open_connection in self._connections.values()
+            if not open_connection.is_trusted and open_connection.state != "closing"
+        ]
         if len(programs) > CONNECTIONS_MAX:
-            top_uid = user_with_most(programs, connection, lambda _: 1)
+            uid_with_most_connections = heaviest_user(programs, connection, lambda _: 1)
             victim = (
-                connection if top_uid == connection.uid else next(other for other in programs if other.uid == top_uid)
+                connection
+                if uid_with_most_connections == connection.uid
+                else next(
+                    open_connection for open_connection in programs if open_connection.uid == uid_with_most_connections
+                )
             )
             self._close_with_cause(
                 victim, f"{CONNECTIONS_MAX} programs are connected to this engine; try again later", now
@@ -312,14 +322,14 @@ class LocalSocket:
         The manager has none, because its liveness timestamp is checked instead. A paused connection has none, because
         it cannot make progress.
         """
-        if connection.state in ("new", "program", "operator") and not connection.held:
-            self._deadlines.heard(connection.descriptor, connection.reader, now)
+        if connection.state in ("new", "program", "operator") and not connection.held_bytes:
+            self._read_deadlines.heard(connection.descriptor, connection.reader, now)
         else:
-            self._deadlines.gone(connection.descriptor)
+            self._read_deadlines.gone(connection.descriptor)
 
     def _on_frame(self, connection: _Connection, frame: bytes, now: int) -> None:
         if connection.state == "new":
-            self._on_first_message(connection, decoded(_first_decoder, frame), now)
+            self._on_first_message(connection, decoded(_first_message_decoder, frame), now)
         elif connection.state == "manager":
             self._on_manager_request(_authorize(connection, group.decode_request(frame)), now)
         elif connection.state == "program":
@@ -328,7 +338,7 @@ class LocalSocket:
             self._on_control_request(connection, _authorize(connection, engine_control.decode_request(frame)), now)
 
     def _on_first_message(self, connection: _Connection, request: _FirstMessage, now: int) -> None:
-        if isinstance(request, applications.GroupJoin | applications.GroupSend):
+        if isinstance(request, applications.GroupJoinRequest | applications.GroupSendRequest):
             _authorize(connection, request)
             connection.state = "program"
             self._programs[connection.number] = connection
@@ -336,7 +346,7 @@ class LocalSocket:
         elif not ENGINE.allows(connection.role, request):
             self._log.write("warning", "client-refused", {"uid": str(connection.uid), "group": "root"})
             self._drop(connection)
-        elif isinstance(request, engine_control.KeysAsked | engine_control.KeysReload):
+        elif isinstance(request, engine_control.KeyStatusRequest | engine_control.ReloadKeysRequest):
             connection.state = "operator"
             self._on_control_request(connection, request, now)
         else:
@@ -345,8 +355,8 @@ class LocalSocket:
             connection.state = "manager"
             self._manager = connection
             self._is_manager_stalled = False
-            self.check_at = now + _LIVENESS_CHECK_NS
-            self._awake_since = now
+            self.next_deadline_check_at = now + _LIVENESS_CHECK_NS
+            self._silence_counted_from = now
             self._log.write("info", "manager-joined", {})
             self._on_manager_request(request, now)
 
@@ -367,12 +377,12 @@ class LocalSocket:
             self._manager = None
             self._on_manager_gone(cause, now)
         elif state == "program":
-            self._perform(self._layer.handle(interface.ClientGone(connection.number), now), now)
+            self._perform(self._group_layer.handle(interface.ClientGone(connection.number), now), now)
 
     def _drop(self, connection: _Connection) -> None:
         if self._connections.pop(connection.descriptor, None) is None:
             return
-        self._deadlines.gone(connection.descriptor)
+        self._read_deadlines.gone(connection.descriptor)
         self._programs.pop(connection.number, None)
         self._unflushed.pop(connection.descriptor, None)
         self._poll.unregister(connection.descriptor)
@@ -380,7 +390,7 @@ class LocalSocket:
         connection.state = "closed"
 
     def _update_event_mask(self, connection: _Connection) -> None:
-        event_mask = 0 if connection.held else select.EPOLLIN
+        event_mask = 0 if connection.held_bytes else select.EPOLLIN
         if connection.writer.pending:
             event_mask |= select.EPOLLOUT
         if event_mask != connection.event_mask:
@@ -406,13 +416,13 @@ class LocalSocket:
 
     def _on_manager_request(self, request: group.EngineRequest, now: int) -> None:
         if (
-            type(request) is group.Submit
+            type(request) is group.SubmitRequest
             and request.token >= 0
             and not request.payload.startswith(applications.ENVELOPE_PREFIX)
         ):
             self._engine.on_manager_request(request)  # fast path for most of the traffic
             return
-        self._perform(self._layer.handle(interface.ManagerRequest(request), now), now)
+        self._perform(self._group_layer.handle(interface.ManagerRequest(request), now), now)
 
     def _queue_for_manager(self, event: group.EngineEvent, now: int) -> None:
         manager = self._manager
@@ -426,20 +436,20 @@ class LocalSocket:
     def _on_manager_gone(self, cause: str, now: int) -> None:
         self._engine.on_manager_gone(cause)
         message = f"the manager of this node is gone ({cause})"
-        self._perform(self._layer.handle(interface.ManagerGone(message), now), now)
+        self._perform(self._group_layer.handle(interface.ManagerGone(message), now), now)
 
     def _on_program_request(self, connection: _Connection, request: applications.GroupRequest, now: int) -> None:
         event = interface.ClientRequest(connection.number, connection.member_id, request)
-        self._perform(self._layer.handle(event, now), now)
+        self._perform(self._group_layer.handle(event, now), now)
 
     def _queue_for_program(self, connection: _Connection, event: applications.GroupEvent, now: int) -> None:
         data = applications.encode(event)
-        if connection.writer.pending + len(data) > PROGRAM_PENDING_MAX:
+        if connection.writer.pending + len(data) > PROGRAM_OUTPUT_BYTES_MAX:
             cause = (
-                f"it reads too slowly: {connection.writer.pending} bytes are queued for it, and {PROGRAM_PENDING_MAX} are "
+                f"it reads too slowly: {connection.writer.pending} bytes are queued for it, and {PROGRAM_OUTPUT_BYTES_MAX} are "
                 "allowed; receive without pause, or send less"
             )
-            self._perform(self._layer.handle(interface.ClientGone(connection.number), now), now)
+            self._perform(self._group_layer.handle(interface.ClientGone(connection.number), now), now)
             self._close_with_cause(connection, f"this engine ended the connection: {cause}", now)
             return
         self._queue_frame(connection, data)
@@ -450,14 +460,14 @@ class LocalSocket:
             return
         was_program = connection.state == "program"
         connection.state = "closing"
-        self._deadlines.gone(connection.descriptor)
-        connection.drop_at = now + _FINAL_MESSAGE_NS
-        connection.held = False
+        self._read_deadlines.gone(connection.descriptor)
+        connection.drop_at = now + _FINAL_MESSAGE_TIMEOUT_NS
+        connection.held_bytes = False
         self._programs.pop(connection.number, None)
         if was_program:
             self._log.write("notice", "program-ended", {"uid": str(connection.uid), "cause": cause})
-            self._perform(self._layer.handle(interface.ClientGone(connection.number), now), now)
-        self._queue_frame(connection, applications.encode(applications.GroupEnded(cause=cause)))
+            self._perform(self._group_layer.handle(interface.ClientGone(connection.number), now), now)
+        self._queue_frame(connection, applications.encode(applications.GroupMembershipEnded(cause=cause)))
 
     def _perform(self, effects: list[interface.Effect], now: int) -> None:
         for effect in effects:
@@ -472,9 +482,9 @@ class LocalSocket:
                 case interface.DisconnectClient(client=number, cause=cause):
                     if number in self._programs:
                         self._close_with_cause(self._programs[number], cause, now)
-                case interface.PauseClient(client=number, held=held):
+                case interface.PauseClient(client=number, is_paused=is_paused):
                     if number in self._programs:
-                        self._programs[number].held = held
+                        self._programs[number].held_bytes = is_paused
                         self._update_event_mask(self._programs[number])
                         self._update_deadline(self._programs[number], now)
 
@@ -482,7 +492,7 @@ class LocalSocket:
         self._queue_frame(connection, engine_control.encode(self._engine.on_control_request(request)))
 
 
-def _is_hung_up(descriptor: int) -> bool:
+def _has_peer_hung_up(descriptor: int) -> bool:
     probe = select.poll()
     probe.register(descriptor, 0)
     return bool(probe.poll(0))

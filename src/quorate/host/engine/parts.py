@@ -23,7 +23,7 @@ from collections.abc import Callable, Hashable
 from quorate.model.engine import wire
 from quorate.model.ids import SECOND
 
-MAGIC = b"P"
+FRAGMENT_MAGIC = b"P"
 # A packet ID includes the last bytes of the incarnation, so that fragments from an earlier run belong to a different
 # packet.
 _PACKET_ID_BYTES = 8
@@ -31,8 +31,8 @@ _INCARNATION_SUFFIX_BYTES = 2
 _FRAGMENT_HEADER = struct.Struct(f">cBB{_PACKET_ID_BYTES}s")
 # enough for the largest packet in the smallest fragments; releases that do not measure the MTU accept 16
 _FRAGMENTS_MAX = 40
-INCOMPLETE_MAX = 64  # per sender; more than in a burst, because datagrams may be reordered
-BYTES_MAX = 4 * 1024 * 1024  # across all senders
+INCOMPLETE_PACKETS_MAX = 64  # per sender; more than in a burst, because datagrams may be reordered
+BUFFERED_BYTES_MAX = 4 * 1024 * 1024  # across all senders
 REASSEMBLY_TIMEOUT_NS = 2 * SECOND
 
 
@@ -44,7 +44,7 @@ def split_packet(packet: bytes, datagram_bytes: int) -> list[bytes]:
     payload_bytes = datagram_bytes - _FRAGMENT_HEADER.size
     count = -(-len(packet) // payload_bytes)
     return [
-        _FRAGMENT_HEADER.pack(MAGIC, index, count, packet_id)
+        _FRAGMENT_HEADER.pack(FRAGMENT_MAGIC, index, count, packet_id)
         + packet[index * payload_bytes : (index + 1) * payload_bytes]
         for index in range(count)
     ]
@@ -58,26 +58,26 @@ def matches_incarnation(incarnation: int, suffix: int) -> bool:
 class _IncompletePacket:
     """A packet whose fragments have not all arrived."""
 
-    __slots__ = ("began_at", "count", "shares", "size")
+    __slots__ = ("began_at", "count", "payloads", "size")
 
     def __init__(self, count: int, now: int) -> None:
         self.count = count
         self.began_at = now
-        self.shares: dict[int, bytes] = {}  # the payloads of the fragments that have arrived, by index
+        self.payloads: dict[int, bytes] = {}  # the payloads of the fragments that have arrived, by index
         self.size = 0
 
 
 _NO_PACKETS: dict[bytes, _IncompletePacket] = {}
 
 
-class Assembler:
+class PacketReassembler:
     """Reassembles the packets of all senders. When memory runs out, the sender that uses the most loses its oldest
     packet.
     """
 
     def __init__(self) -> None:
         # each sender's packets by ID, oldest first
-        self._senders: dict[Hashable, dict[bytes, _IncompletePacket]] = {}
+        self._packets_by_sender: dict[Hashable, dict[bytes, _IncompletePacket]] = {}
         self._expire_at = 0
         self.buffered_bytes = 0
 
@@ -92,7 +92,7 @@ class Assembler:
         if len(fragment) <= _FRAGMENT_HEADER.size:
             return None
         _, index, count, packet_id = _FRAGMENT_HEADER.unpack_from(fragment)
-        incomplete_packets = self._senders.get(sender, _NO_PACKETS)
+        incomplete_packets = self._packets_by_sender.get(sender, _NO_PACKETS)
         packet = incomplete_packets.get(packet_id)
         if packet is None:
             incarnation_suffix, sequence = (
@@ -101,22 +101,22 @@ class Assembler:
             )
             if not 0 < count <= _FRAGMENTS_MAX or not is_expected(incarnation_suffix, sequence):
                 return None
-            if len(incomplete_packets) >= INCOMPLETE_MAX:
+            if len(incomplete_packets) >= INCOMPLETE_PACKETS_MAX:
                 self._drop(sender, next(iter(incomplete_packets)))
-            packet = self._senders.setdefault(sender, {})[packet_id] = _IncompletePacket(count, now)
+            packet = self._packets_by_sender.setdefault(sender, {})[packet_id] = _IncompletePacket(count, now)
         if (
-            count != packet.count or index >= count or index in packet.shares
+            count != packet.count or index >= count or index in packet.payloads
         ):  # the first copy of a fragment wins, so it cannot be replaced by a forgery
             return None
-        packet.shares[index] = fragment[_FRAGMENT_HEADER.size :]
+        packet.payloads[index] = fragment[_FRAGMENT_HEADER.size :]
         packet.size += len(fragment)
         self.buffered_bytes += len(fragment)
-        if len(packet.shares) == count:
+        if len(packet.payloads) == count:
             self._drop(sender, packet_id)
-            return b"".join(packet.shares[position] for position in range(count))
-        while self.buffered_bytes > BYTES_MAX:
-            largest_sender = max(self._senders, key=self._size)
-            self._drop(largest_sender, next(iter(self._senders[largest_sender])))
+            return b"".join(packet.payloads[position] for position in range(count))
+        while self.buffered_bytes > BUFFERED_BYTES_MAX:
+            largest_sender = max(self._packets_by_sender, key=self._buffered_bytes_of)
+            self._drop(largest_sender, next(iter(self._packets_by_sender[largest_sender])))
         return None
 
     def expire(self, now: int) -> None:
@@ -124,7 +124,7 @@ class Assembler:
         if now < self._expire_at:
             return
         self._expire_at = now + REASSEMBLY_TIMEOUT_NS // 2
-        for sender, incomplete_packets in list(self._senders.items()):
+        for sender, incomplete_packets in list(self._packets_by_sender.items()):
             for packet_id in [
                 packet_id
                 for packet_id, packet in incomplete_packets.items()
@@ -132,10 +132,10 @@ class Assembler:
             ]:
                 self._drop(sender, packet_id)
             if not incomplete_packets:
-                del self._senders[sender]
+                del self._packets_by_sender[sender]
 
-    def _size(self, sender: Hashable) -> int:
-        return sum(packet.size for packet in self._senders[sender].values())
+    def _buffered_bytes_of(self, sender: Hashable) -> int:
+        return sum(packet.size for packet in self._packets_by_sender[sender].values())
 
     def _drop(self, sender: Hashable, packet_id: bytes) -> None:
-        self.buffered_bytes -= self._senders[sender].pop(packet_id).size
+        self.buffered_bytes -= self._packets_by_sender[sender].pop(packet_id).size

@@ -26,7 +26,7 @@ EXIT_CONFIGURATION = 78
 class EngineLoop(Protocol):
     """An engine whose `run_once` runs one iteration of its main loop."""
 
-    def watch_signals(self, wakeups: socket.socket) -> None:
+    def watch_signals(self, wakeup_socket: socket.socket) -> None:
         """Watch the signal wake-up socket, so that a signal interrupts the wait in `run_once` (see
         signal.set_wakeup_fd).
         """
@@ -37,7 +37,7 @@ class EngineLoop(Protocol):
 def report_start_failure(error: Exception, log: Log, local_settings: settings.Settings) -> int:
     """Log and record a startup error, and return the exit code."""
     log.write("critical", "cannot-start", {"error": str(error)})
-    last_exit.record(places.places(local_settings).run, str(error))
+    last_exit.record_reason(places.places(local_settings).run, str(error))
     if local_settings.log_file:  # the user who started the process checks the terminal first
         print(error, file=sys.stderr)
     return EXIT_CONFIGURATION
@@ -59,13 +59,15 @@ def run_until_stopped(
     stop_signals: list[str] = []
     pending_sighups: list[int] = []
     for signal_number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(signal_number, lambda received, _: stop_signals.append(signal.Signals(received).name))
-    signal.signal(signal.SIGHUP, lambda received, _: pending_sighups.append(received))
-    wakeups, waker = socket.socketpair()
-    for end in (wakeups, waker):
+        signal.signal(
+            signal_number, lambda received_signal, _: stop_signals.append(signal.Signals(received_signal).name)
+        )
+    signal.signal(signal.SIGHUP, lambda received_signal, _: pending_sighups.append(received_signal))
+    wakeup_reader, wakeup_writer = socket.socketpair()
+    for end in (wakeup_reader, wakeup_writer):
         end.setblocking(False)
-    signal.set_wakeup_fd(waker.fileno(), warn_on_full_buffer=False)
-    process.watch_signals(wakeups)
+    signal.set_wakeup_fd(wakeup_writer.fileno(), warn_on_full_buffer=False)
+    process.watch_signals(wakeup_reader)
     for refusal in realtime.become_realtime(warm_up=warm_up):
         log.write("warning", "realtime-refused", {"what": refusal})
     if on_ready is not None:

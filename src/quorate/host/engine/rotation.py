@@ -29,7 +29,7 @@ from quorate.model.engine import control as engine_control
 from quorate.model.files import authkey
 from quorate.model.ids import SECOND
 
-REMINDER_NS = 60 * SECOND  # minimum time between log messages about a rotation that is waiting
+REMINDER_INTERVAL_NS = 60 * SECOND  # minimum time between log messages about a rotation that is waiting
 
 
 class PeerEpochs(msgspec.Struct):
@@ -47,7 +47,7 @@ class RotationLogMessage(msgspec.Struct, frozen=True, kw_only=True):
     fields: dict[str, str]
 
 
-class Rotation:
+class KeyRotation:
     """Decides which keys the engine accepts and sends with during a key rotation.
 
     `peers` maps node IDs to names. `epochs` are those of the key file, newest first. In the methods, `live_peers` is
@@ -55,7 +55,7 @@ class Rotation:
     """
 
     def __init__(self, peers: Mapping[int, str], epochs: tuple[int, ...]) -> None:
-        self._names = dict(peers)
+        self._peer_names = dict(peers)
         self.peer_epochs = {peer: PeerEpochs() for peer in peers}
         self._file_epochs = epochs
         self.accepted_epochs = epochs
@@ -64,7 +64,7 @@ class Rotation:
 
     def set_peers(self, peers: Mapping[int, str]) -> None:
         """Replace the set of peers."""
-        self._names = dict(peers)
+        self._peer_names = dict(peers)
         self.peer_epochs = {peer: self.peer_epochs.get(peer) or PeerEpochs() for peer in peers}
 
     @property
@@ -85,7 +85,7 @@ class Rotation:
         return (
             peer_state.incarnation == incarnation
             and peer_state.send_epoch != 0
-            and authkey.is_newer(peer_state.send_epoch, epoch)
+            and authkey.is_newer_epoch(peer_state.send_epoch, epoch)
         )
 
     def on_packet(self, peer: int, incarnation: int, epoch: int, is_probe: bool) -> None:
@@ -96,9 +96,9 @@ class Rotation:
         peer_state = self.peer_epochs[peer]
         if peer_state.incarnation != incarnation:
             peer_state.incarnation, peer_state.send_epoch, peer_state.newest_epoch = incarnation, 0, 0
-        if not peer_state.newest_epoch or authkey.is_newer(epoch, peer_state.newest_epoch):
+        if not peer_state.newest_epoch or authkey.is_newer_epoch(epoch, peer_state.newest_epoch):
             peer_state.newest_epoch = epoch
-        if not is_probe and (not peer_state.send_epoch or authkey.is_newer(epoch, peer_state.send_epoch)):
+        if not is_probe and (not peer_state.send_epoch or authkey.is_newer_epoch(epoch, peer_state.send_epoch)):
             peer_state.send_epoch = epoch
 
     def tick(self, live_peers: Collection[int], now: int) -> list[RotationLogMessage]:
@@ -106,7 +106,7 @@ class Rotation:
         progress.
         """
         messages: list[RotationLogMessage] = []
-        peers_without_key = self._peers_lacking(self.newest_epoch, self._names)
+        peers_without_key = self._peers_lacking(self.newest_epoch, self._peer_names)
         if self.wants_probe and (
             not peers_without_key or any(self.peer_epochs[peer].send_epoch == self.newest_epoch for peer in live_peers)
         ):
@@ -115,11 +115,13 @@ class Rotation:
         for epoch in [epoch for epoch in self.accepted_epochs if epoch not in self._file_epochs]:
             senders = [
                 name
-                for peer, name in self._names.items()
+                for peer, name in self._peer_names.items()
                 if peer in live_peers and self.peer_epochs[peer].send_epoch == epoch
             ]
             if not senders:
-                self.accepted_epochs = tuple(other for other in self.accepted_epochs if other != epoch)
+                self.accepted_epochs = tuple(
+                    accepted_epoch for accepted_epoch in self.accepted_epochs if accepted_epoch != epoch
+                )
                 messages.append(RotationLogMessage(code="key-dropped", fields={"epoch": str(epoch)}))
             elif self._is_reminder_due(now):
                 messages.append(
@@ -136,7 +138,7 @@ class Rotation:
         return messages
 
     def _is_reminder_due(self, now: int) -> bool:
-        return now - self._logged_at >= REMINDER_NS
+        return now - self._logged_at >= REMINDER_INTERVAL_NS
 
     def lagging_peers(self, live_peers: Collection[int]) -> tuple[int, ...]:
         """Return the peers that are not known to use the newest key.
@@ -147,24 +149,24 @@ class Rotation:
         if not self.is_in_progress:
             return ()
         if self.wants_probe:
-            names = set(self._peers_lacking(self.newest_epoch, self._names))
-            return tuple(peer for peer in sorted(self._names) if self._names[peer] in names)
+            names = set(self._peers_lacking(self.newest_epoch, self._peer_names))
+            return tuple(peer for peer in sorted(self._peer_names) if self._peer_names[peer] in names)
         return tuple(
             peer
-            for peer in sorted(self._names)
+            for peer in sorted(self._peer_names)
             if peer in live_peers and self.peer_epochs[peer].send_epoch not in (0, self.newest_epoch)
         )
 
     def _peers_lacking(self, epoch: int, peers: Collection[int]) -> list[str]:
         """Return the names of the peers that are not known to hold this epoch or a newer one."""
         return [
-            self._names[peer]
+            self._peer_names[peer]
             for peer in sorted(peers)
             if self.peer_epochs[peer].newest_epoch != epoch and not self._holds_newer(peer, epoch)
         ]
 
     def _holds_newer(self, peer: int, epoch: int) -> bool:
-        return bool(self.peer_epochs[peer].newest_epoch) and authkey.is_newer(
+        return bool(self.peer_epochs[peer].newest_epoch) and authkey.is_newer_epoch(
             self.peer_epochs[peer].newest_epoch, epoch
         )
 
@@ -180,7 +182,7 @@ class Rotation:
                 f"it has no key in common with those in use (epoch {_format_epochs(self.accepted_epochs)}): make the next key with "
                 "`quorate keygen --rotate` from the current file"
             )
-        if self.send_epoch not in epochs and authkey.is_newer(self.send_epoch, epochs[0]):
+        if self.send_epoch not in epochs and authkey.is_newer_epoch(self.send_epoch, epochs[0]):
             return f"it lacks epoch {self.send_epoch}, with which this node sends already: copy the newer file here"
         if self.send_epoch not in epochs:
             peers_without_key = self._peers_lacking(epochs[-1], live_peers)
@@ -212,7 +214,7 @@ class Rotation:
                     newest_epoch=self.peer_epochs[peer].newest_epoch,
                     is_up=peer in live_peers,
                 )
-                for peer, name in sorted(self._names.items())
+                for peer, name in sorted(self._peer_names.items())
             ),
             problem=problem,
             retiring_epochs=tuple(epoch for epoch in self.accepted_epochs if epoch not in self._file_epochs),

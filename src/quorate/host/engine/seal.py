@@ -30,11 +30,11 @@ from quorate.model.files import authkey
 from quorate.model.files.authkey import AuthKey
 from quorate.model.ids import SECOND
 
-_UNVERIFIED_MAX = 64
-_DERIVED_PER_SECOND = 200
+_UNVERIFIED_CIPHERS_MAX = 64
+_KEY_DERIVATIONS_PER_SECOND = 200
 _HKDF_LABEL = b"quorate packet key 1\0"
 
-_CipherKey = tuple[int, int, int]  # source, incarnation, key epoch
+_CipherId = tuple[int, int, int]  # source, incarnation, key epoch
 
 
 class DecryptionError(Exception):
@@ -60,10 +60,10 @@ class PacketCipher:
         self._send_ciphers: dict[int, AESGCM] = {}
         self._send_epoch = auth_keys[0].epoch
         self._sequences: dict[int, int] = {}  # the last sequence number sent, by link number
-        self._admitted_ciphers: dict[_CipherKey, AESGCM] = {}
-        self._incarnations: dict[int, int] = {}  # by peer
+        self._admitted_ciphers: dict[_CipherId, AESGCM] = {}
+        self._admitted_incarnations: dict[int, int] = {}  # by peer
         # ciphers of incarnations that are not admitted yet, least recently used first
-        self._unverified_ciphers: OrderedDict[_CipherKey, AESGCM] = OrderedDict()
+        self._unverified_ciphers: OrderedDict[_CipherId, AESGCM] = OrderedDict()
         self._second = -1  # the second in which `_derived_count` keys were derived
         self._derived_count = 0
 
@@ -109,55 +109,57 @@ class PacketCipher:
         ).pack()
         return header + cipher.encrypt(_nonce(link, sequence), body, header)
 
-    def open(self, header: wire.Header, datagram: bytes, now: int) -> bytes:
+    def unseal(self, header: wire.Header, datagram: bytes, now: int) -> bytes:
         """Authenticate and decrypt a datagram, and return its body. Raises DecryptionError."""
-        key = (header.source, header.incarnation, header.key_epoch)
-        cipher = self._admitted_ciphers.get(key)
+        cipher_id = (header.source, header.incarnation, header.key_epoch)
+        cipher = self._admitted_ciphers.get(cipher_id)
         is_admitted = cipher is not None
         if cipher is None:
-            cipher = self._unverified_cipher(key, now)
+            cipher = self._unverified_cipher(cipher_id, now)
         try:
             body = cipher.decrypt(
                 _nonce(header.link, header.sequence), datagram[wire.HEADER_BYTES :], datagram[: wire.HEADER_BYTES]
             )
         except InvalidTag:
             raise DecryptionError("garbage" if is_admitted else "wrong-key") from None
-        if not is_admitted and self._incarnations.get(header.source) == header.incarnation:
-            self._admitted_ciphers[key] = self._unverified_ciphers.pop(
-                key
+        if not is_admitted and self._admitted_incarnations.get(header.source) == header.incarnation:
+            self._admitted_ciphers[cipher_id] = self._unverified_ciphers.pop(
+                cipher_id
             )  # an admitted incarnation with a different epoch
         return body
 
-    def admit(self, header: wire.Header) -> None:
+    def admit_incarnation(self, header: wire.Header) -> None:
         """Admit an incarnation that has proved to be live: move its key out of the unverified cache, and drop its
         predecessor's keys.
         """
-        key = (header.source, header.incarnation, header.key_epoch)
-        for stale_key in [
-            stale_key for stale_key in self._admitted_ciphers if stale_key[0] == key[0] and stale_key[1] != key[1]
+        cipher_id = (header.source, header.incarnation, header.key_epoch)
+        for stale_id in [
+            stale_id
+            for stale_id in self._admitted_ciphers
+            if stale_id[0] == cipher_id[0] and stale_id[1] != cipher_id[1]
         ]:
-            del self._admitted_ciphers[stale_key]
-        self._incarnations[header.source] = header.incarnation
-        cipher = self._unverified_ciphers.pop(key, None)
+            del self._admitted_ciphers[stale_id]
+        self._admitted_incarnations[header.source] = header.incarnation
+        cipher = self._unverified_ciphers.pop(cipher_id, None)
         if cipher is not None:
-            self._admitted_ciphers[key] = cipher
+            self._admitted_ciphers[cipher_id] = cipher
 
-    def _unverified_cipher(self, key: _CipherKey, now: int) -> AESGCM:
+    def _unverified_cipher(self, cipher_id: _CipherId, now: int) -> AESGCM:
         """Return the cipher for a key that is not admitted yet. Derive it if necessary and the rate limit allows."""
-        cipher = self._unverified_ciphers.get(key)
+        cipher = self._unverified_ciphers.get(cipher_id)
         if cipher is not None:
-            self._unverified_ciphers.move_to_end(key)
+            self._unverified_ciphers.move_to_end(cipher_id)
             return cipher
-        if key[2] not in self._secrets:
+        if cipher_id[2] not in self._secrets:
             raise DecryptionError("key-epoch")
         second = now // SECOND
         if second != self._second:
             self._second, self._derived_count = second, 0
         self._derived_count += 1
-        if self._derived_count > _DERIVED_PER_SECOND:
+        if self._derived_count > _KEY_DERIVATIONS_PER_SECOND:
             raise DecryptionError("")
-        cipher = self._unverified_ciphers[key] = self._derive_cipher(*key)
-        if len(self._unverified_ciphers) > _UNVERIFIED_MAX:
+        cipher = self._unverified_ciphers[cipher_id] = self._derive_cipher(*cipher_id)
+        if len(self._unverified_ciphers) > _UNVERIFIED_CIPHERS_MAX:
             self._unverified_ciphers.popitem(last=False)
         return cipher
 
@@ -169,14 +171,14 @@ class PacketCipher:
 def warm_up_crypto() -> None:
     """Exercise once everything that a running engine needs from the cryptographic libraries."""
     key = AuthKey(epoch=1, secret=bytes(32))
-    authkey.parse(authkey.format_key_file((key,)), "")
+    authkey.parse_key_file(authkey.format_key_file((key,)), "")
     cipher = PacketCipher((key,), "", 1, 1)
     for size in range(1, wire.PACKET_BYTES_MAX, 37):  # long packets and odd lengths take separate code paths
         packet = cipher.seal(0, bytes(size))
         header = wire.unpack_header(packet)
-        assert cipher.open(header, packet, 0) == bytes(size)
+        assert cipher.unseal(header, packet, 0) == bytes(size)
     with contextlib.suppress(DecryptionError):
-        cipher.open(header, packet[:-1] + bytes([packet[-1] ^ 1]), 0)
+        cipher.unseal(header, packet[:-1] + bytes([packet[-1] ^ 1]), 0)
 
 
 def _nonce(link: int, sequence: int) -> bytes:

@@ -12,15 +12,20 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterator
 
 from quorate.core import events
-from quorate.core.manager.engine_restarts import REFUSED
-from quorate.core.manager.signs_of_life import ATTRIBUTE, SignOfLife, encode_signs, kind_of
+from quorate.core.manager.engine_restarts import HEARTBEAT_REFUSED_CODE
+from quorate.core.manager.signs_of_life import (
+    SIGNS_OF_LIFE_ATTRIBUTE,
+    SignOfLife,
+    encode_signs,
+    sign_kind_for_diagnosis,
+)
 from quorate.host import clock
 from quorate.host.probes import ProbeError, echo
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.settings import NetworkLink, SerialLink, Settings
 
-from .own_attributes import OwnAttribute
+from .own_attributes import AttributePublisher
 
 ECHO_TIMEOUT_SECONDS = 1.0  # how long to wait for a ping reply
 PROBE_INTERVAL_SECONDS = 1.5
@@ -28,10 +33,10 @@ REFUSAL_LIFETIME_NS = (
     3 * SECOND
 )  # how long a refusal counts as a sign; a kernel may send only one such error per second
 SETTLE_DELAY_NS = SECOND  # wait this long after a membership change, when messages may still be lost
-REPUBLISH_NS = 20 * SECOND
+REPUBLISH_INTERVAL_NS = 20 * SECOND
 # how long a received packet counts as a sign; the engine reports them every ten seconds
 PACKET_LIFETIME_NS = 12 * SECOND
-_NETWORK_CODES = (  # diagnoses that are not a sign of life from a peer
+_IGNORED_DIAGNOSIS_CODES = (  # diagnoses that are not a sign of life from a peer
     "send-error",
     "not-open",
     "one-way",
@@ -74,21 +79,25 @@ class AbsentNodeWatch:
         self._links: dict[str, NetworkLink] = {
             link.name: link for link in settings.links if not isinstance(link, SerialLink)
         }
-        self._attribute = OwnAttribute(ATTRIBUTE, post, private=True)
+        self._attribute = AttributePublisher(SIGNS_OF_LIFE_ATTRIBUTE, post, private=True)
         self._ping = ping
         self._now = now
         self._members: tuple[int, ...] | None = None  # None before the first membership view
-        self._changed_at = self._published_at = 0
+        self._membership_changed_at = self._published_at = 0
         self._links_up: set[tuple[str, str]] = set()  # (node, link) pairs that the engine reports as up
         self._reported_signs: dict[
             tuple[str, str], tuple[int, SignOfLife]
         ] = {}  # (expiry time, sign), by node and kind
         self._task: asyncio.Task[None] | None = None
 
-    def start(self, previous: AbsentNodeWatch | None = None) -> None:
-        """Start watching. `previous` is the instance for the previous settings, whose state is taken over."""
-        if previous is not None:
-            self._members, self._links_up, self._attribute = previous._members, previous._links_up, previous._attribute
+    def start(self, previous_watch: AbsentNodeWatch | None = None) -> None:
+        """Start watching. `previous_watch` is the instance for the previous settings, whose state is taken over."""
+        if previous_watch is not None:
+            self._members, self._links_up, self._attribute = (
+                previous_watch._members,
+                previous_watch._links_up,
+                previous_watch._attribute,
+            )
             # make the attribute be published again, even if its value is unchanged
             self._attribute.forget()
         self._task = asyncio.get_running_loop().create_task(self._watch())
@@ -101,13 +110,13 @@ class AbsentNodeWatch:
     def on_event(self, event: group.EngineEvent) -> None:
         match event:
             case group.ViewChanged():
-                self._members, self._changed_at = event.view.members, self._now()
+                self._members, self._membership_changed_at = event.view.members, self._now()
                 self._attribute.forget()
-            case group.EngineGone():
+            case group.EngineDied():
                 self._links_up.clear()
             case group.LinkChanged() if (name := self._settings.name_of(event.peer)) is not None:
                 (self._links_up.add if event.up else self._links_up.discard)((name, event.link))
-            case group.Diagnosis() if event.code not in _NETWORK_CODES:
+            case group.Diagnosis() if event.code not in _IGNORED_DIAGNOSIS_CODES:
                 self._on_diagnosis(event)
 
     def _on_diagnosis(self, event: group.Diagnosis) -> None:
@@ -120,7 +129,9 @@ class AbsentNodeWatch:
             return
         address = source or (link.addresses[name] if link is not None else event.link)
         kind, lifetime_ns = (
-            ("refuses", REFUSAL_LIFETIME_NS) if event.code == REFUSED else (kind_of(event.code), PACKET_LIFETIME_NS)
+            ("refuses", REFUSAL_LIFETIME_NS)
+            if event.code == HEARTBEAT_REFUSED_CODE
+            else (sign_kind_for_diagnosis(event.code), PACKET_LIFETIME_NS)
         )
         self._reported_signs[name, kind] = (
             self._now() + lifetime_ns,
@@ -135,13 +146,13 @@ class AbsentNodeWatch:
     async def probe(self) -> None:
         """Collect the signs of life of all absent nodes, and publish them."""
         members = self._members
-        if members is None or self._now() < self._changed_at + SETTLE_DELAY_NS:
+        if members is None or self._now() < self._membership_changed_at + SETTLE_DELAY_NS:
             return
         absent_nodes = [node.name for node in self._settings.nodes if node.id not in members]
         signs = list(await self._collect_signs(absent_nodes)) if absent_nodes else []
         if members != self._members:
             return
-        if signs and self._now() >= self._published_at + REPUBLISH_NS:
+        if signs and self._now() >= self._published_at + REPUBLISH_INTERVAL_NS:
             self._published_at = self._now()
             self._attribute.forget()  # publish the signs again, even if they are unchanged
         self._attribute.publish(encode_signs(signs))
@@ -162,8 +173,10 @@ class AbsentNodeWatch:
         ]
         local_addresses: set[str] = set()  # this machine's own addresses say nothing about another node
         for address in {
-            candidate.address for candidate in signs if candidate.address and candidate.link in self._links
+            collected_sign.address
+            for collected_sign in signs
+            if collected_sign.address and collected_sign.link in self._links
         }:
             if await asyncio.to_thread(echo.is_own, address):
                 local_addresses.add(address)
-        return iter([candidate for candidate in signs if candidate.address not in local_addresses])
+        return iter([collected_sign for collected_sign in signs if collected_sign.address not in local_addresses])

@@ -1,6 +1,6 @@
 """Measures how long this node's resource agents take, and keeps the statistics on disk (`model/state/durations`).
 
-`AgentTimes` sits between the manager daemon and the agent runner. It writes its file periodically in a thread, and on
+`AgentDurationRecorder` sits between the manager daemon and the agent runner. It writes its file periodically in a thread, and on
 exit. A machine crash loses at most an hour of measurements.
 """
 
@@ -24,13 +24,13 @@ FIRST_WRITE_DELAY_S, WRITE_INTERVAL_S, FINAL_WRITE_TIMEOUT_S = 300.0, 3600.0, 1.
 SUCCESS_CODES = (0, 8)  # agent exit codes that mean success; 8 is a monitor's "running promoted"
 
 
-class Runner(Protocol):
+class AgentRunnerProtocol(Protocol):
     def perform(self, effect: fx.RunAgent | fx.RunFenceAgent | fx.KillAgent | fx.LoadMetadata) -> None: ...
 
     def close(self) -> None: ...
 
 
-class AgentTimes:
+class AgentDurationRecorder:
     """Measures how long agent actions take, and stores the durations in a file.
 
     `wrap` places it in front of the agent runner. The runner passes its events to `on_event`, which forwards them to
@@ -40,14 +40,14 @@ class AgentTimes:
     def __init__(self, loop: Loop, state_dir: Path, post: Callable[[ev.Event], None]) -> None:
         self._file = state_dir / durations.FILE_NAME
         self._loop, self._post = loop, post
-        self._runner: Runner | None = None
+        self._runner: AgentRunnerProtocol | None = None
         self._in_flight: dict[str, fx.RunAgent] = {}
         self._durations: dict[str, durations.ActionStats] = {}
-        self._is_changed = False
+        self._has_unsaved_changes = False
         with contextlib.suppress(OSError):
-            self._durations = durations.parse(self._file.read_bytes())
+            self._durations = durations.parse_durations(self._file.read_bytes())
 
-    def wrap(self, runner: Runner) -> AgentTimes:
+    def wrap(self, runner: AgentRunnerProtocol) -> AgentDurationRecorder:
         """Forward effects to `runner` from now on, start the periodic writes, and return this object."""
         self._runner = runner
         self._loop.call_later(FIRST_WRITE_DELAY_S, self._write_periodically)
@@ -61,19 +61,19 @@ class AgentTimes:
 
     def on_event(self, event: ev.Event) -> None:
         if isinstance(event, ev.AgentExited) and (effect := self._in_flight.pop(event.key, None)) is not None:
-            self._record(effect, event)
+            self._record_duration(effect, event)
         self._post(event)
 
-    def _record(self, effect: fx.RunAgent, event: ev.AgentExited) -> None:
-        name = durations.action_key(effect.resource, effect.operation, effect.interval_ms)
-        previous = self._durations.get(name, durations.ActionStats())
+    def _record_duration(self, effect: fx.RunAgent, event: ev.AgentExited) -> None:
+        action_key = durations.action_key(effect.resource, effect.operation, effect.interval_ms)
+        previous_stats = self._durations.get(action_key, durations.ActionStats())
         if event.timed_out:
-            self._durations[name] = durations.with_timeout(previous, effect.timeout_ms)
+            self._durations[action_key] = durations.with_timeout(previous_stats, effect.timeout_ms)
         elif event.rc in SUCCESS_CODES and not event.killed:
-            self._durations[name] = durations.with_run(previous, event.execution_ms, clock.wall())
+            self._durations[action_key] = durations.with_run(previous_stats, event.execution_ms, clock.wall())
         else:
             return
-        self._is_changed = True
+        self._has_unsaved_changes = True
 
     def close(self) -> None:
         if self._runner is not None:
@@ -83,12 +83,12 @@ class AgentTimes:
         writer.join(FINAL_WRITE_TIMEOUT_S)  # a hanging disk must not delay the exit
 
     def _write_periodically(self) -> None:
-        if self._is_changed:
-            self._is_changed = False
+        if self._has_unsaved_changes:
+            self._has_unsaved_changes = False
             threading.Thread(target=self._write, args=(dict(self._durations),), name="agent-times", daemon=True).start()
         self._loop.call_later(WRITE_INTERVAL_S, self._write_periodically)
 
-    def _write(self, snapshot: durations.Durations) -> None:
+    def _write(self, snapshot: durations.DurationsByAction) -> None:
         # no decision depends on this file, and other code reports a full disk
         with contextlib.suppress(OSError):
             atomic_file.write(self._file, durations.encode_durations(snapshot), 0o644, durable=False)

@@ -46,9 +46,15 @@ from quorate.host import clock, last_exit, places, realtime
 from quorate.host.alerts.service import AlertService
 from quorate.host.arbiters.arbiter_client import ArbiterClient, node_context
 from quorate.host.ipc import IpcServer
-from quorate.host.kept_settings import SUPERSEDED_FILE, load_agreed, load_engine_switch, matches_agreed, node_settings
+from quorate.host.kept_settings import (
+    SUPERSEDED_FILE,
+    load_agreed_settings,
+    load_engine_switch,
+    matches_agreed_settings,
+    node_settings,
+)
 from quorate.host.log import Log
-from quorate.host.optional_parts import Guards
+from quorate.host.optional_parts import OptionalPartGuards
 from quorate.host.self_fencing import at_once, end_node
 from quorate.host.stamp import LIVENESS_INTERVAL_NS, BusyHeartbeat, StampWriter
 from quorate.host.stop_signals import STOP_SIGNALS, StopSignals
@@ -65,29 +71,36 @@ from quorate.model.state.recording import DIRECTORY as RECORDING
 
 from . import reserve
 from .absent_nodes import AbsentNodeWatch
-from .agent_times import AgentTimes
-from .disabled_parts import DisabledPartsReport
-from .disk_health import DiskChecker, DiskHealth
+from .agent_times import AgentDurationRecorder
+from .disabled_parts import DisabledPartsReporter
+from .disk_health import DiskChecker, DiskHealthMonitor
 from .engine_client import EngineClient
 from .feeder_client import FeederClient
-from .fencing_record import FencingRecord
-from .history import History
+from .fencing_record import FencingRecordFile
+from .history import HistoryWriter
 from .icmp_refusals import IcmpRefusalListener
-from .inbox import Inbox, remote_requester
-from .link_faults import LinkFaultsReport, NetworkProblems
+from .inbox import EventQueue, remote_requester
+from .link_faults import LinkFaultsPublisher, NetworkProblemTracker
 from .link_watch import LinkDiagnoser
-from .own_attributes import DiskGuardCheck, LeftRunningReport, LocalCheck, LostChangesCheck, UsageMonitor, WatchdogCheck
-from .recorder import Recorder
+from .own_attributes import (
+    DiskFencingResetCheck,
+    LeftoverProcessPublisher,
+    LocalCheck,
+    LostChangesCheck,
+    UsageMonitor,
+    WatchdogCheck,
+)
+from .recorder import EventRecorder
 from .run_directory import RunDirectoryCheck
 from .scheduler_client import CrashInputStore, SchedulerClient
 from .settings_follower import SettingsFollower
-from .storage import Storage, StorageError
-from .writer import StateStore, Writer
+from .storage import StateStorage, StorageError
+from .writer import StateStore, StorageWriter
 
 if TYPE_CHECKING:
     from quorate.host.remote.calls import Calls
 
-EXIT_LEFT = 0
+EXIT_LEFT_CLUSTER = 0
 EXIT_RESTART = 1
 EXIT_NOT_DRAINED = 3  # the node has left, but services may still be running
 EXIT_INTERNAL = 70
@@ -95,7 +108,7 @@ EXIT_SELF_FENCE = 75
 EXIT_CONFIGURATION = 78
 _EVENTS_PER_BATCH = 200
 _BATCH_TIME_LIMIT_NS = LIVENESS_INTERVAL_NS
-_LAST_WRITES_SECONDS = 10.0  # how long an exit waits for pending disk writes
+_FINAL_WRITE_TIMEOUT_SECONDS = 10.0  # how long an exit waits for pending disk writes
 _SELF_FENCE_ACTIONS = ("reboot", "off")
 
 
@@ -120,31 +133,31 @@ class Daemon:
 
     def __init__(
         self,
-        machine: StateMachine,
+        state_machine: StateMachine,
         local_settings: settings.Settings,
         paths: places.Places,
         log: Log,
-        make_agents: Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], AgentExecutor],
+        make_agent_runner: Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], AgentExecutor],
         store: StateStore,
         checks: Iterable[LocalCheck] = (),
-        guards: Guards | None = None,
+        guards: OptionalPartGuards | None = None,
     ) -> None:
         """Set up the daemon.
 
         `checks` are the agent runner's checks of this node, whose results are published as node attributes.
-        `make_agents` may still add to them. Each of the `guards` disables one optional part of this process, such as
+        `make_agent_runner` may still add to them. Each of the `guards` disables one optional part of this process, such as
         alerts, after an internal error in that part.
         """
-        self._machine = machine
-        self._recorder: Recorder | None = None
+        self._state_machine = state_machine
+        self._recorder: EventRecorder | None = None
         self._settings = local_settings
         self._paths = paths
         self._log = log
         self._loop = asyncio.get_running_loop()
         self.finished: asyncio.Future[int] = self._loop.create_future()
-        self._guards = guards or Guards(self._loop)
-        self._disabled_parts = DisabledPartsReport(self._guards, self.post, log.write)
-        self._inbox = Inbox()
+        self._guards = guards or OptionalPartGuards(self._loop)
+        self._disabled_parts = DisabledPartsReporter(self._guards, self.post, log.write)
+        self._inbox = EventQueue()
         self._is_processing = False
         self._stop_signals = StopSignals(supervisor_pid=os.getppid())
         self._stop_signal_count = 0
@@ -156,18 +169,18 @@ class Daemon:
         # what a restarted manager must know about the previous one
         self._facts_file = paths.run / "manager.facts"
         self._unsaved_facts: bytes | None = None
-        self._network_problems = NetworkProblems()
-        self._link_faults = LinkFaultsReport(self._network_problems, self.post, clock.now())
-        self._fencing_record = FencingRecord(paths.state)
+        self._network_problems = NetworkProblemTracker()
+        self._link_faults = LinkFaultsPublisher(self._network_problems, self.post, clock.now())
+        self._fencing_record = FencingRecordFile(paths.state_dir)
         self._liveness_writer = StampWriter(paths.stamp, clock.now())
-        history = History(paths.state / HISTORY)
-        self._storage_writer = Writer(store, self._post_from_thread, self._report_from_thread, history)
+        history = HistoryWriter(paths.state_dir / HISTORY)
+        self._storage_writer = StorageWriter(store, self._post_from_thread, self._report_from_thread, history)
         # reports forks: saved configurations that the cluster did not choose after a split
-        self._lost_changes = LostChangesCheck(paths.state / "cib" / FORKS_DIRECTORY, self.post)
-        self._agents = make_agents(self._loop, self.post)
+        self._lost_changes = LostChangesCheck(paths.state_dir / "cib" / FORKS_DIRECTORY, self.post)
+        self._agent_runner = make_agent_runner(self._loop, self.post)
         # arbiters are external tie-breakers, such as a quorum disk or a witness
         self._arbiters = ArbiterClient(local_settings.arbiters, lambda: node_context(local_settings, paths), self.post)
-        crash_inputs = CrashInputStore(paths.state / "pengine", self._report_from_thread)
+        crash_inputs = CrashInputStore(paths.state_dir / "pengine", self._report_from_thread)
         self._scheduler = SchedulerClient(paths.worker_socket, self.post, self._report, save_input=crash_inputs.save)
         self._alerts = AlertService(
             local_settings, paths, self._loop, self.post, self._report_from_thread, self._guards["alerts"]
@@ -175,30 +188,30 @@ class Daemon:
         self._remotes: Calls | None = None  # created when the first remote node is used
         self._ipc = IpcServer(paths.manager_socket, self._on_request, log)
         # holds back the engine's events while the nodes rejoin after a switch of the engine
-        self._meeting = EngineChangeBarrier()
+        self._engine_change_barrier = EngineChangeBarrier()
         self._engine = EngineClient(paths.engine_socket, self._receive_engine_event)
         self._settings_follower = SettingsFollower(
             local_settings.source, paths, self._apply_settings, self.post, self._report
         )
         # tasks that close the components of the previous settings
         self._closing_tasks: set[asyncio.Task[None]] = set()
-        self._link_watch = LinkDiagnoser(local_settings, self._report)
-        self._absent_nodes = AbsentNodeWatch(local_settings, self.post)
+        self._link_diagnoser = LinkDiagnoser(local_settings, self._report)
+        self._absent_node_watch = AbsentNodeWatch(local_settings, self.post)
         self._icmp_refusals = IcmpRefusalListener(local_settings, self._receive_engine_event)
         # checks that this node resets when a fence device revokes its disk access
-        self._disk_guard = DiskGuardCheck(self.post)
+        self._disk_fencing_check = DiskFencingResetCheck(self.post)
         # the client of the process that keeps the watchdog from resetting the node
-        self._feeder = FeederClient(paths, self.post)
-        self._watchdog = WatchdogCheck(paths.run, self.post) if local_settings.watchdog.device else None
-        self._run_directory = RunDirectoryCheck(paths.run, self.post, log.write)
+        self._watchdog_feeder = FeederClient(paths, self.post)
+        self._watchdog_check = WatchdogCheck(paths.run, self.post) if local_settings.watchdog.device else None
+        self._run_directory_check = RunDirectoryCheck(paths.run, self.post, log.write)
         self._checks: tuple[LocalCheck, ...] = (
             *checks,
-            self._run_directory,
+            self._run_directory_check,
             self._disabled_parts,
             self._lost_changes,
             self._link_faults,
-            self._disk_guard,
-            *((self._watchdog,) if self._watchdog is not None else ()),
+            self._disk_fencing_check,
+            *((self._watchdog_check,) if self._watchdog_check is not None else ()),
         )
         self._busy_heartbeat = BusyHeartbeat(self._update_liveness, local_settings.manager_stall_ms * MILLISECOND)
         self._next_tick = self._loop.call_soon(self._tick)
@@ -207,10 +220,10 @@ class Daemon:
         """Record all of the manager's events, starting with the first."""
         guard = self._guards["recording"]
         self._recorder = guard.call(
-            None, Recorder, manager, self._paths.state / RECORDING, self._report_from_thread, guard
+            None, EventRecorder, manager, self._paths.state_dir / RECORDING, self._report_from_thread, guard
         )
 
-    def start(self, stored: events.StoredState) -> None:
+    def start(self, stored_state: events.StoredState) -> None:
         self._loop.set_exception_handler(self._on_loop_exception)
         for (
             signal_number
@@ -222,16 +235,16 @@ class Daemon:
         self._log.write("notice", "started", {"process": "The manager", "version": __version__})
         self._busy_heartbeat.start()
         self._arbiters.start()
-        self._link_watch.start()
-        self._absent_nodes.start()
+        self._link_diagnoser.start()
+        self._absent_node_watch.start()
         if problem := self._icmp_refusals.start():
             self._log.write("info", "refusals-unheard", {"cause": problem})
         self.post(
-            events.Started(
+            events.ManagerStarted(
                 boot_id=clock.boot_id(),
                 incarnation=int.from_bytes(os.urandom(8), "big") >> 1,
-                stored=stored,
-                wall=clock.wall(),
+                stored=stored_state,
+                wall_time=clock.wall(),
                 zone=clock.local_zone(),
                 facts=places.load_facts(self._facts_file),
                 alert_records=self._alerts.load(),
@@ -245,10 +258,10 @@ class Daemon:
             self._is_processing = True
             self._loop.call_soon(self._process_inbox)
 
-    async def wait_until_handled(self, remote: str) -> None:
+    async def wait_until_handled(self, remote_node: str) -> None:
         """Wait until all queued messages of a remote node are handled, so that it may send more."""
         await asyncio.sleep(0)
-        while not self._inbox.is_drained(remote_requester(remote)) and not self.finished.done():
+        while not self._inbox.is_drained(remote_requester(remote_node)) and not self.finished.done():
             await asyncio.sleep(0)  # `_process_inbox` runs in the meantime
 
     async def close(self) -> None:
@@ -258,20 +271,20 @@ class Daemon:
         self._stop_signals.close()
         await self._settings_follower.close()
         await self._arbiters.close()
-        await self._link_watch.close()
-        await self._absent_nodes.close()
+        await self._link_diagnoser.close()
+        await self._absent_node_watch.close()
         self._icmp_refusals.close()
         if self._remotes is not None:
             await self._remotes.close()
         self._ipc.close()
-        self._agents.close()
+        self._agent_runner.close()
         self._engine.close()
         self._scheduler.close()
         if self._loop_timer is not None:
             self._loop_timer.cancel()
         self._next_tick.cancel()
-        await asyncio.wait_for(asyncio.to_thread(self._storage_writer.close), _LAST_WRITES_SECONDS)
-        await asyncio.wait_for(asyncio.to_thread(self._alerts.close), _LAST_WRITES_SECONDS)
+        await asyncio.wait_for(asyncio.to_thread(self._storage_writer.close), _FINAL_WRITE_TIMEOUT_SECONDS)
+        await asyncio.wait_for(asyncio.to_thread(self._alerts.close), _FINAL_WRITE_TIMEOUT_SECONDS)
         if self._recorder is not None:
             await asyncio.to_thread(self._recorder.close)
 
@@ -282,8 +295,8 @@ class Daemon:
         and the core may not.
         """
         result = self._alerts.screen_event(event)
-        if isinstance(result, effects.Answer):
-            self._ipc.answer(result.client, result.answer)
+        if isinstance(result, effects.AnswerClient):
+            self._ipc.send_answer(result.client, result.answer)
         else:
             self.post(result)
 
@@ -298,7 +311,7 @@ class Daemon:
             started_at = clock.now()
             self._handle(event := self._inbox.take(started_at))
             now = clock.now()
-            self._inbox.record_handling(event, started_at, now)
+            self._inbox.record_handling_time(event, started_at, now)
             if now >= deadline:
                 break
         if self._inbox and not self.finished.done():
@@ -313,7 +326,7 @@ class Daemon:
             wall = clock.wall()
             if wall != self._last_wall_seconds:
                 self._last_wall_seconds = wall
-                self._run_state_machine(events.WallClock(wall=wall, zone=clock.local_zone()), now)
+                self._run_state_machine(events.WallClock(wall_time=wall, zone=clock.local_zone()), now)
             self._run_state_machine(event, now)
         except Exception as error:
             self._exit_on_error(error, f"handling {type(event).__name__}")
@@ -323,7 +336,7 @@ class Daemon:
         if it crashes the core.
         """
         try:
-            effect_list = self._machine.handle(event, now)
+            effect_list = self._state_machine.handle(event, now)
         except Exception:
             if self._recorder is not None:
                 self._recorder.record_failure(now, event)
@@ -351,19 +364,19 @@ class Daemon:
         self._finish(EXIT_INTERNAL)
 
     def _receive_engine_event(self, event: group.EngineEvent) -> None:
-        for released_event in self._meeting.on_event(event, clock.now()):
+        for released_event in self._engine_change_barrier.on_event(event, clock.now()):
             self._on_engine_event(released_event)
 
     def _on_engine_event(self, event: group.EngineEvent) -> None:
-        if isinstance(event, group.EngineGone):
+        if isinstance(event, group.EngineDied):
             self._log.write("error", "engine-gone", {"cause": event.cause})
             self._publish_view(())
         elif isinstance(event, group.ViewChanged):
             self._publish_view(event.view.members)
             for check in self._checks:
                 check.forget()  # the cluster may have lost the check's node attribute
-        self._link_watch.on_event(event)
-        self._absent_nodes.on_event(event)
+        self._link_diagnoser.on_event(event)
+        self._absent_node_watch.on_event(event)
         self.post(events.FromEngine(event=event))
 
     def _publish_view(self, members: tuple[int, ...]) -> None:
@@ -373,33 +386,36 @@ class Daemon:
 
     def _apply_settings(self, local_settings: settings.Settings) -> None:
         """Switch to the new settings on which the cluster has agreed."""
-        previous, self._settings = self._settings, local_settings
-        if (local_settings.arbiters, local_settings.nodes) != (previous.arbiters, previous.nodes):
+        previous_settings, self._settings = self._settings, local_settings
+        if (local_settings.arbiters, local_settings.nodes) != (previous_settings.arbiters, previous_settings.nodes):
             self._close_in_background(self._arbiters.close())
             self._arbiters = ArbiterClient(
                 local_settings.arbiters, lambda: node_context(local_settings, self._paths), self.post
             )
             self._arbiters.start()
-        if (local_settings.links, local_settings.nodes) != (previous.links, previous.nodes):
-            self._close_in_background(self._link_watch.close())
-            self._close_in_background(self._absent_nodes.close())
+        if (local_settings.links, local_settings.nodes) != (previous_settings.links, previous_settings.nodes):
+            self._close_in_background(self._link_diagnoser.close())
+            self._close_in_background(self._absent_node_watch.close())
             self._icmp_refusals.close()
-            self._link_watch, self._icmp_refusals = (
+            self._link_diagnoser, self._icmp_refusals = (
                 LinkDiagnoser(local_settings, self._report),
                 IcmpRefusalListener(local_settings, self._receive_engine_event),
             )
-            previous_watch, self._absent_nodes = self._absent_nodes, AbsentNodeWatch(local_settings, self.post)
-            self._link_watch.start()
-            self._absent_nodes.start(previous_watch)
+            previous_watch, self._absent_node_watch = (
+                self._absent_node_watch,
+                AbsentNodeWatch(local_settings, self.post),
+            )
+            self._link_diagnoser.start()
+            self._absent_node_watch.start(previous_watch)
             self._icmp_refusals.start()
 
     def _switch_engine(self, effect: effects.SwitchEngine) -> None:
-        # `meet_by` is the deadline for the nodes to rejoin on the new engine
-        self._meeting.begin([node.id for node in self._settings.nodes], effect.meet_by)
+        # `rejoin_deadline` is the deadline for the nodes to rejoin on the new engine
+        self._engine_change_barrier.begin([node.id for node in self._settings.nodes], effect.rejoin_deadline)
         self._settings_follower.switch_engine(effect)
 
-    def _close_in_background(self, closing: Coroutine[Any, Any, None]) -> None:
-        task = self._loop.create_task(closing)
+    def _close_in_background(self, close_coroutine: Coroutine[Any, Any, None]) -> None:
+        task = self._loop.create_task(close_coroutine)
         self._closing_tasks.add(task)
         task.add_done_callback(self._closing_tasks.discard)
 
@@ -433,7 +449,7 @@ class Daemon:
         them, because a write to the log may hang on a disk.
         """
         is_self_fencing = any(
-            isinstance(effect, effects.StopNode) and effect.how in _SELF_FENCE_ACTIONS for effect in effect_list
+            isinstance(effect, effects.StopNode) and effect.mode in _SELF_FENCE_ACTIONS for effect in effect_list
         )
         for effect in effect_list:
             if is_self_fencing and isinstance(effect, effects.Report):
@@ -451,37 +467,37 @@ class Daemon:
             case effects.CancelTimer():
                 self._timers.cancel(effect.name)
             # the core leaves the list of network problems for this process to fill in
-            case effects.Answer(answer=protocol.TroublesReply() as empty_reply):
-                problems = self._network_problems.current(clock.now())
-                self._ipc.answer(effect.client, msgspec.structs.replace(empty_reply, problems=problems))
+            case effects.AnswerClient(answer=protocol.NetworkProblemsReply() as empty_reply):
+                problems = self._network_problems.current_problems(clock.now())
+                self._ipc.send_answer(effect.client, msgspec.structs.replace(empty_reply, problems=problems))
             # client numbers at or above this value belong to remote nodes
-            case effects.Answer() if effect.client >= remote.FIRST_CLIENT:
+            case effects.AnswerClient() if effect.client >= remote.FIRST_CLIENT:
                 self._remote_connections().answer(effect.client, effect.answer)
-            case effects.Answer():
-                self._ipc.answer(effect.client, effect.answer)
+            case effects.AnswerClient():
+                self._ipc.send_answer(effect.client, effect.answer)
             # A promise is this node's commitment to accept nothing from an older epoch of the replicated log, like
             # Raft's current term.
-            case effects.AppendJournal() | effects.SaveState() | effects.SavePromise() | effects.SaveFork():
+            case effects.AppendJournal() | effects.SaveState() | effects.SavePromisedEpoch() | effects.SaveFork():
                 self._storage_writer.put(effect)
                 # import the code for remote nodes before an upgrade replaces the files
                 if _may_configure_remotes(effect):
                     self._remote_connections()
-            case effects.SavePromiseTable():  # the nodes' promises to self-fence
+            case effects.SaveSelfFencePromises():  # the nodes' promises to self-fence
                 self._storage_writer.put(effect)
             case effects.SetFeederTerms():  # the conditions under which the watchdog may be fed
-                self._feeder.set_terms(effect.terms)
-            case effects.RunAgent() if self._feeder.refuse_if_forbidden(effect):
+                self._watchdog_feeder.set_terms(effect.terms)
+            case effects.RunAgent() if self._watchdog_feeder.refuse_forbidden_start(effect):
                 pass
             case effects.SaveSettings():
-                self._settings_follower.store(effect.agreed, effect.obsolete_edit)
+                self._settings_follower.store_settings(effect.agreed_settings, effect.obsolete_edit)
             case effects.SwitchEngine():
                 self._switch_engine(effect)
-            case effects.SaveFacts():
+            case effects.SaveRestartFacts():
                 self._save_facts(effect.data)
             case effects.RunAgent() | effects.RunFenceAgent() | effects.KillAgent() | effects.LoadMetadata():
                 if isinstance(effect, effects.LoadMetadata):
-                    self._disk_guard.add_agent(effect.agent)
-                self._agents.perform(effect)
+                    self._disk_fencing_check.add_agent(effect.agent)
+                self._agent_runner.perform(effect)
             case effects.CallRemote() | effects.ToRemote() | effects.HangUp():
                 self._remote_connections().perform(effect)
             case effects.JournalAlert() | effects.RunAlert():
@@ -505,26 +521,26 @@ class Daemon:
         if self._remotes is None:
             from quorate.host.remote.calls import Calls
 
-            self._remotes = Calls(self._settings, self._paths.secrets, self.post, self.wait_until_handled)
+            self._remotes = Calls(self._settings, self._paths.secrets_dir, self.post, self.wait_until_handled)
         return self._remotes
 
     def _stop_node(self, effect: effects.StopNode) -> None:
-        severity = "notice" if effect.how == "left" else "critical"
-        if effect.how in _SELF_FENCE_ACTIONS:
-            at_once(lambda: self._log.write(severity, "self-fencing", {"how": effect.how, "cause": effect.cause}))
-            end_node(effect.how, self._settings.self_fence_command, self._log)
+        severity = "notice" if effect.mode == "left" else "critical"
+        if effect.mode in _SELF_FENCE_ACTIONS:
+            at_once(lambda: self._log.write(severity, "self-fencing", {"how": effect.mode, "cause": effect.cause}))
+            end_node(effect.mode, self._settings.self_fence_command, self._log)
             self._finish(EXIT_SELF_FENCE)
             return
         self._log.write(severity, "stopping", {"process": "The manager", "cause": effect.cause})
-        if effect.how != "left" and not self._stop_signal_count:
+        if effect.mode != "left" and not self._stop_signal_count:
             self._finish(EXIT_RESTART)
         else:
             # `is_emptied` means that the node's services were stopped
-            self._finish(EXIT_LEFT if effect.is_emptied else EXIT_NOT_DRAINED)
+            self._finish(EXIT_LEFT_CLUSTER if effect.is_drained else EXIT_NOT_DRAINED)
 
-    def _finish(self, code: int) -> None:
+    def _finish(self, exit_code: int) -> None:
         if not self.finished.done():
-            self.finished.set_result(code)
+            self.finished.set_result(exit_code)
 
     def _report(self, severity: str, code: str, fields: dict[str, str]) -> None:
         """Log a report, and pass it to the components that track reports."""
@@ -585,18 +601,18 @@ class Daemon:
         self._update_liveness()
         self._busy_heartbeat.on_loop_iteration()
         self._next_tick = self._loop.call_later(LIVENESS_INTERVAL_NS / SECOND, self._tick)
-        if self._watchdog is not None:
-            self._watchdog.check(now)
-        self._feeder.poll()
-        self._disk_guard.check(now)
+        if self._watchdog_check is not None:
+            self._watchdog_check.check(now)
+        self._watchdog_feeder.poll()
+        self._disk_fencing_check.check(now)
         self._lost_changes.check(now)
-        self._run_directory.check(now)
+        self._run_directory_check.check(now)
         self._disabled_parts.check()
         if self._unsaved_facts is not None:
             self._save_facts(self._unsaved_facts)
         self._link_faults.check(now)
-        if self._meeting.until and now >= self._meeting.until:
-            for event in self._meeting.finish():
+        if self._engine_change_barrier.deadline and now >= self._engine_change_barrier.deadline:
+            for event in self._engine_change_barrier.finish():
                 self._on_engine_event(event)
         next_timer_at = self._timers.next_at()
         if next_timer_at is not None and next_timer_at < now:
@@ -617,8 +633,12 @@ def manager_configuration(local_settings: settings.Settings) -> ManagerConfigura
     return ManagerConfiguration.from_settings(local_settings, __version__)
 
 
-def _make_agents(
-    local_settings: settings.Settings, paths: places.Places, log: Log, checks: list[LocalCheck], guards: Guards
+def _agent_runner_factory(
+    local_settings: settings.Settings,
+    paths: places.Places,
+    log: Log,
+    checks: list[LocalCheck],
+    guards: OptionalPartGuards,
 ) -> Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], AgentExecutor]:
     """Return a factory for the agent runner.
 
@@ -633,12 +653,12 @@ def _make_agents(
     agent_settings = AgentSettings(
         run_directory=paths.run,
         variables=variables,
-        secrets=paths.secrets,
-        bundle_key=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
+        secrets=paths.secrets_dir,
+        bundle_key_provider=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
     )
 
     def make_runner(loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None]) -> AgentExecutor:
-        agent_times = AgentTimes(loop, paths.state, post)
+        agent_times = AgentDurationRecorder(loop, paths.state_dir, post)
         runner = AgentRunner(loop, agent_times.on_event, agent_settings, guards["events"])
         for orphan in runner.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
@@ -647,53 +667,55 @@ def _make_agents(
             )
         if reason := runner.services.groups.unavailable_reason:
             log.write("notice", "no-service-groups", {"why": reason})
-        usage = UsageMonitor(loop, runner.services.locations, post, guard=guards["usage"])
-        disks = DiskHealth(loop, DiskChecker((str(paths.state),)), lambda: runner.services.mounts, post, log.write)
-        usage.start()
-        disks.start()
-        checks.append(usage)
-        checks.append(disks)
-        checks.append(LeftRunningReport(loop, runner.services.left_running, post))
+        usage_monitor = UsageMonitor(loop, runner.services.locations, post, guard=guards["usage"])
+        disk_health_monitor = DiskHealthMonitor(
+            loop, DiskChecker((str(paths.state_dir),)), lambda: runner.services.mounts, post, log.write
+        )
+        usage_monitor.start()
+        disk_health_monitor.start()
+        checks.append(usage_monitor)
+        checks.append(disk_health_monitor)
+        checks.append(LeftoverProcessPublisher(loop, runner.services.left_running, post))
         return agent_times.wrap(runner)
 
     return make_runner
 
 
-async def serve(machine: StateMachine, local_settings: settings.Settings, paths: places.Places, log: Log) -> int:
+async def serve(state_machine: StateMachine, local_settings: settings.Settings, paths: places.Places, log: Log) -> int:
     """Run the manager until the node has left or the manager cannot continue. Return the exit code."""
-    storage = Storage(paths.state / "cib", reserve.RESERVE_BYTES)
+    storage = StateStorage(paths.state_dir / "cib", reserve.RESERVE_BYTES)
     try:
-        stored = storage.load()
+        stored_state = storage.load()
     except StorageError as error:
         log.write("critical", "cannot-start", {"error": str(error)})
-        last_exit.record(paths.run, str(error))
+        last_exit.record_reason(paths.run, str(error))
         return EXIT_CONFIGURATION
     checks: list[LocalCheck] = []
-    guards = Guards(asyncio.get_running_loop())
+    guards = OptionalPartGuards(asyncio.get_running_loop())
     daemon = Daemon(
-        machine,
+        state_machine,
         local_settings,
         paths,
         log,
-        _make_agents(local_settings, paths, log, checks, guards),
+        _agent_runner_factory(local_settings, paths, log, checks, guards),
         storage,
         checks,
         guards,
     )
-    if isinstance(machine, Manager):
-        daemon.start_recording(machine)
+    if isinstance(state_machine, Manager):
+        daemon.start_recording(state_machine)
     gc.collect()
     gc.freeze()
-    daemon.start(stored)
-    code = await daemon.finished
+    daemon.start(stored_state)
+    exit_code = await daemon.finished
     try:
         await daemon.close()
         storage.close()
     # a write that hangs on the disk would block a normal exit, and the supervisor waits for the exit code
     except TimeoutError:
-        log.write("critical", "storage-hangs", {"after_s": f"{_LAST_WRITES_SECONDS:g}"})
-        os._exit(code)
-    return code
+        log.write("critical", "storage-hangs", {"after_s": f"{_FINAL_WRITE_TIMEOUT_SECONDS:g}"})
+        os._exit(exit_code)
+    return exit_code
 
 
 def run(local_settings: settings.Settings) -> int:
@@ -709,10 +731,10 @@ def run(local_settings: settings.Settings) -> int:
     configuration = msgspec.structs.replace(
         manager_configuration(file_settings),
         # quorate.toml still matches the agreed settings from which it was written
-        is_file_written=matches_agreed(file_settings),
+        is_file_generated=matches_agreed_settings(file_settings),
         # a local edit of quorate.toml that a cluster-wide change has superseded
-        obsolete_edit=load_agreed(paths.state, SUPERSEDED_FILE),
-        engine_change=load_engine_switch(paths.state),
+        obsolete_edit=load_agreed_settings(paths.state_dir, SUPERSEDED_FILE),
+        engine_change=load_engine_switch(paths.state_dir),
     )
     for refusal in realtime.raise_priority():
         log.write("info", "realtime-refused", {"what": refusal})

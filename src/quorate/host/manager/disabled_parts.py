@@ -10,26 +10,29 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from quorate.core import events
-from quorate.host.optional_parts import Guards
+from quorate.host.optional_parts import OptionalPartGuards
 from quorate.model.messages import protocol
 from quorate.model.state import optional_parts
 from quorate.model.words.reports import format_report
 
-from .own_attributes import OwnAttribute
+from .own_attributes import AttributePublisher
 
 _NO_CLIENT = -1  # no client waits for the reply
 
 
-class DisabledPartsReport:
+class DisabledPartsReporter:
     """Tracks which optional parts are disabled, from this process's guards and from the core's reports. Call `check`
     regularly.
     """
 
     def __init__(
-        self, guards: Guards, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]
+        self,
+        guards: OptionalPartGuards,
+        post: Callable[[events.Event], None],
+        log: Callable[[str, str, dict[str, str]], None],
     ) -> None:
         self._guards, self._post, self._log = guards, post, log
-        self._attribute = OwnAttribute(optional_parts.ATTRIBUTE, post, private=True)
+        self._attribute = AttributePublisher(optional_parts.ATTRIBUTE, post, private=True)
         self._has_view = False  # set at the first membership change; nothing is published before it
         guards.on_fault = self._on_fault
 
@@ -40,11 +43,11 @@ class DisabledPartsReport:
 
     def check(self) -> None:
         if self._has_view:
-            self._attribute.publish(optional_parts.encode(self._guards.list_disabled()))
+            self._attribute.publish(optional_parts.encode_parts(self._guards.list_disabled()))
 
     def on_report(self, code: str, fields: Mapping[str, str]) -> None:
         """Disable this process's side of a part that the core has disabled."""
-        for part in optional_parts.decode(fields.get("part")) if code == optional_parts.LOG_CODE else ():
+        for part in optional_parts.decode_parts(fields.get("part")) if code == optional_parts.LOG_CODE else ():
             self._guards[part].is_disabled = True
 
     def _on_fault(self, part: optional_parts.OptionalPart, error: str, traceback_lines: list[str]) -> None:
@@ -53,5 +56,5 @@ class DisabledPartsReport:
         for line in traceback_lines:
             self._log("error", "internal-error", {"at": line})
         text = format_report(optional_parts.LOG_CODE, fields, with_unused_fields=False)
-        alert = protocol.AlertRaised(serial=0, kind="configuration", task=optional_parts.LOG_CODE, text=text)
+        alert = protocol.RaiseAlertRequest(serial=0, kind="configuration", task=optional_parts.LOG_CODE, text=text)
         self._post(events.Asked(client=_NO_CLIENT, uid=0, user="root", request=alert))

@@ -4,7 +4,7 @@ The result is published in the node attribute `#health-disk`, as Pacemaker's hea
 the system and of services that run here, and yellow for other disks. The cluster's `node-health-strategy` determines
 the consequences.
 
-A disk counts as frozen if it has had pending requests for `FROZEN_NS` without completing any, or has been suspended for
+A disk counts as frozen if it has had pending requests for `FROZEN_AFTER_NS` without completing any, or has been suspended for
 that long. The check does no disk I/O and uses only the kernel's counters.
 
 Source: Documentation/block/stat.rst and Documentation/ABI/stable/sysfs-block-device of Linux.
@@ -27,17 +27,17 @@ from quorate.host.timers import Loop
 from quorate.model.ids import SECOND
 from quorate.model.mounts import Mount, disk_mounts, mount_of
 
-from .own_attributes import OwnAttribute
+from .own_attributes import AttributePublisher
 
 ATTRIBUTE = "#health-disk"
 CHECK_INTERVAL_S = 10.0
-FROZEN_NS = (
+FROZEN_AFTER_NS = (
     30 * SECOND
 )  # a disk that is merely busy may take this long; the kernel itself aborts a SCSI command after this time
 SYSTEM_PATHS = ("/", "/usr", "/var", "/tmp")
 _READS, _WRITES, _IN_FLIGHT, _DISCARDS, _FLUSHES = 0, 4, 8, 11, 15  # fields of a device's `stat`
 
-Report = Callable[[str, str, dict[str, str]], None]
+LogCallback = Callable[[str, str, dict[str, str]], None]
 
 
 class DiskProblem(msgspec.Struct, frozen=True, kw_only=True):
@@ -80,15 +80,18 @@ class DiskChecker:
         stalled_disks = {
             source: condition for source, mount in by_disk.items() if (condition := self._stall_state(mount, now))
         }
-        for device in self._progress.keys() - {self._device(mount) for mount in by_disk.values()}:
+        for device in self._progress.keys() - {self._device_number(mount) for mount in by_disk.values()}:
             del self._progress[device]
         return [
             DiskProblem(mount_point=mount.mount_point, condition=condition, is_needed=source in needed_sources)
             for source, mount in sorted(by_disk.items())
-            if (condition := stalled_disks.get(source) or ("read-only" if self._has_failed(source, mounts) else ""))
+            if (
+                condition := stalled_disks.get(source)
+                or ("read-only" if self._has_file_system_failed(source, mounts) else "")
+            )
         ]
 
-    def _has_failed(self, source: str, mounts: list[Mount]) -> bool:
+    def _has_file_system_failed(self, source: str, mounts: list[Mount]) -> bool:
         return any(
             mount.has_failed or (mount.fs_type == "xfs" and _is_shut_down(mount.mount_point))
             for mount in mounts
@@ -97,7 +100,7 @@ class DiskChecker:
 
     def _stall_state(self, mount: Mount, now: int) -> str:
         """Return "frozen" or "suspended" for a disk that has stopped responding, and "" otherwise."""
-        device = self._device(mount)
+        device = self._device_number(mount)
         directory = self._root / "sys/dev/block" / device
         try:
             fields = [int(text) for text in kernel.read_text(directory / "stat").split()]
@@ -105,13 +108,13 @@ class DiskChecker:
             return ""
         is_suspended = _read_sysfs(directory / "dm/suspended") == "1"
         completed = sum(fields[index] for index in (_READS, _WRITES, _DISCARDS, _FLUSHES) if index < len(fields))
-        previous = self._progress.get(device)
-        if not (is_suspended or fields[_IN_FLIGHT]) or previous is None or previous[0] != completed:
+        last_progress = self._progress.get(device)
+        if not (is_suspended or fields[_IN_FLIGHT]) or last_progress is None or last_progress[0] != completed:
             self._progress[device] = completed, now
             return ""
-        return "" if now - previous[1] < FROZEN_NS else "suspended" if is_suspended else "frozen"
+        return "" if now - last_progress[1] < FROZEN_AFTER_NS else "suspended" if is_suspended else "frozen"
 
-    def _device(self, mount: Mount) -> str:
+    def _device_number(self, mount: Mount) -> str:
         """Return the device number of a mount. If the file system has only an anonymous device, return that of the
         mount's source.
         """
@@ -144,7 +147,7 @@ def _read_sysfs(path: Path) -> str:
         return ""
 
 
-class DiskHealth:
+class DiskHealthMonitor:
     """Watches this node's disks and reports their health.
 
     `service_mounts` returns the mount points of this node's services. `post` receives the updates of the node
@@ -154,13 +157,13 @@ class DiskHealth:
     def __init__(
         self,
         loop: Loop,
-        disks: DiskChecker,
+        disk_checker: DiskChecker,
         service_mounts: Callable[[], Mapping[str, tuple[str, ...]]],
         post: Callable[[events.Event], None],
-        report: Report,
+        report: LogCallback,
     ) -> None:
-        self._loop, self._disks, self._service_mounts, self._report = loop, disks, service_mounts, report
-        self._attribute = OwnAttribute(ATTRIBUTE, post)
+        self._loop, self._disk_checker, self._service_mounts, self._report = loop, disk_checker, service_mounts, report
+        self._attribute = AttributePublisher(ATTRIBUTE, post)
         self._reported_problems: dict[str, str] = {}  # mount point -> its problem
 
     def start(self) -> None:
@@ -177,7 +180,7 @@ class DiskHealth:
         threading.Thread(target=self._check_in_thread, args=(service_paths,), name="disks", daemon=True).start()
 
     def _check_in_thread(self, service_paths: tuple[str, ...]) -> None:
-        problems = self._disks.check(service_paths, clock.now())
+        problems = self._disk_checker.check(service_paths, clock.now())
         try:
             self._loop.call_soon_threadsafe(self.on_result, problems)
         except RuntimeError:
@@ -185,13 +188,13 @@ class DiskHealth:
 
     def on_result(self, problems: list[DiskProblem]) -> None:
         """Report the problems that a check has found, and schedule the next check. This runs in the event loop."""
-        current = {problem.mount_point: problem.condition for problem in problems}
-        for mount_point, condition in current.items():
+        current_problems = {problem.mount_point: problem.condition for problem in problems}
+        for mount_point, condition in current_problems.items():
             if self._reported_problems.get(mount_point) != condition:
                 self._report("error", f"disk-{condition}", {"place": mount_point})
-        for mount_point in self._reported_problems.keys() - current.keys():
+        for mount_point in self._reported_problems.keys() - current_problems.keys():
             self._report("notice", "disk-well", {"place": mount_point})
-        self._reported_problems = current
+        self._reported_problems = current_problems
         self._attribute.publish(health_colour(problems))
         self._loop.call_later(CHECK_INTERVAL_S, self._start_check)
 

@@ -1,8 +1,8 @@
 """The manager daemon's client for the engine's socket. It connects, reconnects, and reports when the engine is gone.
 
-The engine is the process that provides membership and ordered messages. The manager sends `Join` once. The client keeps
+The engine is the process that provides membership and ordered messages. The manager sends `JoinRequest` once. The client keeps
 that request until the manager sends `Leave`, and resends it after every reconnect or when the engine itself reports
-`EngineGone`. While there is no engine, each `Submit` (a message for the group) is answered with `SubmissionLost`,
+`EngineDied`. While there is no engine, each `SubmitRequest` (a message for the group) is answered with `SubmissionLost`,
 because the engine contract requires exactly one outcome for every submission.
 """
 
@@ -20,8 +20,8 @@ from quorate.host.sockets import connect
 from quorate.model.engine import group
 
 _RETRY_SECONDS = 0.05
-_FRAME_MAX = group.MESSAGE_BYTES_MAX + 65_536
-_PENDING_MAX = 96 * 1024 * 1024
+_FRAME_BYTES_MAX = group.MESSAGE_BYTES_MAX + 65_536
+_OUTPUT_BYTES_MAX = 96 * 1024 * 1024
 
 
 class EngineClient:
@@ -32,13 +32,13 @@ class EngineClient:
         self._post = post
         self._loop = asyncio.get_running_loop()
         self._connection: socket.socket | None = None
-        self._reader = frames.FrameReader(_FRAME_MAX)
-        self._writer = frames.FrameWriter(_PENDING_MAX)
+        self._reader = frames.FrameReader(_FRAME_BYTES_MAX)
+        self._writer = frames.FrameWriter(_OUTPUT_BYTES_MAX)
         self._is_waiting_to_write = False
         self._is_flush_scheduled = False
-        self._join_request: group.Join | None = None
+        self._join_request: group.JoinRequest | None = None
         self._retry_timer: asyncio.TimerHandle | None = None
-        self._closed = False
+        self._is_closed = False
         # the link states already reported to the manager: (peer, link) -> up
         self._link_states: dict[tuple[int, str], bool] = {}
         self._connect()
@@ -48,18 +48,18 @@ class EngineClient:
         return self._connection is not None
 
     def send(self, request: group.EngineRequest) -> None:
-        if isinstance(request, group.Join):
+        if isinstance(request, group.JoinRequest):
             self._join_request = request
-        elif isinstance(request, group.Leave):
+        elif isinstance(request, group.LeaveRequest):
             self._join_request = None
         if self._connection is None:
-            if isinstance(request, group.Submit):
+            if isinstance(request, group.SubmitRequest):
                 self._post(group.SubmissionLost(token=request.token, cause="left"))
             return
         try:
             self._writer.put(group.encode(request))
-            if isinstance(request, group.Join):  # the engine reports no link changes before a Join
-                self._writer.put(group.encode(group.StatusAsked()))
+            if isinstance(request, group.JoinRequest):  # the engine reports no link changes before a Join
+                self._writer.put(group.encode(group.EngineStatusRequest()))
         except frames.FrameTooLong as error:
             self._on_connection_lost(f"it does not read: {error}")
             return
@@ -69,7 +69,7 @@ class EngineClient:
 
     def close(self) -> None:
         """Send the queued requests, and close the connection."""
-        self._closed = True
+        self._is_closed = True
         self._flush()
         if self._retry_timer is not None:
             self._retry_timer.cancel()
@@ -82,11 +82,11 @@ class EngineClient:
         except OSError:
             self._retry_timer = self._loop.call_later(_RETRY_SECONDS, self._connect)
             return
-        self._reader = frames.FrameReader(_FRAME_MAX)
-        self._writer = frames.FrameWriter(_PENDING_MAX)
+        self._reader = frames.FrameReader(_FRAME_BYTES_MAX)
+        self._writer = frames.FrameWriter(_OUTPUT_BYTES_MAX)
         self._loop.add_reader(self._connection.fileno(), self._on_readable)
         self._link_states = {}
-        self.send(group.StatusAsked())
+        self.send(group.EngineStatusRequest())
         if self._join_request is not None:
             self.send(self._join_request)
 
@@ -111,7 +111,7 @@ class EngineClient:
             self._link_states[event.peer, event.link] = event.up
         if isinstance(event, group.EngineStatus):
             self._report_link_states(event)
-        if isinstance(event, group.EngineGone) and self._join_request is not None:
+        if isinstance(event, group.EngineDied) and self._join_request is not None:
             self.send(self._join_request)
 
     def _report_link_states(self, status: group.EngineStatus) -> None:
@@ -144,9 +144,9 @@ class EngineClient:
 
     def _on_connection_lost(self, cause: str) -> None:
         self._disconnect()
-        if not self._closed:
+        if not self._is_closed:
             self._retry_timer = self._loop.call_later(_RETRY_SECONDS, self._connect)
-            self._post(group.EngineGone(cause=cause))
+            self._post(group.EngineDied(cause=cause))
 
     def _disconnect(self) -> None:
         if self._connection is not None:

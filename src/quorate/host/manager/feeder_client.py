@@ -14,7 +14,7 @@ from collections.abc import Callable
 import msgspec
 
 from quorate.core import effects, events
-from quorate.core.manager.feeder_terms import is_start, refusal_event
+from quorate.core.manager.feeder_terms import is_promise_covered_start, start_refusal_event
 from quorate.host import clock
 from quorate.host.places import Places
 from quorate.host.shared_record import RecordReader, RecordWriter
@@ -28,9 +28,9 @@ class FeederClient:
 
     def __init__(self, places: Places, post: Callable[[events.Outer], None]) -> None:
         self._post = post
-        self._writer = RecordWriter(places.feeder_terms)
-        self._state_reader = RecordReader(places.feeder_state, FeederState)
-        self._renewals_reader = RecordReader(places.renewals, Renewals)
+        self._writer = RecordWriter(places.feeder_terms_file)
+        self._state_reader = RecordReader(places.feeder_state_file, FeederState)
+        self._renewals_reader = RecordReader(places.lease_renewals_file, Renewals)
         self._terms: FeederTerms | None = None
         self._last_report: FeederReport | None = None
 
@@ -45,13 +45,13 @@ class FeederClient:
             self._last_report = state.report
             self._post(events.FeederReported(report=state.report))
 
-    def refuse_if_forbidden(self, effect: effects.RunAgent) -> bool:
+    def refuse_forbidden_start(self, effect: effects.RunAgent) -> bool:
         """Refuse a resource start that is not allowed now, and return whether it was refused. In that case the core
         gets a refusal event instead of the agent's exit.
         """
-        if self._terms is None or not is_start(effect):
+        if self._terms is None or not is_promise_covered_start(effect):
             return False
-        refusal = refusal_event(
+        refusal = start_refusal_event(
             effect.key, self._terms, self._renewals_reader.read() or Renewals(), self._state_reader.read(), clock.now()
         )
         if refusal is not None:

@@ -9,17 +9,24 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from quorate.base import atomic_file
-from quorate.core.fencing.watchdog_fencing import WATCHDOG
+from quorate.core.fencing.watchdog_fencing import WATCHDOG_DEVICE
 from quorate.core.replication.apply import SELF_FENCING_DEVICE
-from quorate.core.replication.refuted import RAN_ON
-from quorate.model.state.fencings import FILE_NAME, MANUAL_DEVICE, FencingAttempts, encode_record, parse, with_outcome
+from quorate.core.replication.refuted import STILL_RUNNING_REASON
+from quorate.model.state.fencings import (
+    FILE_NAME,
+    MANUAL_DEVICE,
+    FencingAttempts,
+    encode_record,
+    parse_record,
+    with_outcome,
+)
 from quorate.model.values import parse_digits
 
 # the "device" names for a manual confirmation, the watchdog and an expired self-fencing wait
-_PSEUDO_DEVICES = frozenset({MANUAL_DEVICE, WATCHDOG, SELF_FENCING_DEVICE})
+_PSEUDO_DEVICES = frozenset({MANUAL_DEVICE, WATCHDOG_DEVICE, SELF_FENCING_DEVICE})
 
 
-class FencingRecord:
+class FencingRecordFile:
     """The file with the latest fencing outcome for each node."""
 
     def __init__(self, state_dir: Path) -> None:
@@ -30,12 +37,14 @@ class FencingRecord:
         written.
         """
         if code == "fencing-refuted":
-            reason = f"{fields.get('device', '')}: {RAN_ON}"
+            reason = f"{fields.get('device', '')}: {STILL_RUNNING_REASON}"
             # "fencing-refuted" means that the node kept running although the device had reported success
             self._write(
                 encode_record(
                     with_outcome(
-                        self._read(), fields.get("target", ""), FencingAttempts(failed_at=wall_seconds, reason=reason)
+                        self._read(),
+                        fields.get("target", ""),
+                        FencingAttempts(failed_at=wall_seconds, failure_reason=reason),
                     )
                 )
             )
@@ -52,12 +61,12 @@ class FencingRecord:
                 took_s=parse_digits(duration_text) if duration_text.isdecimal() else 0,
             )
         else:
-            outcome = FencingAttempts(failed_at=wall_seconds, reason=fields.get("reason", ""))
+            outcome = FencingAttempts(failed_at=wall_seconds, failure_reason=fields.get("reason", ""))
         self._write(encode_record(with_outcome(self._read(), fields.get("target", ""), outcome)))
 
     def _read(self) -> dict[str, FencingAttempts]:
         try:
-            return parse(self._file.read_bytes()) or {}
+            return parse_record(self._file.read_bytes()) or {}
         except FileNotFoundError:
             return {}
 

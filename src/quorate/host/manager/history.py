@@ -22,11 +22,11 @@ from quorate.model import entries
 from quorate.model.entries import Position
 from quorate.model.state.history import (
     FILE_NAME,
+    HistoryRecord,
     HistorySnapshot,
     HistoryStep,
     Lineages,
-    Record,
-    Unreadable,
+    UnreadableRecord,
     encode_frame,
     parse_lineages_comment,
     records_with_offsets,
@@ -39,7 +39,7 @@ HISTORY_AGE_S_MAX = 400 * 86_400
 _VOLATILE_ATTRIBUTES = ("have-quorum", "dc-uuid", "execution-date")
 
 
-class History:
+class HistoryWriter:
     """Writes the history of the configuration. It is not thread-safe.
 
     Every method may raise OSError. After an error, changes are skipped until the next whole configuration.
@@ -49,28 +49,35 @@ class History:
         self._directory = directory
         self._file: Path | None = None
         self._lineages: Lineages = ()  # the lineages that lead to the last record, and how far each reaches
-        self._document = b""  # the last record's document, if that record is a whole configuration
+        self._last_document = b""  # the last record's document, if that record is a whole configuration
         self._is_contiguous = False  # the next change follows directly from what is written
 
-    def add_snapshot(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None:
+    def add_snapshot(self, position: Position, document: bytes, change: bytes, fork: str, wall_seconds: int) -> None:
         """Add a whole configuration to the history, unless the history already ends with it.
 
         `document` is the CIB as it is stored, with status and lineages. A fork is a configuration that the cluster did
         not choose after a split.
         """
         if self._file is None:
-            self._open()
+            self._open_newest_file()
         lineages, configuration = parse_lineages_comment(document), _without_status(document)
-        is_known = configuration == self._document or (bool(lineages) and lineages[-1:] == self._lineages[-1:])
-        if self._is_contiguous and is_known and not fork and not change:
+        is_already_recorded = configuration == self._last_document or (
+            bool(lineages) and lineages[-1:] == self._lineages[-1:]
+        )
+        if self._is_contiguous and is_already_recorded and not fork and not change:
             return
         self._is_contiguous = False
         self._append(
             HistorySnapshot(
-                position=position, at=at, document=configuration, lineages=lineages, change=change, fork=fork
+                position=position,
+                at=wall_seconds,
+                document=configuration,
+                lineages=lineages,
+                change=change,
+                fork_name=fork,
             )
         )
-        self._lineages, self._document, self._is_contiguous = lineages, configuration, True
+        self._lineages, self._last_document, self._is_contiguous = lineages, configuration, True
 
     def add_changes(self, changes: Sequence[tuple[Position, bytes]]) -> None:
         for position, change in changes:
@@ -78,10 +85,10 @@ class History:
                 return
             self._is_contiguous = False
             self._append(HistoryStep(position=position, change=change))
-            self._lineages, self._document = _lineages_after(self._lineages, position, change), b""
+            self._lineages, self._last_document = _lineages_after(self._lineages, position, change), b""
             self._is_contiguous = True
 
-    def _open(self) -> None:
+    def _open_newest_file(self) -> None:
         """Continue in the newest file, if it can be read to its end."""
         directories.own(self._directory, 0o700)
         files = self._files()
@@ -93,20 +100,23 @@ class History:
         records = list(records_with_offsets(data))
         for record, _ in records:
             if isinstance(record, HistorySnapshot):
-                self._lineages, self._document = record.lineages, record.document
+                self._lineages, self._last_document = record.lineages, record.document
             elif isinstance(record, HistoryStep):
-                self._lineages, self._document = _lineages_after(self._lineages, record.position, record.change), b""
+                self._lineages, self._last_document = (
+                    _lineages_after(self._lineages, record.position, record.change),
+                    b"",
+                )
         if not records:
             return
-        last, end = records[-1]
-        self._is_contiguous = not isinstance(last, Unreadable)
-        if 0 < end < len(data):
-            os.truncate(self._file, end)  # remove a record that a power failure left incomplete
+        last_record, end_offset = records[-1]
+        self._is_contiguous = not isinstance(last_record, UnreadableRecord)
+        if 0 < end_offset < len(data):
+            os.truncate(self._file, end_offset)  # remove a record that a power failure left incomplete
 
     def _files(self) -> list[Path]:
         return sorted(path for path in self._directory.iterdir() if FILE_NAME.fullmatch(path.name))
 
-    def _append(self, record: Record) -> None:
+    def _append(self, record: HistoryRecord) -> None:
         assert self._file is not None
         try:
             is_full = self._file.stat().st_size >= HISTORY_FILE_BYTES
@@ -115,7 +125,7 @@ class History:
         if is_full and isinstance(record, HistorySnapshot):
             number = int(self._file.name.rpartition("-")[2]) + 1
             self._file = self._directory / f"changes-{number:08}"
-            self._drop_old(record.at)
+            self._delete_old_files(record.at)
         descriptor = os.open(self._file, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
         with open(descriptor, "wb", buffering=0) as file:
             old_size, data = os.fstat(descriptor).st_size, memoryview(encode_frame(record))
@@ -126,7 +136,7 @@ class History:
                 os.ftruncate(descriptor, old_size)
                 raise
 
-    def _drop_old(self, now: int) -> None:
+    def _delete_old_files(self, now: int) -> None:
         *older_files, newest_file = self._files()
         remaining_bytes = HISTORY_BYTES_MAX - newest_file.stat().st_size
         for path in reversed(older_files):

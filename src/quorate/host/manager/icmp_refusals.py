@@ -18,7 +18,7 @@ import struct
 from collections.abc import Callable
 from ipaddress import ip_address
 
-from quorate.core.manager.engine_restarts import REFUSED
+from quorate.core.manager.engine_restarts import HEARTBEAT_REFUSED_CODE
 from quorate.host import clock
 from quorate.host.probes import icmp6_filter
 from quorate.model.engine import group
@@ -26,12 +26,12 @@ from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import SerialLink, Settings
 
 REPORT_INTERVAL_NS = SECOND // 2  # minimum time between reports for one peer
-_UNREACHABLE, _PORT_UNREACHABLE = 3, 3  # RFC 792
+_ICMP_UNREACHABLE, _PORT_UNREACHABLE = 3, 3  # RFC 792
 _UNREACHABLE6, _PORT_UNREACHABLE6 = 1, 4  # RFC 4443
 _ICMP_FILTER, _ICMP6_FILTER, _SOL_RAW = 1, 1, 255  # linux/icmp.h, linux/icmpv6.h
-_UDP = 17
+_UDP_PROTOCOL = 17
 _PACKETS_PER_READ = 64
-_PACKET_MAX = 2048
+_PACKET_BYTES_MAX = 2048
 
 Flow = tuple[str, str, int]  # local address, peer's address, port
 
@@ -53,10 +53,10 @@ class IcmpRefusalListener:
         for link in settings.links:
             if isinstance(link, SerialLink):
                 continue
-            local_address = _normalize(link.addresses[settings.node])
+            local_address = _normalize_address(link.addresses[settings.node])
             for node in settings.nodes:
                 if node.name != settings.node:
-                    self._peers_by_flow[local_address, _normalize(link.addresses[node.name]), link.port] = (
+                    self._peers_by_flow[local_address, _normalize_address(link.addresses[node.name]), link.port] = (
                         node.id,
                         link.name,
                     )
@@ -78,14 +78,14 @@ class IcmpRefusalListener:
             sock.close()
         self._sockets.clear()
 
-    def _on_readable(self, sock: socket.socket, version: int) -> None:
+    def _on_readable(self, sock: socket.socket, ip_version: int) -> None:
         for _ in range(_PACKETS_PER_READ):
             try:
-                data, sender = sock.recvfrom(_PACKET_MAX)
+                data, sender = sock.recvfrom(_PACKET_BYTES_MAX)
             except OSError:
                 return  # no more packets
-            flow = parse_refusal(data) if version == 4 else parse_refusal6(data)
-            if flow is not None and flow[1] == _normalize(str(sender[0])):
+            flow = parse_ipv4_refusal(data) if ip_version == 4 else parse_ipv6_refusal(data)
+            if flow is not None and flow[1] == _normalize_address(str(sender[0])):
                 self._on_refusal(flow)
 
     def _on_refusal(self, flow: Flow) -> None:
@@ -96,21 +96,21 @@ class IcmpRefusalListener:
         now = self._now()
         if now - self._reported_at.get(peer, -REPORT_INTERVAL_NS) >= REPORT_INTERVAL_NS:
             self._reported_at[peer] = now
-            self._post(group.Diagnosis(code=REFUSED, peer=NodeId(peer), link=link, fields={}))
+            self._post(group.Diagnosis(code=HEARTBEAT_REFUSED_CODE, peer=NodeId(peer), link=link, fields={}))
 
 
-def parse_refusal(packet: bytes) -> Flow | None:
+def parse_ipv4_refusal(packet: bytes) -> Flow | None:
     """Parse an IPv4 packet with an ICMP port-unreachable error. Return the refused packet's source, destination and
     port, or None.
     """
     if len(packet) < 20:
         return None
     icmp = packet[(packet[0] & 15) * 4 :]
-    if len(icmp) < 8 + 20 or icmp[0] != _UNREACHABLE or icmp[1] != _PORT_UNREACHABLE:
+    if len(icmp) < 8 + 20 or icmp[0] != _ICMP_UNREACHABLE or icmp[1] != _PORT_UNREACHABLE:
         return None
     refused_packet = icmp[8:]
     udp = refused_packet[(refused_packet[0] & 15) * 4 :]
-    if refused_packet[9] != _UDP or len(udp) < 4:
+    if refused_packet[9] != _UDP_PROTOCOL or len(udp) < 4:
         return None
     return (
         socket.inet_ntoa(refused_packet[12:16]),
@@ -119,12 +119,12 @@ def parse_refusal(packet: bytes) -> Flow | None:
     )
 
 
-def parse_refusal6(packet: bytes) -> Flow | None:
-    """Parse an ICMPv6 message as `parse_refusal` does. The message arrives without its IP header."""
+def parse_ipv6_refusal(packet: bytes) -> Flow | None:
+    """Parse an ICMPv6 message as `parse_ipv4_refusal` does. The message arrives without its IP header."""
     if len(packet) < 8 + 40 + 4 or packet[0] != _UNREACHABLE6 or packet[1] != _PORT_UNREACHABLE6:
         return None
     refused_packet = packet[8:]
-    if refused_packet[6] != _UDP:
+    if refused_packet[6] != _UDP_PROTOCOL:
         return None
     source, destination = (
         socket.inet_ntop(socket.AF_INET6, refused_packet[offset : offset + 16]) for offset in (8, 24)
@@ -132,17 +132,17 @@ def parse_refusal6(packet: bytes) -> Flow | None:
     return source, destination, struct.unpack("!H", refused_packet[42:44])[0]
 
 
-def _normalize(address: str) -> str:
+def _normalize_address(address: str) -> str:
     return str(ip_address(address.partition("%")[0]))
 
 
-def _open_icmp_socket(version: int) -> socket.socket:
+def _open_icmp_socket(ip_version: int) -> socket.socket:
     family, protocol = (
-        (socket.AF_INET, socket.IPPROTO_ICMP) if version == 4 else (socket.AF_INET6, socket.IPPROTO_ICMPV6)
+        (socket.AF_INET, socket.IPPROTO_ICMP) if ip_version == 4 else (socket.AF_INET6, socket.IPPROTO_ICMPV6)
     )
     sock = socket.socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
-    if version == 4:
-        sock.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("=I", 0xFFFFFFFF & ~(1 << _UNREACHABLE)))
+    if ip_version == 4:
+        sock.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("=I", 0xFFFFFFFF & ~(1 << _ICMP_UNREACHABLE)))
     else:
         sock.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, icmp6_filter(_UNREACHABLE6))
     return sock

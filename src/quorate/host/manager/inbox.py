@@ -15,7 +15,7 @@ from quorate.core import events
 CONSECUTIVE_EVENTS_MAX = 10  # cluster events in a row while a request is waiting
 
 
-class Inbox:
+class EventQueue:
     """The queue of events that the manager has not handled yet."""
 
     def __init__(self) -> None:
@@ -61,7 +61,7 @@ class Inbox:
         self._on_request_taken(event.client)
         return event
 
-    def record_handling(self, event: events.Outer, started_at: int, now: int) -> None:
+    def record_handling_time(self, event: events.Outer, started_at: int, now: int) -> None:
         """Record how long the last event took. After a request, cluster events have priority for twice that time."""
         if isinstance(event, events.Asked):
             self._requests_paused_until = now + 2 * (now - started_at)

@@ -19,37 +19,37 @@ from quorate.model.messages.protocol import NetworkProblem
 from quorate.model.state import link_faults
 from quorate.model.words.reports import format_report
 
-from .own_attributes import OwnAttribute
+from .own_attributes import AttributePublisher
 
 DIAGNOSIS_LIFETIME_NS = 25 * SECOND  # a diagnosis expires after it has missed two repetitions
 PROBLEMS_MAX = 64
 
 # (subject, peer, link). The subject is a `wire-...` code, "cause" for any `cause-...` code, or "own" if another machine
 # uses this node's address.
-_Key = tuple[str, str, str]
+_ProblemKey = tuple[str, str, str]
 
 
-class NetworkProblems:
+class NetworkProblemTracker:
     """The current network problems, collected from the manager's log reports."""
 
     def __init__(self) -> None:
-        self._problems: dict[_Key, tuple[int, NetworkProblem]] = {}
+        self._problems: dict[_ProblemKey, tuple[int, NetworkProblem]] = {}
         # the faults to publish to the other nodes
-        self._faults: dict[_Key, tuple[int, link_faults.KnownLinkFault]] = {}
+        self._faults: dict[_ProblemKey, tuple[int, link_faults.KnownLinkFault]] = {}
 
     def on_report(self, code: str, fields: Mapping[str, str], now: int, wall_seconds: int) -> None:
         """Record that a link problem has begun or ended. This is called with every report, and ignores the unrelated
         ones.
         """
         peer, link = fields.get("peer", ""), fields.get("link", "")
-        if code.startswith("wire-") and (diagnosis := code.removeprefix("wire-")) in link_faults.CODES:
+        if code.startswith("wire-") and (diagnosis := code.removeprefix("wire-")) in link_faults.FAULT_CODES:
             self._faults[code, peer, link] = (now, link_faults.fault_from_diagnosis(diagnosis, link, peer, fields))
         if code == "link-up":
             self._problems.pop(("cause", peer, link), None)
-            self._forget((f"wire-{link_faults.NOT_OPEN}", "", link))
+            self._remove_problem((f"wire-{link_faults.LINK_NOT_OPEN}", "", link))
         elif code == group.MTU_RESTORED:
             # "ended" is the code of the diagnosis that no longer applies
-            self._forget((f"wire-{fields['ended']}", peer, link))
+            self._remove_problem((f"wire-{fields['ended']}", peer, link))
         elif code == "address-single":  # this node's address is no longer used by another machine
             self._problems.pop(("own", "", link), None)
         elif code.startswith(("wire-", "cause-")):
@@ -69,7 +69,7 @@ class NetworkProblems:
             if len(self._problems) > PROBLEMS_MAX:
                 del self._problems[next(iter(self._problems))]
 
-    def _forget(self, key: _Key) -> None:
+    def _remove_problem(self, key: _ProblemKey) -> None:
         self._problems.pop(key, None)
         self._faults.pop(key, None)
 
@@ -82,7 +82,7 @@ class NetworkProblems:
         }
         return [fault for _, fault in self._faults.values()]
 
-    def current(self, now: int) -> tuple[NetworkProblem, ...]:
+    def current_problems(self, now: int) -> tuple[NetworkProblem, ...]:
         """Return the current problems, oldest first."""
         return tuple(
             problem
@@ -91,18 +91,18 @@ class NetworkProblems:
         )
 
 
-class LinkFaultsReport:
+class LinkFaultsPublisher:
     """Publishes this node's link faults to the cluster. Call `check` regularly. `post` receives the event that sets the
     attribute.
     """
 
-    def __init__(self, problems: NetworkProblems, post: Callable[[events.Event], None], now: int) -> None:
+    def __init__(self, problems: NetworkProblemTracker, post: Callable[[events.Event], None], now: int) -> None:
         self._problems = problems
-        self._attribute = OwnAttribute(link_faults.ATTRIBUTE, post, private=True)
-        self._silent_until = (
+        self._attribute = AttributePublisher(link_faults.ATTRIBUTE, post, private=True)
+        self._no_faults_trusted_at = (
             now + DIAGNOSIS_LIFETIME_NS
-        # A new manager knows no faults until the engine repeats its diagnoses, so it must not publish an empty list
-        # earlier.
+            # A new manager knows no faults until the engine repeats its diagnoses, so it must not publish an empty list
+            # earlier.
         )
 
     def forget(self) -> None:
@@ -111,6 +111,6 @@ class LinkFaultsReport:
 
     def check(self, now: int) -> None:
         faults = self._problems.faults_to_publish(now)
-        if faults or now >= self._silent_until:
-            self._silent_until = 0
-            self._attribute.publish(link_faults.encode(faults))
+        if faults or now >= self._no_faults_trusted_at:
+            self._no_faults_trusted_at = 0
+            self._attribute.publish(link_faults.encode_faults(faults))

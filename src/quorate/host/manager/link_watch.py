@@ -21,19 +21,19 @@ from collections.abc import Awaitable, Callable, Mapping
 
 import msgspec
 
-from quorate.core.membership.causes import LinkCause, LinkEvidence, cause_of
+from quorate.core.membership.causes import LinkEvidence, LinkFailureCause, diagnose_link_failure
 from quorate.host import clock
 from quorate.host.manager.link_faults import DIAGNOSIS_LIFETIME_NS
 from quorate.host.probes import ProbeError, echo, interface, neighbour
 from quorate.model.engine import group
 from quorate.model.settings import NetworkLink, SerialLink, Settings
 
-PROBE_SECONDS = 1.5
-REPEAT_SECONDS = 60.0
+PROBE_TIMEOUT_SECONDS = 1.5
+PROBE_INTERVAL_SECONDS = 60.0
 OWN_ADDRESS_CHECK_SECONDS = 300.0
-CONCURRENT_MAX = 4
+CONCURRENT_PROBES_MAX = 4
 
-Report = Callable[[str, str, dict[str, str]], None]
+LogCallback = Callable[[str, str, dict[str, str]], None]
 Sleep = Callable[[float], Awaitable[None]]
 
 
@@ -41,8 +41,8 @@ class _PathState(msgspec.Struct):
     """The state of the path to one peer over one link."""
 
     is_up: bool = False
-    one_way_at: int = 0  # when the engine last reported that the peer does not receive from this node
-    reported_cause: LinkCause | None = None
+    one_way_reported_at: int = 0  # when the engine last reported that the peer does not receive from this node
+    reported_cause: LinkFailureCause | None = None
     task: asyncio.Task[None] | None = None
 
 
@@ -52,7 +52,7 @@ class LinkDiagnoser:
     """
 
     def __init__(
-        self, settings: Settings, report: Report, sleep: Sleep = asyncio.sleep, now: Callable[[], int] = clock.now
+        self, settings: Settings, report: LogCallback, sleep: Sleep = asyncio.sleep, now: Callable[[], int] = clock.now
     ) -> None:
         self._settings = settings
         self._report = report
@@ -62,16 +62,16 @@ class LinkDiagnoser:
             link.name: link for link in settings.links if not isinstance(link, SerialLink)
         }
         self._paths: dict[tuple[str, str], _PathState] = {}
-        self._slots = asyncio.Semaphore(CONCURRENT_MAX)
+        self._probe_semaphore = asyncio.Semaphore(CONCURRENT_PROBES_MAX)
         self._own_address_task: asyncio.Task[None] | None = None
-        self._duplicates: set[str] = set()  # this node's addresses that another machine also uses
+        self._duplicate_addresses: set[str] = set()  # this node's addresses that another machine also uses
 
     def start(self) -> None:
         self._own_address_task = asyncio.get_running_loop().create_task(self._watch_own_addresses())
 
     def on_event(self, event: group.EngineEvent) -> None:
         if isinstance(event, group.LinkChanged):
-            path = self._path(event.peer, event.link)
+            path = self._path_state(event.peer, event.link)
             if path is not None:
                 path.is_up = event.up
                 self._stop_probing(path)
@@ -80,13 +80,13 @@ class LinkDiagnoser:
                 else:
                     self._start_probing(event.peer, event.link, path)
         elif isinstance(event, group.Diagnosis) and event.code == "one-way" and event.peer is not None and event.link:
-            path = self._path(event.peer, event.link)
+            path = self._path_state(event.peer, event.link)
             if path is not None:
                 now = self._now()
-                if now - path.one_way_at > DIAGNOSIS_LIFETIME_NS:  # the previous fault has ended
+                if now - path.one_way_reported_at > DIAGNOSIS_LIFETIME_NS:  # the previous fault has ended
                     path.reported_cause = None
                     self._stop_probing(path)
-                path.one_way_at = now
+                path.one_way_reported_at = now
                 if path.task is None:
                     self._start_probing(event.peer, event.link, path)
 
@@ -97,7 +97,7 @@ class LinkDiagnoser:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    def _path(self, peer: int, link: str) -> _PathState | None:
+    def _path_state(self, peer: int, link: str) -> _PathState | None:
         name = self._settings.name_of(peer)
         if name is None or link not in self._links:
             return None
@@ -116,22 +116,22 @@ class LinkDiagnoser:
     async def _diagnose(self, peer: str, link: NetworkLink, path: _PathState) -> None:
         await self._sleep(self._settings.token_ms / 1000)
         while True:
-            async with self._slots:
+            async with self._probe_semaphore:
                 evidence = await self._collect_evidence(peer, link, path)
-            cause = cause_of(evidence)
-            if cause is not path.reported_cause and cause is not LinkCause.UNKNOWN:
+            cause = diagnose_link_failure(evidence)
+            if cause is not path.reported_cause and cause is not LinkFailureCause.UNKNOWN:
                 path.reported_cause = cause
-                self._report("warning", f"cause-{cause.value}", self._report_fields(peer, link, evidence))
-            await self._sleep(REPEAT_SECONDS)
+                self._report("warning", f"cause-{cause.value}", self._log_fields(peer, link, evidence))
+            await self._sleep(PROBE_INTERVAL_SECONDS)
             if path.is_up:
                 path.task = None
                 return
 
-    def _report_fields(self, peer: str, link: NetworkLink, evidence: LinkEvidence) -> dict[str, str]:
+    def _log_fields(self, peer: str, link: NetworkLink, evidence: LinkEvidence) -> dict[str, str]:
         working_links = sorted(
             name for (node, name), path in self._paths.items() if node == peer and path.is_up and name != link.name
         )
-        macs = sorted(evidence.own_macs or evidence.peer_macs or ())
+        macs = sorted(evidence.macs_claiming_own_address or evidence.peer_macs or ())
         return {
             "peer": peer,
             "link": link.name,
@@ -148,28 +148,32 @@ class LinkDiagnoser:
             # the name of the interface that has this address
             nic = await asyncio.to_thread(interface.card_of, local_address)
             if not nic or interface.state_of(nic).has_carrier is not True:
-                return LinkEvidence(is_heard=path.is_up, carrier=False)
+                return LinkEvidence(is_heard=path.is_up, has_carrier=False)
             route = await asyncio.to_thread(interface.route_to, peer_address)
         except ProbeError:
-            return LinkEvidence(is_heard=path.is_up, carrier=None)
+            return LinkEvidence(is_heard=path.is_up, has_carrier=None)
         is_on_link = route.interface == nic and not route.gateway
         other_nodes = [name for name in link.addresses if name not in (peer, self._settings.node)]
         targets = [peer_address, *(link.addresses[name] for name in other_nodes)]
         responders, claiming_macs, peer_macs = await asyncio.gather(
             _ping(targets),
-            _probe_macs(local_address, nic, with_own=True),
+            _probe_macs(local_address, nic, include_local=True),
             _probe_macs(peer_address, nic if is_on_link else ""),
         )
         claiming_macs, local_macs = claiming_macs or frozenset(), interface.local_macs()
-        others_up = any(self._paths[name, link.name].is_up for name in other_nodes if (name, link.name) in self._paths)
+        is_any_other_node_up = any(
+            self._paths[name, link.name].is_up for name in other_nodes if (name, link.name) in self._paths
+        )
         return LinkEvidence(
             is_heard=path.is_up,
-            carrier=True,
-            own_macs=claiming_macs - local_macs,
+            has_carrier=True,
+            macs_claiming_own_address=claiming_macs - local_macs,
             peer_macs=peer_macs,
             nic_count=1 + len(claiming_macs & local_macs),
             answers_ping=None if responders is None else peer_address in responders,
-            others_answer=(others_up or bool(responders and responders & set(targets[1:]))) if other_nodes else None,
+            others_answer=(is_any_other_node_up or bool(responders and responders & set(targets[1:])))
+            if other_nodes
+            else None,
         )
 
     async def _watch_own_addresses(self) -> None:
@@ -179,30 +183,30 @@ class LinkDiagnoser:
             for link in self._links.values():
                 local_address = link.addresses[self._settings.node]
                 macs = await _probe_macs(local_address, await asyncio.to_thread(_nic_of, local_address))
-                if macs and local_address not in self._duplicates:
+                if macs and local_address not in self._duplicate_addresses:
                     fields = {"link": link.name, "own": local_address, "macs": " ".join(sorted(macs))}
-                    self._report("warning", f"cause-{LinkCause.OWN_ADDRESS_TWICE.value}", fields)
-                elif local_address in self._duplicates and not macs:
+                    self._report("warning", f"cause-{LinkFailureCause.OWN_ADDRESS_DUPLICATED.value}", fields)
+                elif local_address in self._duplicate_addresses and not macs:
                     self._report("notice", "address-single", {"link": link.name, "own": local_address})
-                (self._duplicates.add if macs else self._duplicates.discard)(local_address)
+                (self._duplicate_addresses.add if macs else self._duplicate_addresses.discard)(local_address)
             await self._sleep(OWN_ADDRESS_CHECK_SECONDS)
 
 
 async def _ping(addresses: list[str]) -> set[str] | None:
     """Return the addresses that reply to a ping, or None if no ping could be sent."""
     try:
-        results = await echo.ask(addresses, PROBE_SECONDS)
+        results = await echo.ask(addresses, PROBE_TIMEOUT_SECONDS)
     except ProbeError:
         return None
     return {address for address, result in results.items() if result.answered_us is not None}
 
 
-async def _probe_macs(address: str, nic: str, *, with_own: bool = False) -> frozenset[str] | None:
+async def _probe_macs(address: str, nic: str, *, include_local: bool = False) -> frozenset[str] | None:
     """Return the MAC addresses that answer for an IP address on this NIC, or None if no probe could be sent."""
     if not nic:
         return None
     try:
-        return await neighbour.holders(address, PROBE_SECONDS, interface_name=nic, include_local=with_own)
+        return await neighbour.holders(address, PROBE_TIMEOUT_SECONDS, interface_name=nic, include_local=include_local)
     except ProbeError:
         return None
 

@@ -19,18 +19,22 @@ from pathlib import Path
 from typing import Protocol
 
 from quorate.core import events
-from quorate.core.fencing.watchdog_fencing import UNARMED
+from quorate.core.fencing.watchdog_fencing import WATCHDOG_UNARMED_ATTRIBUTE
 from quorate.host import clock
-from quorate.host.optional_parts import Guard, GuardedLoop, guarded
-from quorate.host.services.left_running import LeftRunning
+from quorate.host.optional_parts import GuardedLoop, OptionalPartGuard, guarded
+from quorate.host.services.left_running import LeftRunningProcesses
 from quorate.host.services.usage import ServiceLocation, Usage, machine_memory, measure_usage
 from quorate.host.stamp import ARMED, StampReader, watchdog_stamp_of
 from quorate.host.timers import Loop
-from quorate.model.fencing.agents import GUARD_SCRIPT_PREFIXES, UNGUARDED_ATTRIBUTE, WATCHDOG_SCRIPTS
+from quorate.model.fencing.agents import (
+    GUARD_SCRIPT_PREFIXES,
+    UNGUARDED_DISK_AGENTS_ATTRIBUTE,
+    WATCHDOG_SCRIPT_DIRECTORY,
+)
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state import left_running
-from quorate.model.state.history import LOST_FORKS_ATTRIBUTE, LOST_REPORTED_MAX, NOTE_SUFFIX, parse_note
+from quorate.model.state.history import LOSS_NOTE_SUFFIX, LOST_FORKS_ATTRIBUTE, REPORTED_FORKS_MAX, parse_note
 from quorate.model.state.usage import ATTRIBUTE, NodeUsage, ServiceUsage, format_usage
 
 _NO_CLIENT = -1  # no client waits for the reply
@@ -44,7 +48,7 @@ class LocalCheck(Protocol):
         """Forget what was published, because the cluster may have lost it."""
 
 
-class OwnAttribute:
+class AttributePublisher:
     """A transient attribute that this node publishes about itself.
 
     `name` is the attribute's name. `post` receives the event that sets it. A `private` attribute is not in the CIB and
@@ -55,19 +59,19 @@ class OwnAttribute:
         self._name = name
         self._post = post
         self._private = private
-        self._published: str | None = _UNPUBLISHED
+        self._published_value: str | None = _UNPUBLISHED
 
     def forget(self) -> None:
         """Forget the published value, which the cluster may have lost. The next value is then published even if it is
         unchanged.
         """
-        self._published = _UNPUBLISHED
+        self._published_value = _UNPUBLISHED
 
     def publish(self, value: str | None) -> None:
         """Set the attribute if the value has changed. None deletes it."""
-        if self._published == value:
+        if self._published_value == value:
             return
-        self._published = value
+        self._published_value = value
         request_id = f"{self._name.lstrip('#')}-{os.getpid()}-{os.urandom(6).hex()}"
         update = protocol.AttributeSet(
             serial=0, request=request_id, name=self._name, value=value, private=self._private, wait=False
@@ -89,7 +93,7 @@ class WatchdogCheck:
 
     def __init__(self, run_dir: Path, post: Callable[[events.Event], None]) -> None:
         self._watchdog_liveness = StampReader(watchdog_stamp_of(run_dir))
-        self._attribute = OwnAttribute(UNARMED, post)
+        self._attribute = AttributePublisher(WATCHDOG_UNARMED_ATTRIBUTE, post)
         self._unarmed_since = 0
 
     def forget(self) -> None:
@@ -112,18 +116,18 @@ class WatchdogCheck:
 # The other nodes rely on the reset, so they are notified if the script is missing.
 
 
-DISK_GUARD_INTERVAL_NS = 10 * SECOND
+DISK_FENCING_CHECK_INTERVAL_NS = 10 * SECOND
 WATCHDOG_PID_FILE = "/run/watchdog.pid"
 
 
-class DiskGuardCheck:
+class DiskFencingResetCheck:
     """Checks whether this node reboots when a fence agent revokes its disk access.
 
     Call `add_agent` for each configured fence agent, and `check` regularly.
     """
 
     def __init__(self, post: Callable[[events.Event], None], root: Path = Path("/")) -> None:
-        self._attribute = OwnAttribute(UNGUARDED_ATTRIBUTE, post)
+        self._attribute = AttributePublisher(UNGUARDED_DISK_AGENTS_ATTRIBUTE, post)
         self._root = root
         self._agents: set[str] = set()
         self._next_check_at = 0
@@ -141,21 +145,21 @@ class DiskGuardCheck:
     def check(self, now: int) -> None:
         if not self._agents or now < self._next_check_at:
             return
-        self._next_check_at = now + DISK_GUARD_INTERVAL_NS
+        self._next_check_at = now + DISK_FENCING_CHECK_INTERVAL_NS
         unguarded_agents = [
-            agent for agent in sorted(self._agents) if not self._is_guarded(GUARD_SCRIPT_PREFIXES[agent])
+            agent for agent in sorted(self._agents) if not self._is_watchdog_script_active(GUARD_SCRIPT_PREFIXES[agent])
         ]
         self._attribute.publish(" ".join(unguarded_agents) or None)
 
-    def _is_guarded(self, script: str) -> bool:
+    def _is_watchdog_script_active(self, script_prefix: str) -> bool:
         """Return whether the watchdog daemon is running and has this script installed."""
         try:
             pid = int((self._root / WATCHDOG_PID_FILE.lstrip("/")).read_text(errors="replace"))
-            scripts = list((self._root / WATCHDOG_SCRIPTS.lstrip("/")).iterdir())
+            scripts = list((self._root / WATCHDOG_SCRIPT_DIRECTORY.lstrip("/")).iterdir())
         except (OSError, ValueError):
             return False
         is_running = pid > 0 and Path(f"/proc/{pid}").exists()
-        return is_running and any(path.name.startswith(script) and os.access(path, os.X_OK) for path in scripts)
+        return is_running and any(path.name.startswith(script_prefix) and os.access(path, os.X_OK) for path in scripts)
 
 
 # The check of this node's forks: saved copies of configuration changes that were lost here after a split. All nodes
@@ -173,10 +177,10 @@ class LostChangesCheck:
 
     def __init__(self, forks_dir: Path, post: Callable[[events.Event], None]) -> None:
         self._forks_dir = forks_dir
-        self._attribute = OwnAttribute(LOST_FORKS_ATTRIBUTE, post)
+        self._attribute = AttributePublisher(LOST_FORKS_ATTRIBUTE, post)
         self._next_check_at = 0
-        self._reader: threading.Thread | None = None
-        self._unreviewed: str | None = (
+        self._reader_thread: threading.Thread | None = None
+        self._unreviewed_fork_names: str | None = (
             None  # names of the unreviewed forks; None if nothing was ever lost or the notes are not read yet
         )
 
@@ -185,39 +189,41 @@ class LostChangesCheck:
 
     def check(self, now: int) -> None:
         """Publish the result of the last read, and start the next read when it is due."""
-        if self._reader is not None and not self._reader.is_alive():
-            self._reader = None
-            if self._unreviewed is not None:
-                self._attribute.publish(self._unreviewed or None)
-        if self._reader is None and now >= self._next_check_at:
+        if self._reader_thread is not None and not self._reader_thread.is_alive():
+            self._reader_thread = None
+            if self._unreviewed_fork_names is not None:
+                self._attribute.publish(self._unreviewed_fork_names or None)
+        if self._reader_thread is None and now >= self._next_check_at:
             self._next_check_at = now + LOST_CHANGES_INTERVAL_NS
-            self._reader = threading.Thread(target=self._read_notes, name="losses", daemon=True)
-            self._reader.start()
+            self._reader_thread = threading.Thread(target=self._read_notes, name="losses", daemon=True)
+            self._reader_thread.start()
 
     def _read_notes(self) -> None:
         try:
-            notes = sorted(path for path in self._forks_dir.iterdir() if path.name.endswith(NOTE_SUFFIX))
+            notes = sorted(path for path in self._forks_dir.iterdir() if path.name.endswith(LOSS_NOTE_SUFFIX))
             unreviewed_forks = [path.stem for path in notes if not parse_note(path.read_bytes()).reviewed_by]
         except OSError:  # there are no forks, or one is just being deleted, which the next check will see
             return
         if notes:
-            self._unreviewed = " ".join(unreviewed_forks[-LOST_REPORTED_MAX:])
+            self._unreviewed_fork_names = " ".join(unreviewed_forks[-REPORTED_FORKS_MAX:])
 
 
-class LeftRunningReport:
+class LeftoverProcessPublisher:
     """Publishes the processes that stop actions on this node have left running. `post` receives the attribute updates."""
 
-    def __init__(self, loop: Loop, left_processes: LeftRunning, post: Callable[[events.Event], None]) -> None:
-        self._loop, self._left_processes = loop, left_processes
-        self._attribute = OwnAttribute(left_running.ATTRIBUTE, post, private=True)
-        left_processes.on_change = self._report
+    def __init__(
+        self, loop: Loop, leftover_processes: LeftRunningProcesses, post: Callable[[events.Event], None]
+    ) -> None:
+        self._loop, self._leftover_processes = loop, leftover_processes
+        self._attribute = AttributePublisher(left_running.ATTRIBUTE, post, private=True)
+        leftover_processes.on_connectivity_change = self._publish
 
     def forget(self) -> None:
         self._attribute.forget()
-        self._loop.call_soon(self._report)
+        self._loop.call_soon(self._publish)
 
-    def _report(self) -> None:
-        self._attribute.publish(self._left_processes.attribute_value())
+    def _publish(self) -> None:
+        self._attribute.publish(self._leftover_processes.attribute_value())
 
 
 # The measurement of the memory and CPU that this node's services use, published to all members (`model/state/usage`).
@@ -228,7 +234,7 @@ class LeftRunningReport:
 
 FIRST_MEASUREMENT_S, MEASUREMENT_INTERVAL_S = 10.0, 60.0
 HOUR_NS, PEAK_WINDOW_HOURS = 3600 * SECOND, 24
-MIN_CHANGE_MIB, MIN_CHANGE_PERCENT = 64, 25  # smaller changes are not published
+MIN_CHANGE_MIB, MIN_CHANGE_CPU_PERCENT = 64, 25  # smaller changes are not published
 _SMOOTHING = 0.7  # weight of the previous CPU usage in the moving average; a single sample says little
 
 
@@ -236,14 +242,14 @@ class DailyPeak:
     """The maximum of a value over the last day, in hourly buckets."""
 
     def __init__(self) -> None:
-        self._hours: deque[tuple[int, int]] = deque(maxlen=PEAK_WINDOW_HOURS)
+        self._hourly_maxima: deque[tuple[int, int]] = deque(maxlen=PEAK_WINDOW_HOURS)
 
     def update(self, value: int, now: int) -> int:
         """Add a sample, and return the current peak."""
         hour = now // HOUR_NS
-        hour_max = self._hours.pop()[1] if self._hours and self._hours[-1][0] == hour else 0
-        self._hours.append((hour, max(value, hour_max)))
-        return max(maximum for bucket, maximum in self._hours if hour - bucket < PEAK_WINDOW_HOURS)
+        hour_max = self._hourly_maxima.pop()[1] if self._hourly_maxima and self._hourly_maxima[-1][0] == hour else 0
+        self._hourly_maxima.append((hour, max(value, hour_max)))
+        return max(maximum for bucket, maximum in self._hourly_maxima if hour - bucket < PEAK_WINDOW_HOURS)
 
 
 class UsageMonitor:
@@ -258,12 +264,12 @@ class UsageMonitor:
         locations: Callable[[], Mapping[str, ServiceLocation]],
         post: Callable[[events.Event], None],
         measure: Callable[[ServiceLocation], Usage | None] = measure_usage,
-        guard: Guard | None = None,
+        guard: OptionalPartGuard | None = None,
     ) -> None:
-        self.guard = guard or Guard("usage")
+        self.guard = guard or OptionalPartGuard("usage")
         self._loop, self._locations, self._read_usage = GuardedLoop(loop, self.guard), locations, measure
-        self._attribute = OwnAttribute(ATTRIBUTE, post, private=True)
-        self._published: NodeUsage | None = None
+        self._attribute = AttributePublisher(ATTRIBUTE, post, private=True)
+        self._published_usage: NodeUsage | None = None
         self._cpu_samples: dict[
             str, tuple[int, float, float | None]
         ] = {}  # by service: time of the last sample, CPU time then, and smoothed CPU usage
@@ -273,7 +279,7 @@ class UsageMonitor:
         self._loop.call_later(FIRST_MEASUREMENT_S, self._start_measurement)
 
     def forget(self) -> None:
-        self._published = None
+        self._published_usage = None
         self._attribute.forget()
 
     def _start_measurement(self) -> None:
@@ -306,10 +312,10 @@ class UsageMonitor:
             del self._peaks[name]
         others_mib = max(0, used_mib - sum(service.memory_mib for service in services))
         usage = NodeUsage(
-            node="", total_mib=total_mib, others_mib=others_mib, cpus=os.cpu_count() or 1, services=services
+            node="", total_mib=total_mib, non_service_mib=others_mib, cpus=os.cpu_count() or 1, services=services
         )
-        if self._published is None or differs_significantly(self._published, usage):
-            self._published = usage
+        if self._published_usage is None or differs_significantly(self._published_usage, usage):
+            self._published_usage = usage
             self._attribute.publish(format_usage(usage))
         self._loop.call_later(MEASUREMENT_INTERVAL_S, self._start_measurement)
 
@@ -317,10 +323,10 @@ class UsageMonitor:
         """Return a service's usage. A service that no longer runs here is reported for another day, to show what a node
         needs to run it.
         """
-        memory = 0 if usage is None else usage.memory_mib
-        peak = self._peaks.setdefault(name, DailyPeak()).update(memory, now)
+        memory_mib = 0 if usage is None else usage.memory_mib
+        peak_mib = self._peaks.setdefault(name, DailyPeak()).update(memory_mib, now)
         return ServiceUsage(
-            name=name, memory_mib=memory, peak_mib=peak, cpu_percent=self._cpu_percent(name, usage, now)
+            name=name, memory_mib=memory_mib, peak_mib=peak_mib, cpu_percent=self._cpu_percent(name, usage, now)
         )
 
     def _cpu_percent(self, name: str, usage: Usage | None, now: int) -> int:
@@ -337,19 +343,19 @@ class UsageMonitor:
         return round(100 * (cpu_average or 0.0))
 
 
-def differs_significantly(old: NodeUsage, new: NodeUsage) -> bool:
+def differs_significantly(old_usage: NodeUsage, new_usage: NodeUsage) -> bool:
     """Return whether two measurements differ enough to matter to an operator."""
-    if [service.name for service in old.services] != [
-        service.name for service in new.services
-    ] or old.total_mib != new.total_mib:
+    if [service.name for service in old_usage.services] != [
+        service.name for service in new_usage.services
+    ] or old_usage.total_mib != new_usage.total_mib:
         return True
-    comparisons = [(old.others_mib, new.others_mib, MIN_CHANGE_MIB)]
-    for before, after in zip(old.services, new.services, strict=True):
+    comparisons = [(old_usage.non_service_mib, new_usage.non_service_mib, MIN_CHANGE_MIB)]
+    for before, after in zip(old_usage.services, new_usage.services, strict=True):
         comparisons += [
             (before.memory_mib, after.memory_mib, MIN_CHANGE_MIB),
             (before.peak_mib, after.peak_mib, MIN_CHANGE_MIB),
         ]
-        comparisons.append((before.cpu_percent, after.cpu_percent, MIN_CHANGE_PERCENT))
+        comparisons.append((before.cpu_percent, after.cpu_percent, MIN_CHANGE_CPU_PERCENT))
     return any(
         abs(old_value - new_value) > max(threshold, old_value // 10) for old_value, new_value, threshold in comparisons
     )

@@ -26,15 +26,15 @@ from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.recording import checkpoint, moments
 from quorate.host import clock
-from quorate.host.optional_parts import Guard, guarded
+from quorate.host.optional_parts import OptionalPartGuard, guarded
 from quorate.model.ids import SECOND
 from quorate.model.state.recording import FILE_NAME, FrameEncoder, RecordingHeader
 
 from . import reserve
 
-BYTES_MAX = 64 * 1024 * 1024  # all files together
-FILE_BYTES = 4 * 1024 * 1024  # the events in one file
-FILE_AGE_NS = 3600 * SECOND
+RECORDING_BYTES_MAX = 64 * 1024 * 1024  # all files together
+FILE_EVENT_BYTES_MAX = 4 * 1024 * 1024  # the events in one file
+FILE_AGE_MAX_NS = 3600 * SECOND
 FREE_BYTES_MIN = reserve.RESERVE_BYTES  # disk space that the recording always leaves free
 QUEUED_EVENTS_MAX = 50_000  # events that are not written yet
 _WRITE_INTERVAL_S = 1.0
@@ -43,7 +43,7 @@ _CLOSE_TIMEOUT_S = 2.0
 _QUIET_SEVERITIES = frozenset({"debug", "info"})
 
 
-class Recorder:
+class EventRecorder:
     """Records the manager's events in a ring of files.
 
     `report(severity, code, fields)` logs a message, and is also called from the writer thread. `guard` disables the
@@ -55,14 +55,14 @@ class Recorder:
         manager: Manager,
         directory: Path,
         report: Callable[[str, str, dict[str, str]], None],
-        guard: Guard | None = None,
+        guard: OptionalPartGuard | None = None,
     ) -> None:
-        self.guard = guard or Guard("recording")
+        self.guard = guard or OptionalPartGuard("recording")
         self._manager = manager
         self._report = report
         self._ring = _FileRing(directory)
         self._queue: deque[moments.HandledEvent | RecordingHeader] = deque()
-        self._is_full = False
+        self._needs_new_file = False
         self._is_stopped = False
         self._lock = threading.Lock()
         self._closing = threading.Event()
@@ -76,7 +76,7 @@ class Recorder:
         if self._is_stopped:
             return
         self._queue.append((now, event, effects))
-        if self._is_full:
+        if self._needs_new_file:
             self._begin_file(now)
         if len(self._queue) > QUEUED_EVENTS_MAX:
             self._stop(f"the disk is too slow: {QUEUED_EVENTS_MAX} events are queued")
@@ -93,7 +93,7 @@ class Recorder:
         self._thread.join(_CLOSE_TIMEOUT_S)
 
     def _begin_file(self, now: int) -> None:
-        self._is_full = False
+        self._needs_new_file = False
         configuration = self._manager.configuration
         try:
             snapshot = checkpoint.take_checkpoint(self._manager)
@@ -108,7 +108,7 @@ class Recorder:
                 cluster=configuration.cluster,
                 node=configuration.node,
                 boot_id=clock.boot_id(),
-                at=now,
+                boottime_ns=now,
                 wall_ns=time.time_ns(),
                 checkpoint=snapshot,
             )
@@ -126,9 +126,9 @@ class Recorder:
         while True:
             try:
                 while not self._is_stopped:
-                    is_last = self._closing.wait(_WRITE_INTERVAL_S)
+                    is_closing = self._closing.wait(_WRITE_INTERVAL_S)
                     self._write_queued()
-                    if is_last:
+                    if is_closing:
                         break
             except OSError as error:
                 self._stop(error.strerror or str(error))
@@ -143,7 +143,7 @@ class Recorder:
         """Wait until the disk has room again. Return True if recording can resume, with a new file."""
         while not self.guard.is_disabled and not self._closing.wait(_RETRY_S):
             if self._ring.has_room():
-                self._is_full, self._is_stopped = True, False
+                self._needs_new_file, self._is_stopped = True, False
                 self._report("info", "recording-again", {})
                 return True
         return False
@@ -156,13 +156,13 @@ class Recorder:
             except IndexError:  # `_stop` cleared the queue while the disk was hanging
                 return
             if isinstance(item, RecordingHeader):
-                self._ring.add(batch)
+                self._ring.append_events(batch)
                 self._ring.begin_file(item)
                 batch = []
             else:
                 batch.append(item)
-        if self._ring.add(batch):
-            self._is_full = True
+        if self._ring.append_events(batch):
+            self._needs_new_file = True
         if any(
             isinstance(effect, fx.Report) and effect.severity not in _QUIET_SEVERITIES
             for _, _, effects in batch
@@ -177,11 +177,11 @@ class _FileRing:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._descriptor = -1
-        self._frames = FrameEncoder()
+        self._frame_encoder = FrameEncoder()
         self._older_file_sizes: dict[Path, int] = {}
         self._began_at = self._header_bytes = self._written_bytes = 0
 
-    def begin_file(self, opening: RecordingHeader) -> None:
+    def begin_file(self, header: RecordingHeader) -> None:
         self.close()
         directories.own(self._directory, 0o700)
         files = sorted(path for path in self._directory.iterdir() if FILE_NAME.fullmatch(path.name))
@@ -189,27 +189,27 @@ class _FileRing:
         number = int(files[-1].stem) + 1 if files else 1
         path = self._directory / f"{number:08}.rec"
         self._descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
-        self._frames = FrameEncoder()
-        self._began_at, self._written_bytes = opening.at, 0
-        self._write(self._frames.begin(opening))
+        self._frame_encoder = FrameEncoder()
+        self._began_at, self._written_bytes = header.boottime_ns, 0
+        self._write(self._frame_encoder.encode_header(header))
         self._header_bytes = self._written_bytes
 
-    def add(self, batch: list[moments.HandledEvent]) -> bool:
+    def append_events(self, batch: list[moments.HandledEvent]) -> bool:
         """Append a batch of events, and return whether the file is now full. Events before the first file are
         discarded.
         """
         if not batch or self._descriptor < 0:
             return False
-        self._write(self._frames.encode_frame(moments.encode(batch)))
+        self._write(self._frame_encoder.encode_frame(moments.encode_events(batch)))
         event_bytes = self._written_bytes - self._header_bytes
-        is_old = batch[-1][0] - self._began_at >= FILE_AGE_NS and event_bytes >= self._header_bytes
-        return is_old or event_bytes >= FILE_BYTES
+        is_old = batch[-1][0] - self._began_at >= FILE_AGE_MAX_NS and event_bytes >= self._header_bytes
+        return is_old or event_bytes >= FILE_EVENT_BYTES_MAX
 
     def _write(self, data: bytes) -> None:
         """Write to the current file, and first delete the oldest files if the total size would exceed the limit."""
         while (
             self._older_file_sizes
-            and sum(self._older_file_sizes.values()) + self._written_bytes + len(data) > BYTES_MAX
+            and sum(self._older_file_sizes.values()) + self._written_bytes + len(data) > RECORDING_BYTES_MAX
         ):
             oldest = next(iter(self._older_file_sizes))
             oldest.unlink(missing_ok=True)
@@ -229,7 +229,7 @@ class _FileRing:
             filesystem = os.statvfs(self._directory)
         except OSError:
             return False
-        return filesystem.f_bavail * filesystem.f_frsize >= FREE_BYTES_MIN + BYTES_MAX - used_bytes
+        return filesystem.f_bavail * filesystem.f_frsize >= FREE_BYTES_MIN + RECORDING_BYTES_MAX - used_bytes
 
     def flush(self) -> None:
         if self._descriptor >= 0:

@@ -15,11 +15,11 @@ import os
 from pathlib import Path
 
 RESERVE_BYTES = 8 * 1024 * 1024  # a few thousand changes, or a few complete configurations of a large cluster
-_INODES = 16  # few are needed, because replacing a file frees its old inode
+_RESERVED_INODES = 16  # few are needed, because replacing a file frees its old inode
 _RELEASE_STEP_BYTES = 128 * 1024  # released at a time, because whatever fills the disk also takes the freed space
 
 
-class Reserve:
+class DiskSpaceReserve:
     """A file that reserves disk space for the time when the disk is full.
 
     `directory` must exist when `fill` is called. No method raises: without a reserve, everything else works as usual.
@@ -29,7 +29,7 @@ class Reserve:
         self._path = directory / "reserve"
         self._size = size
         self._reserved_bytes = 0
-        self._inode_files = [directory / f".reserve-{number}" for number in range(_INODES if size else 0)]
+        self._inode_files = [directory / f".reserve-{number}" for number in range(_RESERVED_INODES if size else 0)]
         self._has_all_inodes = False
 
     @property
@@ -65,7 +65,7 @@ class Reserve:
             return
         with contextlib.suppress(OSError):
             filesystem = os.statvfs(self._path.parent)
-            if not filesystem.f_files or filesystem.f_ffree >= 2 * _INODES:
+            if not filesystem.f_files or filesystem.f_ffree >= 2 * _RESERVED_INODES:
                 for path in self._inode_files:
                     path.touch(0o600)
                 self._has_all_inodes = True
@@ -83,7 +83,7 @@ class Reserve:
                     return True
         return False
 
-    def release(self) -> bool:
+    def release_step(self) -> bool:
         """Release a part of the reserve. Return False if nothing is left."""
         if self._release_inode():
             return True

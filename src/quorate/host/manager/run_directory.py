@@ -18,17 +18,17 @@ from quorate.model.messages import protocol
 from quorate.model.state.run_directory import RUN_DIRECTORY_FULL, is_nearly_full
 from quorate.model.words.reports import format_report
 
-from .own_attributes import OwnAttribute
+from .own_attributes import AttributePublisher
 
 CHECK_INTERVAL_NS = 5 * SECOND
-RECOVERED_NS = (
+RECOVERY_DELAY_NS = (
     15 * SECOND
 )  # time without a problem before it counts as resolved; a rotating journal frees space only briefly
 _PROBE_FILE = "write-probe"
 _NO_CLIENT = -1  # no client waits for the reply
 
 
-def find_problem(run_dir: Path) -> str:
+def find_run_directory_problem(run_dir: Path) -> str:
     """Return why the run directory cannot take more files, or "" if it can."""
     try:
         atomic_file.write(run_dir / _PROBE_FILE, b"\n", 0o600, durable=False)
@@ -55,7 +55,7 @@ class RunDirectoryCheck:
         self, run_dir: Path, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]
     ) -> None:
         self._run_dir, self._post, self._log = run_dir, post, log
-        self._attribute = OwnAttribute(RUN_DIRECTORY_FULL, post)
+        self._attribute = AttributePublisher(RUN_DIRECTORY_FULL, post)
         self._next_check_at = 0
         # time of the last check that found a problem; None once it is resolved
         self._failed_at: int | None = None
@@ -71,20 +71,20 @@ class RunDirectoryCheck:
         if now < self._next_check_at:
             return
         self._next_check_at = now + CHECK_INTERVAL_NS
-        if problem := find_problem(self._run_dir):
+        if problem := find_run_directory_problem(self._run_dir):
             if self._failed_at is None:
                 self._report("warning", "run-directory-full", {"directory": str(self._run_dir), "error": problem})
             self._failed_at = now
         else:
             run_reserve.fill(self._run_dir)
-            if self._failed_at is not None and now - self._failed_at >= RECOVERED_NS:
+            if self._failed_at is not None and now - self._failed_at >= RECOVERY_DELAY_NS:
                 self._failed_at = None
                 self._report("notice", "run-directory-room", {"directory": str(self._run_dir)})
         self._attribute.publish(None if self._failed_at is None else str(self._run_dir))
 
     def _report(self, severity: str, code: str, fields: dict[str, str]) -> None:
         self._log(severity, code, fields)
-        alert = protocol.AlertRaised(
+        alert = protocol.RaiseAlertRequest(
             serial=0, kind="storage", task=code, text=format_report(code, fields, with_unused_fields=False)
         )
         self._post(events.Asked(client=_NO_CLIENT, uid=0, user="root", request=alert))

@@ -26,21 +26,21 @@ from quorate.host.scheduler.worker import SchedulerJob, SchedulerResult, WorkerH
 from quorate.host.sockets import connect
 from quorate.host.sockets.credentials import peer_of
 from quorate.model.cib import options_at
-from quorate.model.cib.private import without_private
+from quorate.model.cib.private import without_private_attributes
 from quorate.model.messages import protocol
 from quorate.model.untrusted import decode_msgpack
 
 RUN_TIMEOUT_SECONDS = 120.0
 _RETRY_SECONDS = 0.05
-_PENDING_MAX = 2 * protocol.FRAME_BYTES_MAX
+_OUTPUT_BYTES_MAX = 2 * protocol.FRAME_BYTES_MAX
 
-Report = Callable[[str, str, dict[str, str]], None]
+LogCallback = Callable[[str, str, dict[str, str]], None]
 
 
 class SchedulerClient:
     """The manager's connection to the scheduler process.
 
-    `post` receives the `Scheduled` events. `report(severity, code, fields)` writes to the log. `save_input` saves an
+    `post` receives the `SchedulerFinished` events. `report(severity, code, fields)` writes to the log. `save_input` saves an
     input on which the worker died or timed out, and returns its file name.
     """
 
@@ -48,35 +48,35 @@ class SchedulerClient:
         self,
         path: Path,
         post: Callable[[events.Event], None],
-        report: Report,
-        limit_seconds: float = RUN_TIMEOUT_SECONDS,
+        report: LogCallback,
+        timeout_seconds: float = RUN_TIMEOUT_SECONDS,
         save_input: Callable[[bytes], str] = lambda cib: "",
     ) -> None:
         self._path = path
         self._post = post
         self._report = report
-        self._timeout_seconds = limit_seconds
+        self._timeout_seconds = timeout_seconds
         self._save_input = save_input
         self._loop = asyncio.get_running_loop()
         self._connection: socket.socket | None = None
         self._reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
-        self._writer = frames.FrameWriter(_PENDING_MAX)
+        self._writer = frames.FrameWriter(_OUTPUT_BYTES_MAX)
         self._worker_pid = 0
         self._queued_jobs: deque[SchedulerJob] = deque()
         self._current_job: SchedulerJob | None = None
-        self._deadline: asyncio.TimerHandle | None = None
+        self._timeout_timer: asyncio.TimerHandle | None = None
         self._retry_timer: asyncio.TimerHandle | None = None
 
     def run(self, effect: effects.RunScheduler) -> None:
         """Queue a scheduler run. The CIB is serialized before this returns."""
         wall = clock.wall()
         series_max = options_at(effect.cib, wall).pe_input_series_max
-        with without_private(effect.cib):
+        with without_private_attributes(effect.cib):
             self._queued_jobs.append(SchedulerJob(effect.key, wall, effect.cib.serialize(), series_max))
         self._start_next()
 
     def close(self) -> None:
-        for handle in (self._deadline, self._retry_timer):
+        for handle in (self._timeout_timer, self._retry_timer):
             if handle is not None:
                 handle.cancel()
         self._disconnect()
@@ -85,7 +85,7 @@ class SchedulerClient:
         if self._current_job is not None or not self._queued_jobs:
             return
         self._current_job = self._queued_jobs.popleft()
-        self._deadline = self._loop.call_later(self._timeout_seconds, self._on_timeout)
+        self._timeout_timer = self._loop.call_later(self._timeout_seconds, self._on_timeout)
         self._submit()
 
     def _submit(self) -> None:
@@ -108,7 +108,7 @@ class SchedulerClient:
             self._disconnect()
             return False
         self._reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
-        self._writer = frames.FrameWriter(_PENDING_MAX)
+        self._writer = frames.FrameWriter(_OUTPUT_BYTES_MAX)
         self._loop.add_reader(self._connection.fileno(), self._on_readable)
         return True
 
@@ -151,7 +151,7 @@ class SchedulerClient:
         if self._current_job is None or outcome.key != self._current_job.key:
             return
         self._finish(
-            events.Scheduled(
+            events.SchedulerFinished(
                 key=outcome.key,
                 graph=outcome.graph,
                 error=outcome.error,
@@ -184,7 +184,7 @@ class SchedulerClient:
             self._disconnect()
             error = f"there has been no scheduler process for {self._timeout_seconds:g} s"
             self._report("error", "scheduler-died", {"cause": error})
-            self._finish(events.Scheduled(key=self._current_job.key, graph=None, error=error))
+            self._finish(events.SchedulerFinished(key=self._current_job.key, graph=None, error=error))
         else:
             error = f"the run took more than {self._timeout_seconds:g} s and was killed"
             pid = self._worker_pid
@@ -198,12 +198,14 @@ class SchedulerClient:
 
     def _fail_and_save_input(self, job: SchedulerJob, error: str) -> None:
         """Fail the run and save its input, which may be the cause."""
-        self._finish(events.Scheduled(key=job.key, graph=None, error=error, input_name=self._save_input(job.cib)))
+        self._finish(
+            events.SchedulerFinished(key=job.key, graph=None, error=error, input_name=self._save_input(job.cib))
+        )
 
-    def _finish(self, answer: events.Scheduled) -> None:
+    def _finish(self, answer: events.SchedulerFinished) -> None:
         self._current_job = None
-        if self._deadline is not None:
-            self._deadline.cancel()
+        if self._timeout_timer is not None:
+            self._timeout_timer.cancel()
         self._post(answer)
         self._start_next()
 
@@ -219,7 +221,7 @@ class SchedulerClient:
 # Inputs on which the scheduler process died. That process saves all other inputs itself.
 
 
-KILLED_INPUTS_MAX = 8
+CRASH_INPUTS_MAX = 8
 
 
 class CrashInputStore:
@@ -231,7 +233,7 @@ class CrashInputStore:
         self._directory = directory
         self._report = report
         self._lock = threading.Lock()
-        self._unwritten: dict[Path, bytes] = {}  # newest last
+        self._unwritten_inputs: dict[Path, bytes] = {}  # newest last
         self._is_writing = False
 
     def save(self, cib: bytes) -> str:
@@ -242,10 +244,10 @@ class CrashInputStore:
         """
         path = self._directory / f"pe-error-{zlib.crc32(cib):08x}.bz2"
         with self._lock:
-            self._unwritten.pop(path, None)
-            self._unwritten[path] = cib
-            if len(self._unwritten) > KILLED_INPUTS_MAX:
-                del self._unwritten[next(iter(self._unwritten))]
+            self._unwritten_inputs.pop(path, None)
+            self._unwritten_inputs[path] = cib
+            if len(self._unwritten_inputs) > CRASH_INPUTS_MAX:
+                del self._unwritten_inputs[next(iter(self._unwritten_inputs))]
             if not self._is_writing:
                 self._is_writing = True
                 threading.Thread(target=self._run_writer, name="killed-input", daemon=True).start()
@@ -257,9 +259,9 @@ class CrashInputStore:
 
     def _pop_next(self) -> tuple[Path, bytes] | None:
         with self._lock:
-            path = next(iter(self._unwritten), None)
+            path = next(iter(self._unwritten_inputs), None)
             self._is_writing = path is not None
-            return None if path is None else (path, self._unwritten.pop(path))
+            return None if path is None else (path, self._unwritten_inputs.pop(path))
 
     def _write(self, path: Path, cib: bytes) -> None:
         try:
@@ -269,7 +271,7 @@ class CrashInputStore:
             files = sorted(
                 self._directory.glob("pe-error-*.bz2"), key=lambda file: (file == path, file.stat().st_mtime_ns)
             )
-            for old_file in files[:-KILLED_INPUTS_MAX]:
+            for old_file in files[:-CRASH_INPUTS_MAX]:
                 old_file.unlink()
         except OSError as error:
             self._report(

@@ -19,10 +19,10 @@ from quorate.core import effects, events
 from quorate.host import kept_settings, places, wanted_engine
 from quorate.host.places import Places
 from quorate.model.settings import Settings, SettingsError
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 
-POLL_SECONDS = 5.0
-Report = Callable[[str, str, dict[str, str]], None]
+POLL_INTERVAL_SECONDS = 5.0
+LogCallback = Callable[[str, str, dict[str, str]], None]
 
 
 class SettingsFollower:
@@ -34,88 +34,97 @@ class SettingsFollower:
 
     def __init__(
         self,
-        config: str,
+        config_path: str,
         paths: Places,
         on_change: Callable[[Settings], None],
         post: Callable[[events.Outer], None],
-        report: Report,
+        report: LogCallback,
     ) -> None:
-        self._config = Path(config)
+        self._config_path = Path(config_path)
         self._paths = paths
         self._on_change = on_change
         self._post = post
         self._report = report
-        self._last_file_version = places.file_version(self._config)
-        self._next_poll = asyncio.get_running_loop().call_later(POLL_SECONDS, self._poll_file)
+        self._last_file_version = places.file_version(self._config_path)
+        self._next_poll = asyncio.get_running_loop().call_later(POLL_INTERVAL_SECONDS, self._poll_file)
         file_state = self._read_config_file()
-        self._is_edited = file_state is None or file_state[1]
+        self._is_file_edited = file_state is None or file_state[1]
         self._stored_engines: tuple[str, ...] | None = None  # the engines of a switch, as last stored; None if unknown
-        self._is_stored = True  # the latest agreed settings are on disk
+        self._are_settings_stored = True  # the latest agreed settings are on disk
         self._write_lock = asyncio.Lock()
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def store(self, agreed: Agreed, superseded: Agreed | None = None) -> None:
+    def store_settings(self, agreed_settings: AgreedSettings, obsolete_edit: AgreedSettings | None = None) -> None:
         """Store newly agreed settings. Return at once; the files are written in a thread.
 
-        `superseded` is a local edit of quorate.toml that the new settings have made obsolete.
+        `obsolete_edit` is a local edit of quorate.toml that the new settings have made obsolete.
         """
-        self._start_task(self._store(agreed, superseded))
+        self._start_task(self._store_settings(agreed_settings, obsolete_edit))
 
     def switch_engine(self, effect: effects.SwitchEngine) -> None:
         """Store a switch of the engine, and notify the supervisor once it is on disk. Return at once."""
         self._start_task(self._switch_engine(effect))
 
-    def _start_task(self, work: Coroutine[None, None, None]) -> None:
-        task = asyncio.get_running_loop().create_task(work)
+    def _start_task(self, coroutine: Coroutine[None, None, None]) -> None:
+        task = asyncio.get_running_loop().create_task(coroutine)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
     async def _switch_engine(self, effect: effects.SwitchEngine) -> None:
         async with self._write_lock:
             try:
-                if effect.engine_change != self._stored_engines and (effect.engine_change or self._is_stored):
-                    await asyncio.to_thread(kept_settings.store_engine_switch, self._paths.state, effect.engine_change)
+                if effect.engine_change != self._stored_engines and (effect.engine_change or self._are_settings_stored):
+                    await asyncio.to_thread(
+                        kept_settings.store_engine_switch, self._paths.state_dir, effect.engine_change
+                    )
                     self._stored_engines = effect.engine_change
                 wanted_engine.request_engine(self._paths.run, wanted_engine.EngineRequest(effect.engine, effect.at))
             except OSError as error:
-                advice = f"{self._paths.state} or {self._paths.run} cannot be written, so the engine stays: {error}"
+                advice = f"{self._paths.state_dir} or {self._paths.run} cannot be written, so the engine stays: {error}"
                 self._report("error", "settings", {"advice": advice})
 
-    async def _store(self, agreed: Agreed, superseded: Agreed | None) -> None:
+    async def _store_settings(self, agreed_settings: AgreedSettings, obsolete_edit: AgreedSettings | None) -> None:
         async with self._write_lock:
             try:
-                is_edited = await asyncio.to_thread(kept_settings.apply_agreed, self._config, self._paths.state, agreed)
-                await asyncio.to_thread(
-                    kept_settings.store_agreed, self._paths.state, superseded, kept_settings.SUPERSEDED_FILE
+                is_edited = await asyncio.to_thread(
+                    kept_settings.apply_agreed_settings, self._config_path, self._paths.state_dir, agreed_settings
                 )
-                new_settings = await asyncio.to_thread(kept_settings.node_settings, self._config)
-                self._is_stored = True
+                await asyncio.to_thread(
+                    kept_settings.store_agreed_settings,
+                    self._paths.state_dir,
+                    obsolete_edit,
+                    kept_settings.SUPERSEDED_FILE,
+                )
+                new_settings = await asyncio.to_thread(kept_settings.node_settings, self._config_path)
+                self._are_settings_stored = True
             except (OSError, places.PlaceError, SettingsError) as error:
-                self._is_stored = False
-                self._report("error", "settings-not-kept", {"file": str(self._config), "error": str(error)})
+                self._are_settings_stored = False
+                self._report("error", "settings-not-kept", {"file": str(self._config_path), "error": str(error)})
                 return
         if is_edited:
-            self._report("warning", "file-edited", {"file": str(self._config)})
+            self._report("warning", "file-edited", {"file": str(self._config_path)})
         self._on_change(new_settings)
 
     def _poll_file(self) -> None:
-        self._next_poll = asyncio.get_running_loop().call_later(POLL_SECONDS, self._poll_file)
-        if (file_version := places.file_version(self._config)) == self._last_file_version or self._write_lock.locked():
+        self._next_poll = asyncio.get_running_loop().call_later(POLL_INTERVAL_SECONDS, self._poll_file)
+        if (
+            file_version := places.file_version(self._config_path)
+        ) == self._last_file_version or self._write_lock.locked():
             return
         self._last_file_version = file_version
         if (file_state := self._read_config_file()) is None:
             return
         file_settings, is_edited = file_state
-        if is_edited or self._is_edited:
-            self._post(events.FileRead(file=file_settings))
-        self._is_edited = is_edited
+        if is_edited or self._is_file_edited:
+            self._post(events.SettingsFileChanged(file_settings=file_settings))
+        self._is_file_edited = is_edited
 
-    def _read_config_file(self) -> tuple[Agreed, bool] | None:
+    def _read_config_file(self) -> tuple[AgreedSettings, bool] | None:
         """Return the settings in quorate.toml and whether the file was edited, or None if it cannot be read."""
         try:
             file_settings, stored_settings = (
-                Agreed.from_settings(places.load_settings(self._config)),
-                kept_settings.load_agreed(self._paths.state),
+                AgreedSettings.from_settings(places.load_settings(self._config_path)),
+                kept_settings.load_agreed_settings(self._paths.state_dir),
             )
         except (places.PlaceError, SettingsError) as error:
             self._report("warning", "settings", {"advice": str(error)})

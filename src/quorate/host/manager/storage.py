@@ -15,7 +15,7 @@ The directory holds:
 
 When a call returns, its data is durable. The data of an interrupted call is either complete or absent. If a generation
 is damaged, the previous one is loaded instead, with the journals that still follow from it. The damaged file is kept
-under another name and reported in `StoredState.report`.
+under another name and reported in `StoredState.damage_report`.
 
 When to save, and what a position means, is decided elsewhere. Two rules of the replicated log apply here nevertheless:
 
@@ -41,11 +41,11 @@ from quorate.host import state_format
 from quorate.model.entries import MAJORITY_STEP, Position
 from quorate.model.state.files import (
     GENERATION_NAME,
-    HEADER_BYTES,
+    JOURNAL_HEADER_BYTES,
     JOURNAL_NAME,
     NO_POSITION,
-    Generation,
-    Promise,
+    CibGeneration,
+    EpochPromise,
     decode_generation,
     encode_generation,
     encode_promise,
@@ -54,12 +54,12 @@ from quorate.model.state.files import (
     parse_journal,
     parse_promise,
 )
-from quorate.model.state.history import FORKS_DIRECTORY, NOTE_SUFFIX
+from quorate.model.state.history import FORKS_DIRECTORY, LOSS_NOTE_SUFFIX
 
-from .reserve import Reserve
+from .reserve import DiskSpaceReserve
 
 GENERATIONS_MAX = 10
-DAMAGED_MAX = 10
+DAMAGED_FILES_MAX = 10
 FORKS_MAX = 50
 PROMISE_GAP = MAJORITY_STEP  # added when a promise may have been lost to damage
 
@@ -73,7 +73,7 @@ class StorageError(Exception):
     """The directory cannot be read or written. The message gives the path and the remedy. No stored data is lost."""
 
 
-class Storage:
+class StateStorage:
     """The manager's state on disk. It is not thread-safe, so the daemon uses it from one thread. Every method may raise
     StorageError.
 
@@ -83,11 +83,11 @@ class Storage:
     def __init__(self, directory: Path | str, reserve_bytes: int = 0) -> None:
         # absolute, because the agent runner sometimes changes the working directory
         self.directory = Path(directory).absolute()
-        self._reserve = Reserve(self.directory, reserve_bytes)
+        self._reserve = DiskSpaceReserve(self.directory, reserve_bytes)
         self._lock_fd: int | None = None
         self._generation = 0
         self._position = NO_POSITION
-        self._promise = Promise()
+        self._promise = EpochPromise()
         self._journal_fd: int | None = None
         self._journal_bytes = 0
         self._append_error = ""  # after a failed append, the error with which further appends are refused
@@ -98,53 +98,59 @@ class Storage:
         self._reserve.fill()
         problems: list[str] = []
         generations = self._file_numbers(GENERATION_NAME)
-        base = self._newest_valid_generation(generations, problems)
-        promise, promise_lost = self._read_promise(problems)
+        base_generation = self._newest_valid_generation(generations, problems)
+        promise, is_promise_lost = self._read_promise(problems)
         newest_generation = max([*generations, *self._file_numbers(JOURNAL_NAME), 0])
-        records, position, journal_bytes, is_intact = self._replay(base, newest_generation, problems)
-        promised = max(promise.promised, base.promised if base else 0, position.lineage)
-        promise_matches = promise.generation == (base.number if base else 0)
-        if promise_matches and is_intact and journal_bytes < promise.journal_bytes:
+        records, position, journal_bytes, is_intact = self._read_journals(base_generation, newest_generation, problems)
+        promised_epoch = max(
+            promise.promised_epoch, base_generation.promised_epoch if base_generation else 0, position.lineage
+        )
+        is_promise_for_base = promise.generation == (base_generation.number if base_generation else 0)
+        if is_promise_for_base and is_intact and journal_bytes < promise.journal_bytes:
             lost_bytes = promise.journal_bytes - journal_bytes
             path = self.directory / f"journal-{newest_generation}"
             problems.append(f"{path} lacks {lost_bytes} bytes that were there once; check the disk")
             is_intact = False
-        is_damaged = promise_lost or not is_intact
+        is_damaged = is_promise_lost or not is_intact
         if is_damaged:
-            promised += PROMISE_GAP
-        elif promise_matches and promise.lineage > position.lineage:
+            promised_epoch += PROMISE_GAP
+        elif is_promise_for_base and promise.lineage > position.lineage:
             position = Position(promise.lineage, 0)
         self._generation, self._position = newest_generation, position
         self._promise = msgspec.structs.replace(
-            promise, promised=promised, lineage=position.lineage, generation=newest_generation, journal_bytes=0
+            promise,
+            promised_epoch=promised_epoch,
+            lineage=position.lineage,
+            generation=newest_generation,
+            journal_bytes=0,
         )
         if is_damaged:
-            self._rewrite(promised, base, records, position)
+            self._rewrite_after_damage(promised_epoch, base_generation, records, position)
         else:
             self._journal_bytes = journal_bytes
         return StoredState(
-            promised=promised,
+            promised_epoch=promised_epoch,
             position=position,
-            cib=base.xml if base else None,
+            cib=base_generation.xml if base_generation else None,
             journal=records,
-            report="; ".join(problems),
-            base=base.position if base else NO_POSITION,
-            dirty=promise.dirty,
-            forked=promise.forked,
-            promises=self._read_promise_table(),
+            damage_report="; ".join(problems),
+            cib_position=base_generation.position if base_generation else NO_POSITION,
+            is_dirty=promise.is_dirty,
+            fork_name=promise.fork_name,
+            self_fence_promises=self._read_promise_table(),
         )
 
-    def save_state(self, promised: int, position: Position, xml: bytes) -> None:
+    def save_state(self, promised_epoch: int, position: Position, xml: bytes) -> None:
         """Store a new generation, and start an empty journal."""
         number = self._generation + 1
-        promised = max(promised, self._promise.promised)
-        self._write_atomically(f"cib-{number}.xml", encode_generation(number, promised, position, xml))
+        promised_epoch = max(promised_epoch, self._promise.promised_epoch)
+        self._write_atomically(f"cib-{number}.xml", encode_generation(number, promised_epoch, position, xml))
         self._close_journal()
         self._generation, self._position, self._append_error = number, position, ""
         self._promise = msgspec.structs.replace(
-            self._promise, promised=promised, lineage=position.lineage, generation=number, journal_bytes=0
+            self._promise, promised_epoch=promised_epoch, lineage=position.lineage, generation=number, journal_bytes=0
         )
-        self._drop_old()
+        self._delete_old_generations()
 
     def append(self, records: Sequence[tuple[Position, bytes]]) -> None:
         """Append configuration entries to the journal, with one fsync for all.
@@ -168,29 +174,29 @@ class Storage:
         try:
             self._retry_with_reserve(lambda: _write_all(descriptor, data, self._journal_bytes))
         except OSError as error:
-            self._roll_back(descriptor)
+            self._roll_back_append(descriptor)
             raise _storage_error("write", path, error) from error
         try:
             os.fdatasync(descriptor)
         except OSError as error:  # the state on disk is now unknown
-            self._roll_back(descriptor)
+            self._roll_back_append(descriptor)
             raise _storage_error("flush", path, error) from error
         self._journal_bytes += len(data)
         self._position = records[-1][0]
 
-    def save_promise(self, promised: int, lineage: int, *, dirty: bool = False, forked: str = "") -> None:
+    def save_promise(self, promised_epoch: int, lineage: int, *, dirty: bool = False, forked: str = "") -> None:
         """Store the promised epoch, and the lineage to which the stored state belongs from now on.
 
         `dirty` means that the state contains entries that were never committed. `forked` is the fork's name if the
         state is a fork.
         """
-        promise = Promise(
-            promised=max(promised, self._promise.promised),
+        promise = EpochPromise(
+            promised_epoch=max(promised_epoch, self._promise.promised_epoch),
             lineage=lineage,
             generation=self._generation,
             journal_bytes=self._journal_bytes,
-            dirty=dirty,
-            forked=forked,
+            is_dirty=dirty,
+            fork_name=forked,
         )
         self._write_atomically("promise", encode_promise(promise))
         self._promise = promise
@@ -204,10 +210,14 @@ class Storage:
         try:
             if binds_release:
                 # mark the state directory as unusable by earlier releases
-                self._retry_with_reserve(lambda: state_format.set_bound(self.directory.parent, is_bound=True))
+                self._retry_with_reserve(
+                    lambda: state_format.set_self_fencing_promise(self.directory.parent, is_bound=True)
+                )
             self._write_atomically(PROMISE_TABLE_FILE, data)
             if not binds_release:
-                self._retry_with_reserve(lambda: state_format.set_bound(self.directory.parent, is_bound=False))
+                self._retry_with_reserve(
+                    lambda: state_format.set_self_fencing_promise(self.directory.parent, is_bound=False)
+                )
         except OSError as error:
             raise _storage_error("write", self.directory.parent / state_format.FILE_NAME, error) from error
 
@@ -215,7 +225,9 @@ class Storage:
         """Return the stored table of self-fencing promises. If it is missing although this node has made such a
         promise, return bytes that the manager's state machine rejects as invalid.
         """
-        return self._read(PROMISE_TABLE_FILE) or (b"missing" if state_format.is_bound(self.directory.parent) else b"")
+        return self._read(PROMISE_TABLE_FILE) or (
+            b"missing" if state_format.has_self_fencing_promise(self.directory.parent) else b""
+        )
 
     def save_fork(self, name: str, xml: bytes, note: bytes = b"") -> Path:
         """Save a configuration that the cluster did not choose, and return the file's path. The newest FORKS_MAX are
@@ -223,21 +235,21 @@ class Storage:
 
         `note` accompanies a fork whose changes would otherwise be lost, for the operator who reviews the history.
         """
-        forks = self.directory / FORKS_DIRECTORY
+        forks_dir = self.directory / FORKS_DIRECTORY
         try:
-            directories.own(forks, 0o700)
+            directories.own(forks_dir, 0o700)
         except OSError as error:
-            raise _storage_error("create", forks, error) from error
+            raise _storage_error("create", forks_dir, error) from error
         safe_name = re.sub(r"[^A-Za-z0-9._-]", "_", name).lstrip(".") or "fork"
         number = 0
-        while (forks / _fork_name(safe_name, number)).exists():
+        while (forks_dir / _fork_file_name(safe_name, number)).exists():
             number += 1
-        path = forks / _fork_name(safe_name, number)
+        path = forks_dir / _fork_file_name(safe_name, number)
         self._write_atomically(f"{FORKS_DIRECTORY}/{path.name}", xml)
         if note:
-            self._write_atomically(f"{FORKS_DIRECTORY}/{path.stem}{NOTE_SUFFIX}", note)
-        _keep_newest(forks, "*.xml", FORKS_MAX, path.name)
-        _keep_newest(forks, f"*{NOTE_SUFFIX}", FORKS_MAX, f"{path.stem}{NOTE_SUFFIX}")
+            self._write_atomically(f"{FORKS_DIRECTORY}/{path.stem}{LOSS_NOTE_SUFFIX}", note)
+        _delete_all_but_newest(forks_dir, "*.xml", FORKS_MAX, path.name)
+        _delete_all_but_newest(forks_dir, f"*{LOSS_NOTE_SUFFIX}", FORKS_MAX, f"{path.stem}{LOSS_NOTE_SUFFIX}")
         return path
 
     @property
@@ -290,61 +302,63 @@ class Storage:
             raise _storage_error("read", self.directory, error) from error
         return sorted((int(match[1]) for name in names if (match := pattern.fullmatch(name))), reverse=True)
 
-    def _newest_valid_generation(self, generations: list[int], problems: list[str]) -> Generation | None:
+    def _newest_valid_generation(self, generations: list[int], problems: list[str]) -> CibGeneration | None:
         for number in generations:
             name = f"cib-{number}.xml"
             generation = decode_generation(number, self._read(name) or b"")
             if generation is not None:
                 return generation
-            damaged_name = self._set_aside(name)
+            damaged_name = self._rename_damaged_file(name)
             problems.append(
                 f"{self.directory / name} is damaged: it was skipped in favour of the previous generation "
                 f"and kept as {damaged_name}; check the disk"
             )
         return None
 
-    def _read_promise(self, problems: list[str]) -> tuple[Promise, bool]:
+    def _read_promise(self, problems: list[str]) -> tuple[EpochPromise, bool]:
         """Return the stored promise, and whether it was lost to damage."""
         data = self._read("promise")
         if data is None:
-            return Promise(), False
+            return EpochPromise(), False
         promise = parse_promise(data)
         if promise is not None:
             return promise, False
-        damaged_name = self._set_aside("promise")
+        damaged_name = self._rename_damaged_file("promise")
         path = self.directory / "promise"
         problems.append(f"{path} is damaged and kept as {damaged_name}; epochs continue after a gap; check the disk")
-        return Promise(), True
+        return EpochPromise(), True
 
-    def _replay(
-        self, base: Generation | None, newest: int, problems: list[str]
+    def _read_journals(
+        self, base_generation: CibGeneration | None, newest_generation: int, problems: list[str]
     ) -> tuple[tuple[tuple[Position, bytes], ...], Position, int, bool]:
-        """Read the journals that follow from the generation `base`.
+        """Read the journals that follow from the generation `base_generation`.
 
         Return the records, the position after them, the valid bytes of the newest journal, and whether nothing was
         lost.
         """
-        position = base.position if base else NO_POSITION
-        first = base.number if base else 0
+        position = base_generation.position if base_generation else NO_POSITION
+        first_generation = base_generation.number if base_generation else 0
         records: list[tuple[Position, bytes]] = []
-        valid_bytes, is_intact = 0, first == newest
-        for number in range(first, newest + 1):
+        valid_bytes, is_intact = 0, first_generation == newest_generation
+        for number in range(first_generation, newest_generation + 1):
             name = f"journal-{number}"
             data = self._read(name)
             if data is None:
-                if number == first:
+                if number == first_generation:
                     continue
                 break
             journal = parse_journal(number, data)
-            if number != first and journal.base != position:
-                problems.append(f"{self.directory / name} does not follow from generation {first} and was not used")
+            if number != first_generation and journal.base_position != position:
+                problems.append(
+                    f"{self.directory / name} does not follow from generation {first_generation} and was not used"
+                )
                 is_intact = False
                 break
             records.extend(journal.records)
             position = journal.records[-1][0] if journal.records else position
             valid_bytes = journal.valid_bytes
-            if journal.damaged:
-                damaged_name = self._set_aside(name)
+            if journal.is_damaged:
+                damaged_name = self._rename_damaged_file(name)
                 lost_bytes = journal.file_bytes - journal.valid_bytes
                 problems.append(
                     f"{self.directory / name} is damaged at byte {journal.valid_bytes}: the {len(journal.records)} "
@@ -358,17 +372,23 @@ class Storage:
                 self._truncate(name, journal.valid_bytes)
         return tuple(records), position, valid_bytes, is_intact
 
-    def _rewrite(
-        self, promised: int, base: Generation | None, records: tuple[tuple[Position, bytes], ...], position: Position
+    def _rewrite_after_damage(
+        self,
+        promised_epoch: int,
+        base_generation: CibGeneration | None,
+        records: tuple[tuple[Position, bytes], ...],
+        position: Position,
     ) -> None:
         """After damage, store what could be read as a new generation, so that nothing depends on a damaged file."""
-        if base is not None:
-            self.save_state(promised, base.position, base.xml)
+        if base_generation is not None:
+            self.save_state(promised_epoch, base_generation.position, base_generation.xml)
         else:
             self._generation += 1
             self._position = NO_POSITION
         self.append(records)
-        self.save_promise(promised, position.lineage, dirty=self._promise.dirty, forked=self._promise.forked)
+        self.save_promise(
+            promised_epoch, position.lineage, dirty=self._promise.is_dirty, forked=self._promise.fork_name
+        )
 
     def _read(self, name: str) -> bytes | None:
         try:
@@ -378,7 +398,7 @@ class Storage:
         except OSError as error:
             raise _storage_error("read", self.directory / name, error) from error
 
-    def _set_aside(self, name: str) -> str:
+    def _rename_damaged_file(self, name: str) -> str:
         """Rename a damaged file, and return its new name."""
         damaged_name = f"damaged-{name}"
         try:
@@ -386,7 +406,7 @@ class Storage:
             atomic_file.sync_directory(self.directory)
         except OSError as error:
             raise _storage_error("rename", self.directory / name, error) from error
-        _keep_newest(self.directory, "damaged-*", DAMAGED_MAX, damaged_name)
+        _delete_all_but_newest(self.directory, "damaged-*", DAMAGED_FILES_MAX, damaged_name)
         return damaged_name
 
     def _truncate(self, name: str, size: int) -> None:
@@ -414,7 +434,7 @@ class Storage:
             try:
                 return write()
             except OSError as error:
-                if error.errno not in _DISK_FULL_ERRNOS or not self._reserve.release():
+                if error.errno not in _DISK_FULL_ERRNOS or not self._reserve.release_step():
                     raise
 
     def _open_journal(self) -> int:
@@ -422,9 +442,9 @@ class Storage:
             return self._journal_fd
         path = self.directory / f"journal-{self._generation}"
         try:
-            if self._journal_bytes < HEADER_BYTES:
+            if self._journal_bytes < JOURNAL_HEADER_BYTES:
                 self._write_atomically(path.name, journal_header(self._generation, self._position))
-                self._journal_bytes = HEADER_BYTES
+                self._journal_bytes = JOURNAL_HEADER_BYTES
             self._journal_fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
         except OSError as error:
             raise _storage_error("open", path, error) from error
@@ -436,7 +456,7 @@ class Storage:
             self._journal_fd = None
         self._journal_bytes = 0
 
-    def _roll_back(self, descriptor: int) -> None:
+    def _roll_back_append(self, descriptor: int) -> None:
         """Remove whatever a failed append has written. If it stayed, `load` would cut it off, or find it complete but
         unacknowledged.
         """
@@ -445,7 +465,7 @@ class Storage:
         except OSError:
             return  # the caller reports the original error
 
-    def _drop_old(self) -> None:
+    def _delete_old_generations(self) -> None:
         last_expired = self._generation - GENERATIONS_MAX
         for pattern, template in ((GENERATION_NAME, "cib-{}.xml"), (JOURNAL_NAME, "journal-{}")):
             for number in self._file_numbers(pattern):
@@ -453,7 +473,7 @@ class Storage:
                     (self.directory / template.format(number)).unlink(missing_ok=True)
 
 
-def _fork_name(safe_name: str, number: int) -> str:
+def _fork_file_name(safe_name: str, number: int) -> str:
     return f"{safe_name}.xml" if number == 0 else f"{safe_name}.{number}.xml"
 
 
@@ -465,12 +485,12 @@ def _write_all(descriptor: int, data: bytes, offset: int) -> None:
         offset += written
 
 
-def _keep_newest(directory: Path, pattern: str, count: int, latest: str) -> None:
-    """Delete all but `count` files. The file `latest` was just written, and stays even if the clock was set back."""
+def _delete_all_but_newest(directory: Path, pattern: str, count: int, latest_name: str) -> None:
+    """Delete all but `count` files. The file `latest_name` was just written, and stays even if the clock was set back."""
     try:
         files_newest_first = sorted(
             directory.glob(pattern),
-            key=lambda path: (path.name == latest, path.stat().st_mtime_ns, path.name),
+            key=lambda path: (path.name == latest_name, path.stat().st_mtime_ns, path.name),
             reverse=True,
         )
         for path in files_newest_first[count:]:

@@ -21,25 +21,25 @@ import msgspec
 
 from quorate.core import effects, events
 from quorate.host import clock, memory
-from quorate.model.cib.private import without_private
+from quorate.model.cib.private import without_private_attributes
 from quorate.model.entries import Position
 from quorate.model.state.history import (
-    LossNote,
+    LostChangesNote,
     encode_note,
 )
 
-Post = Callable[[events.Event], None]
-Report = Callable[[str, str, dict[str, str]], None]
+PostCallback = Callable[[events.Event], None]
+LogCallback = Callable[[str, str, dict[str, str]], None]
 
 
 class StateStore(Protocol):
     """The part of the interface of `host/manager/storage.Storage` that this thread uses. Every method may raise."""
 
-    def save_state(self, promised: int, position: Position, xml: bytes) -> None: ...
+    def save_state(self, promised_epoch: int, position: Position, xml: bytes) -> None: ...
 
     def append(self, records: Sequence[tuple[Position, bytes]]) -> None: ...
 
-    def save_promise(self, promised: int, lineage: int, *, dirty: bool, forked: str) -> None: ...
+    def save_promise(self, promised_epoch: int, lineage: int, *, dirty: bool, forked: str) -> None: ...
 
     def save_promise_table(self, data: bytes, *, binds_release: bool) -> None: ...
 
@@ -51,38 +51,49 @@ class StateStore(Protocol):
 
 
 class HistoryStore(Protocol):
-    """The interface of `History`. Every method may raise; the stored state does not depend on the history."""
+    """The interface of `HistoryWriter`. Every method may raise; the stored state does not depend on the history."""
 
-    def add_snapshot(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None: ...
+    def add_snapshot(
+        self, position: Position, document: bytes, change: bytes, fork: str, wall_seconds: int
+    ) -> None: ...
 
     def add_changes(self, changes: Sequence[tuple[Position, bytes]]) -> None: ...
 
 
-class _StateJob(msgspec.Struct, frozen=True):
+class _SaveStateJob(msgspec.Struct, frozen=True):
     key: int  # identifies the request in its `Saved` event
-    promised: int
+    promised_epoch: int = msgspec.field(name="promised")
     position: Position
     xml: bytes
     change: bytes
 
 
-class _ForkJob(msgspec.Struct, frozen=True):
+class _SaveForkJob(msgspec.Struct, frozen=True):
     name: str
     xml: bytes
-    lost: bool  # the fork contains changes that would otherwise be lost
+    has_lost_changes: bool = msgspec.field(name="lost")  # the fork contains changes that would otherwise be lost
     base: Position | None
 
 
-_Job = _StateJob | _ForkJob | effects.AppendJournal | effects.SavePromise | effects.SavePromiseTable | None
+_Job = (
+    _SaveStateJob
+    | _SaveForkJob
+    | effects.AppendJournal
+    | effects.SavePromisedEpoch
+    | effects.SaveSelfFencePromises
+    | None
+)
 
 
-class Writer:
+class StorageWriter:
     """The thread that writes the manager's state to disk.
 
     `post` and `report(severity, code, fields)` are called from that thread, so they must hand over to the event loop.
     """
 
-    def __init__(self, store: StateStore, post: Post, report: Report, history: HistoryStore | None = None) -> None:
+    def __init__(
+        self, store: StateStore, post: PostCallback, report: LogCallback, history: HistoryStore | None = None
+    ) -> None:
         self._store = store
         self._history = history
         self._history_error = ""
@@ -98,19 +109,23 @@ class Writer:
         self,
         effect: effects.SaveState
         | effects.AppendJournal
-        | effects.SavePromise
-        | effects.SavePromiseTable
+        | effects.SavePromisedEpoch
+        | effects.SaveSelfFencePromises
         | effects.SaveFork,
     ) -> None:
         """Queue a write. A configuration in the effect is serialized before this returns."""
         if isinstance(effect, effects.SaveState):
-            with without_private(effect.cib):
+            with without_private_attributes(effect.cib):
                 self._jobs.put(
-                    _StateJob(effect.key, effect.promised, effect.position, effect.document(), effect.change)
+                    _SaveStateJob(effect.key, effect.promised_epoch, effect.position, effect.document(), effect.change)
                 )
         elif isinstance(effect, effects.SaveFork):
-            with without_private(effect.cib):
-                self._jobs.put(_ForkJob(effect.name, effect.cib.serialize(pretty=True), effect.lost, effect.base))
+            with without_private_attributes(effect.cib):
+                self._jobs.put(
+                    _SaveForkJob(
+                        effect.name, effect.cib.serialize(pretty=True), effect.has_lost_changes, effect.common_position
+                    )
+                )
         else:
             self._jobs.put(effect)
 
@@ -127,11 +142,11 @@ class Writer:
             for group in _group_jobs(jobs):
                 if group[0] is None:
                     return
-                self._write(group)
-                if isinstance(group[0], _StateJob) and len(group[0].xml) >= memory.LARGE_BYTES:
+                self._write_and_acknowledge(group)
+                if isinstance(group[0], _SaveStateJob) and len(group[0].xml) >= memory.LARGE_DOCUMENT_BYTES:
                     memory.trim_heap()
 
-    def _write(self, group: list[_Job]) -> None:
+    def _write_and_acknowledge(self, group: list[_Job]) -> None:
         error = shortage = ""
         try:
             self._save(group)
@@ -142,8 +157,10 @@ class Writer:
         # Post the oldest job's event last, so that all jobs of the group take effect together and one acknowledgement
         # covers them.
         for job in reversed(group):
-            if isinstance(job, (_StateJob, effects.AppendJournal, effects.SavePromise, effects.SavePromiseTable)):
-                self._post(events.Saved(key=job.key, error=error, shortage=shortage))
+            if isinstance(
+                job, (_SaveStateJob, effects.AppendJournal, effects.SavePromisedEpoch, effects.SaveSelfFencePromises)
+            ):
+                self._post(events.SaveFinished(key=job.key, error=error, disk_space_warning=shortage))
         if not error and self._history is not None:
             self._add_to_history(group, self._history)
 
@@ -155,7 +172,7 @@ class Writer:
         job = group[0]
         error = ""
         try:
-            if isinstance(job, _StateJob):
+            if isinstance(job, _SaveStateJob):
                 history.add_snapshot(job.position, job.xml, job.change, self._last_fork_name, clock.wall())
                 self._last_fork_name = ""
             elif isinstance(job, effects.AppendJournal):
@@ -174,16 +191,20 @@ class Writer:
         if isinstance(job, effects.AppendJournal):
             appends = [append_job for append_job in group if isinstance(append_job, effects.AppendJournal)]
             self._store.append([record for append_job in appends for record in append_job.records])
-        elif isinstance(job, _StateJob):
-            self._store.save_state(job.promised, job.position, job.xml)
-        elif isinstance(job, effects.SavePromise):
-            self._store.save_promise(job.promised, job.lineage, dirty=job.dirty, forked=job.forked)
-        elif isinstance(job, effects.SavePromiseTable):
-            self._store.save_promise_table(job.data, binds_release=job.binds_release)
-        elif isinstance(job, _ForkJob):
-            note = encode_note(LossNote(at=clock.wall(), base=job.base)) if job.lost else b""
+        elif isinstance(job, _SaveStateJob):
+            self._store.save_state(job.promised_epoch, job.position, job.xml)
+        elif isinstance(job, effects.SavePromisedEpoch):
+            self._store.save_promise(job.promised_epoch, job.lineage, dirty=job.is_dirty, forked=job.fork_name)
+        elif isinstance(job, effects.SaveSelfFencePromises):
+            self._store.save_promise_table(job.data, binds_release=job.refuses_older_versions)
+        elif isinstance(job, _SaveForkJob):
+            note = (
+                encode_note(LostChangesNote(replaced_at=clock.wall(), common_position=job.base))
+                if job.has_lost_changes
+                else b""
+            )
             path = self._store.save_fork(job.name, job.xml, note)
-            self._last_fork_name = path.stem if job.lost else ""
+            self._last_fork_name = path.stem if job.has_lost_changes else ""
             self._report("warning", "fork-kept", {"file": str(path)})
 
 
@@ -199,12 +220,12 @@ def _group_jobs(jobs: list[_Job]) -> list[list[_Job]]:
 
 
 def _describe_job(job: _Job) -> str:
-    if isinstance(job, _StateJob):
+    if isinstance(job, _SaveStateJob):
         return "The configuration"
-    if isinstance(job, _ForkJob):
+    if isinstance(job, _SaveForkJob):
         return f"The fork {job.name}"
     return (
         "A promise"
-        if isinstance(job, (effects.SavePromise, effects.SavePromiseTable))
+        if isinstance(job, (effects.SavePromisedEpoch, effects.SaveSelfFencePromises))
         else "A change of the configuration"
     )

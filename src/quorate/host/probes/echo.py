@@ -21,8 +21,8 @@ from quorate.host.probes import ProbeError, icmp6_filter
 from quorate.host.probes.interface import route_to
 from quorate.model import network
 
-ATTEMPTS = 3
-_PACKET_MAX = 2048
+PING_ATTEMPTS = 3
+_PACKET_BYTES_MAX = 2048
 _PACKETS_PER_READ = 64
 _ICMP_FILTER, _ICMP6_FILTER = 1, 1  # linux/icmp.h, linux/icmpv6.h
 _SOL_RAW = 255
@@ -33,7 +33,7 @@ class PingResult(msgspec.Struct, frozen=True, kw_only=True):
 
     address: str
     answered_us: int | None = None  # None if there was no reply
-    cause: str = ""  # why the request could not be sent
+    send_error: str = ""  # why the request could not be sent
 
 
 def is_own(address: str) -> bool:
@@ -63,7 +63,7 @@ async def ask(
             family_targets = [address for address in targets if ip_address(address).version == version]
             if family_targets:
                 pingers.append(_Pinger(version, family_targets, interface))
-        countdown = _Countdown(len(targets) if enough is None else min(enough, len(targets)))
+        countdown = _ReplyCountdown(len(targets) if enough is None else min(enough, len(targets)))
         for pinger in pingers:
             pinger.open(countdown)
         await _send_and_wait(countdown, pingers, timeout_s)
@@ -73,11 +73,11 @@ async def ask(
     return {address: pinger.results[address] for pinger in pingers for address in pinger.results}
 
 
-class _Countdown:
+class _ReplyCountdown:
     """Sets `reached` once the needed number of replies has arrived."""
 
-    def __init__(self, needed: int) -> None:
-        self.remaining = needed
+    def __init__(self, replies_needed: int) -> None:
+        self.remaining = replies_needed
         self.reached = asyncio.Event()
 
     def count_reply(self) -> None:
@@ -86,12 +86,12 @@ class _Countdown:
             self.reached.set()
 
 
-async def _send_and_wait(countdown: _Countdown, pingers: Sequence[_Pinger], timeout_s: float) -> None:
-    for _ in range(ATTEMPTS):
+async def _send_and_wait(countdown: _ReplyCountdown, pingers: Sequence[_Pinger], timeout_s: float) -> None:
+    for _ in range(PING_ATTEMPTS):
         for pinger in pingers:
             pinger.send()
         try:
-            async with asyncio.timeout(timeout_s / ATTEMPTS):
+            async with asyncio.timeout(timeout_s / PING_ATTEMPTS):
                 await countdown.reached.wait()
             return
         except TimeoutError:
@@ -101,7 +101,7 @@ async def _send_and_wait(countdown: _Countdown, pingers: Sequence[_Pinger], time
 class _Pinger(msgspec.Struct):
     """The socket and state for one address family during a probe."""
 
-    version: int
+    ip_version: int
     addresses: list[str]
     interface: str
     results: dict[str, PingResult] = msgspec.field(default_factory=dict)
@@ -112,15 +112,15 @@ class _Pinger(msgspec.Struct):
     _sequence: int = 0
     _is_raw: bool = False
     _socket: socket.socket | None = None
-    _countdown: _Countdown | None = None
+    _countdown: _ReplyCountdown | None = None
 
-    def open(self, countdown: _Countdown) -> None:
+    def open(self, countdown: _ReplyCountdown) -> None:
         self._countdown = countdown
-        self._payload = os.urandom(network.PAYLOAD_BYTES)
+        self._payload = os.urandom(network.ECHO_PAYLOAD_BYTES)
         self._identifier = int.from_bytes(os.urandom(2), "big")
         self._sequence = int.from_bytes(os.urandom(2), "big")
         self.results = {address: PingResult(address=address) for address in self.addresses}
-        self._socket, self._is_raw = _open_icmp_socket(self.version, self.interface)
+        self._socket, self._is_raw = _open_icmp_socket(self.ip_version, self.interface)
         if not self._is_raw:
             # the kernel uses the socket's port number as the identifier
             self._identifier = self._socket.getsockname()[1]
@@ -132,12 +132,12 @@ class _Pinger(msgspec.Struct):
             if self.results[address].answered_us is not None:
                 continue
             self._sequence = (self._sequence + 1) & 0xFFFF
-            packet = network.echo_request(self.version, self._identifier, self._sequence, self._payload)
+            packet = network.echo_request(self.ip_version, self._identifier, self._sequence, self._payload)
             self._sent_requests[self._sequence] = (address, clock.now())
             try:
                 self._socket.sendto(packet, (address, 0))
             except OSError as error:
-                self.results[address] = PingResult(address=address, cause=str(error.strerror))
+                self.results[address] = PingResult(address=address, send_error=str(error.strerror))
 
     def close(self) -> None:
         if self._socket is not None:
@@ -150,7 +150,7 @@ class _Pinger(msgspec.Struct):
             if self._socket is None:
                 return
             try:
-                packet, source = self._socket.recvfrom(_PACKET_MAX)
+                packet, source = self._socket.recvfrom(_PACKET_BYTES_MAX)
             except BlockingIOError:
                 return
             except OSError:
@@ -158,7 +158,7 @@ class _Pinger(msgspec.Struct):
             self._on_packet(packet, str(source[0]))
 
     def _on_packet(self, packet: bytes, source: str) -> None:
-        reply = network.parse_echo_reply(self.version, packet, has_ip_header=self._is_raw and self.version == 4)
+        reply = network.parse_echo_reply(self.ip_version, packet, has_ip_header=self._is_raw and self.ip_version == 4)
         if reply is None or reply.identifier != self._identifier or reply.payload != self._payload:
             return
         address, sent_at = self._sent_requests.get(reply.sequence, ("", 0))
@@ -170,10 +170,10 @@ class _Pinger(msgspec.Struct):
             self._countdown.count_reply()
 
 
-def _open_icmp_socket(version: int, interface: str) -> tuple[socket.socket, bool]:
+def _open_icmp_socket(ip_version: int, interface: str) -> tuple[socket.socket, bool]:
     """Open an ICMP socket. Return it, and whether it is a raw socket."""
-    family = socket.AF_INET if version == 4 else socket.AF_INET6
-    protocol = socket.IPPROTO_ICMP if version == 4 else socket.IPPROTO_ICMPV6
+    family = socket.AF_INET if ip_version == 4 else socket.AF_INET6
+    protocol = socket.IPPROTO_ICMP if ip_version == 4 else socket.IPPROTO_ICMPV6
     for socket_type in (socket.SOCK_DGRAM, socket.SOCK_RAW):
         try:
             sock = socket.socket(family, socket_type | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
@@ -182,9 +182,9 @@ def _open_icmp_socket(version: int, interface: str) -> tuple[socket.socket, bool
             continue
         try:
             if socket_type == socket.SOCK_RAW:
-                _set_filter(sock, version)
+                _set_echo_reply_filter(sock, ip_version)
             else:
-                sock.bind(("", 0) if version == 4 else ("::", 0))
+                sock.bind(("", 0) if ip_version == 4 else ("::", 0))
             if interface:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
         except OSError as error:
@@ -194,12 +194,14 @@ def _open_icmp_socket(version: int, interface: str) -> tuple[socket.socket, bool
             cause = str(error.strerror)
             continue
         return sock, socket_type == socket.SOCK_RAW
-    raise ProbeError(f"no socket for ICMP over IPv{version}: {cause}; run as root or widen net.ipv4.ping_group_range")
+    raise ProbeError(
+        f"no socket for ICMP over IPv{ip_version}: {cause}; run as root or widen net.ipv4.ping_group_range"
+    )
 
 
-def _set_filter(sock: socket.socket, version: int) -> None:
+def _set_echo_reply_filter(sock: socket.socket, ip_version: int) -> None:
     """Let only echo replies through."""
-    if version == 4:
+    if ip_version == 4:
         sock.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("=I", ~1 & 0xFFFFFFFF))
     else:
         sock.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, icmp6_filter(129))

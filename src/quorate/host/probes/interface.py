@@ -36,7 +36,7 @@ class Route(msgspec.Struct, frozen=True, kw_only=True):
     is_local: bool = False  # the address belongs to this machine
 
 
-class Interface(msgspec.Struct, frozen=True, kw_only=True):
+class InterfaceState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of a network interface."""
 
     name: str
@@ -75,10 +75,10 @@ def local_macs() -> frozenset[str]:
 
 
 def _query_route(address: str, flags: int) -> bytes:
-    parsed = ip_address(address)
-    family = socket.AF_INET if parsed.version == 4 else socket.AF_INET6
-    body = struct.pack("=BBBBBBBBI", family, len(parsed.packed) * 8, 0, 0, 0, 0, 0, 0, flags)
-    body += struct.pack("=HH", 4 + len(parsed.packed), _RTA_DST) + parsed.packed
+    parsed_address = ip_address(address)
+    family = socket.AF_INET if parsed_address.version == 4 else socket.AF_INET6
+    body = struct.pack("=BBBBBBBBI", family, len(parsed_address.packed) * 8, 0, 0, 0, 0, 0, 0, flags)
+    body += struct.pack("=HH", 4 + len(parsed_address.packed), _RTA_DST) + parsed_address.packed
     request = struct.pack("=IHHII", 16 + len(body), _RTM_GETROUTE, _NLM_F_REQUEST, 1, 0) + body
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE) as netlink:
         netlink.settimeout(2)
@@ -128,7 +128,7 @@ def _parse_route(reply: bytes, address: str) -> Route:
     )
 
 
-def state_of(name: str) -> Interface:
+def state_of(name: str) -> InterfaceState:
     """Return the state of an interface. Raises ProbeError if it does not exist."""
     ifreq = name.encode()[:15].ljust(40, b"\0")
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as any_socket:
@@ -138,4 +138,4 @@ def state_of(name: str) -> Interface:
         except OSError as error:
             raise ProbeError(f"interface {name}: {error.strerror}; see `ip link`") from None
     is_up = bool(flags & _IFF_UP)
-    return Interface(name=name, mac=mac, is_up=is_up, has_carrier=bool(flags & _IFF_RUNNING) if is_up else None)
+    return InterfaceState(name=name, mac=mac, is_up=is_up, has_carrier=bool(flags & _IFF_RUNNING) if is_up else None)

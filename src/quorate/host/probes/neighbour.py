@@ -19,7 +19,7 @@ from ipaddress import ip_address
 from quorate.host.probes import ProbeError, icmp6_filter, interface
 from quorate.model import network
 
-ATTEMPTS = 3
+PROBE_ATTEMPTS = 3
 _HOLDERS_MAX = 16
 _PACKETS_PER_READ = 64
 _IPV6_RECVHOPLIMIT, _IPV6_HOPLIMIT = 51, 52
@@ -51,9 +51,9 @@ async def holders(
     probe_class = _ArpProbe if ip_address(address).version == 4 else _NeighbourDiscoveryProbe
     probe = probe_class(address, state, source_address)
     try:
-        for _ in range(ATTEMPTS):
+        for _ in range(PROBE_ATTEMPTS):
             probe.send()
-            if await probe.wait(timeout_s / ATTEMPTS, until_first):
+            if await probe.wait(timeout_s / PROBE_ATTEMPTS, until_first):
                 break
     finally:
         probe.close()
@@ -63,13 +63,13 @@ async def holders(
 class _NeighbourProbe(abc.ABC):
     """One probe for an address: the socket, and the MACs that have replied."""
 
-    def __init__(self, address: str, state: interface.Interface, source_address: str) -> None:
+    def __init__(self, address: str, interface_state: interface.InterfaceState, source_address: str) -> None:
         self.macs: set[str] = set()
         self.replied = asyncio.Event()
         self._address = address
-        self._interface = state
+        self._interface = interface_state
         self._source_address = source_address or "0.0.0.0"
-        with _as_probe_error(state.name):
+        with _as_probe_error(interface_state.name):
             self._socket = self._open()
         asyncio.get_running_loop().add_reader(self._socket.fileno(), self._on_readable)
 
@@ -147,11 +147,11 @@ class _NeighbourDiscoveryProbe(_NeighbourProbe):
         return sock
 
     def send(self) -> None:
-        group = network.solicited_node(self._address)
+        group = network.solicited_node_address(self._address)
         with _as_probe_error(self._interface.name):
             interface_index = socket.if_nametoindex(self._interface.name)
             self._socket.sendto(
-                network.solicitation(self._interface.mac, self._address), (group, 0, 0, interface_index)
+                network.neighbour_solicitation(self._interface.mac, self._address), (group, 0, 0, interface_index)
             )
 
     def _receive(self) -> network.AddressHolder | None:
@@ -164,10 +164,10 @@ class _NeighbourDiscoveryProbe(_NeighbourProbe):
 
 
 @contextmanager
-def _as_probe_error(name: str) -> Iterator[None]:
+def _as_probe_error(interface_name: str) -> Iterator[None]:
     try:
         yield
     except OSError as error:
         raise ProbeError(
-            f"interface {name}: {error.strerror}; asking for neighbours needs root (CAP_NET_RAW)"
+            f"interface {interface_name}: {error.strerror}; asking for neighbours needs root (CAP_NET_RAW)"
         ) from None

@@ -16,18 +16,18 @@ from quorate.checks.programs import NotChecked
 from quorate.model.readiness import PATHS_MAX
 from quorate.model.sentences import say
 
-from .paths import PathFinder, file_type, is_below, read_text_file
+from .paths import ServicePathFinder, file_type, is_below, read_text_file
 
 _CODE_PARAMETER = re.compile(
     r"bin|exe|prog|script|cmd|command|ctl$|conf|cfg|cnf|env|rc$|httpd|daemon|plugin|module|hook", re.IGNORECASE
 )
-_DIRECTIVE = re.compile(
+_INCLUDE_DIRECTIVE = re.compile(
     r"(?:^|[;{])[ \t]*(?:!?include\w*|load_?module[ \t]+\w+(?=[ \t])|load_?(?:module|file)"
     r"|lua-load[\w-]*|plugin[-_]dir|source|\.|serverroot)"
     r"""[ \t=]+["']?([^\s"';]+)""",
     re.IGNORECASE | re.MULTILINE,
 )
-_ABSOLUTE = re.compile(r"""(?<![\w./:-])/[^\s"';,]+""")
+_ABSOLUTE_PATH = re.compile(r"""(?<![\w./:-])/[^\s"';,]+""")
 _OUTPUT_SUFFIX = re.compile(r"[._](?:log|err|out|pid|lock|sock|state)$")
 _RUNTIME_DIRECTORIES = ("/run", "/var/run", "/var/lock", "/var/log", "/var/cache", "/var/spool")
 _CONFIGURATION_SUFFIXES = (".cfg", ".conf", ".cnf")
@@ -41,7 +41,7 @@ def is_program(path: str) -> bool:
 def parameter_paths(parameters: Mapping[str, str]) -> Iterator[str]:
     """Yield the programs and configuration files that the parameters name, including those that do not exist yet."""
     for name, value in parameters.items():
-        for path in _ABSOLUTE.findall(value):
+        for path in _ABSOLUTE_PATH.findall(value):
             if is_program(path) or (
                 _CODE_PARAMETER.search(name) and not _is_output(path) and file_type(path) in ("", "file", "folder")
             ):
@@ -49,7 +49,7 @@ def parameter_paths(parameters: Mapping[str, str]) -> Iterator[str]:
 
 
 def loaded_paths(
-    parameters: Mapping[str, str], path_finder: PathFinder, default_files: Iterable[str] = ()
+    parameters: Mapping[str, str], path_finder: ServicePathFinder, default_files: Iterable[str] = ()
 ) -> tuple[str, ...]:
     """Return the service's programs and configuration files. `default_files` are files that its test reads by default.
     Raises NotChecked.
@@ -82,7 +82,7 @@ def _with_includes(paths: list[str]) -> dict[str, None]:
     # (path, directory of the main file that included it)
     stack = [(path, os.path.dirname(path)) for path in reversed(paths)]
     while stack:
-        path, base = stack.pop()
+        path, base_directory = stack.pop()
         if path in all_paths or "\0" in path:
             continue
         if len(all_paths) >= PATHS_MAX:
@@ -91,14 +91,16 @@ def _with_includes(paths: list[str]) -> dict[str, None]:
         if is_program(path):
             continue
         for suffix in _CONFIGURATION_SUFFIXES:  # the files in a directory, as with `haproxy -f DIRECTORY`
-            stack += [(match, base) for match in glob.glob(os.path.join(glob.escape(path), f"*{suffix}"))]
-        for target in _DIRECTIVE.findall(read_text_file(path) or ""):
-            for name in dict.fromkeys(os.path.join(directory, target) for directory in (base, os.path.dirname(path))):
+            stack += [(match, base_directory) for match in glob.glob(os.path.join(glob.escape(path), f"*{suffix}"))]
+        for target in _INCLUDE_DIRECTIVE.findall(read_text_file(path) or ""):
+            for name in dict.fromkeys(
+                os.path.join(directory, target) for directory in (base_directory, os.path.dirname(path))
+            ):
                 pattern = os.path.join(name, "*") if os.path.isdir(name) else name
                 if re.search(r"[*?\[$]", pattern):
                     matches = glob.glob(pattern)
                     all_paths |= dict.fromkeys((_directory_of(pattern), *glob.glob(os.path.dirname(pattern))))
-                    stack += [(match, base) for match in matches]
+                    stack += [(match, base_directory) for match in matches]
                 else:
-                    stack.append((name, base))
+                    stack.append((name, base_directory))
     return all_paths

@@ -19,7 +19,7 @@ from collections.abc import Iterable, Iterator
 import msgspec
 
 from quorate.base import kernel
-from quorate.model.readiness import FACTS_MAX, Candidate, Fact, Look, PrimitiveReport, Readiness
+from quorate.model.readiness import FACTS_MAX, Candidate, Look, PrimitiveReport, Readiness, ReadinessFact
 from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.values import boolean
@@ -27,18 +27,18 @@ from quorate.model.values import boolean
 from . import machine, network, packages, permissions, sandboxed_tests
 from .paths import (
     FileDigester,
-    PathFinder,
-    all_facts,
+    ServicePathFinder,
     file_type,
     is_below,
     parent_directory_facts,
     path_facts,
     read_text_file,
+    service_path_facts,
 )
 
 _PROGRAMS_MAX = 20
 _REQUIRED_BINARY = re.compile(r"\b(?:check_binary|have_binary)\s+[\"']?(\$?\{?[\w./-]+\}?)")
-_ASSIGNMENT = re.compile(r"""^\s*(?::\s*\$\{)?(\w+)(?::?=)["']?([\w./-]+)["']?\}?\s*$""", re.MULTILINE)
+_SHELL_ASSIGNMENT = re.compile(r"""^\s*(?::\s*\$\{)?(\w+)(?::?=)["']?([\w./-]+)["']?\}?\s*$""", re.MULTILINE)
 _PID = re.compile(r"\s*(\d+)\s*")
 _PROGRAM_DIRECTORIES = ("/usr/sbin", "/usr/bin", "/sbin", "/bin", "/usr/local/sbin", "/usr/local/bin")
 OCF_BINARIES_FILE = "/usr/lib/ocf/lib/heartbeat/ocf-binaries"
@@ -55,8 +55,8 @@ def collect_readiness(request: Look) -> Readiness:
     digester = FileDigester(request.salt, request.marks)
     if request.also:
         reports = {
-            name: PrimitiveReport(facts=_encodable(_requested_facts(paths, digester)))
-            for name, paths in request.also.items()
+            name: PrimitiveReport(facts=_encodable_facts(_requested_facts(requested_items, digester)))
+            for name, requested_items in request.also.items()
         }
         return Readiness(node=request.node, services=reports)
     node_facts = _NodeFacts()
@@ -68,13 +68,13 @@ def collect_readiness(request: Look) -> Readiness:
     return Readiness(node=request.node, packages=versions, services=services, took_ms=took_ms)
 
 
-def _requested_facts(items: Iterable[tuple[str, str]], digester: FileDigester) -> Iterator[Fact]:
+def _requested_facts(items: Iterable[tuple[str, str]], digester: FileDigester) -> Iterator[ReadinessFact]:
     """Yield the facts for (kind, name) items. An item that does not exist gets a fact with an empty value."""
     for kind, name in items:
         if kind == "path":
-            yield from path_facts(name, "", digester, in_detail=True)
+            yield from path_facts(name, "", digester, digest_per_line=True)
             continue
-        item_facts: list[Fact] = []
+        item_facts: list[ReadinessFact] = []
         if kind in ("user", "group"):
             item_facts += permissions.user_facts((name,), ())
             item_facts += permissions.limit_facts((name,))
@@ -84,7 +84,7 @@ def _requested_facts(items: Iterable[tuple[str, str]], digester: FileDigester) -
             item_facts += machine.locale_facts((name,))
         yield from item_facts
         if not any((fact.kind, fact.name) == (kind, name) for fact in item_facts):
-            yield Fact(kind, name, "")
+            yield ReadinessFact(kind, name, "")
 
 
 class _NodeFacts:
@@ -92,39 +92,39 @@ class _NodeFacts:
 
     def __init__(self) -> None:
         self.sockets = network.listening_sockets()
-        self.nics = network.nics()
-        self.settings = tuple(machine.sysctl_facts())
-        self.firewall = tuple(permissions.firewall_facts())
-        self.default_route = tuple(network.default_route_facts())
-        self.packages = packages.list_installed()
+        self.nics = network.list_nics()
+        self.sysctl_facts = tuple(machine.sysctl_facts())
+        self.firewall_facts = tuple(permissions.firewall_facts())
+        self.default_route_facts = tuple(network.default_route_facts())
+        self.packages = packages.list_installed_packages()
 
 
 def _service_report(
     request: Look, candidate: Candidate, digester: FileDigester, node_facts: _NodeFacts
 ) -> PrimitiveReport:
     """Collect all facts about one service, and the list of what could not be checked."""
-    service_facts: list[Fact] = []
+    service_facts: list[ReadinessFact] = []
     skipped_checks: list[Sentence | str] = []
     parameters = candidate.all_parameters
     disks = tuple(request.disks)
-    path_finder, pids = PathFinder(), _cgroup_pids(candidate)
+    path_finder, pids = ServicePathFinder(), _cgroup_pids(candidate)
     units = machine.unit_files(candidate.agent) if candidate.standard in ("systemd", "service") else ()
-    path_finder.follow({**parameters, **network.process_command_lines(pids)}, units)
+    path_finder.follow_parameters({**parameters, **network.process_command_lines(pids)}, units)
     if path_finder.is_truncated:
         skipped_checks.append(say("drill.too-many-paths", most=len(path_finder.paths)))
-    service_facts += all_facts(path_finder, disks, digester)
+    service_facts += service_path_facts(path_finder, disks, digester)
     service_facts += parent_directory_facts(path_finder, disks, digester)
-    programs = tuple(_programs(path_finder, candidate))
+    programs = tuple(_service_programs(path_finder, candidate))
     service_facts += _agent_facts(candidate)
     # `no_secret` is the reason why a secret parameter has no value on this node
-    service_facts += (Fact("secret", candidate.id, candidate.no_secret),) if candidate.no_secret else ()
+    service_facts += (ReadinessFact("secret", candidate.id, candidate.no_secret),) if candidate.no_secret else ()
     service_facts += _required_binary_facts(candidate)
     local_files = [path for path in path_finder.paths if file_type(path) == "file" and not is_below(path, disks)]
     service_facts += packages.package_facts(
         node_facts.packages, local_files, [*programs, *((candidate.program,) if candidate.program else ())]
     )
     libraries: list[str] = []
-    results = list(sandboxed_tests.library_facts(candidate, programs, libraries))
+    test_results = list(sandboxed_tests.library_facts(candidate, programs, libraries))
     texts = [*path_finder.texts.values()]
     owners = dict.fromkeys(fact.value for fact in service_facts if fact.kind == "owner")
     users = permissions.named_users(parameters, texts)
@@ -136,21 +136,23 @@ def _service_report(
         service_facts += machine.file_system_facts(parameters)
         service_facts += machine.unmanaged_mount_facts(parameters, candidate.is_active)
     service_facts += (
-        (*node_facts.firewall, *node_facts.default_route) if candidate.agent in network.ADDRESS_AGENTS else ()
+        (*node_facts.firewall_facts, *node_facts.default_route_facts)
+        if candidate.agent in network.ADDRESS_AGENTS
+        else ()
     )
     service_facts += machine.kernel_module_facts(parameters)
     service_facts += machine.locale_facts(texts)
-    service_facts += machine.space_facts(machine.written_directories(service_facts))
+    service_facts += machine.space_facts(machine.directories_written_by_service(service_facts))
     service_facts += machine.started_at_boot_facts(programs)
-    service_facts += node_facts.settings
+    service_facts += node_facts.sysctl_facts
     if candidate.standard in ("systemd", "service"):
         service_facts += machine.unit_facts(candidate.agent)
     elif request.with_agents and candidate.standard == "ocf" and candidate.program:
-        results += sandboxed_tests.validation_facts(request, candidate, path_finder, (*programs, *libraries))
-    service_facts += (result for result in results if isinstance(result, Fact))
-    skipped_checks += (result for result in results if not isinstance(result, Fact))
+        test_results += sandboxed_tests.validation_facts(request, candidate, path_finder, (*programs, *libraries))
+    service_facts += (result for result in test_results if isinstance(result, ReadinessFact))
+    skipped_checks += (result for result in test_results if not isinstance(result, ReadinessFact))
     service_facts += (
-        Fact("on-disk", disk, "present")
+        ReadinessFact("on-disk", disk, "present")
         for disk in disks
         if any(path != disk and is_below(path, (disk,)) for path in path_finder.paths)
     )
@@ -158,16 +160,16 @@ def _service_report(
     if any(is_below(path, unmounted_disks) and path not in unmounted_disks for path in path_finder.paths):
         skipped_checks.append(say("drill.on-other-node", places=tuple(unmounted_disks)))
     return PrimitiveReport(
-        facts=_encodable(service_facts),
+        facts=_encodable_facts(service_facts),
         is_active=candidate.is_active,
         not_inspected=tuple(dict.fromkeys(skipped_checks)),
     )
 
 
-def _encodable(raw_facts: Iterable[Fact]) -> tuple[Fact, ...]:
+def _encodable_facts(raw_facts: Iterable[ReadinessFact]) -> tuple[ReadinessFact, ...]:
     """Return the facts without duplicates, at most `FACTS_MAX`, with file names that are not UTF-8 made encodable."""
     return tuple(
-        Fact(fact.kind, *map(kernel.decode_name, (fact.name, fact.value, fact.referenced_by)))
+        ReadinessFact(fact.kind, *map(kernel.decode_name, (fact.name, fact.value, fact.referenced_by)))
         for fact in dict.fromkeys(raw_facts)
     )[:FACTS_MAX]
 
@@ -183,12 +185,12 @@ def _cgroup_pids(candidate: Candidate) -> set[int]:
         return set()
 
 
-def _agent_facts(candidate: Candidate) -> Iterator[Fact]:
+def _agent_facts(candidate: Candidate) -> Iterator[ReadinessFact]:
     if candidate.standard in ("ocf", "lsb"):
-        yield Fact("agent", f"{candidate.standard}:{candidate.agent}", "present" if candidate.program else "")
+        yield ReadinessFact("agent", f"{candidate.standard}:{candidate.agent}", "present" if candidate.program else "")
 
 
-def _programs(path_finder: PathFinder, candidate: Candidate) -> Iterator[str]:
+def _service_programs(path_finder: ServicePathFinder, candidate: Candidate) -> Iterator[str]:
     """Yield the programs that the service runs, with symlinks resolved."""
     real_paths: dict[str, None] = {}
     for path in path_finder.paths:
@@ -202,14 +204,14 @@ def _programs(path_finder: PathFinder, candidate: Candidate) -> Iterator[str]:
     yield from list(real_paths)[:_PROGRAMS_MAX]
 
 
-def _required_binary_facts(candidate: Candidate) -> Iterator[Fact]:
+def _required_binary_facts(candidate: Candidate) -> Iterator[ReadinessFact]:
     """Yield a fact for each program that the agent requires with `check_binary` or `have_binary`."""
     text = read_text_file(candidate.program) if candidate.program else None
     if text is None:
         return
     variables = (
-        dict(_ASSIGNMENT.findall(read_text_file(OCF_BINARIES_FILE) or ""))
-        | dict(_ASSIGNMENT.findall(text))
+        dict(_SHELL_ASSIGNMENT.findall(read_text_file(OCF_BINARIES_FILE) or ""))
+        | dict(_SHELL_ASSIGNMENT.findall(text))
         | {f"OCF_RESKEY_{name}": value for name, value in candidate.all_parameters.items()}
     )
     for word in dict.fromkeys(_REQUIRED_BINARY.findall(text)):
@@ -218,7 +220,7 @@ def _required_binary_facts(candidate: Candidate) -> Iterator[Fact]:
             search_paths = (
                 (name,) if name.startswith("/") else tuple(f"{directory}/{name}" for directory in _PROGRAM_DIRECTORIES)
             )
-            yield Fact(
+            yield ReadinessFact(
                 "program",
                 name,
                 "present" if any(os.access(path, os.X_OK) for path in search_paths) else "",
@@ -228,12 +230,12 @@ def _required_binary_facts(candidate: Candidate) -> Iterator[Fact]:
 
 def _network_facts(
     candidate: Candidate,
-    path_finder: PathFinder,
+    path_finder: ServicePathFinder,
     cgroup_pids: set[int],
     programs: tuple[str, ...],
     node_facts: _NodeFacts,
     texts: list[str],
-) -> Iterator[Fact]:
+) -> Iterator[ReadinessFact]:
     """Yield the facts about a service's ports, virtual IP and host names."""
     pids = set(cgroup_pids)
     if candidate.is_active:

@@ -1,7 +1,7 @@
 """Readiness facts about the machine itself: kernel settings and modules, file systems, disks, free space, locales and
 systemd units.
 
-A `Fact` is one observation: its kind, the name of the thing, its value ("" if it is missing), and what refers to it.
+A `ReadinessFact` is one observation: its kind, the name of the thing, its value ("" if it is missing), and what refers to it.
 The readiness check compares these facts between nodes to find out whether a node could start a service.
 """
 
@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from quorate.checks.programs import output, run
-from quorate.model.readiness import Fact
+from quorate.model.readiness import ReadinessFact
 
 # The few sysctl settings that can stop a service or change its behaviour.
 SYSCTL_NAMES = (
@@ -45,36 +45,36 @@ _LOW_SPACE_BYTES, _LOW_SPACE_FRACTION = 64 * 1024**2, 0.01
 _DEVICE_TAG = re.compile(r"(?:(UUID|LABEL|PARTUUID|PARTLABEL)=|-([UL])\s*)(\S+)")
 
 
-def sysctl_facts() -> Iterator[Fact]:
+def sysctl_facts() -> Iterator[ReadinessFact]:
     for name in SYSCTL_NAMES:
         try:
             text = Path("/proc/sys", *name.split(".")).read_text(errors="replace")
         except OSError:
             continue
-        yield Fact("setting", name, " ".join(text.split()))
+        yield ReadinessFact("setting", name, " ".join(text.split()))
 
 
-def file_system_facts(parameters: Mapping[str, str]) -> Iterator[Fact]:
+def file_system_facts(parameters: Mapping[str, str]) -> Iterator[ReadinessFact]:
     """Yield the facts for a Filesystem resource: its device, and what the kernel needs to mount it."""
     fstype, device = parameters.get("fstype", ""), parameters.get("device", "")
     if fstype and fstype not in ("auto", "none", "bind"):
-        yield Fact("module", fstype, "present" if _is_supported(fstype) else "", "fstype")
+        yield ReadinessFact("module", fstype, "present" if _is_file_system_supported(fstype) else "", "fstype")
         if os.path.exists(f"/sbin/mount.{fstype}") or os.path.exists(f"/usr/sbin/mount.{fstype}"):
-            yield Fact("program", f"mount.{fstype}", "present", "fstype")
+            yield ReadinessFact("program", f"mount.{fstype}", "present", "fstype")
     tag = _DEVICE_TAG.fullmatch(device.strip())
     if tag is not None:
         directory = {"U": "uuid", "L": "label"}.get(tag[2] or "", (tag[1] or "").lower())
         device = f"/dev/disk/by-{directory}/{tag[3]}"
     if device.startswith("/dev/"):
         exists = os.path.exists(device)
-        yield Fact("disk", device, "present" if exists else "", "device")
+        yield ReadinessFact("disk", device, "present" if exists else "", "device")
         if exists and fstype:
             result = run(["blkid", "-p", "-o", "value", "-s", "TYPE", device])
             if result.code == 0 and result.out.strip():
-                yield Fact("disk-kind", device, result.out.strip(), "device")
+                yield ReadinessFact("disk-kind", device, result.out.strip(), "device")
 
 
-def unmanaged_mount_facts(parameters: Mapping[str, str], is_active: bool) -> Iterator[Fact]:
+def unmanaged_mount_facts(parameters: Mapping[str, str], is_active: bool) -> Iterator[ReadinessFact]:
     """Yield a fact if the machine mounts a cluster-managed disk outside the cluster, either at boot or now."""
     directory = parameters.get("directory", "").rstrip("/")
     device = parameters.get("device", "")
@@ -97,10 +97,10 @@ def unmanaged_mount_facts(parameters: Mapping[str, str], is_active: bool) -> Ite
                 and "noauto" not in row[3].split(",")
                 and not (kind == "mounted" and is_active)
             ):
-                yield Fact(kind, directory or row[1], row[0])
+                yield ReadinessFact(kind, directory or row[1], row[0])
 
 
-def _is_supported(fstype: str) -> bool:
+def _is_file_system_supported(fstype: str) -> bool:
     """Return whether the running kernel supports a file system or has a module for it."""
     try:
         if fstype in Path("/proc/filesystems").read_text(errors="replace").split():
@@ -113,7 +113,7 @@ def _is_supported(fstype: str) -> bool:
     )
 
 
-def kernel_module_facts(parameters: Mapping[str, str]) -> Iterator[Fact]:
+def kernel_module_facts(parameters: Mapping[str, str]) -> Iterator[ReadinessFact]:
     """Yield a fact for each kernel module that a parameter names."""
     for name, value in parameters.items():
         if "module" in name.lower() and re.fullmatch(r"[\w-]+", value):
@@ -121,10 +121,10 @@ def kernel_module_facts(parameters: Mapping[str, str]) -> Iterator[Fact]:
                 os.path.exists(f"/sys/module/{value.replace('-', '_')}")
                 or run(["modprobe", "--dry-run", "--quiet", value]).code == 0
             )
-            yield Fact("module", value, "present" if exists else "", name)
+            yield ReadinessFact("module", value, "present" if exists else "", name)
 
 
-def written_directories(facts: Iterable[Fact]) -> list[str]:
+def directories_written_by_service(facts: Iterable[ReadinessFact]) -> list[str]:
     """Return the directories in which a service may write.
 
     On a node where it has never run, only its log directory exists, which may be a separate file system.
@@ -135,7 +135,7 @@ def written_directories(facts: Iterable[Fact]) -> list[str]:
     return sorted({fact.name if fact.value == "folder" else os.path.dirname(fact.name) for fact in existing_paths})
 
 
-def space_facts(directories: Iterable[str]) -> Iterator[Fact]:
+def space_facts(directories: Iterable[str]) -> Iterator[ReadinessFact]:
     """Yield a fact for each file system of these directories that is full, read-only or out of inodes."""
     checked_devices = set()
     for directory in directories:
@@ -147,32 +147,33 @@ def space_facts(directories: Iterable[str]) -> Iterator[Fact]:
             continue
         checked_devices.add(device)
         if filesystem.f_flag & os.ST_RDONLY:
-            yield Fact("room", directory, "read-only")  # a "room" fact is about free space
+            yield ReadinessFact("room", directory, "read-only")  # a "room" fact is about free space
         elif filesystem.f_blocks and filesystem.f_bavail * filesystem.f_frsize < min(
             _LOW_SPACE_BYTES, filesystem.f_blocks * filesystem.f_frsize * _LOW_SPACE_FRACTION
         ):
-            yield Fact("room", directory, "full")
+            yield ReadinessFact("room", directory, "full")
         elif filesystem.f_files and not filesystem.f_favail:
-            yield Fact("room", directory, "no-inodes")
+            yield ReadinessFact("room", directory, "no-inodes")
 
 
-def locale_facts(texts: Iterable[str]) -> Iterator[Fact]:
+def locale_facts(texts: Iterable[str]) -> Iterator[ReadinessFact]:
     """Yield, for each locale that the texts name, whether it is installed."""
     names = dict.fromkeys(word for text in texts for word in _LOCALE.findall(text))
     if not names:
         return
-    installed_locales = {_normalize(line) for line in output(["locale", "-a"]).splitlines()}
+    installed_locales = {_normalize_locale_name(line) for line in output(["locale", "-a"]).splitlines()}
     for name in names:
-        yield Fact(
+        yield ReadinessFact(
             "locale",
             name,
             "present"
-            if _normalize(name) in installed_locales or _normalize(name.partition(".")[0]) in installed_locales
+            if _normalize_locale_name(name) in installed_locales
+            or _normalize_locale_name(name.partition(".")[0]) in installed_locales
             else "",
         )
 
 
-def _normalize(name: str) -> str:
+def _normalize_locale_name(name: str) -> str:
     return name.strip().lower().replace("-", "")
 
 
@@ -196,18 +197,18 @@ def unit_files(name: str) -> tuple[str, ...]:
     return (*((main_file,) if main_file else ()), *dict.fromkeys(drop_ins))
 
 
-def unit_facts(name: str) -> Iterator[Fact]:
+def unit_facts(name: str) -> Iterator[ReadinessFact]:
     files = unit_files(name)
     if files and os.path.realpath(files[0]) == "/dev/null":
-        yield Fact("unit", name, "masked")
+        yield ReadinessFact("unit", name, "masked")
     else:
-        yield Fact("unit", name, "present" if files else "")
+        yield ReadinessFact("unit", name, "present" if files else "")
 
 
 _INTERPRETER = re.compile(r"(?:ba|da|k|z)?sh|env|true|java|node|perl[\d.]*|php[\d.]*|python[\d.]*|ruby[\d.]*")
 
 
-def started_at_boot_facts(programs: Iterable[str]) -> Iterator[Fact]:
+def started_at_boot_facts(programs: Iterable[str]) -> Iterator[ReadinessFact]:
     """Yield the units that start one of these programs at boot, outside the cluster.
 
     Interpreters are ignored, because their name does not show what they run.
@@ -222,4 +223,4 @@ def started_at_boot_facts(programs: Iterable[str]) -> Iterator[Fact]:
             os.path.realpath(match) for match in re.findall(r"^ExecStart=[-@:+!]*(/\S+)", text, re.MULTILINE)
         }
         if started_programs & binaries:
-            yield Fact("at-boot", link.name, "enabled")
+            yield ReadinessFact("at-boot", link.name, "enabled")

@@ -1,7 +1,7 @@
 """Readiness facts about the network: whether a service's ports are free, whether an interface is in its address's
 subnet, and the host names that it uses.
 
-A `Fact` is one observation: its kind, the name of the thing, its value ("" if it is missing), and what refers to it.
+A `ReadinessFact` is one observation: its kind, the name of the thing, its value ("" if it is missing), and what refers to it.
 The readiness check compares these facts between nodes to find out whether a node could start a service.
 """
 
@@ -16,19 +16,19 @@ from pathlib import Path
 import msgspec
 
 from quorate.checks.programs import output
-from quorate.model.readiness import Fact
+from quorate.model.readiness import ReadinessFact
 from quorate.model.untrusted import decode_json
 
 _SOCKET_OWNER = re.compile(r'\("([^"]+)",pid=(\d+)')
 _INTERPRETERS = re.compile(
     r"/(?:python|perl|ruby|php|node|java|bash|dash|sh)[\d.]*$"
 )  # an interpreter's other scripts listen on ports too
-_COMMANDS_MAX = 20
+_COMMAND_LINES_MAX = 20
 ADDRESS_AGENTS = ("IPaddr2", "IPaddr", "SharedAddress", "IPsrcaddr")
 HOSTS_FILE = "/etc/hosts"
 
 
-class Socket(msgspec.Struct, frozen=True):
+class ListeningSocket(msgspec.Struct, frozen=True):
     """A listening socket. `pid` is 0 if the owner is unknown."""
 
     protocol: str
@@ -47,7 +47,7 @@ class Nic(msgspec.Struct, frozen=True):
     mtu: int = 0
 
 
-def listening_sockets() -> tuple[Socket, ...]:
+def listening_sockets() -> tuple[ListeningSocket, ...]:
     listeners = []
     for line in output(["ss", "-Hlntup"]).splitlines():
         fields = line.split()
@@ -57,11 +57,11 @@ def listening_sockets() -> tuple[Socket, ...]:
         owner = _SOCKET_OWNER.search(line)
         if port.isdigit():
             program, pid = (owner[1], int(owner[2])) if owner else ("", 0)
-            listeners.append(Socket(fields[0], address.partition("%")[0].strip("[]"), int(port), program, pid))
+            listeners.append(ListeningSocket(fields[0], address.partition("%")[0].strip("[]"), int(port), program, pid))
     return tuple(listeners)
 
 
-def nics() -> tuple[Nic, ...]:
+def list_nics() -> tuple[Nic, ...]:
     try:
         entries = decode_json(output(["ip", "-j", "addr", "show"]) or "[]")
     except ValueError:
@@ -81,7 +81,9 @@ def nics() -> tuple[Nic, ...]:
     return tuple(interfaces)
 
 
-def port_facts(listeners: Sequence[Socket], programs: Collection[str], pids: Collection[int]) -> Iterator[Fact]:
+def port_facts(
+    listeners: Sequence[ListeningSocket], programs: Collection[str], pids: Collection[int]
+) -> Iterator[ReadinessFact]:
     """Yield a `serves` fact for each port of the service, and a `taken` fact for every port in use. The service's ports
     are recognized by its PIDs or, if there are none, by its programs.
     """
@@ -89,8 +91,8 @@ def port_facts(listeners: Sequence[Socket], programs: Collection[str], pids: Col
     for listener in listeners:
         name = f"{listener.protocol} {listener.address} {listener.port}"
         if listener.pid in pids or _executable_of(listener.pid) in service_programs:
-            yield Fact("serves", name, listener.program)
-        yield Fact("taken", name, listener.program or "?")
+            yield ReadinessFact("serves", name, listener.program)
+        yield ReadinessFact("taken", name, listener.program or "?")
 
 
 def _executable_of(pid: int) -> str:
@@ -105,7 +107,7 @@ def process_command_lines(pids: Iterable[int]) -> dict[str, str]:
     names.
     """
     command_lines = {}
-    for pid in sorted(pids)[:_COMMANDS_MAX]:
+    for pid in sorted(pids)[:_COMMAND_LINES_MAX]:
         try:
             command_line = Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
         except OSError:
@@ -123,21 +125,23 @@ def with_descendants(pids: Iterable[int]) -> set[int]:
             children.setdefault(int(fields[1]), []).append(int(stat_file.parent.name))
         except (OSError, IndexError, ValueError):
             continue  # the process has just exited
-    result: set[int] = set()
+    all_pids: set[int] = set()
     frontier = {pid for pid in pids if pid > 1}
     while frontier:
-        result |= frontier
-        frontier = {child for pid in frontier for child in children.get(pid, ())} - result
-    return result
+        all_pids |= frontier
+        frontier = {child for pid in frontier for child in children.get(pid, ())} - all_pids
+    return all_pids
 
 
-def address_facts(agent: str, parameters: Mapping[str, str], interfaces: Sequence[Nic]) -> Iterator[Fact]:
+def address_facts(agent: str, parameters: Mapping[str, str], interfaces: Sequence[Nic]) -> Iterator[ReadinessFact]:
     """Yield the facts for a virtual (floating) IP: the local subnet that contains it, and whether that subnet's NIC has
     a link.
     """
     if nic := parameters.get("nic", "").partition(":")[0]:
         # a "card" fact is about a NIC
-        yield Fact("card", nic, _link_state([candidate for candidate in interfaces if candidate.name == nic]), "nic")
+        yield ReadinessFact(
+            "card", nic, _link_state([candidate for candidate in interfaces if candidate.name == nic]), "nic"
+        )
     if agent not in ADDRESS_AGENTS:
         return
     try:
@@ -156,24 +160,26 @@ def address_facts(agent: str, parameters: Mapping[str, str], interfaces: Sequenc
             ):
                 matches.append((interface, str(local_address.network)))
     # these facts give the subnet of the virtual IP, and the link state and MTU of its NIC
-    yield Fact("network-of", str(address), matches[0][1] if matches else "", "ip")
+    yield ReadinessFact("network-of", str(address), matches[0][1] if matches else "", "ip")
     if matches:
-        yield Fact("link-of", str(address), "up" if any(interface.is_up for interface, _ in matches) else "down", "ip")
-        yield Fact("mtu-of", str(address), str(matches[0][0].mtu), "ip")
+        yield ReadinessFact(
+            "link-of", str(address), "up" if any(interface.is_up for interface, _ in matches) else "down", "ip"
+        )
+        yield ReadinessFact("mtu-of", str(address), str(matches[0][0].mtu), "ip")
 
 
-def default_route_facts() -> Iterator[Fact]:
+def default_route_facts() -> Iterator[ReadinessFact]:
     """Yield whether there is a default route, which clients in other networks need."""
     routes = output(["ip", "-o", "route", "show", "default"]).strip()
     # a "way-out" fact is about the default route
-    yield Fact("way-out", "default", "present" if routes else "")
+    yield ReadinessFact("way-out", "default", "present" if routes else "")
 
 
 def _link_state(matches: Sequence[Nic]) -> str:
     return ("up" if matches[0].is_up else "down") if matches else ""
 
 
-def host_name_facts(texts: Iterable[str]) -> Iterator[Fact]:
+def host_name_facts(texts: Iterable[str]) -> Iterator[ReadinessFact]:
     """Yield the names in /etc/hosts that the service's files and parameters use, with their addresses."""
     try:
         rows = [line.partition("#")[0].split() for line in Path(HOSTS_FILE).read_text(errors="replace").splitlines()]
@@ -183,4 +189,4 @@ def host_name_facts(texts: Iterable[str]) -> Iterator[Fact]:
     used_words = {word for text in texts for word in re.findall(r"[A-Za-z0-9][\w.-]*", text)}
     for name in sorted(hosts.keys() & used_words):
         if name != "localhost" and not name.startswith("ip6-"):
-            yield Fact("host", name, hosts[name], HOSTS_FILE)
+            yield ReadinessFact("host", name, hosts[name], HOSTS_FILE)

@@ -1,7 +1,7 @@
 """Readiness facts about packages (dpkg or rpm): which ones a service needs, their versions, and whether their files are
 unmodified.
 
-A `Fact` is one observation (kind, name, value). The readiness check compares these facts between nodes to find out
+A `ReadinessFact` is one observation (kind, name, value). The readiness check compares these facts between nodes to find out
 whether a node could start a service.
 """
 
@@ -15,11 +15,11 @@ from collections.abc import Iterable, Iterator, Mapping
 import msgspec
 
 from quorate.checks.programs import output
-from quorate.model.readiness import Fact
+from quorate.model.readiness import ReadinessFact
 
-_QUERY_PATHS_MAX = 1000
+_PATHS_PER_QUERY_MAX = 1000
 _CHECKED_MAX = 12  # packages that are verified, and paths that are looked up with rpm
-_DEPTH_MAX = 4
+_DEPENDENCY_DEPTH_MAX = 4
 _IGNORED_DIRECTORIES = (
     "/usr/share/doc",
     "/usr/share/man",
@@ -40,7 +40,7 @@ class Package(msgspec.Struct, frozen=True, kw_only=True):
     dependencies: tuple[str, ...] = ()
 
 
-def list_installed() -> Mapping[str, Package]:
+def list_installed_packages() -> Mapping[str, Package]:
     """Return the installed packages by name, or an empty mapping if there is neither dpkg nor rpm."""
     if shutil.which("dpkg-query"):
         query_format = "${Package}\\t${db:Status-Abbrev}\\t${Version}\\t${Pre-Depends},${Depends}\\n"
@@ -73,7 +73,7 @@ def owning_packages(paths: Iterable[str]) -> dict[str, str]:
     if not shutil.which("dpkg-query"):
         return _owners_by_rpm(paths)
     aliases: dict[str, str] = {}
-    for path in list(paths)[:_QUERY_PATHS_MAX]:
+    for path in list(paths)[:_PATHS_PER_QUERY_MAX]:
         real_path = os.path.realpath(path)
         for alias in (
             path,
@@ -85,43 +85,43 @@ def owning_packages(paths: Iterable[str]) -> dict[str, str]:
             ),
         ):
             aliases.setdefault(alias, path)
-    by_path: dict[str, str] = {}
+    owner_by_path: dict[str, str] = {}
     for line in output(["dpkg-query", "-S", *aliases]).splitlines() if aliases else ():
         names, _, path = line.partition(": ")
         if path in aliases and not names.startswith("diversion"):
-            by_path.setdefault(aliases[path], names.split(",")[0].split(":")[0])
-    return by_path
+            owner_by_path.setdefault(aliases[path], names.split(",")[0].split(":")[0])
+    return owner_by_path
 
 
 def _owners_by_rpm(paths: Iterable[str]) -> dict[str, str]:
     if not shutil.which("rpm"):
         return {}
-    by_path = {}
+    owner_by_path = {}
     for path in list(paths)[:_CHECKED_MAX]:
         name = output(["rpm", "-qf", "--qf", "%{NAME}", path])
         if name and " " not in name:
-            by_path[path] = name
-    return by_path
+            owner_by_path[path] = name
+    return owner_by_path
 
 
 def with_dependencies(names: Iterable[str], installed_packages: Mapping[str, Package]) -> tuple[str, ...]:
     """Return these packages and their dependencies."""
-    result = dict.fromkeys(name for name in names if name in installed_packages)
-    frontier = tuple(result)
-    for _ in range(_DEPTH_MAX):
+    package_names = dict.fromkeys(name for name in names if name in installed_packages)
+    frontier = tuple(package_names)
+    for _ in range(_DEPENDENCY_DEPTH_MAX):
         frontier = tuple(
             dependency
             for name in frontier
             for dependency in installed_packages[name].dependencies
-            if dependency in installed_packages and dependency not in result
+            if dependency in installed_packages and dependency not in package_names
         )
-        result |= dict.fromkeys(frontier)
-    return tuple(result)
+        package_names |= dict.fromkeys(frontier)
+    return tuple(package_names)
 
 
 def package_facts(
     installed_packages: Mapping[str, Package], files: Iterable[str], programs: Iterable[str]
-) -> Iterator[Fact]:
+) -> Iterator[ReadinessFact]:
     """Yield the facts about the packages that own a service's files.
 
     `installed_packages` are all packages of this node. `files` are all existing files that the service refers to.
@@ -129,27 +129,29 @@ def package_facts(
     """
     if not installed_packages:
         return
-    owner_of = owning_packages(dict.fromkeys((*programs, *files)))
-    for path, name in owner_of.items():
-        yield Fact("from", path, name)  # a "from" fact names the package that owns a path
-    for name in with_dependencies(owner_of.values(), installed_packages):
-        yield Fact("package", name, installed_packages[name].version)
+    owner_by_path = owning_packages(dict.fromkeys((*programs, *files)))
+    for path, name in owner_by_path.items():
+        yield ReadinessFact("from", path, name)  # a "from" fact names the package that owns a path
+    for name in with_dependencies(owner_by_path.values(), installed_packages):
+        yield ReadinessFact("package", name, installed_packages[name].version)
         if installed_packages[name].state[1:2] in _UNFINISHED_STATES:
-            yield Fact("unfinished", name, installed_packages[name].state)
-    program_packages = tuple(dict.fromkeys(owner_of[path] for path in programs if path in owner_of))[:_CHECKED_MAX]
-    yield from _damaged_files(program_packages)
+            yield ReadinessFact("unfinished", name, installed_packages[name].state)
+    program_packages = tuple(dict.fromkeys(owner_by_path[path] for path in programs if path in owner_by_path))[
+        :_CHECKED_MAX
+    ]
+    yield from _damaged_file_facts(program_packages)
 
 
-def _damaged_files(names: tuple[str, ...]) -> Iterator[Fact]:
+def _damaged_file_facts(package_names: tuple[str, ...]) -> Iterator[ReadinessFact]:
     """Yield the files that differ from their packages. Configuration files may differ."""
-    if not names:
+    if not package_names:
         return
-    argv = ["dpkg", "--verify", *names] if shutil.which("dpkg") else ["rpm", "--verify", *names]
+    argv = ["dpkg", "--verify", *package_names] if shutil.which("dpkg") else ["rpm", "--verify", *package_names]
     for line in output(argv).splitlines():
         match = _VERIFY_LINE.match(line.strip())
         if match is None or match["kind"] is not None or match["path"].startswith(_IGNORED_DIRECTORIES):
             continue
         if match["marks"] == "missing":
-            yield Fact("damaged", match["path"], "missing")
+            yield ReadinessFact("damaged", match["path"], "missing")
         elif "5" in match["marks"]:  # the file's checksum differs
-            yield Fact("damaged", match["path"], "changed")
+            yield ReadinessFact("damaged", match["path"], "changed")

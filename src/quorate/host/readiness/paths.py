@@ -1,6 +1,6 @@
 """Finds the files and directories that a service needs, and collects readiness facts about them.
 
-A `Fact` is one observation: its kind, the path, its value, and the parameter or file that names the path. The facts
+A `ReadinessFact` is one observation: its kind, the path, its value, and the parameter or file that names the path. The facts
 here are each path's type, mode and owner, and a digest of its text. The digest leaves out comments, secrets and
 node-specific names. The readiness check compares the facts between nodes to find out whether a node could start the
 service.
@@ -21,7 +21,7 @@ from functools import cache
 
 import msgspec
 
-from quorate.model.readiness import PATHS_MAX, Fact
+from quorate.model.readiness import PATHS_MAX, ReadinessFact
 from quorate.model.secrets import names_a_secret
 
 # Finding the paths that a service needs: those that its parameters name, those that these files name, and so on. No
@@ -35,9 +35,20 @@ DIRECTORY_ENTRIES_MAX = 100
 _WORDS_MAX = 20_000  # per file
 _IGNORED_DIRECTORIES = ("/proc", "/sys", "/dev", "/tmp", "/var/tmp")
 # files here are listed, but not searched for further paths
-_UNREAD_DIRECTORIES = ("/usr", "/bin", "/sbin", "/lib", "/lib64", "/run", "/var/run", "/var/log", "/var/cache", "/boot")
-_ABSOLUTE = re.compile(r"""(?<![\w./}$)*-])/[^\s"'`<>|;,(){}\[\]\\]*""")
-_RELATIVE = re.compile(r"""(?<![\w./$\\{*-])[\w*][\w.+@*?-]*(?:/[\w.+@*?-]+)*""")
+_UNSEARCHED_DIRECTORIES = (
+    "/usr",
+    "/bin",
+    "/sbin",
+    "/lib",
+    "/lib64",
+    "/run",
+    "/var/run",
+    "/var/log",
+    "/var/cache",
+    "/boot",
+)
+_ABSOLUTE_PATH = re.compile(r"""(?<![\w./}$)*-])/[^\s"'`<>|;,(){}\[\]\\]*""")
+_RELATIVE_PATH = re.compile(r"""(?<![\w./$\\{*-])[\w*][\w.+@*?-]*(?:/[\w.+@*?-]+)*""")
 _ASSIGNMENT = re.compile(r"""^\s*(?:export\s+|Define\s+)?([A-Za-z_]\w*)(?:=|\s+)["']?([^\s"'$]+)""", re.MULTILINE)
 _VARIABLE = re.compile(r"\$\{?([A-Za-z_]\w*)\}?")
 _COMMENT = re.compile(r"^\s*(?:[#;].*|//.*)$", re.MULTILINE)
@@ -69,7 +80,7 @@ def read_text_file(path: str) -> str | None:
     return data.decode(errors="replace")
 
 
-class PathFinder:
+class ServicePathFinder:
     """Finds the files that a service needs, starting from its parameters and following the files that they name."""
 
     def __init__(self) -> None:
@@ -81,20 +92,20 @@ class PathFinder:
         # text, its origin, base directories, depth
         self._queue: deque[tuple[str, str, tuple[str, ...], int]] = deque()
 
-    def follow(self, parameters: Mapping[str, str], files: Iterable[str] = ()) -> None:
+    def follow_parameters(self, parameters: Mapping[str, str], files: Iterable[str] = ()) -> None:
         """Follow all paths in the parameters. `files` are further starting points, such as the service's unit files."""
         for name, value in parameters.items():
             self._variables.setdefault(name, value)
             self._queue.append((value, name, (), 0))
         for path in files:
             self._add_path(path, path, (), 0)
-        self._drain()
-        with_variables = [(path, text) for path, text in self.texts.items() if _VARIABLE.search(text)]
-        for path, text in with_variables:  # a variable may be set in a file that was read later
+        self._process_queue()
+        texts_with_variables = [(path, text) for path, text in self.texts.items() if _VARIABLE.search(text)]
+        for path, text in texts_with_variables:  # a variable may be set in a file that was read later
             self._queue.append((text, path, (os.path.dirname(path),), self.paths[path].depth + 1))
-        self._drain()
+        self._process_queue()
 
-    def _drain(self) -> None:
+    def _process_queue(self) -> None:
         while self._queue:
             text, named_by, directories, depth = self._queue.popleft()
             for path in self._paths_in(text, directories):
@@ -102,14 +113,14 @@ class PathFinder:
 
     def _paths_in(self, text: str, directories: tuple[str, ...]) -> Iterator[str]:
         text = _VARIABLE.sub(lambda match: self._variables.get(match[1], match[0]), text)
-        for match in _ABSOLUTE.finditer(text):
+        for match in _ABSOLUTE_PATH.finditer(text):
             path = match[0].rstrip(".:=&!?")
             if path.startswith("//") or len(path) < 2 or "$" in path or "%" in path:
                 continue
-            yield from self._expand(os.path.normpath(path))
+            yield from self._expand_glob(os.path.normpath(path))
         if not directories:
             return
-        words = dict.fromkeys(match[0].rstrip(".") for match in _RELATIVE.finditer(text))
+        words = dict.fromkeys(match[0].rstrip(".") for match in _RELATIVE_PATH.finditer(text))
         for number, word in enumerate(words):
             if number >= _WORDS_MAX:
                 return
@@ -118,11 +129,11 @@ class PathFinder:
             for directory in directories:
                 path = os.path.normpath(os.path.join(directory, word))
                 if "*" in word or "?" in word:
-                    yield from self._expand(path)
+                    yield from self._expand_glob(path)
                 elif os.path.lexists(path):
                     yield path
 
-    def _expand(self, path: str) -> Iterator[str]:
+    def _expand_glob(self, path: str) -> Iterator[str]:
         if "*" not in path and "?" not in path:
             yield path
             return
@@ -139,7 +150,7 @@ class PathFinder:
             self.is_truncated = True
             return
         self.paths[path] = PathOrigin(named_by=named_by, depth=depth)
-        if depth >= DEPTH_MAX or is_below(path, _UNREAD_DIRECTORIES):
+        if depth >= DEPTH_MAX or is_below(path, _UNSEARCHED_DIRECTORIES):
             return
         if os.path.isdir(path):
             self._add_directory(path, directories, depth)
@@ -176,7 +187,7 @@ _CERTIFICATES_MAX = 8  # per file; a file with more is a CA bundle
 _NODE_SPECIFIC_LINE = re.compile(r"^\W*(?:server|node|broker)[-_. ]?id\b|^\W*report[-_]host\b", re.IGNORECASE)
 _URL_CREDENTIALS = re.compile(r"://[^/@\s]*@")
 _NAME = re.compile(r"[\w.-]+")
-_CERTIFICATE = b"-----BEGIN CERTIFICATE-----"
+_CERTIFICATE_MARKER = b"-----BEGIN CERTIFICATE-----"
 _FILE_TYPES = (
     (stat.S_ISREG, "file"),
     (stat.S_ISDIR, "folder"),
@@ -220,7 +231,7 @@ class FileDigester:
     def __init__(self, salt: bytes, node_specific_words: Sequence[str]) -> None:
         self._salt = salt[:64]
         names = sorted({word for word in node_specific_words if len(word) > 1}, key=lambda word: (-len(word), word))
-        self._node_specific = (
+        self._node_specific_pattern = (
             re.compile("|".join(rf"(?<![\w.:]){re.escape(word)}(?![\w:]|\.\w)" for word in names)) if names else None
         )
 
@@ -243,15 +254,15 @@ class FileDigester:
                 normalized_line = normalized_line[: secret.end()]
             yield (
                 number,
-                self._node_specific.sub("(own)", normalized_line)
-                if self._node_specific is not None
+                self._node_specific_pattern.sub("(own)", normalized_line)
+                if self._node_specific_pattern is not None
                 else normalized_line,
             )
 
     def is_node_specific(self, name: str) -> bool:
         """Return whether `name` contains the name or an address of a node."""
-        return self._node_specific is not None and any(
-            map(self._node_specific.search, (name, *re.split(r"[./_]", name)))
+        return self._node_specific_pattern is not None and any(
+            map(self._node_specific_pattern.search, (name, *re.split(r"[./_]", name)))
         )
 
     def _digest(self, text: str, size: int) -> str:
@@ -265,15 +276,17 @@ class FileDigester:
         return " ".join(f"{number}:{self._digest(line, 4)}" for number, line in self._normalized_lines(text))
 
 
-def path_facts(path: str, named_by: str, digester: FileDigester, *, in_detail: bool = False) -> Iterator[Fact]:
+def path_facts(
+    path: str, named_by: str, digester: FileDigester, *, digest_per_line: bool = False
+) -> Iterator[ReadinessFact]:
     """Yield the facts about one path."""
     kind = file_type(path)
-    yield Fact("path", path, kind, named_by)
+    yield ReadinessFact("path", path, kind, named_by)
     if not kind:
         return
     status = os.stat(path)
-    yield Fact("mode", path, f"{stat.S_IMODE(status.st_mode):04o}", named_by)
-    yield Fact("owner", path, f"{user_name(status.st_uid)}:{group_name(status.st_gid)}", named_by)
+    yield ReadinessFact("mode", path, f"{stat.S_IMODE(status.st_mode):04o}", named_by)
+    yield ReadinessFact("owner", path, f"{user_name(status.st_uid)}:{group_name(status.st_gid)}", named_by)
     if kind != "file" or is_below(path, ("/usr", "/bin", "/sbin", "/lib", "/lib64", "/var", "/run", "/boot")):
         return
     text = read_text_file(path)
@@ -282,23 +295,23 @@ def path_facts(path: str, named_by: str, digester: FileDigester, *, in_detail: b
     if "-----BEGIN " in text:
         yield from _pem_facts(path, text, named_by, digester)
     else:
-        yield Fact(
-            "lines" if in_detail else "content",
+        yield ReadinessFact(
+            "lines" if digest_per_line else "content",
             path,
-            digester.line_digests(text) if in_detail else digester.digest(text),
+            digester.line_digests(text) if digest_per_line else digester.digest(text),
             named_by,
         )
 
 
-def _pem_facts(path: str, text: str, named_by: str, digester: FileDigester) -> Iterator[Fact]:
+def _pem_facts(path: str, text: str, named_by: str, digester: FileDigester) -> Iterator[ReadinessFact]:
     """Yield the facts about a PEM file.
 
     Keys and certificates differ between nodes, so their content is not compared. A certificate must be valid, and must
     cover the names that clients use.
     """
     if "PRIVATE KEY" in text:
-        yield Fact("key", path, "present", named_by)
-    if 0 < text.count(_CERTIFICATE.decode()) <= _CERTIFICATES_MAX:
+        yield ReadinessFact("key", path, "present", named_by)
+    if 0 < text.count(_CERTIFICATE_MARKER.decode()) <= _CERTIFICATES_MAX:
         from cryptography import x509  # a large library
 
         try:
@@ -311,13 +324,13 @@ def _pem_facts(path: str, text: str, named_by: str, digester: FileDigester) -> I
                 if isinstance(extension.value, x509.SubjectAlternativeName)
             ]
         except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
-            yield Fact("certificate", path, "damaged", named_by)
+            yield ReadinessFact("certificate", path, "damaged", named_by)
         else:
-            yield Fact("certificate", path, str(not_after), named_by)
+            yield ReadinessFact("certificate", path, str(not_after), named_by)
             # the start of the validity period; the "certificate" fact has its end
-            yield Fact("certificate-from", path, str(not_before), named_by)
+            yield ReadinessFact("certificate-from", path, str(not_before), named_by)
             names = {name.lower() for entry in alternative_names for name in entry.get_values_for_type(x509.DNSName)}
-            yield Fact(
+            yield ReadinessFact(
                 "certificate-for",  # the DNS names that it covers
                 path,
                 " ".join(sorted(name for name in names if not digester.is_node_specific(name))),
@@ -325,37 +338,41 @@ def _pem_facts(path: str, text: str, named_by: str, digester: FileDigester) -> I
             )
 
 
-def all_facts(path_finder: PathFinder, disks: Sequence[str], digester: FileDigester) -> Iterator[Fact]:
+def service_path_facts(
+    path_finder: ServicePathFinder, cluster_mount_points: Sequence[str], digester: FileDigester
+) -> Iterator[ReadinessFact]:
     """Yield the facts about all paths that a service needs.
 
     The content of the cluster's file systems moves with the service, so it is skipped.
     """
     for path, origin in path_finder.paths.items():
-        if path in disks:
-            yield Fact("mount-point", path, file_type(path), origin.named_by)
-        elif not is_below(path, disks):
+        if path in cluster_mount_points:
+            yield ReadinessFact("mount-point", path, file_type(path), origin.named_by)
+        elif not is_below(path, cluster_mount_points):
             yield from path_facts(path, origin.named_by, digester)
     for pattern, matches in path_finder.patterns.items():
-        if is_below(pattern, ("/etc",)) and not is_below(pattern, disks):
-            yield Fact(
+        if is_below(pattern, ("/etc",)) and not is_below(pattern, cluster_mount_points):
+            yield ReadinessFact(
                 "pattern", pattern, "\n".join(match for match in matches if not digester.is_node_specific(match))
             )
 
 
-def parent_directory_facts(path_finder: PathFinder, disks: Sequence[str], digester: FileDigester) -> Iterator[Fact]:
+def parent_directory_facts(
+    path_finder: ServicePathFinder, cluster_mount_points: Sequence[str], digester: FileDigester
+) -> Iterator[ReadinessFact]:
     """Yield the facts about the parent directories of a service's files.
 
     For a file that the service creates, its directory must exist. For an existing file, every directory on its path
     must grant access.
     """
-    visited = set(path_finder.paths)
+    visited_paths = set(path_finder.paths)
     for path, origin in path_finder.paths.items():
-        if not is_below(path, ("/etc", "/var", "/srv", "/opt", "/home")) or is_below(path, disks):
+        if not is_below(path, ("/etc", "/var", "/srv", "/opt", "/home")) or is_below(path, cluster_mount_points):
             continue
         parent = os.path.dirname(path)
         while parent.count("/") >= 2:
-            if parent not in visited:
-                visited.add(parent)
+            if parent not in visited_paths:
+                visited_paths.add(parent)
                 yield from path_facts(parent, origin.named_by, digester)
             if not file_type(path):
                 break

@@ -1,7 +1,7 @@
 """Readiness facts about what may block a fully installed service: the firewall, AppArmor and SELinux, and its users and
 groups with their limits.
 
-A `Fact` is one observation (kind, name, value). The readiness check compares these facts between nodes to find out
+A `ReadinessFact` is one observation (kind, name, value). The readiness check compares these facts between nodes to find out
 whether a node could start a service.
 """
 
@@ -18,7 +18,7 @@ from pathlib import Path
 from quorate.checks.programs import output
 from quorate.host.accounts import group_name
 from quorate.host.sockets.credentials import group_id
-from quorate.model.readiness import Fact
+from quorate.model.readiness import ReadinessFact
 from quorate.model.values import parse_digits
 
 APPARMOR_PROFILES = Path("/sys/kernel/security/apparmor/profiles")
@@ -30,7 +30,7 @@ _RULE_COUNTERS = re.compile(
 _RULES_MAX = 500
 
 
-def firewall_facts() -> Iterator[Fact]:
+def firewall_facts() -> Iterator[ReadinessFact]:
     """Yield the firewall rules for incoming packets, one per line and without counters. Named sets are not read,
     because programs fill them at run time.
     """
@@ -41,7 +41,7 @@ def firewall_facts() -> Iterator[Fact]:
         rules = [_RULE_COUNTERS.sub("", line).strip() for line in lines if line.startswith((":INPUT", "-A INPUT"))]
     else:
         return
-    yield Fact("firewall", "input", "\n".join(rules[:_RULES_MAX]))
+    yield ReadinessFact("firewall", "input", "\n".join(rules[:_RULES_MAX]))
 
 
 def _nftables_input_rules(text: str) -> Iterator[str]:
@@ -59,7 +59,7 @@ def _nftables_input_rules(text: str) -> Iterator[str]:
             chain.append(rule_text)
 
 
-def confinement_facts(programs: Iterable[str]) -> Iterator[Fact]:
+def confinement_facts(programs: Iterable[str]) -> Iterator[ReadinessFact]:
     """Yield whether AppArmor confines each program, and whether SELinux is enforcing."""
     try:
         modes = dict(re.findall(r"^(\S+) \((\w+)\)$", APPARMOR_PROFILES.read_text(errors="replace"), re.MULTILINE))
@@ -67,16 +67,16 @@ def confinement_facts(programs: Iterable[str]) -> Iterator[Fact]:
         modes = {}
     for program in programs:
         mode = modes.get(program) or modes.get(program.rpartition("/")[2])
-        yield Fact("confined", program, "enforce" if mode == "enforce" else "no")
+        yield ReadinessFact("confined", program, "enforce" if mode == "enforce" else "no")
     try:
-        yield Fact(
+        yield ReadinessFact(
             "confined", "SELinux", "enforce" if SELINUX_ENFORCE.read_text(errors="replace").strip() == "1" else "no"
         )
     except OSError:
-        yield Fact("confined", "SELinux", "no")
+        yield ReadinessFact("confined", "SELinux", "no")
 
 
-def limit_facts(users: Iterable[str]) -> Iterator[Fact]:
+def limit_facts(users: Iterable[str]) -> Iterator[ReadinessFact]:
     """Yield the limits that pam_limits sets for each of the users."""
     files = [Path(PAM_LIMITS_PATHS[0]), *sorted(Path(PAM_LIMITS_PATHS[1]).glob("*.conf"))]
     rows: list[list[str]] = []
@@ -87,7 +87,7 @@ def limit_facts(users: Iterable[str]) -> Iterator[Fact]:
             continue
     for user in users:
         user_limits = {(row[1], row[2]): row[3] for row in rows if len(row) == 4 and row[0] in ("*", user)}
-        yield Fact(
+        yield ReadinessFact(
             "limits",
             user,
             ", ".join(f"{kind} {name} {value}" for (kind, name), value in sorted(user_limits.items())) or "none",
@@ -121,7 +121,7 @@ def named_users(parameters: Mapping[str, str], texts: Iterable[str]) -> tuple[st
     return tuple(dict.fromkeys(name for name in names if name not in _IGNORED_NAMES))
 
 
-def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Fact]:
+def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[ReadinessFact]:
     """Yield the facts about a service's users and groups.
 
     `names` are user or group names. `owners` are the "user:group" owners of the service's files.
@@ -132,9 +132,9 @@ def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Fact]:
         user, _, group = owner.partition(":")
         users[user] = groups[group] = None
     for name in groups:
-        if name not in _IGNORED_NAMES and (number := group_id(name)) is not None:
-            yield Fact("group", name, "present")
-            yield Fact("group-number", name, str(number))
+        if name not in _IGNORED_NAMES and (gid := group_id(name)) is not None:
+            yield ReadinessFact("group", name, "present")
+            yield ReadinessFact("group-number", name, str(gid))
     for name in users:
         if name in _IGNORED_NAMES:
             continue
@@ -142,18 +142,18 @@ def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Fact]:
             account = pwd.getpwnam(name)
         except KeyError:
             continue
-        yield Fact("user", name, "present")
-        yield Fact("user-number", name, str(account.pw_uid))
-        yield Fact("shell", name, account.pw_shell)
+        yield ReadinessFact("user", name, "present")
+        yield ReadinessFact("user-number", name, str(account.pw_uid))
+        yield ReadinessFact("shell", name, account.pw_shell)
         group_names = sorted(
-            {grp_name for number in os.getgrouplist(name, account.pw_gid) if (grp_name := group_name(number))}
+            {grp_name for gid in os.getgrouplist(name, account.pw_gid) if (grp_name := group_name(gid))}
         )
-        yield Fact("groups-of", name, " ".join(group_names))
-        if _has_expired(name):
-            yield Fact("account-ended", name, "ended")  # the account has expired
+        yield ReadinessFact("groups-of", name, " ".join(group_names))
+        if _has_account_expired(name):
+            yield ReadinessFact("account-ended", name, "ended")  # the account has expired
 
 
-def _has_expired(name: str) -> bool:
+def _has_account_expired(name: str) -> bool:
     """Return whether the account has expired (`chage -E`), in which case `su` to it fails."""
     try:
         with open("/etc/shadow", encoding="utf-8", errors="replace") as file:

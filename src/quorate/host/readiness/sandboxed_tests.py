@@ -2,7 +2,7 @@
 agent's `validate-all`, and the service's own configuration test.
 
 All of them run in a sandbox, never directly on the machine. The candidate is the service to check. Each result is a
-`Fact`, an observation that is compared between nodes. A check that cannot be run safely yields a message (`Said`)
+`ReadinessFact`, an observation that is compared between nodes. A check that cannot be run safely yields a message (`LocalizedText`)
 instead.
 """
 
@@ -17,22 +17,22 @@ from pathlib import Path
 import msgspec
 
 from quorate.checks.programs import NotChecked, Sandbox, run
-from quorate.model.readiness import Candidate, Fact, Look
-from quorate.model.sentences import Said
+from quorate.model.readiness import Candidate, Look, ReadinessFact
+from quorate.model.sentences import LocalizedText
 
 from .loaded import is_program, loaded_paths, parameter_paths
-from .paths import PathFinder
+from .paths import ServicePathFinder
 
 # The services' own configuration tests, such as `nginx -t`. They find errors that the agents do not check for.
 
 _TestBuilder = Callable[[Mapping[str, str]], "tuple[str, ...] | None"]
 
 
-def _find_program(parameters: Mapping[str, str], name: str, *fallbacks: str) -> str:
-    """Return the path of the program that the parameter `name` gives, or else of the first installed one in
+def _find_program(parameters: Mapping[str, str], parameter_name: str, *fallbacks: str) -> str:
+    """Return the path of the program that the parameter `parameter_name` gives, or else of the first installed one in
     `fallbacks`, or "".
     """
-    names = (parameters.get(name, ""), *fallbacks)  # an agent's default may be meant for another distribution
+    names = (parameters.get(parameter_name, ""), *fallbacks)  # an agent's default may be meant for another distribution
     return next(
         (path for program_name in names if program_name and (path := shutil.which(program_name)) is not None), ""
     )
@@ -92,7 +92,7 @@ def _postgres_test(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
     return (program, "-D", parameters["pgdata"], *config, "-C", "port")
 
 
-_TESTS: Mapping[str, _TestBuilder] = {
+_TEST_BUILDERS_BY_AGENT: Mapping[str, _TestBuilder] = {
     "nginx": _nginx_test,
     "apache": _apache_test,
     "named": _bind_test,
@@ -109,20 +109,20 @@ def _config_test_command(candidate: Candidate) -> tuple[str, ...] | None:
 
     Return None if it has no such test, or if the program is missing, which other facts report.
     """
-    builder = _TESTS.get(candidate.agent)
+    builder = _TEST_BUILDERS_BY_AGENT.get(candidate.agent)
     parameters = candidate.all_parameters
     argv = builder(parameters) if builder is not None else None
     return argv if argv and os.path.exists(argv[0]) else None
 
 
 _USER_PARAMETERS = ("user", "runas", "run_as", "run_as_user", "username")
-_USER_DEFAULTS = {"pgsql": "postgres", "mysql": "mysql", "mariadb": "mysql"}
+_DEFAULT_USER_BY_AGENT = {"pgsql": "postgres", "mysql": "mysql", "mariadb": "mysql"}
 # these services read their configuration before they switch users
-_START_AS_ROOT = ("nginx", "apache", "haproxy")
+_AGENTS_STARTING_AS_ROOT = ("nginx", "apache", "haproxy")
 # Agents from the resource-agents package whose `validate-all` needs root, but does not load the service's configuration
 # as root.
-_LOAD_NO_CONFIGURATION = ("anything", "pgsql", "mysql", "mariadb", "galera", "redis")
-_DEFAULT_CONFIGURATION = {
+_AGENTS_LOADING_NO_CONFIGURATION = ("anything", "pgsql", "mysql", "mariadb", "galera", "redis")
+_DEFAULT_CONFIGURATION_FILES = {
     "nginx": ("/etc/nginx/nginx.conf",),
     "apache": (
         "/etc/apache2/envvars",
@@ -135,20 +135,24 @@ _DEFAULT_CONFIGURATION = {
 
 def service_user(candidate: Candidate) -> str:
     """Return the user under which the agent starts the service, or "" for root."""
-    if candidate.agent in _START_AS_ROOT:
+    if candidate.agent in _AGENTS_STARTING_AS_ROOT:
         return ""
     parameters = candidate.all_parameters
     names = ("pgdba",) if candidate.agent == "pgsql" else (f"{candidate.agent}_user", *_USER_PARAMETERS)
-    user = next(filter(None, map(parameters.get, names)), _USER_DEFAULTS.get(candidate.agent, "")).partition(":")[0]
+    user = next(filter(None, map(parameters.get, names)), _DEFAULT_USER_BY_AGENT.get(candidate.agent, "")).partition(
+        ":"
+    )[0]
     return "" if user == "root" else user
 
 
 _MISSING_LIBRARY = re.compile(r"^\s*(\S+) => not found", re.MULTILINE)
 _FOUND_LIBRARY = re.compile(r"(?<!\S)(/\S++) \(0x")
-_ELF = b"\x7fELF"
+_ELF_MAGIC = b"\x7fELF"
 
 
-def library_facts(candidate: Candidate, programs: Iterable[str], libraries: list[str]) -> Iterator[Fact | Said]:
+def library_facts(
+    candidate: Candidate, programs: Iterable[str], libraries: list[str]
+) -> Iterator[ReadinessFact | LocalizedText]:
     """Yield the libraries that the programs lack, and add those that they load to `libraries`. Also yield a message for
     each skipped check.
 
@@ -157,36 +161,38 @@ def library_facts(candidate: Candidate, programs: Iterable[str], libraries: list
     """
     for program in filter(_is_elf, programs):
         try:
-            text = run(
+            ldd_output = run(
                 ["ldd", program], loads=(program,), sandbox=Sandbox(user=service_user(candidate) or "nobody")
             ).out
-            if _MISSING_LIBRARY.search(text) or not _FOUND_LIBRARY.search(text):  # perhaps only root can read it
-                text = _ldd_as_root(candidate, program, text)
+            if _MISSING_LIBRARY.search(ldd_output) or not _FOUND_LIBRARY.search(
+                ldd_output
+            ):  # perhaps only root can read it
+                ldd_output = _ldd_as_root(candidate, program, ldd_output)
         except NotChecked as refusal:
             yield refusal.reason
             continue
-        libraries += _FOUND_LIBRARY.findall(text)
-        yield from (Fact("library", name, "missing", program) for name in _MISSING_LIBRARY.findall(text))
+        libraries += _FOUND_LIBRARY.findall(ldd_output)
+        yield from (ReadinessFact("library", name, "missing", program) for name in _MISSING_LIBRARY.findall(ldd_output))
 
 
-def _ldd_as_root(candidate: Candidate, program: str, text: str) -> str:
+def _ldd_as_root(candidate: Candidate, program: str, previous_output: str) -> str:
     """Run ldd again as root if the service runs as root. Otherwise return the previous output."""
     if service_user(candidate):
-        return text
-    return run(["ldd", program], loads=(program, *_FOUND_LIBRARY.findall(text)), sandbox=Sandbox()).out
+        return previous_output
+    return run(["ldd", program], loads=(program, *_FOUND_LIBRARY.findall(previous_output)), sandbox=Sandbox()).out
 
 
 def _is_elf(program: str) -> bool:
     try:
         with open(os.open(program, os.O_RDONLY | os.O_NONBLOCK), "rb", buffering=0) as file:
-            return file.read(len(_ELF)) == _ELF
+            return file.read(len(_ELF_MAGIC)) == _ELF_MAGIC
     except OSError:
         return False  # the facts about its path report this
 
 
 CHECK_TIMEOUT_SECONDS = 20
 # Agents that inspect the machine's own NICs, or contact another machine.
-_NEED_THE_NETWORK = (
+_AGENTS_NEEDING_NETWORK = (
     "IPaddr2", "IPaddr", "IPsrcaddr", "IPv6addr", "SharedAddress", "Route", "ethmonitor", "ping", "pingd", "SendArp", "iface-vlan",
     "iface-bridge", "iface-macvlan", "iface-bonding", "LVM-activate", "drbd", "iSCSILogicalUnit", "iSCSITarget", "nfsserver", "exportfs",
 )  # fmt: skip
@@ -196,31 +202,31 @@ _REASON_CHARACTERS_MAX = 300
 
 
 def validation_facts(
-    request: Look, candidate: Candidate, path_finder: PathFinder, libraries: Iterable[str]
-) -> Iterator[Fact | Said]:
+    request: Look, candidate: Candidate, path_finder: ServicePathFinder, libraries: Iterable[str]
+) -> Iterator[ReadinessFact | LocalizedText]:
     """Run the agent's `validate-all` and the service's own test, and yield their results. Also yield a message for each
     skipped check.
     """
     test_command = _config_test_command(candidate)
     sandbox = Sandbox(
         user=service_user(candidate),
-        has_own_network=candidate.agent not in _NEED_THE_NETWORK,
+        has_own_network=candidate.agent not in _AGENTS_NEEDING_NETWORK,
         disks=tuple(mount_point for mount_point, is_mounted in request.disks.items() if not is_mounted),
         directories=tuple(
             path if not os.path.splitext(path)[1] else os.path.dirname(path) for path in path_finder.paths
         ),
     )
-    defaults = (
-        *_DEFAULT_CONFIGURATION.get(candidate.agent, ()),
+    default_files = (
+        *_DEFAULT_CONFIGURATION_FILES.get(candidate.agent, ()),
         *(word for word in test_command or () if word.startswith("/")),
     )
     try:
-        loaded_files = (*loaded_paths(candidate.all_parameters, path_finder, defaults), *libraries)
+        loaded_files = (*loaded_paths(candidate.all_parameters, path_finder, default_files), *libraries)
     except NotChecked as refusal:
         yield refusal.reason
         return
     try:
-        yield from _validate(candidate, sandbox, loaded_files)
+        yield from _validate_all_facts(candidate, sandbox, loaded_files)
     except NotChecked as refusal:
         yield refusal.reason
     if test_command is None:
@@ -229,12 +235,14 @@ def validation_facts(
         environ = {"PATH": candidate.environment.get("PATH", ""), "LC_ALL": "C"}
         result = run(test_command, loads=loaded_files, sandbox=sandbox, environ=environ, seconds=CHECK_TIMEOUT_SECONDS)
         # the result of the service's own configuration test
-        yield Fact("test-says", " ".join(test_command), _format_result(result.code, result.out))
+        yield ReadinessFact("test-says", " ".join(test_command), _format_result(result.code, result.out))
     except NotChecked as refusal:
         yield refusal.reason
 
 
-def _validate(candidate: Candidate, sandbox: Sandbox, loaded_files: tuple[str, ...]) -> Iterator[Fact]:
+def _validate_all_facts(
+    candidate: Candidate, sandbox: Sandbox, loaded_files: tuple[str, ...]
+) -> Iterator[ReadinessFact]:
     """Run `validate-all` as root, like every agent action, unless the agent may load files that another user can write.
 
     In that case it runs as the service's user, and only success counts, because a failure may be due to missing
@@ -244,7 +252,7 @@ def _validate(candidate: Candidate, sandbox: Sandbox, loaded_files: tuple[str, .
     files_loaded_as_root = loaded_files
     if (
         sandbox.user
-        and candidate.agent in _LOAD_NO_CONFIGURATION
+        and candidate.agent in _AGENTS_LOADING_NO_CONFIGURATION
         and Path(candidate.program).parent.name == "heartbeat"
     ):
         files_loaded_as_root = (
@@ -267,10 +275,10 @@ def _validate(candidate: Candidate, sandbox: Sandbox, loaded_files: tuple[str, .
         if result.code != 0:
             raise
     # the result of `validate-all`
-    yield Fact("agent-says", candidate.agent, _format_result(result.code, result.out))
+    yield ReadinessFact("agent-says", candidate.agent, _format_result(result.code, result.out))
     if "mkdir" not in Path(candidate.program).read_text(errors="replace"):
         # a "made" fact is a directory that the agent created in the sandbox
-        yield from (Fact("made", path, "made") for path in result.created)
+        yield from (ReadinessFact("made", path, "made") for path in result.created)
 
 
 def _format_result(code: int | None, text: str) -> str:

@@ -38,8 +38,8 @@ CALLER_CHARACTERS_MAX = (
     64 * 1024
 )  # limit on a remote caller's user and group names, because all members store who made a change
 _KEEPALIVE = remote.encode(remote.Poke())  # `Poke` is the message that only shows that the sender is alive
-_RC_PERMISSION, _RC_BUSY = 4, 11
-Post = Callable[[events.Outer], None]
+_RC_NO_PERMISSION, _RC_BUSY = 4, 11
+PostCallback = Callable[[events.Outer], None]
 
 
 class Calls:
@@ -52,12 +52,12 @@ class Calls:
     def __init__(
         self,
         settings: Settings,
-        secrets: Path,
-        post: Post,
+        secrets_dir: Path,
+        post: PostCallback,
         wait_until_handled: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
         self._settings = settings
-        self._secrets = SecretStore(secrets)
+        self._secret_store = SecretStore(secrets_dir)
         self._post = post
         self._wait_until_handled = wait_until_handled
         self._tasks: dict[str, asyncio.Task[None]] = {}  # by remote node
@@ -65,7 +65,7 @@ class Calls:
         self._unfinished_tasks: set[asyncio.Task[None]] = set()
         # by local client number: connection, remote node, the client's number there
         self._clients: dict[int, tuple[RemoteLink, str, int]] = {}
-        self._next_client = remote.FIRST_CLIENT
+        self._next_client_number = remote.FIRST_CLIENT
 
     def perform(self, effect: effects.CallRemote | effects.ToRemote | effects.HangUp) -> None:
         match effect:
@@ -95,8 +95,8 @@ class Calls:
     async def _run_connection(self, effect: effects.CallRemote) -> None:
         node = effect.node
         try:
-            keys = remote_key_of(self._settings, node)
-            link = await self._connect(self._resolve_address(effect), keys)
+            node_keys = remote_key_of(self._settings, node)
+            link = await self._connect(self._resolve_address(effect), node_keys)
         except (LinkBroken, AuthKeyError) as error:
             # `call` identifies this connection attempt
             self._post(events.RemoteLost(node=node, call=effect.call, cause=str(error)))
@@ -112,7 +112,7 @@ class Calls:
                 self._on_client_gone(link, message.client)
             else:
                 if isinstance(message, remote.Ready):
-                    link.send(remote.encode(remote.Keys(text=remote_key.render(keys))))
+                    link.send(remote.encode(remote.Keys(text=remote_key.render(node_keys))))
                 self._post(events.RemoteHeard(node=node, call=effect.call, message=message))
 
         try:
@@ -167,57 +167,66 @@ class Calls:
         """Return the secrets that an action needs. A secret that is missing here is skipped, and the remote agent
         runner reports it.
         """
-        resource, values = request.resource.partition(":")[0], []
+        resource, secrets = request.resource.partition(":")[0], []
         for name in [name for name, value in request.parameters.items() if value == MARK]:
             try:
-                value = self._secrets.get(resource, name)
+                value = self._secret_store.get(resource, name)
             except SecretError:
                 continue
-            values.append(Secret(resource=resource, parameter=name, value=value, changed_at=time.time_ns()))
+            secrets.append(Secret(resource=resource, parameter=name, value=value, changed_at=time.time_ns()))
         if request.operation == "start" and (guest := request.meta.get(bundles.NODE)):
             with contextlib.suppress(AuthKeyError):
                 text = remote_key.render(remote_key_of(self._settings, guest))
-                values.append(
+                secrets.append(
                     Secret(resource=resource, parameter=bundle_keys.SECRET, value=text, changed_at=time.time_ns())
                 )
-        return tuple(values)
+        return tuple(secrets)
 
-    def _on_remote_request(self, link: RemoteLink, node: str, question: remote.Question) -> None:
-        request, refusal = question.request, None
+    def _on_remote_request(self, link: RemoteLink, node: str, remote_request: remote.Question) -> None:
+        request, refusal = remote_request.request, None
         # `rights.OPEN` are the requests that a remote node may send
         if not isinstance(request, rights.OPEN):
             refusal = (
-                _RC_PERMISSION,
+                _RC_NO_PERMISSION,
                 f"{node} is a remote node, which may not ask for this; do it on a node of the cluster",
             )
-        elif len(question.user) + sum(map(len, question.groups)) > CALLER_CHARACTERS_MAX:
-            refusal = (_RC_PERMISSION, f"the names of the user and their groups on {node} are too long")
+        elif len(remote_request.user) + sum(map(len, remote_request.groups)) > CALLER_CHARACTERS_MAX:
+            refusal = (_RC_NO_PERMISSION, f"the names of the user and their groups on {node} are too long")
         elif sum(entry[0] is link for entry in self._clients.values()) >= PENDING_REQUESTS_MAX:
             refusal = (_RC_BUSY, f"{PENDING_REQUESTS_MAX} commands of {node} wait for an answer; try again later")
         if refusal is not None:
             reply = protocol.Reply(serial=request.serial, rc=refusal[0], message=refusal[1])
-            link.send(remote.encode(remote.Answered(client=question.client, answer=reply)))
+            link.send(remote.encode(remote.Answered(client=remote_request.client, answer=reply)))
             return
-        number = next((number for number, entry in self._clients.items() if entry == (link, node, question.client)), 0)
+        number = next(
+            (number for number, entry in self._clients.items() if entry == (link, node, remote_request.client)), 0
+        )
         if not number:
-            number, self._next_client = self._next_client, self._next_client + 1
-            self._clients[number] = (link, node, question.client)
+            number, self._next_client_number = self._next_client_number, self._next_client_number + 1
+            self._clients[number] = (link, node, remote_request.client)
         if isinstance(request, protocol.AttributeSet | protocol.AttributeQuery) and request.node is None:
             # a request without a node means the caller's own node
             request = msgspec.structs.replace(request, node=node)
         event = events.Asked(
-            client=number, uid=question.uid, user=question.user, groups=question.groups, request=request, remote=node
+            client=number,
+            uid=remote_request.uid,
+            user=remote_request.user,
+            groups=remote_request.groups,
+            request=request,
+            remote=node,
         )
         self._post(event)
 
-    def _on_client_gone(self, link: RemoteLink, client: int) -> None:
-        for number in [number for number, entry in self._clients.items() if entry[0] is link and entry[2] == client]:
+    def _on_client_gone(self, link: RemoteLink, remote_client_number: int) -> None:
+        for number in [
+            number for number, entry in self._clients.items() if entry[0] is link and entry[2] == remote_client_number
+        ]:
             del self._clients[number]
             self._post(events.ClientGone(client=number))
 
-    def answer(self, number: int, answer: protocol.Answer) -> None:
+    def answer(self, client_number: int, answer: protocol.Answer) -> None:
         """Send an answer to a client on a remote node. Such clients have numbers from `remote.FIRST_CLIENT` upwards."""
-        entry = self._clients.get(number)
+        entry = self._clients.get(client_number)
         if entry is None:
             return
         link, node, client = entry

@@ -22,7 +22,7 @@ LOG_BYTES_MAX = 10 * 1024 * 1024
 _FORWARDED_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 
-def boot_id() -> str:
+def container_boot_id() -> str:
     """Return the boot ID of this start of the container.
 
     The kernel's boot ID is the same for every start, although no process survives from an earlier one.
@@ -39,13 +39,13 @@ def copy_key(text: str, run_dir: Path) -> Path:
     The container cannot write the original. A daemon that restarts inside the container keeps the existing copy. Raises
     OSError.
     """
-    copy = run_dir / f"key-{boot_id()}"
-    if not copy.exists():
-        atomic_file.write(copy, text.encode(), 0o600, durable=False)
-    return copy
+    copy_path = run_dir / f"key-{container_boot_id()}"
+    if not copy_path.exists():
+        atomic_file.write(copy_path, text.encode(), 0o600, durable=False)
+    return copy_path
 
 
-def log_file(path: Path = Path(LOG_FILE)) -> str:
+def prepare_log_file(path: Path = Path(LOG_FILE)) -> str:
     """Rotate the log file if it is too large, and return its path."""
     # there is no log yet; if it cannot be written, `Log` reports that on standard error
     with contextlib.suppress(OSError):
@@ -63,12 +63,12 @@ def fork_from_pid_one() -> None:
     if os.getpid() != 1:
         return
     signal.pthread_sigmask(signal.SIG_BLOCK, _FORWARDED_SIGNALS)
-    child = os.fork()
-    for signal_number in _FORWARDED_SIGNALS if child else ():
-        signal.signal(signal_number, lambda signal_number, _: os.kill(child, signal_number))
+    child_pid = os.fork()
+    for signal_number in _FORWARDED_SIGNALS if child_pid else ():
+        signal.signal(signal_number, lambda signal_number, _: os.kill(child_pid, signal_number))
     signal.pthread_sigmask(signal.SIG_UNBLOCK, _FORWARDED_SIGNALS)
-    while child:
+    while child_pid:
         pid, status = os.wait()
-        if pid == child:
+        if pid == child_pid:
             code = os.waitstatus_to_exitcode(status)
             sys.exit(code if code >= 0 else 128 - code)

@@ -24,14 +24,14 @@ from quorate import __version__
 from quorate.base import atomic_file, directories
 from quorate.core import effects, events
 from quorate.core.remotes import RemoteNode
-from quorate.core.remotes.hosts import port_of
-from quorate.core.remotes.node import LetRemoteStop, RemoteOutput, SendToHost
+from quorate.core.remotes.hosts import parse_port
+from quorate.core.remotes.node import AllowDaemonExit, RemoteOutput, SendToHost
 from quorate.host import builds, clock, places, run_reserve
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
 from quorate.host.ipc import IpcServer
 from quorate.host.keys import read_private_file
 from quorate.host.log import Log
-from quorate.host.optional_parts import Guards
+from quorate.host.optional_parts import OptionalPartGuards
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.host.sockets import connect
 from quorate.host.timers import Timers
@@ -51,7 +51,7 @@ from .link import GREETING_BYTES_MAX, GREETING_S, LinkBroken, RemoteLink, answer
 # Named timers on an asyncio loop, using the core's clock.
 
 
-_ALARM_POLL_S = 1.0  # asyncio's clock stops while the machine is suspended
+_TIMER_POLL_S = 1.0  # asyncio's clock stops while the machine is suspended
 
 
 class LoopTimers:
@@ -63,7 +63,7 @@ class LoopTimers:
         self._on_due = on_due
         self._timers = Timers()
         self._loop = asyncio.get_running_loop()
-        self._handle: asyncio.TimerHandle | None = None
+        self._timer_handle: asyncio.TimerHandle | None = None
 
     def set(self, name: str, at: int) -> None:
         self._timers.set(name, at)
@@ -73,15 +73,15 @@ class LoopTimers:
         self._timers.cancel(name)
 
     def close(self) -> None:
-        if self._handle is not None:
-            self._handle.cancel()
+        if self._timer_handle is not None:
+            self._timer_handle.cancel()
 
     def _arm(self) -> None:
         deadline = self._timers.next_at()
         self.close()
         if deadline is not None:
-            self._handle = self._loop.call_later(
-                min(_ALARM_POLL_S, max(0, deadline - clock.now()) / SECOND), self._fire_due
+            self._timer_handle = self._loop.call_later(
+                min(_TIMER_POLL_S, max(0, deadline - clock.now()) / SECOND), self._fire_due
             )
 
     def _fire_due(self) -> None:
@@ -92,22 +92,22 @@ class LoopTimers:
 
 KEY_FILE = "/etc/quorate/remotekey"
 RUN_DIR = "/run/quorate"
-SOCKET = "manager.sock"  # where commands expect the cluster's socket
-UNAUTHENTICATED_MAX = 16
+SOCKET_NAME = "manager.sock"  # where commands expect the cluster's socket
+UNAUTHENTICATED_CONNECTIONS_MAX = 16
 _KEEPALIVE = remote.encode(remote.Poke())  # `Poke` is the message that only shows that the sender is alive
 _CHECK_INTERVAL_S = 5.0  # time between checks for stuck clients
 _RC_DISCONNECTED = 102
 _NO_CLIENT = 0  # a client number that is never assigned
 
 
-class Daemon:
+class RemoteNodeDaemon:
     """The daemon of a remote node. Create it inside the running event loop. The future `finished` yields the exit code."""
 
     def __init__(self, key_file: Path, name: str, run_dir: Path, log: Log, boot_id: str = "") -> None:
         self.finished: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._key_file = key_file
         self._log = log
-        self._node = RemoteNode(name, boot_id or clock.boot_id(), os.urandom(8).hex(), __version__)
+        self._state_machine = RemoteNode(name, boot_id or clock.boot_id(), os.urandom(8).hex(), __version__)
         self._timers = LoopTimers(lambda name: self._handle(events.TimerFired(name=name)))
         # what a restarted daemon must know about its previous run
         self._facts_file = run_dir / "remote.facts"
@@ -117,13 +117,13 @@ class Daemon:
             run_directory=run_dir,
             variables=variables,
             secrets=self._secrets.directory,
-            bundle_key=lambda container, node: self._secrets.get(container, bundle_keys.SECRET),
+            bundle_key_provider=lambda container, node: self._secrets.get(container, bundle_keys.SECRET),
         )
-        self._guards = Guards(asyncio.get_running_loop())
+        self._guards = OptionalPartGuards(asyncio.get_running_loop())
         self._guards.on_fault = lambda part, error, _: log.write(
             "error", optional_parts.LOG_CODE, {"part": part, "error": error}
         )
-        self._agents = AgentRunner(asyncio.get_running_loop(), self._handle, settings, self._guards["events"])
+        self._agent_runner = AgentRunner(asyncio.get_running_loop(), self._handle, settings, self._guards["events"])
         self._session: RemoteLink | None = None  # the connection to the current host
         self._connection_tasks: dict[
             asyncio.Task[None], str
@@ -131,24 +131,28 @@ class Daemon:
         self._rejection_logged_at = -SECOND
         self._last_wall_seconds = -1
         self._published_attributes: dict[str, tuple[RemoteLink, str | None]] = {}  # (session, value), by attribute name
-        self._ipc = IpcServer(run_dir / SOCKET, self._on_local_request, log)
+        self._ipc = IpcServer(run_dir / SOCKET_NAME, self._on_local_request, log)
         self._check_task = asyncio.get_running_loop().create_task(self._check_periodically())
 
     async def serve(self, address: str | None, port: int) -> int:
         """Serve the cluster until this process is asked to stop and the cluster has released it."""
-        for orphan in self._agents.prepare():
+        for orphan in self._agent_runner.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
             self._log.write(
                 severity, "orphan", {"what": orphan.command_line, "pid": str(orphan.pid), "outcome": orphan.outcome}
             )
-        if reason := self._agents.services.groups.unavailable_reason:
+        if reason := self._agent_runner.services.groups.unavailable_reason:
             self._log.write("notice", "no-service-groups", {"why": reason})
         loop = asyncio.get_running_loop()
         for signal_number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(signal_number, self._on_stop_signal)
-        empty_state = events.StoredState(promised=0, position=msgspec.UNSET, cib=None)  # type: ignore[arg-type]
-        boot, facts = self._node.greeting.boot_id, places.load_facts(self._facts_file)
-        self._handle(events.Started(boot_id=boot, incarnation=0, stored=empty_state, wall=clock.wall(), facts=facts))
+        empty_state = events.StoredState(promised_epoch=0, position=msgspec.UNSET, cib=None)  # type: ignore[arg-type]
+        boot_id, facts = self._state_machine.greeting.boot_id, places.load_facts(self._facts_file)
+        self._handle(
+            events.ManagerStarted(
+                boot_id=boot_id, incarnation=0, stored=empty_state, wall_time=clock.wall(), facts=facts
+            )
+        )
         try:
             server = await asyncio.start_server(self._accept, address, port)
             try:
@@ -166,15 +170,15 @@ class Daemon:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         self._ipc.close()
-        self._agents.close()
+        self._agent_runner.close()
         self._timers.close()
 
     def _on_stop_signal(self) -> None:
-        if self._node.is_leaving:
+        if self._state_machine.is_leaving:
             self._finish()  # on a second signal, exit at once
             return
         self._log.write("notice", "stopping", {"process": "The remote node", "cause": "it received a stop signal"})
-        self._perform(self._node.leave())
+        self._perform(self._state_machine.request_shutdown())
 
     def _finish(self) -> None:
         if not self.finished.done():
@@ -184,8 +188,8 @@ class Daemon:
         while True:
             await asyncio.sleep(_CHECK_INTERVAL_S)
             self._ipc.drop_stuck_clients(clock.now())
-            self._publish_attribute(left_running.ATTRIBUTE, self._agents.services.left_running.attribute_value())
-            self._publish_attribute(optional_parts.ATTRIBUTE, optional_parts.encode(self._guards.list_disabled()))
+            self._publish_attribute(left_running.ATTRIBUTE, self._agent_runner.services.left_running.attribute_value())
+            self._publish_attribute(optional_parts.ATTRIBUTE, optional_parts.encode_parts(self._guards.list_disabled()))
 
     def _publish_attribute(self, name: str, value: str | None) -> None:
         """Set a private attribute of this node when its value changes, and again in each new session."""
@@ -196,7 +200,7 @@ class Daemon:
         request = protocol.AttributeSet(
             serial=0,
             request=f"own-{os.urandom(8).hex()}",
-            node=self._node.name,
+            node=self._state_machine.name,
             name=name,
             value=value,
             private=True,
@@ -208,8 +212,8 @@ class Daemon:
         now, wall = clock.now(), clock.wall()
         if wall != self._last_wall_seconds:
             self._last_wall_seconds = wall
-            self._perform(self._node.handle(events.WallClock(wall=wall), now))
-        self._perform(self._node.handle(event, now))
+            self._perform(self._state_machine.handle(events.WallClock(wall_time=wall), now))
+        self._perform(self._state_machine.handle(event, now))
 
     def _perform(self, outputs: Sequence[RemoteOutput]) -> None:
         for output in outputs:
@@ -217,7 +221,7 @@ class Daemon:
                 case SendToHost(message=message):
                     if self._session is not None:
                         self._session.send(remote.encode(message))
-                case LetRemoteStop():
+                case AllowDaemonExit():
                     self._finish()
                 case effects.SetTimer():
                     self._timers.set(output.name, output.at)
@@ -225,10 +229,10 @@ class Daemon:
                     self._timers.cancel(output.name)
                 case effects.Report():
                     self._log.write(output.severity, output.code, output.fields)
-                case effects.SaveFacts():
+                case effects.SaveRestartFacts():
                     self._save_facts(output.data)
                 case effects.RunAgent() | effects.RunFenceAgent() | effects.KillAgent() | effects.LoadMetadata():
-                    self._agents.perform(output)
+                    self._agent_runner.perform(output)
                 case _:
                     raise TypeError(f"unknown effect on a remote node: {type(output).__name__}")
 
@@ -247,10 +251,10 @@ class Daemon:
         If too many connections are unauthenticated, close the oldest one of the address that has the most. A client
         that connects and stays silent therefore cannot lock out a cluster node.
         """
-        unauthenticated = {task: address for task, address in self._connection_tasks.items() if address}
-        if len(unauthenticated) >= UNAUTHENTICATED_MAX:
-            top_address = Counter(unauthenticated.values()).most_common(1)[0][0]
-            next(task for task, address in unauthenticated.items() if address == top_address).cancel()
+        unauthenticated_tasks = {task: address for task, address in self._connection_tasks.items() if address}
+        if len(unauthenticated_tasks) >= UNAUTHENTICATED_CONNECTIONS_MAX:
+            busiest_address = Counter(unauthenticated_tasks.values()).most_common(1)[0][0]
+            next(task for task, address in unauthenticated_tasks.items() if address == busiest_address).cancel()
         task = asyncio.get_running_loop().create_task(self._run_connection(reader, writer))
         self._connection_tasks[task] = _address_of(writer)
         task.add_done_callback(lambda _: writer.close())
@@ -260,7 +264,7 @@ class Daemon:
         peer = _address_of(writer)
         try:
             link = await answer(reader, writer, self._load_keys())  # performs the handshake
-            link.send(remote.encode(self._node.greeting))
+            link.send(remote.encode(self._state_machine.greeting))
             first_message = remote.decode_to_remote(await link.receive(GREETING_S, GREETING_BYTES_MAX))
         except (LinkBroken, AuthKeyError, msgspec.MsgspecError) as error:
             if clock.now() - self._rejection_logged_at > SECOND:  # rate limit: a flood must not fill the disk
@@ -272,20 +276,20 @@ class Daemon:
         if not isinstance(first_message, remote.Begin):
             link.close()
             return
-        await self._serve(link, first_message)
+        await self._serve_session(link, first_message)
 
-    async def _serve(self, link: RemoteLink, begin: remote.Begin) -> None:
-        outputs = self._node.on_begin(begin, clock.now())
+    async def _serve_session(self, link: RemoteLink, begin_message: remote.Begin) -> None:
+        outputs = self._state_machine.on_begin(begin_message, clock.now())
         first_output = outputs[0]
         if isinstance(first_output, SendToHost) and isinstance(first_output.message, remote.CallerRefused):
             link.send(remote.encode(first_output.message))
             link.close()
             return
         if self._session is not None:
-            self._session.send(remote.encode(remote.CallerRefused(reason=f"{begin.host} serves this node")))
+            self._session.send(remote.encode(remote.CallerRefused(reason=f"{begin_message.host} serves this node")))
             self._session.close()
         self._session = link
-        self._log.write("notice", "remote-session", {"host": begin.host, "peer": link.peer})
+        self._log.write("notice", "remote-session", {"host": begin_message.host, "peer": link.peer})
         self._perform(outputs)
         cause = "it was closed"
 
@@ -301,12 +305,12 @@ class Daemon:
             link.close()
             if self._session is link:
                 self._session = None
-                self._log.write("warning", "remote-session-ended", {"host": begin.host, "cause": cause})
-                self._perform(self._node.on_session_lost(clock.now()))
+                self._log.write("warning", "remote-session-ended", {"host": begin_message.host, "cause": cause})
+                self._perform(self._state_machine.on_session_lost(clock.now()))
 
     def _load_keys(self) -> Sequence[AuthKey]:
         """Return the keys in the key file. It is read for each connection, so a new file takes effect at once."""
-        return load_key(self._key_file).keys
+        return load_remote_key(self._key_file).keys
 
     def _on_message(self, data: bytes) -> None:
         message = remote.decode_to_remote(data)
@@ -314,7 +318,7 @@ class Daemon:
             raise LinkBroken(f"{type(message).__name__} is not allowed")
         match message:
             case remote.Answered():
-                self._ipc.answer(message.client, message.answer)
+                self._ipc.send_answer(message.client, message.answer)
             case remote.Secrets():
                 try:
                     # the order of arrival decides which value is newer, not the nodes' clocks
@@ -324,12 +328,12 @@ class Daemon:
             case remote.Keys():
                 self._renew_key(message.text)
             case _:
-                self._perform(self._node.on_message(message, clock.now()))
+                self._perform(self._state_machine.on_message(message, clock.now()))
 
     def _renew_key(self, text: str) -> None:
         """Store this node's new key during a rotation of the cluster's key."""
         try:
-            if load_key(self._key_file) == remote_key.parse(text, "the new key"):
+            if load_remote_key(self._key_file) == remote_key.parse_remote_key_file(text, "the new key"):
                 return
             # keep a symlink to the file intact
             atomic_file.write(self._key_file.resolve(), text.encode(), 0o600)
@@ -337,7 +341,7 @@ class Daemon:
             self._log.write(
                 "error",
                 "remote-not-renewed",
-                {"file": str(self._key_file), "error": str(error), "node": self._node.name},
+                {"file": str(self._key_file), "error": str(error), "node": self._state_machine.name},
             )
         else:
             self._log.write("notice", "remote-renewed", {"file": str(self._key_file)})
@@ -349,7 +353,7 @@ class Daemon:
                 reason = (
                     "no node of the cluster is connected to this remote node; `crm_mon` on a cluster node tells more"
                 )
-                self._ipc.answer(
+                self._ipc.send_answer(
                     event.client, protocol.Reply(serial=request.serial, rc=_RC_DISCONNECTED, message=reason)
                 )
             case events.Asked():
@@ -368,7 +372,7 @@ def _address_of(writer: asyncio.StreamWriter) -> str:
     return str((writer.get_extra_info("peername") or ("?",))[0])
 
 
-def is_in_use(path: Path) -> bool:
+def is_socket_in_use(path: Path) -> bool:
     """Return whether a process listens on the socket at `path`."""
     try:
         connect(path).close()
@@ -377,9 +381,9 @@ def is_in_use(path: Path) -> bool:
     return True
 
 
-def load_key(path: Path) -> remote_key.RemoteKey:
+def load_remote_key(path: Path) -> remote_key.RemoteKey:
     """Read this remote node's key. Raises AuthKeyError."""
-    return remote_key.parse(read_private_file(path, say("keys.make-this-remote")), str(path))
+    return remote_key.parse_remote_key_file(read_private_file(path, say("keys.make-this-remote")), str(path))
 
 
 def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str, log_file: str) -> int:
@@ -388,16 +392,16 @@ def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str,
     bundle_key_file = os.environ.pop(bundles.KEY_ENVIRONMENT_VARIABLE, "")  # set in the container of a bundle
     if bundle_key_file:
         container.fork_from_pid_one()
-        key_file, log_file = bundle_key_file, log_file or container.log_file()
-        port = port_of(os.environ.get("PCMK_remote_port", "")) or port
+        key_file, log_file = bundle_key_file, log_file or container.prepare_log_file()
+        port = parse_port(os.environ.get("PCMK_remote_port", "")) or port
     run_path = Path(os.environ.get("QUORATE_RUN") or run_dir)
     try:
-        key = load_key(Path(key_file))
+        key = load_remote_key(Path(key_file))
         directories.own(run_path, 0o755)
         run_reserve.fill(run_path)
         if bundle_key_file:
             key_file = str(container.copy_key(remote_key.render(key), run_path))
-        if is_in_use(run_path / SOCKET):
+        if is_socket_in_use(run_path / SOCKET_NAME):
             message = "a node of a cluster, or another remote node, runs here already; stop it (quorate stop), or choose another --run-dir"
             click.echo(f"error: {run_path}: {message}", err=True)
             return 1
@@ -412,7 +416,9 @@ def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str,
         log.write("warning", "settings", {"advice": warning})
 
     async def serve() -> int:
-        daemon = Daemon(Path(key_file), key.node, run_path, log, container.boot_id() if bundle_key_file else "")
+        daemon = RemoteNodeDaemon(
+            Path(key_file), key.node, run_path, log, container.container_boot_id() if bundle_key_file else ""
+        )
         log.write("notice", "started", {"process": f"The remote node {key.node}", "version": __version__})
         return await daemon.serve(address, port)
 

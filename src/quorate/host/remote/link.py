@@ -27,7 +27,7 @@ class ClusterHandshake(handshake.Initiator):
     """The cluster's side of the handshake, which is the initiator."""
 
     def __init__(self, key: AuthKey) -> None:
-        super().__init__(_PROTOCOL, _secret(key))
+        super().__init__(_PROTOCOL, _handshake_secret(key))
 
 
 def respond_to_hello(hello: bytes, keys: Sequence[AuthKey]) -> tuple[bytes, SessionCipher]:
@@ -43,11 +43,11 @@ def respond_to_hello(hello: bytes, keys: Sequence[AuthKey]) -> tuple[bytes, Sess
         raise AuthenticationError(
             f"it has the key of epoch {epoch}, and this node has not; bring a new key file here (`quorate remote-key NAME`)"
         )
-    reply, _, cipher = handshake.respond(_PROTOCOL, hello, [_secret(key) for key in keys])
+    reply, _, cipher = handshake.respond(_PROTOCOL, hello, [_handshake_secret(key) for key in keys])
     return reply, cipher
 
 
-def _secret(key: AuthKey) -> handshake.Secret:
+def _handshake_secret(key: AuthKey) -> handshake.Secret:
     return handshake.Secret(key.secret, key.epoch)
 
 
@@ -56,7 +56,7 @@ def _secret(key: AuthKey) -> handshake.Secret:
 CONNECT_TIMEOUT_S = 2.0
 GREETING_S = 5.0  # the time allowed for the handshake, and for the first message after it
 GREETING_BYTES_MAX = 64 * 1024  # the size limit of that first message
-KEEPALIVE_S = 1.0
+KEEPALIVE_INTERVAL_S = 1.0
 IDLE_TIMEOUT_S = 5.0  # after this much silence the peer is considered lost
 FRAME_BYTES_MAX = protocol.FRAME_BYTES_MAX + 4096  # a command's answer is the longest message
 UNSENT_BYTES_MAX = 2 * FRAME_BYTES_MAX  # data that the peer has not read yet
@@ -109,16 +109,16 @@ class RemoteLink:
             keepalive_task.cancel()
             self.close()
 
-    async def receive(self, seconds: float, max_bytes: int = FRAME_BYTES_MAX) -> bytes:
+    async def receive(self, timeout_s: float, max_bytes: int = FRAME_BYTES_MAX) -> bytes:
         """Return the next message. Raises LinkBroken.
 
         `max_bytes` limits its size, which should be small for a peer that may be replaying a recorded handshake.
         """
         try:
-            async with asyncio.timeout(seconds):
+            async with asyncio.timeout(timeout_s):
                 return self._cipher.open(await frames.read(self._reader, max_bytes))
         except TimeoutError:
-            raise LinkBroken(f"it has been silent for {seconds:g} s") from None
+            raise LinkBroken(f"it has been silent for {timeout_s:g} s") from None
         except asyncio.IncompleteReadError:
             raise LinkBroken("the connection was closed") from None
         except (OSError, AuthenticationError) as error:
@@ -126,7 +126,7 @@ class RemoteLink:
 
     async def _send_keepalives(self, data: bytes) -> None:
         while True:
-            await asyncio.sleep(KEEPALIVE_S)
+            await asyncio.sleep(KEEPALIVE_INTERVAL_S)
             self.send(data)
 
     def close(self) -> None:

@@ -41,19 +41,19 @@ from quorate.model.messages import protocol
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.zones import LocalTime
 
-INPUTS_MAX = 4_000  # upper limit, regardless of the option
+SAVED_INPUTS_MAX = 4_000  # upper limit, regardless of the option
 SERIES_MAX_DEFAULT = 400
 QUEUED_INPUTS_MAX = 4  # inputs in memory that are not written yet
 WRITER_NICE = 10
-_MEMORY_MAX = 4 * 1024**3
+_MEMORY_BYTES_MAX = 4 * 1024**3
 _READ_BYTES = 1024 * 1024
 
 
 class SchedulerJob(msgspec.Struct, frozen=True, array_like=True):
-    """A request to schedule a CIB at the wall-clock time `wall`."""
+    """A request to schedule a CIB at the wall-clock time `wall_seconds`."""
 
     key: int  # identifies the job; the result repeats it
-    wall: int
+    wall_seconds: int = msgspec.field(name="wall")
     cib: bytes
     series_max: int = msgspec.field(
         default=SERIES_MAX_DEFAULT, name="kept"
@@ -75,7 +75,7 @@ class WorkerHello(msgspec.Struct, frozen=True, array_like=True):
     pid: int = msgspec.field(name="process")
 
 
-Schedule = Callable[[bytes, int], tuple[Graph, tuple[str, ...]]]
+ScheduleFunction = Callable[[bytes, int], tuple[Graph, tuple[str, ...]]]
 
 
 class InputArchive:
@@ -110,7 +110,7 @@ class InputArchive:
         self._next_number = number + 1 if limit else self._next_number
         self._jobs.put((number, limit, cib))
 
-    def wait(self) -> None:
+    def wait_until_written(self) -> None:
         """Wait until all inputs are written."""
         self._jobs.join()
 
@@ -148,10 +148,10 @@ class InputArchive:
 
 
 def _effective_limit(series_max: int) -> int:
-    return INPUTS_MAX if series_max < 0 else min(series_max, INPUTS_MAX)
+    return SAVED_INPUTS_MAX if series_max < 0 else min(series_max, SAVED_INPUTS_MAX)
 
 
-def serve(listener: socket.socket, schedule: Schedule, inputs: InputArchive, log: Log) -> None:
+def serve(listener: socket.socket, schedule: ScheduleFunction, input_archive: InputArchive, log: Log) -> None:
     """Serve forever, one connection and one job at a time."""
     listener.setblocking(True)
     while True:
@@ -159,38 +159,40 @@ def serve(listener: socket.socket, schedule: Schedule, inputs: InputArchive, log
         with connection:
             try:
                 if is_allowed(SCHEDULER, connection, SchedulerJob.__name__):
-                    _serve_connection(connection, schedule, inputs)
+                    _serve_connection(connection, schedule, input_archive)
             except (OSError, frames.FrameTooLong, msgspec.DecodeError) as error:
                 log.write("warning", "scheduler-client", {"error": str(error)})
 
 
-def _serve_connection(connection: socket.socket, schedule: Schedule, inputs: InputArchive) -> None:
+def _serve_connection(connection: socket.socket, schedule: ScheduleFunction, input_archive: InputArchive) -> None:
     connection.setblocking(True)
     connection.sendall(frames.frame(msgspec.msgpack.encode(WorkerHello(os.getpid()))))
     reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
     while data := connection.recv(_READ_BYTES):
         for frame in reader.feed(data):
-            _serve_job(connection, decode_msgpack(frame, SchedulerJob), schedule, inputs)
+            _serve_job(connection, decode_msgpack(frame, SchedulerJob), schedule, input_archive)
             gc.collect()  # collect between runs only: during a run, collection takes a tenth of the time
-            if len(frame) >= memory.LARGE_BYTES:
+            if len(frame) >= memory.LARGE_DOCUMENT_BYTES:
                 memory.trim_heap()
         # a half-sent job must not block other clients forever
         connection.settimeout(REQUEST_TIMEOUT_NS / SECOND if reader.held else None)
 
 
-def _serve_job(connection: socket.socket, job: SchedulerJob, schedule: Schedule, inputs: InputArchive) -> None:
-    outcome = _run_job(job, schedule, inputs)
+def _serve_job(
+    connection: socket.socket, job: SchedulerJob, schedule: ScheduleFunction, input_archive: InputArchive
+) -> None:
+    outcome = _run_job(job, schedule, input_archive)
     connection.sendall(frames.frame(msgspec.msgpack.encode(outcome)))
-    inputs.save(job.cib, job.series_max)
+    input_archive.save(job.cib, job.series_max)
 
 
-def _run_job(job: SchedulerJob, schedule: Schedule, inputs: InputArchive) -> SchedulerResult:
+def _run_job(job: SchedulerJob, schedule: ScheduleFunction, input_archive: InputArchive) -> SchedulerResult:
     started_at = clock.now()
     graph: Graph | None = None
     messages: tuple[str, ...] = ()
     error = ""
     try:
-        graph, messages = schedule(job.cib, job.wall)
+        graph, messages = schedule(job.cib, job.wall_seconds)
     except MemoryError:
         error = "the scheduler ran out of memory"
     except Exception as failure:  # an internal error; the saved input allows reproducing it
@@ -200,17 +202,17 @@ def _run_job(job: SchedulerJob, schedule: Schedule, inputs: InputArchive) -> Sch
         graph=graph,
         error=error,
         messages=messages,
-        input_name=inputs.next_file_name(job.series_max),
+        input_name=input_archive.next_file_name(job.series_max),
         took_ms=(clock.now() - started_at) // 1_000_000,
     )
 
 
-def schedule(cib: bytes, wall: int) -> tuple[Graph, tuple[str, ...]]:
+def schedule(cib: bytes, wall_seconds: int) -> tuple[Graph, tuple[str, ...]]:
     """Run the scheduler, and return the transition graph with the warnings and errors.
 
     Exceptions from the CIB or the scheduler propagate, and the worker turns them into an error result.
     """
-    result = schedule_bytes(cib, LocalTime(wall, clock.local_zone()))
+    result = schedule_bytes(cib, LocalTime(wall_seconds, clock.local_zone()))
     problems = (message for message in result.messages if message.level in ("error", "warning"))
     return result.graph, tuple(
         f"{message.text} ({message.object_id})" if message.object_id else message.text for message in problems
@@ -219,7 +221,7 @@ def schedule(cib: bytes, wall: int) -> tuple[Graph, tuple[str, ...]]:
 
 def limit_memory() -> None:
     physical_bytes = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    limit_bytes = min(_MEMORY_MAX, max(512 * 1024**2, physical_bytes // 2))
+    limit_bytes = min(_MEMORY_BYTES_MAX, max(512 * 1024**2, physical_bytes // 2))
     _, hard_limit = resource.getrlimit(resource.RLIMIT_AS)
     resource.setrlimit(
         resource.RLIMIT_AS,
@@ -236,7 +238,7 @@ def run(local_settings: settings.Settings) -> int:
     gc.disable()  # see _serve_connection
     log = Log(local_settings.node, "scheduler", local_settings.log_file)
     signal.signal(signal.SIGHUP, lambda *_: log.reopen())
-    serve(listen(paths.worker_socket), schedule, InputArchive(paths.state / "pengine"), log)
+    serve(listen(paths.worker_socket), schedule, InputArchive(paths.state_dir / "pengine"), log)
     return 0
 
 

@@ -18,16 +18,16 @@ from quorate.model.ids import SECOND
 from .processes import Process, ProcessKey
 from .survey import USER_SWITCH_PROGRAMS, LiveProcess, Survey
 
-GRACE_S = 0.2  # for processes that are already exiting
+EXIT_GRACE_S = 0.2  # for processes that are already exiting
 SHORT_KILL_DELAY_S = 2.0  # between SIGTERM and SIGKILL, for a process that has nothing to save
 # for all other processes, SIGKILL is sent after this fraction of the stop's remaining time
-TERM_SHARE = 2 / 3
-POLL_S = 0.05
-POLL_S_MAX = 0.5
+SIGTERM_TIME_FRACTION = 2 / 3
+POLL_INTERVAL_MIN_S = 0.05
+POLL_INTERVAL_MAX_S = 0.5
 # The cleanup gets at least this long, even if the agent used its whole timeout, because a failed stop gets the node
 # fenced.
 TIME_LIMIT_MIN_S = 1.0
-AFTER_SIGKILL_S = 0.3  # minimum time between sending SIGKILL to all and failing the stop
+WAIT_AFTER_SIGKILL_S = 0.3  # minimum time between sending SIGKILL to all and failing the stop
 LISTED_PROCESSES_MAX = 10
 
 
@@ -47,81 +47,93 @@ class ProcessCleanup:
     - `own_programs` are the names of the service's own programs.
     - `worker_programs` are the programs of main processes that had died before the stop. A remaining process that runs
       one of them is taken to have nothing to save.
-    - `limit_s` is the time that is left of the stop's timeout.
+    - `time_limit_s` is the time that is left of the stop's timeout.
     """
 
     def __init__(
         self,
         call_later: Callable[[float, Callable[[], None]], object],
-        find: Callable[[Collection[Process]], Survey],
-        describe: Callable[[Survey], list[ServiceProcess]],
+        find_processes: Callable[[Collection[Process]], Survey],
+        describe_processes: Callable[[Survey], list[ServiceProcess]],
         *,
         own_programs: Collection[str],
         worker_programs: Collection[str],
-        limit_s: float,
+        time_limit_s: float,
         on_done: Callable[[CleanupResult], None],
     ) -> None:
-        self._call_later, self._find, self._describe, self._on_done = call_later, find, describe, on_done
+        self._call_later, self._find_processes, self._describe_processes, self._on_done = (
+            call_later,
+            find_processes,
+            describe_processes,
+            on_done,
+        )
         self._own_programs, self._worker_programs = own_programs, worker_programs
         self._started_at = clock.now()
-        self._limit_s = max(limit_s, TIME_LIMIT_MIN_S)
-        self._to_kill: dict[ProcessKey, Process] = {}
-        self._to_leave: dict[ProcessKey, Process] = {}
+        self._time_limit_s = max(time_limit_s, TIME_LIMIT_MIN_S)
+        self._processes_to_kill: dict[ProcessKey, Process] = {}
+        self._processes_to_leave: dict[ProcessKey, Process] = {}
         self._found_at: dict[ProcessKey, float] = {}
-        self._terminated: set[Process] = set()
+        self._sigterm_recipients: set[Process] = set()
         self._first_classified_at: float | None = None
-        self._killed_at: float | None = None  # the first round in which all processes got SIGKILL
+        self._sigkill_round_at: float | None = None  # the first round in which all processes got SIGKILL
 
     def poll(self) -> None:
         """Signal what is left of the service, and poll again until it is gone. Each round also finds what was forked meanwhile."""
-        live_processes = self._find((*self._to_kill.values(), *self._to_leave.values()))
-        elapsed = (clock.now() - self._started_at) / SECOND
+        live_processes = self._find_processes((*self._processes_to_kill.values(), *self._processes_to_leave.values()))
+        elapsed_s = (clock.now() - self._started_at) / SECOND
         if live_processes and self._first_classified_at is None:
-            if elapsed < GRACE_S or (
-                elapsed < min(SHORT_KILL_DELAY_S, self._limit_s / 4) and self._is_ambiguous(live_processes)
+            if elapsed_s < EXIT_GRACE_S or (
+                elapsed_s < min(SHORT_KILL_DELAY_S, self._time_limit_s / 4)
+                and self._is_main_exit_possibly_pending(live_processes)
             ):
-                self._call_later(POLL_S, self.poll)
+                self._call_later(POLL_INTERVAL_MIN_S, self.poll)
                 return
-            self._first_classified_at = elapsed
-        self._classify(live_processes, elapsed)
-        targets = [entry for entry in live_processes.values() if entry.process.key in self._to_kill]
-        if self._killed_at is None and elapsed >= self._limit_s * TERM_SHARE:
-            self._killed_at = elapsed  # this may be after the limit, if the manager was busy
+            self._first_classified_at = elapsed_s
+        self._classify(live_processes, elapsed_s)
+        targets = [entry for entry in live_processes.values() if entry.process.key in self._processes_to_kill]
+        if self._sigkill_round_at is None and elapsed_s >= self._time_limit_s * SIGTERM_TIME_FRACTION:
+            self._sigkill_round_at = elapsed_s  # this may be after the limit, if the manager was busy
         deadline = max(
-            self._limit_s,
-            (self._first_classified_at or 0.0) + TIME_LIMIT_MIN_S - GRACE_S,
-            (self._killed_at or 0.0) + AFTER_SIGKILL_S,
+            self._time_limit_s,
+            (self._first_classified_at or 0.0) + TIME_LIMIT_MIN_S - EXIT_GRACE_S,
+            (self._sigkill_round_at or 0.0) + WAIT_AFTER_SIGKILL_S,
         )
-        if targets and elapsed < deadline:
+        if targets and elapsed_s < deadline:
             parents = {entry.stat.parent_pid for entry in targets}
             for entry in targets:
-                self._signal(entry, elapsed, has_children=entry.process.pid in parents)
-            self._call_later(min(max(POLL_S, elapsed / 50), POLL_S_MAX, self._limit_s / 20), self.poll)
+                self._signal_process(entry, elapsed_s, has_children=entry.process.pid in parents)
+            self._call_later(
+                min(max(POLL_INTERVAL_MIN_S, elapsed_s / 50), POLL_INTERVAL_MAX_S, self._time_limit_s / 20), self.poll
+            )
             return
         surviving_keys = {entry.process.key for entry in targets}
         self._on_done(
             CleanupResult(
-                killed=tuple(process for key, process in self._to_kill.items() if key not in surviving_keys),
+                killed=tuple(process for key, process in self._processes_to_kill.items() if key not in surviving_keys),
                 surviving=tuple(entry.process for entry in targets),
                 left_running=tuple(
-                    entry.process for entry in live_processes.values() if entry.process.key in self._to_leave
+                    entry.process for entry in live_processes.values() if entry.process.key in self._processes_to_leave
                 ),
             )
         )
 
-    def _is_ambiguous(self, live_processes: Survey) -> bool:
+    def _is_main_exit_possibly_pending(self, live_processes: Survey) -> bool:
         """Return whether there are several main processes and none has exited yet. The agent may have signalled one of
         them without waiting for it.
         """
-        main_processes = [process for process in self._describe(live_processes) if process.is_main]
+        main_processes = [process for process in self._describe_processes(live_processes) if process.is_main]
         return len(main_processes) > 1 and not any(main.has_exited for main in main_processes)
 
-    def _classify(self, live_processes: Survey, elapsed: float) -> None:
+    def _classify(self, live_processes: Survey, elapsed_s: float) -> None:
         """Classify the new processes. Earlier decisions stand, because killing one process changes the facts about the
         others.
         """
         keys = {pid: entry.process.key for pid, entry in live_processes.items()}
-        new_pids = [pid for pid, key in keys.items() if key not in self._to_kill and key not in self._to_leave]
+        new_pids = [
+            pid
+            for pid, key in keys.items()
+            if key not in self._processes_to_kill and key not in self._processes_to_leave
+        ]
         if not new_pids:
             return
         processes = [
@@ -129,32 +141,37 @@ class ProcessCleanup:
             if process.has_exited
             else msgspec.structs.replace(
                 process,
-                is_member=process.is_member or keys[process.pid] in self._to_kill,
-                was_left=process.was_left or keys[process.pid] in self._to_leave,
+                is_known_service_process=process.is_known_service_process
+                or keys[process.pid] in self._processes_to_kill,
+                was_left_running=process.was_left_running or keys[process.pid] in self._processes_to_leave,
             )
-            for process in self._describe(live_processes)
+            for process in self._describe_processes(live_processes)
         ]
         own_pids = service_pids(processes, self._own_programs)
         for pid in new_pids:
-            (self._to_kill if pid in own_pids else self._to_leave)[keys[pid]] = live_processes[pid].process
-            self._found_at[keys[pid]] = elapsed
+            (self._processes_to_kill if pid in own_pids else self._processes_to_leave)[keys[pid]] = live_processes[
+                pid
+            ].process
+            self._found_at[keys[pid]] = elapsed_s
 
-    def _signal(self, entry: LiveProcess, elapsed: float, *, has_children: bool) -> None:
-        process, found_at = entry.process, self._found_at[entry.process.key]
+    def _signal_process(self, live_process: LiveProcess, elapsed_s: float, *, has_children: bool) -> None:
+        process, found_at = live_process.process, self._found_at[live_process.process.key]
         is_newcomer = (
             found_at != self._first_classified_at
         )  # a process that appeared later may be a step of the shutdown, such as a script that saves data
-        has_nothing_to_save = entry.stat.ignores_sigterm or process.program in self._worker_programs
-        if elapsed >= self._limit_s * TERM_SHARE or (has_nothing_to_save and elapsed >= found_at + SHORT_KILL_DELAY_S):
+        has_nothing_to_save = live_process.stat.ignores_sigterm or process.program in self._worker_programs
+        if elapsed_s >= self._time_limit_s * SIGTERM_TIME_FRACTION or (
+            has_nothing_to_save and elapsed_s >= found_at + SHORT_KILL_DELAY_S
+        ):
             process.send_signal(signal.SIGKILL)
         elif process.name in USER_SWITCH_PROGRAMS and has_children:
             return  # it exits with its child, and on SIGTERM it would kill that child after two seconds
         elif not (
-            process in self._terminated
-            or entry.stat.ignores_sigterm
-            or (is_newcomer and elapsed < found_at + SHORT_KILL_DELAY_S)
+            process in self._sigterm_recipients
+            or live_process.stat.ignores_sigterm
+            or (is_newcomer and elapsed_s < found_at + SHORT_KILL_DELAY_S)
         ):
-            self._terminated.add(process)
+            self._sigterm_recipients.add(process)
             process.send_signal(signal.SIGTERM)
             process.send_signal(signal.SIGCONT)
 

@@ -19,7 +19,7 @@ _PIDFD_INFO = struct.Struct("=Q52xi")  # the mask, and the wait status
 _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT, signal.SIGHUP)
 
 
-def wait_status(process: Process, pidfd: int) -> int | None:
+def read_wait_status(process: Process, pidfd: int) -> int | None:
     """Return the wait status of a process that has exited, or None if the kernel does not reveal it.
 
     /proc has the status until the parent reaps the process, and the pidfd has it afterwards, so they are read in this

@@ -17,15 +17,15 @@ from pathlib import Path
 import msgspec
 
 from quorate.core.events import ServiceStopHint
-from quorate.host.optional_parts import Guard, guarded
+from quorate.host.optional_parts import OptionalPartGuard, guarded
 from quorate.host.timers import Loop
 
 from .exit_status import is_crash
-from .processes import Process, chain_below, children, read_process, ticks_ago
+from .processes import Process, boot_ticks_before_now, children, only_child_chain, read_process
 from .watching import KernelWatch
 
 BENIGN_EXITS_MAX = 3  # after this many benign exits below a main process, only the main processes are watched
-WATCHED_MAX = 16  # per service, oldest first; each costs descriptors, and the manager has only 1024
+WATCHED_MAIN_PROCESSES_MAX = 16  # per service, oldest first; each costs descriptors, and the manager has only 1024
 NOTICE_DELAY_S = 1.0  # a supervisor may fork again before this manager notices its child's exit
 
 
@@ -37,16 +37,16 @@ class ProcessExit(msgspec.Struct, frozen=True, kw_only=True):
     has_crashed: bool
 
 
-class ExitWatch:
+class ServiceExitWatcher:
     """Watches the services of this node. `report` is called when a process has exited, or when an address or a mount is gone."""
 
-    def __init__(self, loop: Loop, report: Callable[[ServiceStopHint], None], guard: Guard) -> None:
+    def __init__(self, loop: Loop, report: Callable[[ServiceStopHint], None], guard: OptionalPartGuard) -> None:
         self.guard = guard
         self.kernel_watch = KernelWatch(
             loop,
             self._on_exit,
-            lambda address: report(ServiceStopHint(about="address", name=address)),
-            lambda mount_point: report(ServiceStopHint(about="mount", name=mount_point)),
+            lambda address: report(ServiceStopHint(subject_kind="address", name=address)),
+            lambda mount_point: report(ServiceStopHint(subject_kind="mount", name=mount_point)),
             guard,
         )
         self._report = report
@@ -58,36 +58,42 @@ class ExitWatch:
         self._exits: dict[str, dict[Process, ProcessExit]] = {}
 
     @guarded(None)
-    def watch(self, service: str, main_processes: Iterable[Process], group: Path | None) -> None:
+    def watch_service(self, service: str, main_processes: Iterable[Process], cgroup: Path | None) -> None:
         """Watch the main processes of a service. Below each, also watch its only child, that child's only child, and so
         on.
         """
-        oldest_mains = sorted(main_processes, key=lambda main: (main.start_ticks, main.pid))[:WATCHED_MAX]
+        oldest_main_processes = sorted(main_processes, key=lambda main: (main.start_ticks, main.pid))[
+            :WATCHED_MAIN_PROCESSES_MAX
+        ]
         # true for a service such as a script that starts one program after another
         has_churn = self._benign_exits[service] >= BENIGN_EXITS_MAX
-        self._chains[service] = tuple((main,) if has_churn else chain_below(main) for main in oldest_mains)
+        self._chains[service] = tuple(
+            (main,) if has_churn else only_child_chain(main) for main in oldest_main_processes
+        )
         self.kernel_watch.watch(
-            service, dict.fromkeys(process for chain in self._chains[service] for process in chain), group
+            service, dict.fromkeys(process for chain in self._chains[service] for process in chain), cgroup
         )
 
     @guarded(False)
-    def is_current(self, service: str) -> bool:
+    def is_watch_up_to_date(self, service: str) -> bool:
         """Return whether a service is watched and has had no event since its processes were selected."""
         return service not in self._changed_services and self.kernel_watch.is_watched(service)
 
     @guarded(False)
     def has_exit_within(self, service: str, seconds: float) -> bool:
-        return any(exit.noticed_at > ticks_ago(seconds) + 1 for exit in self._exits.get(service, {}).values())
+        return any(
+            exit.noticed_at > boot_ticks_before_now(seconds) + 1 for exit in self._exits.get(service, {}).values()
+        )
 
     @guarded(False)
     def is_recovering(self, service: str) -> bool:
         """Return whether a supervisor of the service has forked a new child since a watched process below it exited."""
         watched_pids = {process.pid for chain in self._chains.get(service, ()) for process in chain}
-        slack = ticks_ago(0) - ticks_ago(NOTICE_DELAY_S)
+        notice_delay_ticks = boot_ticks_before_now(0) - boot_ticks_before_now(NOTICE_DELAY_S)
         return any(
             child not in watched_pids
             and (child_info := read_process(child)) is not None
-            and child_info[0].start_ticks >= exit.noticed_at - slack
+            and child_info[0].start_ticks >= exit.noticed_at - notice_delay_ticks
             for exit in self._exits.get(service, {}).values()
             for supervisor in exit.supervisors
             if supervisor.is_alive()
@@ -107,13 +113,13 @@ class ExitWatch:
         self._exits.pop(service, None)
 
     @guarded(None)
-    def on_survived(self, service: str) -> None:
+    def on_service_survived(self, service: str) -> None:
         """Record that a service still runs although an exit was reported for it."""
         if service in self._changed_services and any(chain[0].is_alive() for chain in self._chains.get(service, ())):
             self._benign_exits[service] += 1
         self._changed_services.discard(service)
 
-    def forget(self, service: str) -> None:
+    def forget_service(self, service: str) -> None:
         for table in (self._chains, self._benign_exits, self._exits):
             table.pop(service, None)
         self._changed_services.discard(service)
@@ -130,10 +136,10 @@ class ExitWatch:
         self._changed_services.add(service)
         supervisors = tuple(process for chain in ancestors for process in chain if process.is_alive())
         if process is not None:
-            exit = ProcessExit(noticed_at=ticks_ago(0), supervisors=supervisors, has_crashed=has_crashed)
+            exit = ProcessExit(noticed_at=boot_ticks_before_now(0), supervisors=supervisors, has_crashed=has_crashed)
             self._exits.setdefault(service, {})[process] = exit
         event = ServiceStopHint(
-            about="service",
+            subject_kind="service",
             name=service,
             is_supervised=bool(supervisors),
             has_crashed=has_crashed,

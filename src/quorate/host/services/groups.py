@@ -15,10 +15,10 @@ from pathlib import Path
 
 from quorate.base import directories, kernel
 
-RUN_DIRECTORY = Path("/run/quorate")
+DEFAULT_RUN_DIRECTORY = Path("/run/quorate")
 SERVICES_DIRECTORY = "services"
 PROCESSES_MAX = 2000  # processes read per group
-_BYTES_MAX = 16 * PROCESSES_MAX
+_PROCS_FILE_BYTES_MAX = 16 * PROCESSES_MAX
 _NAME_BYTES_MAX = 255
 
 
@@ -76,10 +76,10 @@ class Groups:
     def __init__(self, run_directory: Path) -> None:
         self._directory_name = (
             SERVICES_DIRECTORY
-            if run_directory == RUN_DIRECTORY
+            if run_directory == DEFAULT_RUN_DIRECTORY
             else f"{SERVICES_DIRECTORY}-{zlib.crc32(os.fsencode(run_directory)):08x}"
         )
-        self._base: Path | None = None
+        self._base_directory: Path | None = None
         self.unavailable_reason = ""  # why groups cannot be used, worded as the end of a sentence
 
     def prepare(self) -> None:
@@ -94,13 +94,13 @@ class Groups:
         except OSError as error:
             self.unavailable_reason = f"{error.filename} cannot be created: {error.strerror}"
         else:
-            self._base, self.unavailable_reason = base, ""
+            self._base_directory, self.unavailable_reason = base, ""
 
     def of(self, service: str) -> Path | None:
         """Return the path of a service's group, or None if it cannot have one."""
-        if self._base is None or "/" in service or len(os.fsencode(service)) > _NAME_BYTES_MAX:
+        if self._base_directory is None or "/" in service or len(os.fsencode(service)) > _NAME_BYTES_MAX:
             return None
-        return self._base / service
+        return self._base_directory / service
 
     def create(self, service: str) -> Path | None:
         """Create a service's group and return its path, or None if that is not possible.
@@ -125,7 +125,7 @@ class Groups:
             return ()
         try:
             with open(directory / "cgroup.procs", "rb") as file:
-                text = file.read(_BYTES_MAX)
+                text = file.read(_PROCS_FILE_BYTES_MAX)
         except OSError:
             return ()
         return tuple(int(number) for number in text.rpartition(b"\n")[0].split()[:PROCESSES_MAX])
@@ -134,27 +134,31 @@ class Groups:
         """Remove a service's group if it is empty."""
         directory = self.of(service)
         if directory is not None:
-            _remove(directory)
+            _remove_if_empty(directory)
 
     def close(self) -> None:
         """Remove all empty groups."""
-        if self._base is not None:
+        if self._base_directory is not None:
             for directory in self._service_directories():
-                _remove(directory)
-            _remove(self._base)
+                _remove_if_empty(directory)
+            _remove_if_empty(self._base_directory)
 
-    def names(self) -> tuple[str, ...]:
+    def service_names(self) -> tuple[str, ...]:
         """Return the names of the services that have a group."""
         return tuple(directory.name for directory in self._service_directories() if kernel.is_text(directory.name))
 
     def _service_directories(self) -> list[Path]:
         try:
-            return [] if self._base is None else [Path(entry) for entry in os.scandir(self._base) if entry.is_dir()]
+            return (
+                []
+                if self._base_directory is None
+                else [Path(entry) for entry in os.scandir(self._base_directory) if entry.is_dir()]
+            )
         except OSError:
             return []
 
 
-def _remove(directory: Path) -> None:
+def _remove_if_empty(directory: Path) -> None:
     try:
         directory.rmdir()
     except OSError:

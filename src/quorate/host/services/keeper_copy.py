@@ -18,13 +18,13 @@ from quorate.model import python
 from . import keeper_program
 from .records import KeeperRecords
 
-_SOURCE = Path(
+_KEEPER_SOURCE = Path(
     keeper_program.__file__
     # read at import, because an upgrade may replace or remove the file before the next manager starts
 ).read_bytes()
 
 
-class KeeperCopy:
+class KeeperInstaller:
     """Installs the keeper at `path`, and builds the command lines that run it."""
 
     def __init__(self, path: Path, records: KeeperRecords) -> None:
@@ -35,19 +35,19 @@ class KeeperCopy:
         """Write the copy, and create the directory for its records. Raises OSError; agents then run without a keeper."""
         try:
             directories.own(self._records.directory, 0o700)
-            run_reserve.write(self.path, _SOURCE, 0o600)
+            run_reserve.write(self.path, _KEEPER_SOURCE, 0o600)
         except OSError:
             with contextlib.suppress(OSError):
                 self.path.unlink()  # an older copy may be from another release
             raise
 
-    def command(self, service: str, group: str, argv: Sequence[str]) -> list[str]:
+    def wrap_command(self, service: str, cgroup: str, argv: Sequence[str]) -> list[str]:
         """Return the command line that runs an agent under the keeper, or the plain `argv` if the keeper cannot be
         used.
         """
-        file = self._records.path_of(service)
-        command = python.script_argv(str(self.path), group, str(file or ""), *argv)
+        record_path = self._records.path_of(service)
+        command = python.script_argv(str(self.path), cgroup, str(record_path or ""), *argv)
         can_run = (
-            file is not None and self.path.exists() and os.access(command[0], os.X_OK)
+            record_path is not None and self.path.exists() and os.access(command[0], os.X_OK)
         )  # an upgrade of Python may be in progress
         return command if can_run else list(argv)

@@ -35,21 +35,21 @@ SESSION_SUFFIX = ".scope"
 HOLD_OPTION = "--hold-session"
 SESSION_STOP_SIGNALS = (signal.SIGTERM, signal.SIGHUP)  # systemd sends both to a session that it stops
 STOPPING_POLL_MS = 200
-HOLDER_START_MS = 10_000  # far longer than Python needs to start on a busy machine
+HOLDER_START_TIMEOUT_MS = 10_000  # far longer than Python needs to start on a busy machine
 PROCESSES_MAX = 2000  # processes examined per service
-ROUNDS_MAX = 10  # rounds of searching for processes that were forked while others were being moved
-IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)
+MOVE_ROUNDS_MAX = 10  # rounds of searching for processes that were forked while others were being moved
+SIGNALS_IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)
 
 
 def spawn_agent(command: list[str]) -> int:
     """Start the agent as the manager itself would, and return its PID. Raises OSError."""
     try:
-        return os.posix_spawn(command[0], command, os.environ, setsigdef=IGNORED_BY_PYTHON)
+        return os.posix_spawn(command[0], command, os.environ, setsigdef=SIGNALS_IGNORED_BY_PYTHON)
     except OSError as error:
         if error.errno != errno.ENOEXEC:
             raise
     return os.posix_spawn(
-        "/bin/sh", ["/bin/sh", *command], os.environ, setsigdef=IGNORED_BY_PYTHON
+        "/bin/sh", ["/bin/sh", *command], os.environ, setsigdef=SIGNALS_IGNORED_BY_PYTHON
     )  # a script without "#!"
 
 
@@ -58,16 +58,16 @@ def wait_for_agent(agent_pid: int) -> int:
 
     Other children that exit meanwhile are reaped, because a zombie looks alive to anything that checks its PID.
     """
-    code = None
+    exit_code = None
     while True:
         try:
-            pid, status = os.waitpid(-1, 0 if code is None else os.WNOHANG)
+            pid, status = os.waitpid(-1, 0 if exit_code is None else os.WNOHANG)
         except ChildProcessError:
-            return code or 0
+            return exit_code or 0
         if pid == 0:
-            return code or 0
+            return exit_code or 0
         if pid == agent_pid:
-            code = os.waitstatus_to_exitcode(status)
+            exit_code = os.waitstatus_to_exitcode(status)
 
 
 def children(pid: int) -> list[int]:
@@ -81,15 +81,15 @@ def children(pid: int) -> list[int]:
     return pids
 
 
-def descendants(roots: list[int]) -> Iterator[int]:
-    stack, count = list(roots), 0
+def descendants(root_pids: list[int]) -> Iterator[int]:
+    stack, count = list(root_pids), 0
     while stack and count < PROCESSES_MAX:
         yield (pid := stack.pop())
         count += 1
         stack += children(pid)
 
 
-def group_of(pid: int | str) -> str:
+def cgroup_of(pid: int | str) -> str:
     """Return the control group of a process as the kernel names it, or "" if the process has exited."""
     try:
         with open(f"/proc/{pid}/cgroup", errors="backslashreplace", newline="\n") as file:
@@ -98,63 +98,65 @@ def group_of(pid: int | str) -> str:
         return ""
 
 
-def is_session(group: str) -> bool:
+def is_login_session(cgroup: str) -> bool:
     """Return whether a control group is a login session. A process in any other systemd unit has its own manager and
     stays there.
     """
-    unit = group.rpartition("/")[2]
+    unit = cgroup.rpartition("/")[2]
     return unit.startswith("session-") and unit.endswith(SESSION_SUFFIX)
 
 
-def move_to_cgroup(pid: int, group: str) -> bool:
+def move_to_cgroup(pid: int, cgroup: str) -> bool:
     """Move a process into a control group, and return whether that worked. PID 0 means this process."""
     try:
-        with open(f"{group}/cgroup.procs", "w") as file:
+        with open(f"{cgroup}/cgroup.procs", "w") as file:
             file.write(str(pid))
     except OSError:
         return False
     return True
 
 
-def move_out_of_sessions(roots: list[int], group: str) -> None:
-    """Move the service's processes from login sessions into `group`, the control group that this process is in.
+def move_out_of_sessions(root_pids: list[int], service_cgroup: str) -> None:
+    """Move the service's processes from login sessions into `service_cgroup`, the control group that this process is in.
 
     They stay in a session if no holder can be started there: an early stop at shutdown does less harm than losing their
     shared memory.
     """
-    own_group = group_of("self")
-    is_held: dict[str, bool] = {}
-    for _ in range(ROUNDS_MAX):
-        sessions = {pid: session for pid in descendants(roots) if is_session(session := group_of(pid))}
-        for session in set(sessions.values()) - is_held.keys():
-            is_held[session] = start_holder(
-                os.path.normpath(os.path.join(group, os.path.relpath(session, own_group))), group
+    own_cgroup = cgroup_of("self")
+    has_holder: dict[str, bool] = {}
+    for _ in range(MOVE_ROUNDS_MAX):
+        sessions = {pid: session for pid in descendants(root_pids) if is_login_session(session := cgroup_of(pid))}
+        for session in set(sessions.values()) - has_holder.keys():
+            has_holder[session] = start_holder(
+                os.path.normpath(os.path.join(service_cgroup, os.path.relpath(session, own_cgroup))), service_cgroup
             )
-        movable = [pid for pid, session in sessions.items() if is_held[session]]
-        for pid in movable:
-            move_to_cgroup(pid, group)
-        if not movable:
+        movable_pids = [pid for pid, session in sessions.items() if has_holder[session]]
+        for pid in movable_pids:
+            move_to_cgroup(pid, service_cgroup)
+        if not movable_pids:
             return
 
 
-def start_holder(session: str, group: str) -> bool:
+def start_holder(session_cgroup: str, service_cgroup: str) -> bool:
     """Start a holder in a session, replacing earlier ones for the same user and service. Return whether it runs there."""
-    events_file = f"{group}/cgroup.events"
-    earlier_holders = find_holders(os.path.dirname(session), events_file)
+    events_file = f"{service_cgroup}/cgroup.events"
+    earlier_holders = find_holders(os.path.dirname(session_cgroup), events_file)
     try:
         holder_pid, ready_pipe = spawn_holder(events_file)
     except OSError:
         return False
     poller = select.poll()
     poller.register(ready_pipe, select.POLLIN)
-    is_placed = move_to_cgroup(holder_pid, session) and bool(poller.poll(HOLDER_START_MS) and os.read(ready_pipe, 1))
+    is_holder_running = move_to_cgroup(holder_pid, session_cgroup) and bool(
+        poller.poll(HOLDER_START_TIMEOUT_MS) and os.read(ready_pipe, 1)
+    )
     os.close(ready_pipe)
-    for pid in earlier_holders if is_placed else [holder_pid]:
+    for pid in earlier_holders if is_holder_running else [holder_pid]:
         try:
             os.kill(pid, signal.SIGKILL)
         except OSError:
             pass  # it has exited
-    return is_placed
+    return is_holder_running
 
 
 def spawn_holder(events_file: str) -> tuple[int, int]:
@@ -197,7 +199,7 @@ def find_holders(user_slice: str, events_file: str) -> list[int]:
     """
     pids: list[int] = []
     try:
-        for session in filter(is_session, os.listdir(user_slice)):
+        for session in filter(is_login_session, os.listdir(user_slice)):
             with open(f"{user_slice}/{session}/cgroup.procs", errors="replace") as file:
                 pids += map(int, file.read().split())
     except OSError:
@@ -227,30 +229,30 @@ def hold_session() -> None:
             file.write("-1000")
     except OSError:
         pass  # a container does not allow it
-    quorate_group = stdin_path("self").rsplit("/", 3)[0]  # above services/NAME/cgroup.events
-    signals, wakeup = os.pipe2(os.O_NONBLOCK)
-    signal.set_wakeup_fd(wakeup)
+    quorate_cgroup = stdin_path("self").rsplit("/", 3)[0]  # above services/NAME/cgroup.events
+    signal_pipe, wakeup_fd = os.pipe2(os.O_NONBLOCK)
+    signal.set_wakeup_fd(wakeup_fd)
     for signal_number in SESSION_STOP_SIGNALS:
         signal.signal(signal_number, lambda *_: None)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, SESSION_STOP_SIGNALS)
     poller = select.poll()
     poller.register(0, select.POLLPRI)
-    poller.register(signals, select.POLLIN)
+    poller.register(signal_pipe, select.POLLIN)
     os.write(1, b"\n")
     is_stopping = False
     try:
-        while b"populated 1" in os.pread(0, 4096, 0) and (not is_stopping or has_processes(quorate_group)):
-            if signals in dict(poller.poll(STOPPING_POLL_MS if is_stopping else None)):
-                poller.unregister(signals)
+        while b"populated 1" in os.pread(0, 4096, 0) and (not is_stopping or has_processes(quorate_cgroup)):
+            if signal_pipe in dict(poller.poll(STOPPING_POLL_MS if is_stopping else None)):
+                poller.unregister(signal_pipe)
                 is_stopping = True
     except OSError as error:
         if error.errno not in (errno.ENODEV, errno.ENOENT):  # the group has been removed
             raise
 
 
-def has_processes(group: str) -> bool:
+def has_processes(cgroup: str) -> bool:
     """Return whether a process is in the group itself, as opposed to the groups below it. Raises OSError."""
-    with open(f"{group}/cgroup.procs", errors="replace") as file:
+    with open(f"{cgroup}/cgroup.procs", errors="replace") as file:
         return bool(file.read(1))
 
 
@@ -280,35 +282,37 @@ def write_record(path: str, content: dict[str, object]) -> None:
             pass
 
 
-def exit_like_agent(code: int) -> None:
+def exit_like_agent(exit_code: int) -> None:
     """Exit as the agent did: with its exit code, or by its signal but without a second core dump."""
-    if code >= 0:
-        os._exit(code)
+    if exit_code >= 0:
+        os._exit(exit_code)
     ctypes.CDLL(None).prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
-    if -code not in (signal.SIGKILL, signal.SIGSTOP):
-        signal.signal(-code, signal.SIG_DFL)
-    os.kill(os.getpid(), -code)
+    if -exit_code not in (signal.SIGKILL, signal.SIGSTOP):
+        signal.signal(-exit_code, signal.SIG_DFL)
+    os.kill(os.getpid(), -exit_code)
 
 
 def main() -> None:
     if sys.argv[1:] == [HOLD_OPTION]:
         hold_session()
         return
-    group, record_path, *command = sys.argv[1:]
-    is_inside = bool(group) and move_to_cgroup(0, group)  # the agent also works outside the group
+    service_cgroup, record_path, *command = sys.argv[1:]
+    is_in_service_cgroup = bool(service_cgroup) and move_to_cgroup(
+        0, service_cgroup
+    )  # the agent also works outside the group
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     try:
         agent_pid = spawn_agent(command)
     except OSError as error:
         write_record(record_path, {"error": error.errno})
         sys.exit(1)
-    code = wait_for_agent(agent_pid)
-    roots = children(os.getpid())
-    if is_inside:
-        move_out_of_sessions(roots, group)
+    exit_code = wait_for_agent(agent_pid)
+    main_pids = children(os.getpid())
+    if is_in_service_cgroup:
+        move_out_of_sessions(main_pids, service_cgroup)
     # "first" lists the main processes
-    write_record(record_path, {"first": [entry for pid in roots if (entry := describe_process(pid))]})
-    exit_like_agent(code)
+    write_record(record_path, {"first": [entry for pid in main_pids if (entry := describe_process(pid))]})
+    exit_like_agent(exit_code)
 
 
 if __name__ == "__main__":

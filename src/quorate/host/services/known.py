@@ -16,7 +16,7 @@ from quorate.core.leftovers import ServiceProcess
 from quorate.host.timers import Loop
 
 from .groups import Groups
-from .left_running import LeftRunning
+from .left_running import LeftRunningProcesses
 from .processes import Process, read_process, read_stat
 from .records import RECORD_FORMAT, KeeperRecord, KeeperRecords
 from .survey import (
@@ -36,29 +36,29 @@ class KnownProcesses:
     have left running.
     """
 
-    def __init__(self, loop: Loop, groups: Groups, records: KeeperRecords, left_file: Path) -> None:
-        self._groups, self._records = groups, records
-        self._mains: dict[str, tuple[Process, ...]] = {}
+    def __init__(self, loop: Loop, cgroups: Groups, records: KeeperRecords, left_running_file: Path) -> None:
+        self._cgroups, self._records = cgroups, records
+        self._main_processes: dict[str, tuple[Process, ...]] = {}
         self._sessions: dict[str, dict[int, int]] = {}  # session IDs of the main processes, by PID
         # the checksum of the agent and the parameters with which each service was started
         self._definition_checksums: dict[str, int] = {}
         # the highest ancestor of each process, as of the last survey
-        self._roots: dict[str, dict[Process, Process]] = {}
+        self._root_by_process: dict[str, dict[Process, Process]] = {}
         # by service, the programs of the main processes that had exited when the stop began
-        self._died_before_stop: dict[str, set[str]] = {}
+        self._programs_exited_before_stop: dict[str, set[str]] = {}
         # the main process that each pid file has named, by path
         self._pid_files: dict[str, dict[str, Process]] = {}
         # the control groups of main processes that were started manually
         self._adopted_cgroups: dict[str, set[str]] = {}
-        self.left_running = LeftRunning(loop, left_file, groups, self._mains.__contains__)
+        self.left_running = LeftRunningProcesses(loop, left_running_file, cgroups, self._main_processes.__contains__)
 
     def load(self) -> None:
         """Load the main processes that an earlier manager recorded."""
         for service, record in self._records.load().items():
-            self._mains[service], self._sessions[service], self._definition_checksums[service] = (
+            self._main_processes[service], self._sessions[service], self._definition_checksums[service] = (
                 record.main_processes,
                 record.sessions,
-                record.definition,
+                record.definition_checksum,
             )
             if record.format < RECORD_FORMAT:
                 self.set_main_processes(
@@ -66,32 +66,32 @@ class KnownProcesses:
                 )  # adds the session IDs while they can still be read
 
     def services(self) -> Collection[str]:
-        return self._mains.keys()
+        return self._main_processes.keys()
 
     def main_processes(self, service: str) -> tuple[Process, ...]:
         """Return the main processes of a service, including those that have exited."""
-        return self._mains.get(service, ())
+        return self._main_processes.get(service, ())
 
     def live_main_processes(self, service: str) -> tuple[Process, ...]:
         return tuple(process for process in self.main_processes(service) if process.is_alive())
 
-    def died_before_stop(self, service: str) -> Collection[str]:
+    def programs_exited_before_stop(self, service: str) -> Collection[str]:
         """Return the programs of the main processes that had exited when the stop began."""
-        return self._died_before_stop.get(service, ())
+        return self._programs_exited_before_stop.get(service, ())
 
     def matches_definition(self, service: str, checksum: int) -> bool:
         """Return whether a service was started here with the definition that has this checksum, or with an unknown one."""
         return self._definition_checksums.get(service) in (0, checksum)
 
-    def on_action(self, service: str, checksum: int) -> None:
+    def on_action_started(self, service: str, checksum: int) -> None:
         """Record the start of an action that may create processes. The action's wrapper process (the keeper) writes a
         new record.
         """
-        self._mains.setdefault(service, ())
+        self._main_processes.setdefault(service, ())
         self._definition_checksums[service] = checksum
         self._records.remove(service)
 
-    def on_stop(self, service: str) -> None:
+    def on_stop_started(self, service: str) -> None:
         """Record the process tree before a stop, because the parent links are lost when the agent kills a parent."""
         live_processes = self.survey(service)
         # There are no main processes if the manager was restarted during the start, or if the record could not be written.
@@ -100,14 +100,14 @@ class KnownProcesses:
             self.main_processes(service)
             or tuple(dict.fromkeys(root_of(pid, live_processes) for pid in live_processes)),
         )
-        self._roots[service] = _roots_of(live_processes) | self._orphans(service)
-        self._died_before_stop[service] = {
+        self._root_by_process[service] = _roots_of(live_processes) | self._orphans(service)
+        self._programs_exited_before_stop[service] = {
             process.program for process in self.main_processes(service) if process.program and not process.is_alive()
         }
 
     def set_main_processes(self, service: str, mains: tuple[Process, ...]) -> None:
         """Replace the main processes of a service, and store them."""
-        self._mains[service] = mains
+        self._main_processes[service] = mains
         previous = self._sessions.get(service, {})
         self._sessions[service] = sessions = {
             main.pid: _session_of(main) or previous.get(main.pid, 0) for main in mains
@@ -115,12 +115,15 @@ class KnownProcesses:
         self._records.write(
             service,
             KeeperRecord(
-                mains, sessions=sessions, definition=self._definition_checksums.get(service, 0), format=RECORD_FORMAT
+                mains,
+                sessions=sessions,
+                definition_checksum=self._definition_checksums.get(service, 0),
+                format=RECORD_FORMAT,
             ),
         )
 
     def record_ancestors(self, service: str) -> None:
-        self._roots[service] = _roots_of(self.survey(service))
+        self._root_by_process[service] = _roots_of(self.survey(service))
 
     def record_pid_files(self, service: str, is_mount: Callable[[str], bool]) -> None:
         """Record which pid files name the living main processes."""
@@ -128,7 +131,7 @@ class KnownProcesses:
             by_path = {path: live_mains[pid] for path, pid in find_pid_files(is_mount).items() if pid in live_mains}
             self._pid_files.setdefault(service, {}).update(by_path)
 
-    def replace_exited(self, service: str) -> None:
+    def replace_exited_main_processes(self, service: str) -> None:
         """Update the main processes of a service that still runs although some of them have exited.
 
         If the pid file of an exited process now names a new process of the same program, the program was restarted
@@ -154,28 +157,28 @@ class KnownProcesses:
 
     def forget(self, service: str) -> None:
         for table in (
-            self._mains,
+            self._main_processes,
             self._sessions,
             self._definition_checksums,
-            self._roots,
-            self._died_before_stop,
+            self._root_by_process,
+            self._programs_exited_before_stop,
             self._pid_files,
             self._adopted_cgroups,
         ):
             table.pop(service, None)
         self._records.remove(service)
 
-    def survey(self, service: str, extra: Collection[Process] = ()) -> Survey:
-        """Return a snapshot of the service's live processes. `extra` are further processes that are known to belong to
+    def survey(self, service: str, extra_processes: Collection[Process] = ()) -> Survey:
+        """Return a snapshot of the service's live processes. `extra_processes` are further processes that are known to belong to
         it.
         """
         known_processes = (
             *self.main_processes(service),
-            *self._roots.get(service, ()),
+            *self._root_by_process.get(service, ()),
             *self.left_running.processes_of(service),
-            *extra,
+            *extra_processes,
         )
-        return survey(self._groups, service, known_processes, adopted_cgroups=self._adopted_cgroups.get(service, ()))
+        return survey(self._cgroups, service, known_processes, adopted_cgroups=self._adopted_cgroups.get(service, ()))
 
     def describe(
         self,
@@ -183,11 +186,11 @@ class KnownProcesses:
         live_processes: Survey,
         supervisors: Collection[Process],
         is_mount: Callable[[str], bool],
-        own_names: Collection[str],
+        own_programs: Collection[str],
     ) -> list[ServiceProcess]:
         """Return the facts about a service's living processes, and about its main processes that have exited.
 
-        `supervisors` are the service's processes that had a descendant crash. `own_names` are the names of the
+        `supervisors` are the service's processes that had a descendant crash. `own_programs` are the names of the
         service's own programs (`ServiceDefinition.programs`).
         """
         sessions = self._sessions.get(service, {})
@@ -197,34 +200,38 @@ class KnownProcesses:
             self.left_running.processes_of(service),
             supervisors,
         )
-        mains, orphans, left_keys, above_crash = ({process.key for process in group} for group in groups)
+        main_keys, orphan_keys, left_running_keys, supervisor_keys = (
+            {process.key for process in group} for group in groups
+        )
         pids_with_pid_file = (
             pids_in_pid_files(is_mount)
-            if any(entry.process.key in mains for entry in live_processes.values())
+            if any(entry.process.key in main_keys for entry in live_processes.values())
             else frozenset()
         )
         pids_with_own_pid_file = (
-            pids_in_pid_files(is_mount, own_names) if not pids_with_pid_file.isdisjoint(live_processes) else frozenset()
+            pids_in_pid_files(is_mount, own_programs)
+            if not pids_with_pid_file.isdisjoint(live_processes)
+            else frozenset()
         )
         exited_mains = [
             ServiceProcess(
                 pid=main.pid, session=sessions.get(main.pid, 0), program=main.name, is_main=True, has_exited=True
             )
             for main in self.main_processes(service)
-            if not main.is_alive() and main.key not in left_keys
+            if not main.is_alive() and main.key not in left_running_keys
         ]
         return exited_mains + [
             ServiceProcess(
                 pid=pid,
-                parent=entry.stat.parent_pid,
+                parent_pid=entry.stat.parent_pid,
                 session=entry.stat.session,
                 program=entry.process.name,
-                is_main=entry.process.key in mains,
-                is_member=entry.process.key in orphans,
-                was_left=entry.process.key in left_keys,
+                is_main=entry.process.key in main_keys,
+                is_known_service_process=entry.process.key in orphan_keys,
+                was_left_running=entry.process.key in left_running_keys,
                 has_pid_file=pid in pids_with_pid_file,
                 has_own_pid_file=pid in pids_with_own_pid_file,
-                has_crashed_child=entry.process.key in above_crash,
+                has_crashed_child=entry.process.key in supervisor_keys,
                 serves_fuse=entry.stat.parent_pid not in live_processes and serves_fuse(pid),
             )
             for pid, entry in live_processes.items()
@@ -233,7 +240,9 @@ class KnownProcesses:
     def _orphans(self, service: str) -> dict[Process, Process]:
         """Return the processes that were seen below a main process that has exited since, each with that main process."""
         exited_keys = {process.key for process in self.main_processes(service) if not process.is_alive()}
-        return {process: root for process, root in self._roots.get(service, {}).items() if root.key in exited_keys}
+        return {
+            process: root for process, root in self._root_by_process.get(service, {}).items() if root.key in exited_keys
+        }
 
 
 def _find_successor(pid_file: str, exited_process: Process) -> Process | None:

@@ -26,25 +26,25 @@ POLL_S = 2.0
 _DECODER = msgspec.json.Decoder(dict[str, tuple[Process, ...]])
 
 
-class LeftRunning:
+class LeftRunningProcesses:
     """The processes that were left running on this node, by service. `is_started` returns whether a service has been
     started here again.
     """
 
-    def __init__(self, loop: Loop, file: Path, groups: Groups, is_started: Callable[[str], bool]) -> None:
+    def __init__(self, loop: Loop, file: Path, cgroups: Groups, is_started: Callable[[str], bool]) -> None:
         # the topmost processes: those whose parent is not left running too
         self.roots: dict[str, tuple[Process, ...]] = {}
-        self.on_change: Callable[[], None] = lambda: None
-        self._loop, self._file, self._groups, self._is_started = loop, file, groups, is_started
+        self.on_connectivity_change: Callable[[], None] = lambda: None
+        self._loop, self._file, self._cgroups, self._is_started = loop, file, cgroups, is_started
         self._processes: dict[str, tuple[Process, ...]] = {}
-        self._stored: dict[str, tuple[Process, ...]] = {}  # what the file holds now
+        self._stored_roots: dict[str, tuple[Process, ...]] = {}  # what the file holds now
         self._is_polling = False
         self._is_closed = False
 
     def load(self) -> None:
         with contextlib.suppress(OSError, msgspec.MsgspecError):
-            self._stored = decoded(_DECODER, self._file.read_bytes())
-        self._processes = dict(self._stored)
+            self._stored_roots = decoded(_DECODER, self._file.read_bytes())
+        self._processes = dict(self._stored_roots)
         self._refresh()
 
     def processes_of(self, service: str) -> tuple[Process, ...]:
@@ -72,7 +72,7 @@ class LeftRunning:
         """Forget the processes that have exited, and add those that they have forked."""
         roots = {}
         for service, known_processes in list(self._processes.items()):
-            if live_processes := survey(self._groups, service, known_processes, with_group=False):
+            if live_processes := survey(self._cgroups, service, known_processes, include_cgroup_members=False):
                 self._processes[service] = tuple(entry.process for entry in live_processes.values())
                 roots[service] = tuple(
                     entry.process
@@ -82,16 +82,16 @@ class LeftRunning:
             else:
                 del self._processes[service]
                 if not self._is_started(service):
-                    self._groups.remove(service)
-        if roots != self._stored:
+                    self._cgroups.remove(service)
+        if roots != self._stored_roots:
             with contextlib.suppress(OSError):
                 # `run_reserve` keeps spare files, so that writing works even if /run is full. The replaced file becomes
                 # a spare.
                 run_reserve.write(self._file, msgspec.json.encode(roots), 0o600, recycles=True)
-                self._stored = roots
+                self._stored_roots = roots
         if self._processes and not self._is_polling:
             self._is_polling = True
             self._loop.call_later(POLL_S, self._poll)
         if roots != self.roots:
             self.roots = roots
-            self.on_change()
+            self.on_connectivity_change()

@@ -22,15 +22,15 @@ from pathlib import Path
 
 from quorate.core.events import ServiceStopHint
 from quorate.core.leftovers import ServiceProcess, service_pids
-from quorate.host.optional_parts import Guard
+from quorate.host.optional_parts import OptionalPartGuard
 from quorate.host.timers import Loop
 
 from . import keeper_program
 from .clearing import CleanupResult, ProcessCleanup
 from .definition import ServiceDefinition
-from .exits import ExitWatch
+from .exits import ServiceExitWatcher
 from .groups import CgroupsUnavailable, Groups, cgroup_directory
-from .keeper_copy import KeeperCopy
+from .keeper_copy import KeeperInstaller
 from .known import KnownProcesses
 from .processes import Process, children, read_process, topmost_processes
 from .records import KeeperRecord, KeeperRecords
@@ -51,23 +51,27 @@ class ServiceTracker:
     """
 
     def __init__(
-        self, loop: Loop, run_directory: Path, report: Callable[[ServiceStopHint], None], guard: Guard
+        self,
+        loop: Loop,
+        run_directory: Path,
+        report_stop_hint: Callable[[ServiceStopHint], None],
+        guard: OptionalPartGuard,
     ) -> None:
         self._loop = loop
         self._records = KeeperRecords(run_directory / "services")
         self.groups = Groups(run_directory)
         # the copy of the keeper's program in the run directory
-        self.keeper = KeeperCopy(run_directory / "keeper.py", self._records)
+        self.keeper = KeeperInstaller(run_directory / "keeper.py", self._records)
         self._known_processes = KnownProcesses(loop, self.groups, self._records, run_directory / "left-running.json")
         self.left_running = self._known_processes.left_running
-        self._exits = ExitWatch(loop, report, guard)
+        self._exits = ServiceExitWatcher(loop, report_stop_hint, guard)
         self._kernel_watch = self._exits.kernel_watch
-        self._settling: set[str] = set()  # services that were started less than SETTLE_DELAY_S ago
-        self._unconfirmed: set[str] = set()  # services that lost a main process while settling
+        self._settling_services: set[str] = set()  # services that were started less than SETTLE_DELAY_S ago
+        self._unconfirmed_services: set[str] = set()  # services that lost a main process while settling
         # processes that an action had started when it was killed
-        self._interrupted: dict[str, list[Process]] = {}
+        self._killed_action_processes: dict[str, list[Process]] = {}
         self.mounts: dict[str, tuple[str, ...]] = {}  # mount points of the services that run here
-        self._units: dict[str, str] = {}  # control groups of services that systemd runs
+        self._unit_cgroups: dict[str, str] = {}  # control groups of services that systemd runs
 
     def prepare(self) -> None:
         """Install the keeper, and watch the services that an earlier manager of this boot has started."""
@@ -89,10 +93,10 @@ class ServiceTracker:
 
     def on_action_started(self, service: str, definition: ServiceDefinition) -> str:
         """Prepare for one of SPAWNING_ACTIONS. Return the control group that its agent enters, or "" if there is none."""
-        self._known_processes.on_action(service, definition.checksum)
+        self._known_processes.on_action_started(service, definition.checksum)
         return str(self.groups.create(service) or "")
 
-    def on_killing(self, service: str, keeper_pid: int) -> None:
+    def before_keeper_kill(self, service: str, keeper_pid: int) -> None:
         """Record the descendants of a keeper that is about to be killed.
 
         The keeper will not get to record them itself. The service's control group does not reveal them all, because
@@ -103,7 +107,7 @@ class ServiceTracker:
             for pid in keeper_program.descendants(children(keeper_pid))
             if (entry := read_process(pid)) is not None
         )
-        self._interrupted.setdefault(service, []).extend(spawned_processes)
+        self._killed_action_processes.setdefault(service, []).extend(spawned_processes)
 
     def on_action_finished(self, service: str, operation: str, killed_pgid: int = 0) -> int:
         """Record the main processes after one of SPAWNING_ACTIONS. `killed_pgid` is the action's process group, if that
@@ -112,9 +116,9 @@ class ServiceTracker:
         Return the errno with which executing the agent failed, or 0.
         """
         record = self._records.read(service) or KeeperRecord()
-        is_start, spawned_processes = operation == "start", self._interrupted.pop(service, ())
+        is_start, spawned_processes = operation == "start", self._killed_action_processes.pop(service, ())
         new_mains = record.main_processes or topmost_processes(
-            survey(self.groups, service, spawned_processes, with_group=is_start), killed_pgid
+            survey(self.groups, service, spawned_processes, include_cgroup_members=is_start), killed_pgid
         )
         # at a start, these remain from an earlier start that was never stopped
         live_mains = self._known_processes.live_main_processes(service)
@@ -127,35 +131,37 @@ class ServiceTracker:
         if is_start:
             self._exits.clear_exits(service)
         if is_start and not record.error:
-            self._settling.add(service)
+            self._settling_services.add(service)
             self._loop.call_later(
                 SETTLE_DELAY_S, self._on_settled, service, self._known_processes.main_processes(service)
             )
         return record.error
 
-    def on_monitor_success(self, service: str, took_s: float = 0.0) -> None:
-        """Handle a monitor that took `took_s` and found the service running, possibly with different processes than
+    def on_monitor_success(self, service: str, duration_s: float = 0.0) -> None:
+        """Handle a monitor that took `duration_s` and found the service running, possibly with different processes than
         before.
         """
-        if self._exits.has_exit_within(service, took_s):
+        if self._exits.has_exit_within(service, duration_s):
             return  # the monitor may have checked before that exit
         self._exits.clear_exits(service)
-        if service in self._settling or (service not in self._unconfirmed and self._exits.is_current(service)):
+        if service in self._settling_services or (
+            service not in self._unconfirmed_services and self._exits.is_watch_up_to_date(service)
+        ):
             return
-        self._exits.on_survived(service)
-        self._known_processes.replace_exited(service)
+        self._exits.on_service_survived(service)
+        self._known_processes.replace_exited_main_processes(service)
         previous_mains, live_mains = (
             self._known_processes.main_processes(service),
             self._known_processes.live_main_processes(service),
         )
         if mains := tuple(dict.fromkeys((*live_mains, *topmost_processes(self.groups.pids_of(service))))):
-            if service not in self._unconfirmed and {process.key for process in mains} == {
+            if service not in self._unconfirmed_services and {process.key for process in mains} == {
                 process.key for process in live_mains
             }:
                 # Keep the exited main process. It may have been replaced externally, and the living ones may be mere
                 # helpers.
                 mains = previous_mains
-            self._unconfirmed.discard(service)
+            self._unconfirmed_services.discard(service)
             if mains != previous_mains:
                 self._known_processes.set_main_processes(service, mains)
             self._watch(service)
@@ -163,7 +169,7 @@ class ServiceTracker:
     def on_stop_started(self, service: str) -> None:
         """Stop watching a service whose stop action begins, because exits are expected from now on."""
         self._kernel_watch.forget(service)
-        self._known_processes.on_stop(service)
+        self._known_processes.on_stop_started(service)
 
     def on_stop_succeeded(
         self, service: str, definition: ServiceDefinition, limit_s: float, on_done: Callable[[CleanupResult], None]
@@ -184,8 +190,8 @@ class ServiceTracker:
             partial(self._describe, service, definition),
             own_programs=definition.programs,
             # the programs of the main processes that had already exited when the stop began
-            worker_programs=self._known_processes.died_before_stop(service),
-            limit_s=limit_s,
+            worker_programs=self._known_processes.programs_exited_before_stop(service),
+            time_limit_s=limit_s,
             on_done=on_cleared,
         ).poll()
 
@@ -205,14 +211,14 @@ class ServiceTracker:
             self.left_running.record(service, (entry.process for entry in live_processes.values()))
         return ()
 
-    def set_unit_group(self, service: str, group: str) -> None:
-        """Record the control group of a service that systemd runs. `group` is the unit's group as systemd names it, or
+    def set_unit_cgroup(self, service: str, cgroup: str) -> None:
+        """Record the control group of a service that systemd runs. `cgroup` is the unit's group as systemd names it, or
         "" once it has stopped.
         """
-        self._units.pop(service, None)
-        if group:
+        self._unit_cgroups.pop(service, None)
+        if cgroup:
             with contextlib.suppress(CgroupsUnavailable):
-                self._units[service] = str(cgroup_directory(group))
+                self._unit_cgroups[service] = str(cgroup_directory(cgroup))
 
     def main_pids(self, service: str) -> tuple[int, ...]:
         """Return the PIDs of a service's living main processes."""
@@ -222,11 +228,11 @@ class ServiceTracker:
         """Return whether the exit of a service is noticed at once."""
         return self._kernel_watch.is_watched(service)
 
-    def is_failure_observable(self, service: str, values: Iterable[str]) -> bool:
+    def is_failure_observable(self, service: str, parameter_values: Iterable[str]) -> bool:
         """Return whether the kernel would report the service's failure: through its processes, or through an address or
         mount among its parameter values.
         """
-        candidates = tuple(values)
+        candidates = tuple(parameter_values)
         if mounts := tuple(
             value for value in candidates if value.startswith("/") and self._kernel_watch.is_address_or_mount(value)
         ):
@@ -235,7 +241,7 @@ class ServiceTracker:
             return False
         return (
             bool(mounts)
-            or service in self._settling
+            or service in self._settling_services
             or self._kernel_watch.is_watched(service)
             or any(map(self._kernel_watch.is_address_or_mount, candidates))
         )
@@ -245,22 +251,22 @@ class ServiceTracker:
         return self._exits.is_recovering(service)
 
     def has_unit(self, service: str) -> bool:
-        return service in self._units
+        return service in self._unit_cgroups
 
     def locations(self) -> dict[str, ServiceLocation]:
         """Return where each service runs, for the services whose processes or control group this node knows."""
         by_service = {
             name: ServiceLocation(
-                group=str(self.groups.of(name) or ""),
+                cgroup=str(self.groups.of(name) or ""),
                 main_pids=tuple(main.pid for main in self._known_processes.main_processes(name)),
             )
             for name in self._known_processes.services()
         }
-        return by_service | {name: ServiceLocation(group=group) for name, group in self._units.items()}
+        return by_service | {name: ServiceLocation(cgroup=group) for name, group in self._unit_cgroups.items()}
 
     def _on_settled(self, service: str, mains: tuple[Process, ...]) -> None:
         """Add the processes that were forked since the service's start, unless it was restarted in the meantime."""
-        self._settling.discard(service)
+        self._settling_services.discard(service)
         if service not in self._known_processes.services() or self._known_processes.main_processes(service) != mains:
             return
         if all(main.is_alive() for main in mains):
@@ -268,11 +274,11 @@ class ServiceTracker:
                 service, tuple(dict.fromkeys((*mains, *topmost_processes(self.groups.pids_of(service)))))
             )
         else:
-            self._unconfirmed.add(service)
+            self._unconfirmed_services.add(service)
         self._watch(service)
 
     def _watch(self, service: str) -> None:
-        self._exits.watch(service, self._known_processes.main_processes(service), self.groups.of(service))
+        self._exits.watch_service(service, self._known_processes.main_processes(service), self.groups.of(service))
         self._known_processes.record_ancestors(service)
         self._known_processes.record_pid_files(service, self._kernel_watch.is_address_or_mount)
 
@@ -287,7 +293,7 @@ class ServiceTracker:
 
     def _forget(self, service: str) -> None:
         self.mounts.pop(service, None)
-        self._unconfirmed.discard(service)
+        self._unconfirmed_services.discard(service)
         self._known_processes.forget(service)
-        self._exits.forget(service)
+        self._exits.forget_service(service)
         self.groups.remove(service)

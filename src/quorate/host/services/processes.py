@@ -17,7 +17,7 @@ import msgspec
 
 _DELETED = " (deleted)"  # the suffix on the path of a program that an upgrade has replaced
 _EXITED_STATES = (b"Z", b"X")
-_CHAIN_MAX = 8  # the most processes that `chain_below` returns
+_CHAIN_MAX = 8  # the most processes that `only_child_chain` returns
 _THREADS_MAX = 100
 _CHILDREN_MAX = 2000
 
@@ -95,7 +95,7 @@ def _is_in_group(pid: int, pgid: int) -> bool:
         return True
 
 
-def chain_below(root: Process) -> tuple[Process, ...]:
+def only_child_chain(root: Process) -> tuple[Process, ...]:
     """Return the process, its child if it has exactly one, and so on.
 
     The chain ends at a process with several children, because the exit of one of those does not mean that the service
@@ -167,6 +167,6 @@ def read_uid(pid: int) -> int | None:
     return next((int(line.split()[1]) for line in lines if line.startswith(b"Uid:")), None)
 
 
-def ticks_ago(seconds: float) -> int:
+def boot_ticks_before_now(seconds: float) -> int:
     """Return the time `seconds` ago, in the unit of `Process.start_ticks`."""
     return int((time.clock_gettime(time.CLOCK_BOOTTIME) - seconds) * os.sysconf("SC_CLK_TCK"))

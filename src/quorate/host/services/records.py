@@ -30,7 +30,9 @@ class KeeperRecord(msgspec.Struct, frozen=True):
     main_processes: tuple[Process, ...] = msgspec.field(default=(), name="first")
     error: int = 0  # the errno with which executing the agent failed
     sessions: dict[int, int] = {}  # session IDs of the main processes, by PID
-    definition: int = 0  # `ServiceDefinition.checksum`; 0 if it is not known
+    definition_checksum: int = msgspec.field(
+        default=0, name="definition"
+    )  # `ServiceDefinition.checksum`; 0 if it is not known
     format: int = 1  # Format 1 has only `main_processes` and `error`. The keeper writes it, too.
 
 

@@ -48,7 +48,7 @@ def survey(
     service: str,
     known_processes: Iterable[Process],
     *,
-    with_group: bool = True,
+    include_cgroup_members: bool = True,
     adopted_cgroups: Collection[str] = (),
 ) -> Survey:
     """Return the processes in the service's control group, the known ones that are alive, and the descendants of both.
@@ -71,7 +71,7 @@ def survey(
             _is_login_session(control_group) and control_group != manager_group
         )
 
-    queue = deque(sorted(members) if with_group else ())
+    queue = deque(sorted(members) if include_cgroup_members else ())
     queue += (
         process.pid
         for process in known_processes
@@ -88,7 +88,7 @@ def survey(
         ):
             continue
         live_processes[pid] = LiveProcess(Process(pid, stat.start_ticks, program_of(pid)), stat)
-        queue += (child for child in children(pid) if child in members or _follows_parent(child, pid))
+        queue += (child for child in children(pid) if child in members or _belongs_to_parents_service(child, pid))
     return live_processes
 
 
@@ -149,7 +149,7 @@ def read_pid(path: str) -> int:
         return 0
 
 
-def _follows_parent(child: int, parent: int) -> bool:
+def _belongs_to_parents_service(child: int, parent: int) -> bool:
     """Return whether a child is part of its parent's service. `su` opens a login session for the service; `sshd` opens one for a user."""
     control_group = read_control_group(child)
     if f"{control_group}/".startswith(f"{read_control_group(parent)}/"):

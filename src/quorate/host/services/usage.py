@@ -32,7 +32,7 @@ _FIELD = re.compile(rb"^(RssAnon|VmSwap|RssShmem|HugetlbPages):\s+(\d+) kB", re.
 class ServiceLocation(msgspec.Struct, frozen=True, kw_only=True):
     """Where a service runs."""
 
-    group: str = ""  # its control group; "" if it has none
+    cgroup: str = msgspec.field(default="", name="group")  # its control group; "" if it has none
     main_pids: tuple[int, ...] = msgspec.field(default=(), name="first")
 
 
@@ -45,18 +45,18 @@ class Usage(msgspec.Struct, frozen=True, kw_only=True):
 
 def measure_usage(location: ServiceLocation) -> Usage | None:
     """Measure what a service uses. Return None if none of its known processes is running."""
-    groups = list(_cgroup_tree(location.group))
+    groups = list(_cgroup_tree(location.cgroup))
     pids_in_cgroup = {pid for group in groups for pid in _cgroup_pids(group)}
     pids_outside_cgroup = set(_with_descendants(location.main_pids)) - pids_in_cgroup
     if not pids_in_cgroup and not pids_outside_cgroup:
         return None
-    cgroup_bytes = _group_memory(location.group) if pids_in_cgroup else None
+    cgroup_bytes = _cgroup_memory_bytes(location.cgroup) if pids_in_cgroup else None
     memory = (
         _memory_bytes(pids_in_cgroup | pids_outside_cgroup)
         if cgroup_bytes is None
         else cgroup_bytes + _huge_page_bytes(pids_in_cgroup) + _memory_bytes(pids_outside_cgroup)
     )
-    group_cpu_s = _group_cpu_seconds(location.group) if pids_in_cgroup else None
+    group_cpu_s = _cgroup_cpu_seconds(location.cgroup) if pids_in_cgroup else None
     ticks = sum(
         map(_cpu_ticks, pids_outside_cgroup if group_cpu_s is not None else pids_in_cgroup | pids_outside_cgroup)
     )
@@ -105,7 +105,7 @@ def _with_descendants(main_pids: tuple[int, ...]) -> Iterator[int]:
         stack += children(pid)
 
 
-def _group_memory(group: str) -> int | None:
+def _cgroup_memory_bytes(group: str) -> int | None:
     """Return a group's memory as the kernel accounts it, or None if the memory controller is off for it. It is on for
     systemd's units.
     """
@@ -140,7 +140,7 @@ def _memory_bytes(pids: set[int]) -> int:
     return (private_kib + sum(shared_kib.values())) * 1024
 
 
-def _group_cpu_seconds(group: str) -> float | None:
+def _cgroup_cpu_seconds(group: str) -> float | None:
     for line in _read(f"{group}/cpu.stat").splitlines():
         name, _, value = line.partition(b" ")
         if name == b"usage_usec":

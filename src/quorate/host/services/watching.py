@@ -22,11 +22,11 @@ from pathlib import Path
 
 from quorate.base import kernel
 from quorate.host import clock
-from quorate.host.optional_parts import Guard, GuardedLoop, guarded
+from quorate.host.optional_parts import GuardedLoop, OptionalPartGuard, guarded
 from quorate.host.timers import Loop
 from quorate.model.ids import SECOND
 
-from .exit_status import wait_status
+from .exit_status import read_wait_status
 from .processes import Process
 
 _NETLINK_GROUPS = 0x10 | 0x100  # RTMGRP_IPV4_IFADDR, RTMGRP_IPV6_IFADDR
@@ -54,12 +54,12 @@ class KernelWatch:
         on_exit: Callable[[str, Process | None, int | None], None],
         on_address_removed: Callable[[str], None],
         on_unmounted: Callable[[str], None],
-        guard: Guard | None = None,
+        guard: OptionalPartGuard | None = None,
     ) -> None:
-        self.guard = guard or Guard("events")
+        self.guard = guard or OptionalPartGuard("events")
         self._loop = GuardedLoop(loop, self.guard)
         self._on_exit, self._on_address_removed, self._on_unmounted = on_exit, on_address_removed, on_unmounted
-        self._poll = select.epoll()
+        self._epoll = select.epoll()
         self._handlers: dict[int, Callable[[], None]] = {}  # by descriptor
         self._descriptors: dict[str, list[int]] = {}  # by service
         self._processes: dict[int, Process] = {}
@@ -71,7 +71,7 @@ class KernelWatch:
     @guarded(None)
     def start(self) -> None:
         """Start watching. Event sources that this machine does not offer are skipped."""
-        self._loop.add_reader(self._poll.fileno(), self._dispatch_events)
+        self._loop.add_reader(self._epoll.fileno(), self._dispatch_events)
         with contextlib.suppress(OSError):
             self._socket = socket.socket(
                 socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE
@@ -88,7 +88,7 @@ class KernelWatch:
     def watch(self, service: str, processes: Iterable[Process], group: Path | None) -> int:
         """Watch these processes of a service instead of those watched so far. Return how many are watched."""
         self.forget(service)
-        if self._poll.closed:
+        if self._epoll.closed:
             return 0
         for process in processes:
             with contextlib.suppress(OSError), _close_on_error(os.pidfd_open(process.pid)) as descriptor:
@@ -127,7 +127,7 @@ class KernelWatch:
 
     def close(self) -> None:
         with contextlib.suppress(ValueError):  # `start` was never called
-            self._loop.remove_reader(self._poll.fileno())
+            self._loop.remove_reader(self._epoll.fileno())
         for descriptor in list(self._handlers):
             if self._socket is None or descriptor != self._socket.fileno():
                 os.close(descriptor)
@@ -135,10 +135,10 @@ class KernelWatch:
             table.clear()  # the descriptor numbers may now be reused for other files
         if self._socket is not None:
             self._socket.close()
-        self._poll.close()
+        self._epoll.close()
 
     def _dispatch_events(self) -> None:
-        for descriptor, _ in self._poll.poll(0, 256):
+        for descriptor, _ in self._epoll.poll(0, 256):
             handler = self._handlers.get(descriptor)
             if handler is not None:  # an earlier handler in this batch may have removed it
                 handler()
@@ -148,7 +148,7 @@ class KernelWatch:
 
     def _on_process_exit(self, service: str, descriptor: int) -> None:
         process = self._processes[descriptor]
-        status = wait_status(process, descriptor)
+        status = read_wait_status(process, descriptor)
         self._descriptors[service].remove(descriptor)
         self._unregister(descriptor)
         self._on_exit(service, process, status)
@@ -191,14 +191,14 @@ class KernelWatch:
                 self._mounts = _read_mount_points(table.fileno())
 
     def _register(self, descriptor: int, events: int, handler: Callable[[], None]) -> None:
-        self._poll.register(descriptor, events)
+        self._epoll.register(descriptor, events)
         self._handlers[descriptor] = handler
 
     def _unregister(self, descriptor: int) -> None:
         self._handlers.pop(descriptor, None)
         self._processes.pop(descriptor, None)
         with contextlib.suppress(OSError):
-            self._poll.unregister(descriptor)
+            self._epoll.unregister(descriptor)
         os.close(descriptor)
 
 

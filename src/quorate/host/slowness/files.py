@@ -32,17 +32,17 @@ class MountEntry(NamedTuple):
     source: str
 
 
-def mounts(pid: int) -> list[MountEntry]:
+def read_mounts(pid: int) -> list[MountEntry]:
     """Return the mounts as a process sees them."""
-    result = []
+    entries = []
     for line in kernel.split_lines(tasks.read_text(f"/proc/{pid}/mountinfo", 1024 * 1024))[:MOUNTS_MAX]:
         mount_part, _, source_part = line.partition(" - ")
         fields, source_fields = mount_part.split(" "), source_part.split(" ")
         if len(fields) > 4 and len(source_fields) > 1:
-            result.append(
+            entries.append(
                 MountEntry(fields[0], fields[2], _unescape(fields[4]), source_fields[0], _unescape(source_fields[1]))
             )
-    return result
+    return entries
 
 
 def _unescape(text: str) -> str:
@@ -55,12 +55,12 @@ def mount_of(path: str, known_mounts: list[MountEntry]) -> MountEntry | None:
     """Return the mount that contains a file, judging by the path alone. Of several mounts at one point, the last hides
     the others.
     """
-    best = None
+    innermost_mount = None
     for mount in known_mounts:
         is_inside = path == mount.point or path.startswith(mount.point.rstrip("/") + "/")
-        if is_inside and (best is None or len(mount.point) >= len(best.point)):
-            best = mount
-    return best
+        if is_inside and (innermost_mount is None or len(mount.point) >= len(innermost_mount.point)):
+            innermost_mount = mount
+    return innermost_mount
 
 
 class PathResolver:
@@ -182,18 +182,18 @@ def completed_requests() -> dict[str, tuple[str, int]]:
 
 
 def device_facts(
-    device_number: str, before: dict[str, tuple[str, int]], after: dict[str, tuple[str, int]]
+    device_number: str, counters_before: dict[str, tuple[str, int]], counters_after: dict[str, tuple[str, int]]
 ) -> dict[str, Any] | None:
     """Return the facts about a block device, given two results of `completed_requests`. Return None if the device is
     unknown.
     """
-    if device_number not in after:
+    if device_number not in counters_after:
         return None
-    name, count = after[device_number]
+    name, count = counters_after[device_number]
     mapper_name = tasks.read_text(f"/sys/dev/block/{device_number}/dm/name").strip()
     return {
         "name": f"/dev/mapper/{mapper_name}" if mapper_name else f"/dev/{name}",
-        "completed": count - before.get(device_number, (name, count))[1],
+        "completed": count - counters_before.get(device_number, (name, count))[1],
         "is_suspended": tasks.read_text(f"/sys/dev/block/{device_number}/dm/suspended").strip() == "1",
     }
 
@@ -205,7 +205,7 @@ def full_file_systems(pids: list[int]) -> list[str]:
     full_points: list[str] = []
     checked_points: set[str] = set()
     for pid in pids:
-        known_mounts = {entry.mount_id: entry for entry in mounts(pid)}
+        known_mounts = {entry.mount_id: entry for entry in read_mounts(pid)}
         try:
             descriptors = os.listdir(f"/proc/{pid}/fd")[: tasks.THREADS_MAX]
         except OSError:
@@ -219,7 +219,7 @@ def full_file_systems(pids: list[int]) -> list[str]:
             if (
                 mount.point not in checked_points
                 and mount.device.split(":")[0] != ""
-                and mount.type not in _PSEUDO_OR_READ_ONLY
+                and mount.type not in _PSEUDO_OR_READ_ONLY_TYPES
             ):
                 checked_points.add(mount.point)
                 if tasks.call_with_timeout(lambda point=mount.point: _is_full(point), False):  # type: ignore[misc]
@@ -227,7 +227,7 @@ def full_file_systems(pids: list[int]) -> list[str]:
     return full_points[:FULL_FILE_SYSTEMS_MAX]
 
 
-_PSEUDO_OR_READ_ONLY = frozenset(
+_PSEUDO_OR_READ_ONLY_TYPES = frozenset(
     "proc sysfs cgroup cgroup2 devpts mqueue squashfs iso9660 erofs bpf tracefs debugfs securityfs pstore".split()
 )
 
@@ -247,11 +247,11 @@ def _is_full(point: str) -> bool:
 
 LOCK_SEARCH_S = 0.6
 HOLDERS_MAX = 3
-_SET_AND_WAIT = {7, 38}  # F_SETLKW and F_OFD_SETLKW, on all architectures that `tasks` supports.
+_BLOCKING_LOCK_COMMANDS = {7, 38}  # F_SETLKW and F_OFD_SETLKW, on all architectures that `tasks` supports.
 
 
 def is_lock_wait(sample: tasks.ThreadSample) -> bool:
-    return sample.call == "flock" or sample.call == "fcntl" and sample.arguments[1] in _SET_AND_WAIT
+    return sample.call == "flock" or sample.call == "fcntl" and sample.arguments[1] in _BLOCKING_LOCK_COMMANDS
 
 
 def lock_holders(pid: int, sample: tasks.ThreadSample) -> list[int]:
@@ -274,7 +274,7 @@ def lock_holders(pid: int, sample: tasks.ThreadSample) -> list[int]:
     listed_pids = [holder for holder in _listed_holders(inode) if holder != pid]
     holders: list[int] = []
     deadline = tasks.now_s() + LOCK_SEARCH_S
-    for other_pid in dict.fromkeys((*listed_pids, *all_processes())):
+    for other_pid in dict.fromkeys((*listed_pids, *all_pids())):
         if tasks.now_s() > deadline or len(holders) == HOLDERS_MAX:
             break
         if other_pid not in (pid, os.getpid()) and _holds_lock(other_pid, path, inode, kind):
@@ -292,7 +292,7 @@ def _listed_holders(inode: str) -> list[int]:
     ]
 
 
-def all_processes(limit: int = 200_000) -> list[int]:
+def all_pids(limit: int = 200_000) -> list[int]:
     """Return all PIDs, the highest first: a process that holds a lock for a short job was probably started recently."""
     return sorted((int(entry) for entry in os.listdir("/proc") if entry.isdigit()), reverse=True)[:limit]
 

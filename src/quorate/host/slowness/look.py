@@ -21,9 +21,9 @@ from . import files, sockets, tasks
 from .tasks import DESCRIPTOR_CALLS, POLL_CALLS
 
 SAMPLE_COUNT = 8
-OPERATION_MAX = 200  # Most processes of the operation that are sampled.
-SERVICE_MAX = 300
-LINKED_MAX = 20  # Most other processes that are sampled because the operation or the service waits for them.
+OPERATION_PROCESSES_MAX = 200  # Most processes of the operation that are sampled.
+SERVICE_PROCESSES_MAX = 300
+AWAITED_PROCESSES_MAX = 20  # Most other processes that are sampled because the operation or the service waits for them.
 # For each sleep call, the index of the argument that holds the duration.
 _SLEEP_CALLS = {"nanosleep": 0, "clock_nanosleep": 2}
 _WRITABLE = 0o200
@@ -41,7 +41,7 @@ class SampledProcess:
         self.samples: list[tasks.ThreadSample] = []
         # The file and its file system, for each sample in which the process waited for a disk.
         self.files: list[tuple[str, Any]] = []
-        self.wait: tuple[object, ...] = ()  # Identifies the lasting wait that `wait_details` describes.
+        self.described_wait_key: tuple[object, ...] = ()  # Identifies the lasting wait that `wait_details` describes.
         self.wait_details: dict[str, Any] = {}
 
 
@@ -65,7 +65,7 @@ class WaitSampler:
         if has_keeper:
             main_pid = min(
                 tasks.children(main_pid),
-                key=lambda pid: int((tasks.stat(pid) or ["0"] * 20)[19]) or 1 << 62,
+                key=lambda pid: int((tasks.read_stat_fields(pid) or ["0"] * 20)[19]) or 1 << 62,
                 default=main_pid,
             )
         self._main_pid, self._cgroup, self._service_main_pids = main_pid, cgroup, service_main_pids
@@ -77,15 +77,15 @@ class WaitSampler:
         self._sample_count = 0
 
     def take_sample(self) -> None:
-        operation_pids = tasks.process_tree([self._main_pid], OPERATION_MAX)
+        operation_pids = tasks.process_tree([self._main_pid], OPERATION_PROCESSES_MAX)
         cgroup_pids = (
-            [int(field) for field in tasks.read_text(f"{self._cgroup}/cgroup.procs").split()[:SERVICE_MAX]]
+            [int(field) for field in tasks.read_text(f"{self._cgroup}/cgroup.procs").split()[:SERVICE_PROCESSES_MAX]]
             if self._cgroup
             else []
         )
         service_pids = [
             pid
-            for pid in tasks.process_tree([*self._service_main_pids, *cgroup_pids], SERVICE_MAX)
+            for pid in tasks.process_tree([*self._service_main_pids, *cgroup_pids], SERVICE_PROCESSES_MAX)
             if pid not in operation_pids
         ]
         self._operation_pids.update(operation_pids)
@@ -106,9 +106,11 @@ class WaitSampler:
             return False
         process = self._processes.get(pid)
         if process is None:
-            is_other = pid in self._awaited_pids and pid not in self._service_pids and pid not in self._operation_pids
+            is_outside_process = (
+                pid in self._awaited_pids and pid not in self._service_pids and pid not in self._operation_pids
+            )
             process = self._processes[pid] = SampledProcess(
-                pid, int((tasks.stat(pid) or ["", "0"])[1]), 0 if is_other else self._sample_count
+                pid, int((tasks.read_stat_fields(pid) or ["", "0"])[1]), 0 if is_outside_process else self._sample_count
             )
             process.reaped_cpu_ms[0] = reaped_cpu_ms
         is_same_wait = bool(process.samples) and process.samples[-1].wait_key == sample.wait_key
@@ -124,16 +126,16 @@ class WaitSampler:
                 )
             )
         elif (is_same_wait or sample.call in _SLEEP_CALLS) and (
-            process.wait != sample.wait_key
+            process.described_wait_key != sample.wait_key
             or self._sample_count == SAMPLE_COUNT - 1
             and "sockets" in process.wait_details
         ):
-            process.wait, process.wait_details = sample.wait_key, self._wait_details(pid, sample)
+            process.described_wait_key, process.wait_details = sample.wait_key, self._wait_details(pid, sample)
         return True
 
     def _cached_mounts(self, pid: int) -> list[files.MountEntry]:
         if pid not in self._mounts:
-            self._mounts[pid] = files.mounts(pid)
+            self._mounts[pid] = files.read_mounts(pid)
         return self._mounts[pid]
 
     def _wait_details(self, pid: int, sample: tasks.ThreadSample) -> dict[str, Any]:
@@ -202,7 +204,7 @@ class WaitSampler:
             ]
             if any(_is_writable(other_pid, other_fd) != is_write_end for other_fd in pipe_fds):
                 peers.append(other_pid)
-        return self._follow(peers)
+        return self._add_awaited_pids(peers)
 
     def _socket_peers(self, pid: int, inodes: list[int], listener: int) -> list[int]:
         """Return the processes that own the sockets with these inodes, and sample them from now on.
@@ -216,35 +218,35 @@ class WaitSampler:
             if candidate != pid
         ]
         owners = sockets.owning_pids(inodes, candidates) or (
-            [listener] if listener and listener != pid and tasks.stat(listener) else []
+            [listener] if listener and listener != pid and tasks.read_stat_fields(listener) else []
         )
         if not owners and inodes:
-            owners = sockets.owning_pids(inodes, files.all_processes(limit=2000))
-        return self._follow(owners)
+            owners = sockets.owning_pids(inodes, files.all_pids(limit=2000))
+        return self._add_awaited_pids(owners)
 
-    def _follow(self, pids: list[int]) -> list[int]:
-        """Include these processes in later samples, up to `LINKED_MAX` in total. Return the first `LINKED_MAX` of them."""
-        for pid in pids[:LINKED_MAX]:
-            if len(self._awaited_pids) < LINKED_MAX:
+    def _add_awaited_pids(self, pids: list[int]) -> list[int]:
+        """Include these processes in later samples, up to `AWAITED_PROCESSES_MAX` in total. Return the first `AWAITED_PROCESSES_MAX` of them."""
+        for pid in pids[:AWAITED_PROCESSES_MAX]:
+            if len(self._awaited_pids) < AWAITED_PROCESSES_MAX:
                 self._awaited_pids[pid] = None
-        return pids[:LINKED_MAX]
+        return pids[:AWAITED_PROCESSES_MAX]
 
     def _known_pids(self) -> list[int]:
         return list(dict.fromkeys((*self._processes, *self._service_pids)))
 
-    def facts(self, window_ms: int, before: dict[str, tuple[str, int]]) -> dict[str, Any]:
-        """Return the result of all samples. `before` holds the I/O counters of the block devices from before the first
+    def facts(self, window_ms: int, counters_before: dict[str, tuple[str, int]]) -> dict[str, Any]:
+        """Return the result of all samples. `counters_before` holds the I/O counters of the block devices from before the first
         sample.
         """
-        after = files.completed_requests()
+        counters_after = files.completed_requests()
         processes = [
-            self._process_facts(process) for process in self._processes.values() if self._is_of_interest(process)
+            self._process_facts(process) for process in self._processes.values() if self._should_report(process)
         ]
         device_numbers = {entry["place"]["device"] for entry in processes if entry.get("place")}
         devices = {
             number: device
             for number in device_numbers
-            if (device := files.device_facts(number, before, after)) is not None
+            if (device := files.device_facts(number, counters_before, counters_after)) is not None
         }
         sleepers = [entry["pid"] for entry in processes if "sleeps_s" in entry or "-" in entry["states"]]
         return {
@@ -256,7 +258,7 @@ class WaitSampler:
             "answered_ms": sockets.last_reply_age_ms(sorted(self._service_pids), sorted(self._operation_pids)),
         }
 
-    def _is_of_interest(self, process: SampledProcess) -> bool:
+    def _should_report(self, process: SampledProcess) -> bool:
         """Return whether to report a process. A service may have hundreds of processes that only wait for their
         clients.
         """
@@ -282,19 +284,21 @@ class WaitSampler:
         facts["part"] = "operation" if is_operation else "service" if process.pid in self._service_pids else "other"
         facts["call"] = calls.pop() if len(calls) == 1 else ""
         facts["ran_ms"] = (
-            _growth_ms(process, first.cpu_ns, last.cpu_ns) + process.reaped_cpu_ms[1] - process.reaped_cpu_ms[0]
+            _counter_increase_ms(process, first.cpu_ns, last.cpu_ns)
+            + process.reaped_cpu_ms[1]
+            - process.reaped_cpu_ms[0]
         )
-        facts["waited_ms"] = _growth_ms(process, first.runqueue_wait_ns, last.runqueue_wait_ns)
+        facts["waited_ms"] = _counter_increase_ms(process, first.runqueue_wait_ns, last.runqueue_wait_ns)
         facts["threads"], facts["active_threads"] = (
             last.threads,
             min(sample.active_threads for sample in process.samples[-2:]),
         )
-        if last.wait_key == process.wait:
+        if last.wait_key == process.described_wait_key:
             facts |= process.wait_details
         if process.files and "D" in process.states:
             file_systems = {json.dumps(place) for _, place in process.files}
             facts |= {"file": process.files[-1][0], "place": process.files[-1][1]} if len(file_systems) == 1 else {}
-        if last.state in "DTtS" and tasks.stat(process.pid):
+        if last.state in "DTtS" and tasks.read_stat_fields(process.pid):
             facts["functions"] = tasks.kernel_stack(process.pid, last.thread_id)
             facts["is_frozen"] = _is_frozen(process.pid)
             facts["has_waiting_title"] = _has_waiting_title(process)
@@ -305,11 +309,11 @@ class WaitSampler:
         return facts
 
 
-def _growth_ms(process: SampledProcess, first: int, last: int) -> int:
+def _counter_increase_ms(process: SampledProcess, first_ns: int, last_ns: int) -> int:
     """Return how much a nanosecond counter grew during the sampling, in ms. For a process that started meanwhile, count
     from zero.
     """
-    return (last - (0 if process.states.startswith("-") else first)) // 1_000_000
+    return (last_ns - (0 if process.states.startswith("-") else first_ns)) // 1_000_000
 
 
 def _sleep_duration_s(pid: int, sample: tasks.ThreadSample) -> float:
@@ -340,7 +344,7 @@ def _is_frozen(pid: int) -> bool:
 
 
 def _cgroup2_mount_point() -> str:
-    return next((mount.point for mount in files.mounts(os.getpid()) if mount.type == "cgroup2"), "/sys/fs/cgroup")
+    return next((mount.point for mount in files.read_mounts(os.getpid()) if mount.type == "cgroup2"), "/sys/fs/cgroup")
 
 
 def _has_waiting_title(process: SampledProcess) -> bool:
@@ -363,17 +367,17 @@ def main(arguments: list[str]) -> None:
     The arguments are: the operation's main process; the service's control group ("" for none); the service's main
     processes; the sampling window in ms; and "kept" if the operation's main process is a keeper (see `WaitSampler`).
     """
-    main_pid, cgroup, service, window, keeper_flag = arguments
+    main_pid, cgroup, service_pids_text, window_ms_text, keeper_flag = arguments
     sampler = WaitSampler(
-        int(main_pid), cgroup, [int(field) for field in service.split()], has_keeper=keeper_flag == "kept"
+        int(main_pid), cgroup, [int(field) for field in service_pids_text.split()], has_keeper=keeper_flag == "kept"
     )
-    before, started_at = files.completed_requests(), tasks.now_s()
-    pause = int(window) / 1000 / (SAMPLE_COUNT - 1)
+    counters_before, started_at = files.completed_requests(), tasks.now_s()
+    interval_s = int(window_ms_text) / 1000 / (SAMPLE_COUNT - 1)
     for number in range(SAMPLE_COUNT):
-        time.sleep(max(0.0, started_at + number * pause - tasks.now_s()))
+        time.sleep(max(0.0, started_at + number * interval_s - tasks.now_s()))
         sampler.take_sample()
-    elapsed = int((tasks.now_s() - started_at) * 1000)
-    print(json.dumps(sampler.facts(elapsed, before)), flush=True)
+    elapsed_ms = int((tasks.now_s() - started_at) * 1000)
+    print(json.dumps(sampler.facts(elapsed_ms, counters_before)), flush=True)
     os._exit(0)  # A thread that is blocked on a dead disk must not delay the exit.
 
 

@@ -60,7 +60,7 @@ def socket_facts(pid: int, fd: int, sample: tasks.ThreadSample) -> dict[str, Any
     inode = tasks.read_link(f"/proc/{pid}/fd/{fd}")
     if not inode.startswith("socket:["):
         return None
-    sock = _dup(pid, fd)
+    sock = _duplicate_socket(pid, fd)
     if sock is None:
         return {"kind": "other"}
     with sock:
@@ -71,7 +71,7 @@ def socket_facts(pid: int, fd: int, sample: tasks.ThreadSample) -> dict[str, Any
         return _inet_facts(sock, int(inode[8:-1]), pid)
 
 
-def _dup(pid: int, fd: int) -> socket.socket | None:
+def _duplicate_socket(pid: int, fd: int) -> socket.socket | None:
     try:
         pidfd = os.pidfd_open(pid)
     except OSError:
@@ -170,7 +170,7 @@ def _unix_facts(sock: socket.socket, inode: int, pid: int, sample: tasks.ThreadS
         if sample.call in ("connect", "sendto"):
             facts["peer"] = _target_path(pid, sample)
         return facts
-    facts["servers"] = [end] if (end := _peer_inode(inode)) else []
+    facts["servers"] = [peer_inode] if (peer_inode := _peer_inode(inode)) else []
     if sock.type == socket.SOCK_STREAM:
         # the PID of the process that listened
         facts["listener"] = struct.unpack("3i", sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
@@ -215,15 +215,15 @@ def _peer_inode(inode: int) -> int:
 def owning_pids(inodes: list[int], pids: list[int], kind: str = "socket") -> list[int]:
     """Return those of the processes that have one of these sockets (or pipes) open."""
     targets = {f"{kind}:[{inode}]" for inode in inodes if inode}
-    result = []
+    owners = []
     for pid in pids if targets else []:
         try:
             descriptors = os.listdir(f"/proc/{pid}/fd")[:DESCRIPTORS_MAX]
         except OSError:
             continue
         if any(tasks.read_link(f"/proc/{pid}/fd/{number}") in targets for number in descriptors):
-            result.append(pid)
-    return result
+            owners.append(pid)
+    return owners
 
 
 class _Connection(NamedTuple):
@@ -276,7 +276,7 @@ def _socket_inodes(pids: list[int]) -> set[int]:
     return {int(target[8:-1]) for target in targets if target.startswith("socket:[")}
 
 
-_DUMP_MAX = 4 * 1024 * 1024
+_DUMP_BYTES_MAX = 4 * 1024 * 1024
 _INFO_BYTES = 136  # The size of `struct tcp_info` up to and including the count of received bytes.
 _IPV4_IN_IPV6 = bytes(10) + b"\xff\xff"
 
@@ -295,7 +295,7 @@ def _connections(states: int) -> list[_Connection]:
                 netlink.settimeout(tasks.CALL_TIMEOUT_S)
                 netlink.send(struct.pack("=IHHII", 16 + len(request), 20, 0x301, 1, 0) + request)
                 size = 0
-                while size < _DUMP_MAX and (reply := netlink.recv(65536)):
+                while size < _DUMP_BYTES_MAX and (reply := netlink.recv(65536)):
                     size += len(reply)
                     if not _parse_reply(connections, reply):
                         break

@@ -130,8 +130,8 @@ def call_with_timeout(function: Callable[[], T], default: T) -> T:
     return results[0] if results else default
 
 
-def stat(pid: int, task: int = 0) -> list[str]:
-    """Return the fields of a task's `stat` file, starting with the state (field 3 in the kernel's documentation).
+def read_stat_fields(pid: int, task: int = 0) -> list[str]:
+    """Return the fields of a task's `read_stat_fields` file, starting with the state (field 3 in the kernel's documentation).
     Return [] if the task has exited.
     """
     path = f"/proc/{pid}/task/{task}/stat" if task else f"/proc/{pid}/stat"
@@ -141,7 +141,7 @@ def stat(pid: int, task: int = 0) -> list[str]:
 
 def reaped_cpu_ms(pid: int) -> int:
     """Return the CPU time of the exited children of a process."""
-    fields = stat(pid)
+    fields = read_stat_fields(pid)
     return (int(fields[13]) + int(fields[14])) * 1000 // _TICKS_PER_SECOND if fields else 0
 
 
@@ -155,7 +155,7 @@ def sample_process(pid: int) -> ThreadSample | None:
     A thread that waits for a disk comes first. If the main thread only waits for other threads, and exactly one of them
     is active, that active thread is chosen. Otherwise the main thread is.
     """
-    fields = stat(pid)
+    fields = read_stat_fields(pid)
     if not fields:
         return None
     main_thread = _sample_thread(pid, pid, fields[0])
@@ -166,12 +166,14 @@ def sample_process(pid: int) -> ThreadSample | None:
     except OSError:
         return None
     other_threads = [
-        _sample_thread(pid, task, task_fields[0]) for task in tasks if task != pid and (task_fields := stat(pid, task))
+        _sample_thread(pid, task, task_fields[0])
+        for task in tasks
+        if task != pid and (task_fields := read_stat_fields(pid, task))
     ]
     for thread in other_threads:
         if thread.state == "D":
             return thread
-    active_threads = [other for other in other_threads if other.call not in ("futex", "?")]
+    active_threads = [thread_sample for thread_sample in other_threads if thread_sample.call not in ("futex", "?")]
     if main_thread.call == "futex" and len(active_threads) == 1:
         return active_threads[0]._replace(threads=int(fields[17]))
     return main_thread._replace(threads=int(fields[17]), active_threads=len(active_threads))

@@ -34,9 +34,9 @@ def listen_for_group(path: Path, backlog: int) -> socket.socket:
     its event loop.
     """
     listener = listen(path, 0o600, backlog)
-    shared_with = credentials.group_id(credentials.CLIENT_GROUP)
-    if shared_with is not None and os.geteuid() == 0:
-        os.chown(path, -1, shared_with)
+    client_gid = credentials.group_id(credentials.CLIENT_GROUP)
+    if client_gid is not None and os.geteuid() == 0:
+        os.chown(path, -1, client_gid)
         os.chmod(path, 0o660)
     return listener
 

@@ -23,16 +23,16 @@ def is_root(uid: int) -> bool:
     return uid in (0, os.geteuid())
 
 
-def role_of(connection: socket.socket, group: int | None = None) -> Role:
+def role_of(connection: socket.socket, client_gid: int | None = None) -> Role:
     """Return the role of a Unix socket's peer.
 
-    `group` is the GID of haclient. A member of that group gets the role RESTRICTED (limited by ACLs) until more is
+    `client_gid` is the GID of haclient. A member of that group gets the role RESTRICTED (limited by ACLs) until more is
     known about it.
     """
     _, uid, gid = credentials.peer_of(connection)
     if is_root(uid):
         return Role.ROOT
-    return Role.RESTRICTED if credentials.is_in_group(connection, gid, group) else Role.OTHER
+    return Role.RESTRICTED if credentials.is_in_group(connection, gid, client_gid) else Role.OTHER
 
 
 def is_allowed(listener: Listener, connection: socket.socket, request: object) -> bool:
@@ -66,7 +66,7 @@ class ConnectionQuota(Generic[_Connection]):
             top_uid, count = counts.most_common(1)[0]
             if count <= counts[uid] + 1:
                 return connection
-            evicted = next(other for other, user in reversed(self._users.items()) if user == top_uid)
+            evicted = next(candidate for candidate, user in reversed(self._users.items()) if user == top_uid)
             del self._users[evicted]
         self._users[connection] = uid
         return evicted

@@ -45,7 +45,7 @@ class TcpConnection(msgspec.Struct, frozen=True, kw_only=True):
 
 def established_connections(ports: Collection[int]) -> list[TcpConnection]:
     """Return the established TCP connections on these local ports. Raises OSError."""
-    result: list[TcpConnection] = []
+    connections: list[TcpConnection] = []
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_SOCK_DIAG) as netlink:
         netlink.settimeout(2)
         for sequence, family in enumerate((socket.AF_INET, socket.AF_INET6), 1):
@@ -56,8 +56,8 @@ def established_connections(ports: Collection[int]) -> list[TcpConnection]:
                 _HEADER.size + len(body), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST | NLM_F_DUMP, sequence, 0
             )
             netlink.send(header + body)
-            result += [connection for connection in _receive_connections(netlink) if connection.port in ports]
-    return result
+            connections += [connection for connection in _receive_connections(netlink) if connection.port in ports]
+    return connections
 
 
 def socket_owner(end: tuple[str, int], other_end: tuple[str, int]) -> int | None:

@@ -29,19 +29,19 @@ class Deadlines:
         # The number of complete frames, and the time since which the next frame has been incomplete.
         self._incomplete: dict[int, tuple[int, int]] = {}
 
-    def heard(self, number: int, reader: FrameReader, now: int) -> None:
+    def heard(self, connection_id: int, reader: FrameReader, now: int) -> None:
         """Update the deadline of a connection after it has opened or data was read from it."""
         # `reader.complete` counts the complete frames, and `reader.held` the buffered bytes of an incomplete one.
         if reader.complete and not reader.held:
-            self._incomplete.pop(number, None)
-        elif self._incomplete.get(number, (-1, 0))[0] != reader.complete:
-            self._incomplete[number] = (reader.complete, now)
+            self._incomplete.pop(connection_id, None)
+        elif self._incomplete.get(connection_id, (-1, 0))[0] != reader.complete:
+            self._incomplete[connection_id] = (reader.complete, now)
 
-    def gone(self, number: int) -> None:
+    def gone(self, connection_id: int) -> None:
         """Forget a connection that has closed."""
-        self._incomplete.pop(number, None)
+        self._incomplete.pop(connection_id, None)
 
-    def on_pause(self, now: int) -> None:
+    def on_process_stalled(self, now: int) -> None:
         """Restart all timeouts, because this process was stalled and the clients are not to blame for the delay."""
         self._incomplete = {number: (complete, now) for number, (complete, _) in self._incomplete.items()}
 
@@ -50,7 +50,7 @@ class Deadlines:
         return [number for number, (_, since) in self._incomplete.items() if now - since > self._timeout_ns]
 
 
-class Sender(Protocol):
+class RequestConnection(Protocol):
     """A connection that sends requests. `uid` is the user at its other end."""
 
     uid: int
@@ -58,14 +58,14 @@ class Sender(Protocol):
     reader: FrameReader
 
     @property
-    def held(self) -> int:
+    def held_bytes(self) -> int:
         """Return the bytes held by its partly sent and unanswered requests."""
 
 
-_SenderT = TypeVar("_SenderT", bound=Sender)
+_SenderT = TypeVar("_SenderT", bound=RequestConnection)
 
 
-def user_with_most(senders: Iterable[_SenderT], newest: _SenderT, amount: Callable[[_SenderT], int]) -> int:
+def heaviest_user(senders: Iterable[_SenderT], newest: _SenderT, amount: Callable[[_SenderT], int]) -> int:
     """Return the UID whose connections hold the most. A tie goes against the user of `newest`, who is asking for more."""
     by_user: Counter[int] = Counter()
     for sender in senders:
@@ -90,7 +90,7 @@ class MemoryBudget(Generic[_SenderT]):
         self,
         trusted_limit: int,
         untrusted_limit: int,
-        amount: Callable[[_SenderT], int] = lambda sender: sender.held,
+        amount: Callable[[_SenderT], int] = lambda sender: sender.held_bytes,
         eviction_key: Callable[[_SenderT], int] = lambda sender: sender.reader.held,
     ) -> None:
         self._trusted_limit, self._untrusted_limit = trusted_limit, untrusted_limit
@@ -109,7 +109,7 @@ class MemoryBudget(Generic[_SenderT]):
         pool = [sender for sender in senders if sender.is_trusted == newest.is_trusted]
         if sum(map(self._amount, pool)) <= (self._trusted_limit if newest.is_trusted else self._untrusted_limit):
             return None
-        top_uid = user_with_most(pool, newest, self._amount)
+        top_uid = heaviest_user(pool, newest, self._amount)
         user_connections = [sender for sender in pool if sender.uid == top_uid]
         largest = max(user_connections, key=self._eviction_key)
         if self._eviction_key(largest):

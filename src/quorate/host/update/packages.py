@@ -1,7 +1,7 @@
 """Run package managers unattended for the updater (the per-node service behind `quorate update`): apt, dnf, zypper, or
 a program that the user supplies.
 
-Each one lists the available updates as a `Survey`, downloads exactly those versions, and installs them. None removes a
+Each one lists the available updates as a `PackageSurvey`, downloads exactly those versions, and installs them. None removes a
 package or replaces a configuration file that was changed locally. Every method raises `TaskFailed`.
 """
 
@@ -25,7 +25,7 @@ from quorate.checks.trusted_paths import command_paths
 from quorate.host.log import timestamp
 from quorate.model import python
 from quorate.model.patterns import lazy_pattern
-from quorate.model.update import Package, Survey
+from quorate.model.update import Package, PackageSurvey
 
 # The updater runs programs without a terminal and in English, and writes all their output to one log.
 
@@ -63,15 +63,15 @@ class ProgramResult(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-class UpdatePrograms:
+class UpdateProgramRunner:
     """Runs the programs of an update and logs their output.
 
     `seconds` is the time after which a program is killed. `variables` are added to the environment of every program.
     """
 
-    def __init__(self, log: Path, seconds: float, variables: dict[str, str] | None = None) -> None:
+    def __init__(self, log: Path, timeout_s: float, variables: dict[str, str] | None = None) -> None:
         self.log = log
-        self._timeout_seconds = seconds
+        self._timeout_seconds = timeout_s
         self._environment = {**python.without_python_variables(os.environ), **_UNATTENDED_ENV, **(variables or {})}
 
     def run_checked(
@@ -140,17 +140,17 @@ class UpdatePrograms:
 
 LOCK_SECONDS = 600  # How long to wait for another package manager's lock once the node has been drained.
 SURVEY_LOCK_SECONDS = 30  # The same wait while the update is being planned.
-_NO_SOURCE = "a package source does not answer"
-_NOT_FETCHED = "the packages cannot be downloaded"
-_NOT_INSTALLED = "a package cannot be installed"
-_NO_LIST = "the new packages cannot be listed"
-_NO_DATABASE = "the package database is locked or broken"
+_SOURCE_FAILURE_TEXT = "a package source does not answer"
+_DOWNLOAD_FAILURE_TEXT = "the packages cannot be downloaded"
+_INSTALL_FAILURE_TEXT = "a package cannot be installed"
+_LIST_FAILURE_TEXT = "the new packages cannot be listed"
+_DATABASE_FAILURE_TEXT = "the package database is locked or broken"
 
 
 class PackageManager(Protocol):
     """The operations that the updater needs of a package manager."""
 
-    def survey(self) -> Survey: ...
+    def list_updates(self) -> PackageSurvey: ...
     def fetch(self, packages: Sequence[Package]) -> None: ...
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
@@ -161,7 +161,7 @@ class PackageManager(Protocol):
     def wants_reboot(self) -> bool: ...
 
 
-def detect_package_manager(programs: UpdatePrograms, custom_argv: Sequence[str] = ()) -> PackageManager:
+def detect_package_manager(programs: UpdateProgramRunner, custom_argv: Sequence[str] = ()) -> PackageManager:
     """Return the package manager of this machine, or the user's program if `custom_argv` is given.
 
     A distribution may also ship the package managers of others, for building images, so the order of the checks
@@ -178,8 +178,10 @@ def detect_package_manager(programs: UpdatePrograms, custom_argv: Sequence[str] 
     raise TaskFailed("there is no apt, dnf or zypper; name a program that installs the updates with --program")
 
 
-def _make_survey(manager: str, packages: Sequence[Package], kept_back: Sequence[str] = ()) -> Survey:
-    return Survey(manager=manager, count=len(packages), packages=tuple(packages), kept_back=tuple(kept_back[:50]))
+def _make_survey(manager: str, packages: Sequence[Package], kept_back: Sequence[str] = ()) -> PackageSurvey:
+    return PackageSurvey(
+        package_manager=manager, count=len(packages), packages=tuple(packages), kept_back=tuple(kept_back[:50])
+    )
 
 
 _INSTALL_LINE = lazy_pattern(r"(?m)^Inst (\S+) (?:\[(\S+)\] )?\((\S+) ")
@@ -189,10 +191,10 @@ _KEEP_CONFFILES = ("--force-confdef", "--force-confold")
 
 
 class Apt:
-    def __init__(self, programs: UpdatePrograms) -> None:
+    def __init__(self, programs: UpdateProgramRunner) -> None:
         self._programs = programs
 
-    def survey(self) -> Survey:
+    def list_updates(self) -> PackageSurvey:
         """Return the available updates.
 
         A dry run succeeds even if the lock is held or an installation was interrupted, and `update` succeeds even if no
@@ -203,16 +205,18 @@ class Apt:
             raise TaskFailed(
                 "an earlier installation is not complete; `dpkg --audit` names it, and `dpkg --configure -a` completes it"
             )
-        run_checked(_NO_DATABASE, ["apt-get", "-q", "-o", f"DPkg::Lock::Timeout={SURVEY_LOCK_SECONDS}", "check"])
-        run_checked(_NO_SOURCE, ["apt-get", "-q", "--error-on=any", "update"])
-        output = run_checked(_NO_LIST, ["apt-get", "-q", "--simulate", "--with-new-pkgs", "upgrade"]).output
+        run_checked(
+            _DATABASE_FAILURE_TEXT, ["apt-get", "-q", "-o", f"DPkg::Lock::Timeout={SURVEY_LOCK_SECONDS}", "check"]
+        )
+        run_checked(_SOURCE_FAILURE_TEXT, ["apt-get", "-q", "--error-on=any", "update"])
+        output = run_checked(_LIST_FAILURE_TEXT, ["apt-get", "-q", "--simulate", "--with-new-pkgs", "upgrade"]).output
         packages = [Package(name, version, old_version) for name, old_version, version in _INSTALL_LINE.findall(output)]
         kept_back = _KEPT_BACK.search(output)
         return _make_survey("apt", packages, kept_back[1].split() if kept_back else ())
 
     def fetch(self, packages: Sequence[Package]) -> None:
         if packages:
-            self._programs.run_checked(_NOT_FETCHED, self._install_argv(packages, "--download-only"))
+            self._programs.run_checked(_DOWNLOAD_FAILURE_TEXT, self._install_argv(packages, "--download-only"))
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
         output = ""
@@ -224,7 +228,9 @@ class Apt:
                 ["dpkg", *_KEEP_CONFFILES, "--configure", "-a"], no_timeout=True
             ).output  # If this fails, apt reports what is left.
         if packages:
-            output += self._programs.run_checked(_NOT_INSTALLED, self._install_argv(packages), no_timeout=True).output
+            output += self._programs.run_checked(
+                _INSTALL_FAILURE_TEXT, self._install_argv(packages), no_timeout=True
+            ).output
         changed_files = dict.fromkeys(_CHANGED_FILE.findall(output))
         return tuple(f"{path} is kept as it was; the package's is {path}.dpkg-dist" for path in changed_files)
 
@@ -261,16 +267,19 @@ _DNF_LINE = lazy_pattern(r"(?m)^new (\S+) (\S+)$")
 
 
 class Dnf:
-    def __init__(self, programs: UpdatePrograms) -> None:
+    def __init__(self, programs: UpdateProgramRunner) -> None:
         self._programs = programs
 
-    def survey(self) -> Survey:
+    def list_updates(self) -> PackageSurvey:
         run_checked = self._programs.run_checked
-        run_checked(_NO_DATABASE, ["rpm", "--query", "--all", "--quiet"])
-        run_checked(_NO_SOURCE, ["dnf", "-y", "--refresh", "--setopt=*.skip_if_unavailable=false", "makecache"])
+        run_checked(_DATABASE_FAILURE_TEXT, ["rpm", "--query", "--all", "--quiet"])
+        run_checked(
+            _SOURCE_FAILURE_TEXT, ["dnf", "-y", "--refresh", "--setopt=*.skip_if_unavailable=false", "makecache"]
+        )
         query_format = "new %{name}.%{arch} %{epoch}:%{version}-%{release}\n"
         output = run_checked(
-            _NO_LIST, ["dnf", "-q", "-y", "repoquery", "--upgrades", "--latest-limit=1", "--queryformat", query_format]
+            _LIST_FAILURE_TEXT,
+            ["dnf", "-q", "-y", "repoquery", "--upgrades", "--latest-limit=1", "--queryformat", query_format],
         ).output
         return _make_survey(
             "dnf", [Package(name, version) for name, version in _DNF_LINE.findall(output) if not name.endswith(".src")]
@@ -279,7 +288,7 @@ class Dnf:
     def fetch(self, packages: Sequence[Package]) -> None:
         if packages:
             self._programs.run_checked(
-                _NOT_FETCHED, ["dnf", "-y", "upgrade", "--downloadonly", *self._package_specs(packages)]
+                _DOWNLOAD_FAILURE_TEXT, ["dnf", "-y", "upgrade", "--downloadonly", *self._package_specs(packages)]
             )
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
@@ -287,10 +296,10 @@ class Dnf:
         if not packages:
             return ()
         output = self._programs.run_checked(
-            _NOT_INSTALLED, ["dnf", "-y", "upgrade", *self._package_specs(packages)], no_timeout=True
+            _INSTALL_FAILURE_TEXT, ["dnf", "-y", "upgrade", *self._package_specs(packages)], no_timeout=True
         ).output
         if failure_line := next((line.strip() for line in output.splitlines() if "scriptlet failed" in line), ""):
-            raise TaskFailed(f"{_NOT_INSTALLED} ({failure_line}); see {self._programs.log}")
+            raise TaskFailed(f"{_INSTALL_FAILURE_TEXT} ({failure_line}); see {self._programs.log}")
         return _rpmnew_notes(output)
 
     @staticmethod
@@ -330,14 +339,14 @@ _ZYPPER_REBOOT, _ZYPPER_RESTART = (
 
 
 class Zypper:
-    def __init__(self, programs: UpdatePrograms) -> None:
+    def __init__(self, programs: UpdateProgramRunner) -> None:
         self._programs = programs
 
-    def survey(self) -> Survey:
+    def list_updates(self) -> PackageSurvey:
         run_checked = self._programs.run_checked
-        run_checked(_NO_DATABASE, ["rpm", "--query", "--all", "--quiet"])
-        run_checked(f"{_NO_SOURCE}, or zypper is locked", [*_ZYPPER, "refresh"])
-        output = run_checked(_NO_LIST, [*_ZYPPER, "--xmlout", "--no-refresh", "list-updates"]).output
+        run_checked(_DATABASE_FAILURE_TEXT, ["rpm", "--query", "--all", "--quiet"])
+        run_checked(f"{_SOURCE_FAILURE_TEXT}, or zypper is locked", [*_ZYPPER, "refresh"])
+        output = run_checked(_LIST_FAILURE_TEXT, [*_ZYPPER, "--xmlout", "--no-refresh", "list-updates"]).output
         updates = [dict(_ZYPPER_VALUE.findall(attributes)) for attributes in _ZYPPER_UPDATE.findall(output)]
         packages = [
             Package(f"{update['name']}.{update['arch']}", update["edition"], update.get("edition-old", ""))
@@ -347,19 +356,19 @@ class Zypper:
 
     def fetch(self, packages: Sequence[Package]) -> None:
         if packages:
-            self._programs.run_checked(_NOT_FETCHED, self._install_argv(packages, "--download-only"))
+            self._programs.run_checked(_DOWNLOAD_FAILURE_TEXT, self._install_argv(packages, "--download-only"))
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
         if not packages:
             return ()
         argv = self._install_argv(packages)
         result = self._programs.run_checked(
-            _NOT_INSTALLED, argv, success_codes=(0, _ZYPPER_REBOOT, _ZYPPER_RESTART), no_timeout=True
+            _INSTALL_FAILURE_TEXT, argv, success_codes=(0, _ZYPPER_REBOOT, _ZYPPER_RESTART), no_timeout=True
         )
         output = result.output
         if result.code == _ZYPPER_RESTART:  # zypper has updated itself and must run again.
             output += self._programs.run_checked(
-                _NOT_INSTALLED, argv, success_codes=(0, _ZYPPER_REBOOT), no_timeout=True
+                _INSTALL_FAILURE_TEXT, argv, success_codes=(0, _ZYPPER_REBOOT), no_timeout=True
             ).output
         return _rpmnew_notes(output)
 
@@ -377,10 +386,10 @@ class CustomProgram:
     a dry run.
     """
 
-    def __init__(self, programs: UpdatePrograms, argv: Sequence[str]) -> None:
+    def __init__(self, programs: UpdateProgramRunner, argv: Sequence[str]) -> None:
         self._programs, self._argv = programs, argv
 
-    def survey(self) -> Survey:
+    def list_updates(self) -> PackageSurvey:
         require_program(self._argv)
         return _make_survey(self._argv[0], ())
 

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 from quorate.model.patterns import lazy_pattern
 from quorate.model.update import Package
 
-from .packages import UpdatePrograms
+from .packages import UpdateProgramRunner
 
 if TYPE_CHECKING:
     from dbus_fast.aio import MessageBus
@@ -35,7 +35,7 @@ def is_reboot_requested() -> bool:
     return any((ROOT / name).exists() for name in REBOOT_REQUEST_FILES)
 
 
-def needed_reason(programs: UpdatePrograms) -> str:
+def pending_reboot_reason(programs: UpdateProgramRunner) -> str:
     """Return why a reboot is needed, or "" if none is. Raises TaskFailed."""
     if kernel := newer_kernel():
         return f"the kernel {kernel} is installed, and {running_kernel()} runs"
@@ -46,7 +46,7 @@ def needed_reason(programs: UpdatePrograms) -> str:
     return ""
 
 
-def expected_reason(packages: Sequence[Package]) -> str:
+def expected_reboot_reason(packages: Sequence[Package]) -> str:
     """Return why installing these packages will need a reboot, or "". Other packages may still request one during their
     installation.
     """
@@ -88,7 +88,7 @@ def _version_key(release: str) -> tuple[list[int], ...]:
 # Source: org.freedesktop.login1(5).
 
 
-SYSTEMD = Path("/run/systemd/system")
+SYSTEMD_RUN_DIRECTORY = Path("/run/systemd/system")
 RETRY_SECONDS = 60.0
 DBUS_TIMEOUT_SECONDS = 20.0
 _LOGIND, _PATH, _MANAGER = "org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager"
@@ -96,25 +96,25 @@ _SIGNAL = f"type='signal',sender='{_LOGIND}',interface='{_MANAGER}',member='Prep
 _POWER_OFF_KINDS = ("poweroff", "halt")
 
 
-class Inhibitor:
+class RebootInhibitor:
     """Holds the logind lock that delays a reboot. `report` is called with the reason if the lock cannot be taken, once
     per reason.
     """
 
-    def __init__(self, report: Callable[[str], None]) -> None:
-        self._report = report
+    def __init__(self, report_error: Callable[[str], None]) -> None:
+        self._report_error = report_error
         self._last_error = ""
         self._descriptor: int | None = None
         self._lock = threading.Lock()
-        self.is_waiting = False  # A reboot is being delayed until `release` is called.
+        self.is_delaying_reboot = False  # A reboot is being delayed until `release` is called.
 
     def start(self) -> None:
-        if SYSTEMD.is_dir():
+        if SYSTEMD_RUN_DIRECTORY.is_dir():
             threading.Thread(target=lambda: asyncio.run(self._serve()), daemon=True).start()
 
     def release(self) -> None:
         with self._lock:
-            descriptor, self._descriptor, self.is_waiting = self._descriptor, None, False
+            descriptor, self._descriptor, self.is_delaying_reboot = self._descriptor, None, False
         if descriptor is not None:
             os.close(descriptor)
 
@@ -127,8 +127,8 @@ class Inhibitor:
             except (OSError, EOFError, TimeoutError, DBusFastError) as error:
                 if (text := str(error) or type(error).__name__) != self._last_error:
                     self._last_error = text
-                    self._report(text)
-            if not self.is_waiting:
+                    self._report_error(text)
+            if not self.is_delaying_reboot:
                 self.release()
             await asyncio.sleep(RETRY_SECONDS)
 
@@ -151,7 +151,7 @@ class Inhibitor:
         disconnection = asyncio.ensure_future(bus.wait_for_disconnect())  # type: ignore[no-untyped-call]
         disconnection.add_done_callback(lambda _: shutdown_signals.put_nowait(None))
         try:
-            await _call(
+            await _call_dbus_method(
                 bus, "org.freedesktop.DBus", "/org/freedesktop/DBus", "org.freedesktop.DBus", "AddMatch", _SIGNAL
             )
             is_shutting_down: bool | None = False
@@ -159,7 +159,7 @@ class Inhibitor:
                 if not is_shutting_down:
                     await self._acquire(bus)
                 elif await _should_delay(bus):
-                    self.is_waiting = self._descriptor is not None
+                    self.is_delaying_reboot = self._descriptor is not None
                 else:
                     self.release()
                 is_shutting_down = await shutdown_signals.get()
@@ -170,7 +170,9 @@ class Inhibitor:
     async def _acquire(self, bus: MessageBus) -> None:
         self.release()
         reason = "A reboot after an update waits for its turn in the cluster"
-        reply = await _call(bus, _LOGIND, _PATH, _MANAGER, "Inhibit", "shutdown", "quorate", reason, "delay")
+        reply = await _call_dbus_method(
+            bus, _LOGIND, _PATH, _MANAGER, "Inhibit", "shutdown", "quorate", reason, "delay"
+        )
         os.set_inheritable(reply.unix_fds[0], False)
         self._descriptor = reply.unix_fds[0]
 
@@ -182,12 +184,16 @@ async def _should_delay(bus: MessageBus) -> bool:
     """
     if not is_reboot_requested():
         return False
-    reply = await _call(bus, _LOGIND, _PATH, "org.freedesktop.DBus.Properties", "Get", _MANAGER, "ScheduledShutdown")
+    reply = await _call_dbus_method(
+        bus, _LOGIND, _PATH, "org.freedesktop.DBus.Properties", "Get", _MANAGER, "ScheduledShutdown"
+    )
     kind: str = reply.body[0].value[0]
     return bool(kind) and kind not in _POWER_OFF_KINDS
 
 
-async def _call(bus: MessageBus, destination: str, path: str, interface: str, member: str, *texts: str) -> Any:
+async def _call_dbus_method(
+    bus: MessageBus, destination: str, path: str, interface: str, member: str, *string_arguments: str
+) -> Any:
     """Call a method on the bus. Raises OSError."""
     from dbus_fast import Message, MessageType
 
@@ -196,8 +202,8 @@ async def _call(bus: MessageBus, destination: str, path: str, interface: str, me
         path=path,
         interface=interface,
         member=member,
-        signature="s" * len(texts),
-        body=[*texts],
+        signature="s" * len(string_arguments),
+        body=[*string_arguments],
     )
     reply = await asyncio.wait_for(bus.call(message), DBUS_TIMEOUT_SECONDS)
     if reply is None or reply.message_type is not MessageType.METHOD_RETURN:

@@ -9,7 +9,7 @@ Terms:
 - order: what the current step of the run asks of the nodes.
 - task: one thing that this node does for an order, such as downloading or rebooting.
 - job (`UpdateJob`): this node's saved progress.
-- survey (`Survey`): the list of available updates.
+- survey (`PackageSurvey`): the list of available updates.
 - manager: quorate's main daemon, to which the updater sends its requests.
 
 Exit codes: 0 if it was asked to stop, 1 if its directory cannot be used, 78 for a configuration error.
@@ -34,7 +34,7 @@ import msgspec
 
 from quorate import _build
 from quorate.base import atomic_file, directories
-from quorate.core.update.updater import ClusterUpdateState, Task, TaskResult, UpdateJob, Updater
+from quorate.core.update.updater import ClusterUpdateState, TaskResult, UpdateJob, Updater, UpdaterTask
 from quorate.host import builds, clock, places
 from quorate.host.keys import read_private_file
 from quorate.host.log import Log
@@ -47,19 +47,23 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.untrusted import decode_json
-from quorate.model.update import PAUSED_STEPS, RESULT_ATTRIBUTE, Survey, UpdateStep
+from quorate.model.update import PAUSED_STEPS, RESULT_ATTRIBUTE, PackageSurvey, UpdateStep
 
 from . import reboots
-from .packages import TaskFailed, UpdatePrograms, detect_package_manager, require_program
-from .reboots import Inhibitor
+from .packages import TaskFailed, UpdateProgramRunner, detect_package_manager, require_program
+from .reboots import RebootInhibitor
 
 # The tasks of `core/update/updater`, implemented for a real machine.
 
 
 MIB = 1024 * 1024
-FREE_SPACE = {"/": 256 * MIB, "/usr": 256 * MIB, "/var": 256 * MIB}  # Bytes that must be free after the download.
-FREE_SPACE_FOR_KERNEL = {"/boot": 128 * MIB}
-REBOOT_SECONDS = 600  # How long to wait for systemd to stop this program in a reboot.
+REQUIRED_FREE_BYTES = {
+    "/": 256 * MIB,
+    "/usr": 256 * MIB,
+    "/var": 256 * MIB,
+}  # Bytes that must be free after the download.
+REQUIRED_FREE_BYTES_FOR_KERNEL = {"/boot": 128 * MIB}
+REBOOT_TIMEOUT_SECONDS = 600  # How long to wait for systemd to stop this program in a reboot.
 
 
 class TaskExecutor:
@@ -75,11 +79,11 @@ class TaskExecutor:
         self._variables = {**variables, "QUORATE_NODE": node}
         self._before_reboot = before_reboot
 
-    def run_task(self, task: Task, job: UpdateJob) -> TaskResult:
+    def run_task(self, task: UpdaterTask, job: UpdateJob) -> TaskResult:
         """Execute a task. This can take long, so call it in a thread."""
         try:
             return (
-                self._execute(task, job, UpdatePrograms(self._log, job.options.timeout_s, self._variables))
+                self._execute(task, job, UpdateProgramRunner(self._log, job.options.timeout_s, self._variables))
                 or TaskResult()
             )
         except TaskFailed as failure:
@@ -87,49 +91,49 @@ class TaskExecutor:
         except OSError as error:
             return TaskResult(problem=f"{error.filename or 'the machine'}: {error.strerror}")
 
-    def _execute(self, task: Task, job: UpdateJob, programs: UpdatePrograms) -> TaskResult | None:
+    def _execute(self, task: UpdaterTask, job: UpdateJob, programs: UpdateProgramRunner) -> TaskResult | None:
         options, packages = job.options, job.survey.packages if job.survey is not None else ()
         match task:
-            case Task.SURVEY:
-                return TaskResult(survey=self._survey(job, programs))
-            case Task.FETCH:
-                detect_package_manager(programs, options.program).fetch(packages)
-                require_free_space(has_kernel=bool(reboots.expected_reason(packages)))
+            case UpdaterTask.SURVEY:
+                return TaskResult(survey=self._list_updates(job, programs))
+            case UpdaterTask.FETCH:
+                detect_package_manager(programs, options.install_command).fetch(packages)
+                require_free_space(has_kernel=bool(reboots.expected_reboot_reason(packages)))
             # CLEAR checks that the cluster can do without this node, and CHECK that this node could start the services.
-            case Task.CLEAR | Task.CHECK:
+            case UpdaterTask.CLEAR | UpdaterTask.CHECK:
                 result = programs.run(python.command_argv("update", "look", task.value, self._node))
                 if result.code:
                     raise TaskFailed(result.error_summary.removeprefix("quorate: "))
-            case Task.LEAVE:
+            case UpdaterTask.LEAVE:
                 programs.run_checked("the node cannot leave the cluster", ["systemctl", "stop", self._unit])
-            case Task.INSTALL:
-                package_manager = detect_package_manager(programs, options.program)
+            case UpdaterTask.INSTALL:
+                package_manager = detect_package_manager(programs, options.install_command)
                 notes = package_manager.install(packages)
-                reboot_reason = reboots.needed_reason(programs) or (
+                reboot_reason = reboots.pending_reboot_reason(programs) or (
                     "the package manager asks for it" if package_manager.wants_reboot() else ""
                 )
-                return TaskResult(notes=notes, reboot=reboot_reason, kernel=reboots.newer_kernel())
-            case Task.REBOOT:
+                return TaskResult(notes=notes, reboot_reason=reboot_reason, expected_kernel=reboots.newer_kernel())
+            case UpdaterTask.REBOOT:
                 self._before_reboot()
                 programs.run_checked("the machine does not reboot", ["systemctl", "reboot"])
-                time.sleep(REBOOT_SECONDS)
+                time.sleep(REBOOT_TIMEOUT_SECONDS)
                 raise TaskFailed(
-                    f"the machine has not rebooted within {REBOOT_SECONDS} s; `systemctl list-jobs` says what it waits for"
+                    f"the machine has not rebooted within {REBOOT_TIMEOUT_SECONDS} s; `systemctl list-jobs` says what it waits for"
                 )
-            case Task.CONFIRM:  # Check that the node has booted the expected kernel.
-                if job.kernel not in ("", reboots.running_kernel()):
+            case UpdaterTask.CONFIRM:  # Check that the node has booted the expected kernel.
+                if job.expected_kernel not in ("", reboots.running_kernel()):
                     raise TaskFailed(
-                        f"it has booted the kernel {reboots.running_kernel()}, not {job.kernel}; check its boot loader"
+                        f"it has booted the kernel {reboots.running_kernel()}, not {job.expected_kernel}; check its boot loader"
                     )
-            case Task.JOIN:
+            case UpdaterTask.JOIN:
                 programs.run_checked("the node cannot join the cluster", ["systemctl", "start", self._unit])
-            case Task.VERIFY:  # Run the user's check command.
-                programs.run_checked("the check has failed", options.check)
+            case UpdaterTask.VERIFY:  # Run the user's check command.
+                programs.run_checked("the check has failed", options.check_command)
             case _:
                 assert_never(task)
         return None
 
-    def _survey(self, job: UpdateJob, programs: UpdatePrograms) -> Survey:
+    def _list_updates(self, job: UpdateJob, programs: UpdateProgramRunner) -> PackageSurvey:
         options = job.options
         if programs.run(["systemctl", "is-active", self._unit]).code:
             raise TaskFailed(f"{self._unit} was not started by systemd, so the updater cannot stop and start it")
@@ -137,21 +141,25 @@ class TaskExecutor:
             raise TaskFailed(
                 f"the node would not come back from a reboot: type `systemctl enable {self._unit}` there, or give --reboot never"
             )
-        if options.check:
-            require_program(options.check)
-        package_manager = detect_package_manager(programs, options.program)
-        survey = package_manager.survey()
-        require_free_space(has_kernel=bool(reboots.expected_reason(survey.packages)))
-        reboot_reason = reboots.expected_reason(survey.packages) or reboots.needed_reason(programs)
+        if options.check_command:
+            require_program(options.check_command)
+        package_manager = detect_package_manager(programs, options.install_command)
+        survey = package_manager.list_updates()
+        require_free_space(has_kernel=bool(reboots.expected_reboot_reason(survey.packages)))
+        reboot_reason = reboots.expected_reboot_reason(survey.packages) or reboots.pending_reboot_reason(programs)
         return msgspec.structs.replace(
             survey,
-            reboot=reboot_reason or ("the package manager asks for it" if package_manager.wants_reboot() else ""),
+            reboot_reason=reboot_reason
+            or ("the package manager asks for it" if package_manager.wants_reboot() else ""),
         )
 
 
 def require_free_space(*, has_kernel: bool) -> None:
     """Check that the file systems have enough free space for an update. Raises TaskFailed."""
-    for directory, needed_bytes in {**FREE_SPACE, **(FREE_SPACE_FOR_KERNEL if has_kernel else {})}.items():
+    for directory, needed_bytes in {
+        **REQUIRED_FREE_BYTES,
+        **(REQUIRED_FREE_BYTES_FOR_KERNEL if has_kernel else {}),
+    }.items():
         if Path(directory).is_dir() and (free_bytes := shutil.disk_usage(directory).free) < needed_bytes:
             raise TaskFailed(
                 f"{directory} has only {free_bytes // MIB} MiB free, and an update needs {needed_bytes // MIB}; free some space"
@@ -159,7 +167,7 @@ def require_free_space(*, has_kernel: bool) -> None:
 
 
 # The defaults of a remote node: its key file, its run directory and its state directory.
-REMOTE_KEY, REMOTE_RUN, REMOTE_STATE = "/etc/quorate/remotekey", "/run/quorate", "/var/lib/quorate"
+REMOTE_KEY_FILE, REMOTE_RUN_DIR, REMOTE_STATE_DIR = "/etc/quorate/remotekey", "/run/quorate", "/var/lib/quorate"
 POLL_SECONDS, IDLE_POLL_SECONDS = 0.5, 3.0
 MANAGER_TIMEOUT_SECONDS = 20.0
 NO_CLUSTER_WAIT_NS = 60 * SECOND  # How long a reboot waits for a cluster that cannot grant it a turn.
@@ -172,7 +180,7 @@ class LocalNode(msgspec.Struct, frozen=True, kw_only=True):
     unit: str
     run_dir: Path
     state_dir: Path
-    source: Path  # The configuration or key file that this information comes from.
+    source_file: Path  # The configuration or key file that this information comes from.
     log_file: str = ""
 
 
@@ -186,16 +194,16 @@ class UpdaterService:
         self._job_file = local_node.state_dir / "job.json"
         self._saved_job = self._load_job()
         self._updater = Updater(local_node.node, clock.boot_id(), self._saved_job)
-        self._inhibitor = Inhibitor(lambda reason: log.write("warning", "updater-no-lock", {"cause": reason}))
+        self._inhibitor = RebootInhibitor(lambda reason: log.write("warning", "updater-no-lock", {"cause": reason}))
         variables = {
             "QUORATE_RUN": str(local_node.run_dir),
-            **({"QUORATE_CONFIG": str(local_node.source)} if local_node.unit == "quorate" else {}),
+            **({"QUORATE_CONFIG": str(local_node.source_file)} if local_node.unit == "quorate" else {}),
         }
         self._executor = TaskExecutor(
             local_node.node, local_node.unit, local_node.state_dir / "output.log", variables, self._inhibitor.release
         )
         self._results: queue.SimpleQueue[TaskResult | None] = queue.SimpleQueue()
-        self._task: Task | None = None  # The task in flight.
+        self._task: UpdaterTask | None = None  # The task in flight.
         self._is_stopping = False
         self._may_have_attribute = True  # An earlier run may have set the node attribute.
         self._cluster_ready_at = clock.now()  # When the timeout `NO_CLUSTER_WAIT_NS` was last restarted.
@@ -210,8 +218,8 @@ class UpdaterService:
         for signal_number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(signal_number, self._on_stop_signal)
         self._inhibitor.start()
-        while not self._is_stopping or self._task is Task.INSTALL:
-            status = self._ask(protocol.StatusQuery(serial=1, cib=False))
+        while not self._is_stopping or self._task is UpdaterTask.INSTALL:
+            status = self._ask_manager(protocol.StatusQuery(serial=1, cib=False))
             reply = status if isinstance(status, protocol.StatusReply) else None
             cluster = (
                 None
@@ -224,7 +232,7 @@ class UpdaterService:
                 self._start_task(self._updater.next_task(cluster))
             if cluster is not None:
                 self._publish_report(cluster)
-            if self._task is None and not self._inhibitor.is_waiting and self._file_ctimes() != self._files:
+            if self._task is None and not self._inhibitor.is_delaying_reboot and self._file_ctimes() != self._files:
                 return True
             self._wait(cluster)
         return False
@@ -236,24 +244,28 @@ class UpdaterService:
     def _wait(self, cluster: ClusterUpdateState | None) -> None:
         """Wait for one poll interval, or until the running task finishes, and process its result."""
         update_run = cluster.updates.run if cluster is not None else None
-        is_at_rest = (
+        is_run_inactive = (
             update_run is None
             or update_run.step in PAUSED_STEPS
-            or (update_run.step is UpdateStep.WAITING and not update_run.has_begun)
+            or (update_run.step is UpdateStep.WAITING and not update_run.has_completed_node)
         )
-        is_idle = is_at_rest and not self._inhibitor.is_waiting
+        is_idle = is_run_inactive and not self._inhibitor.is_delaying_reboot
         try:
             result = self._results.get(timeout=IDLE_POLL_SECONDS if is_idle else POLL_SECONDS)
         except queue.Empty:
             return
-        if result is not None and self._task is not None and (not self._is_stopping or self._task is Task.INSTALL):
+        if (
+            result is not None
+            and self._task is not None
+            and (not self._is_stopping or self._task is UpdaterTask.INSTALL)
+        ):
             if result.problem:
                 self._log.write("error", "updater-failed", {"task": self._task.value, "problem": result.problem})
             self._updater.on_task_done(self._task, result)
             self._task = None
             self._save_job()
 
-    def _start_task(self, task: Task | None) -> None:
+    def _start_task(self, task: UpdaterTask | None) -> None:
         """Save the job and start the task, if there is one. If the job cannot be saved, only rejoining the cluster is
         allowed to start.
         """
@@ -261,13 +273,13 @@ class UpdaterService:
         if task is None:
             return
         self._task = task
-        if problem and task is not Task.JOIN:
+        if problem and task is not UpdaterTask.JOIN:
             self._results.put(TaskResult(problem=problem))
             return
         self._log.write("notice", "updater-task", {"task": task.value})
         threading.Thread(target=self._run_task, args=(task, self._updater.job), daemon=True).start()
 
-    def _run_task(self, task: Task, job: UpdateJob) -> None:
+    def _run_task(self, task: UpdaterTask, job: UpdateJob) -> None:
         try:
             self._results.put(self._executor.run_task(task, job))
         # A bug in quorate. The node must still rejoin, and the update run must learn of the failure.
@@ -286,7 +298,7 @@ class UpdaterService:
     def _save_job(self) -> str:
         """Save the job if it has changed. Return the error message, or "" on success."""
         job = self._updater.job
-        if job != self._saved_job and job.key:
+        if job != self._saved_job and job.order_key:
             try:
                 atomic_file.write(self._job_file, msgspec.json.encode(job), 0o600)
             except OSError as error:
@@ -301,7 +313,7 @@ class UpdaterService:
         """
         try:
             package_file = Path(_build.installed_directory(), "__init__.py")
-            return tuple(path.stat().st_ctime_ns for path in (package_file, self._local_node.source))
+            return tuple(path.stat().st_ctime_ns for path in (package_file, self._local_node.source_file))
         except OSError:
             return getattr(self, "_files", ())
 
@@ -309,22 +321,22 @@ class UpdaterService:
         """Release a delayed reboot if it is this node's turn, or if the node is not in the cluster. Also release it if
         the cluster has been unable to grant a turn for `NO_CLUSTER_WAIT_NS`.
         """
-        now, is_waiting = clock.now(), self._inhibitor.is_waiting
-        if not is_waiting or self._task is Task.INSTALL or (cluster is not None and cluster.is_authoritative):
+        now, is_waiting = clock.now(), self._inhibitor.is_delaying_reboot
+        if not is_waiting or self._task is UpdaterTask.INSTALL or (cluster is not None and cluster.is_authoritative):
             self._cluster_ready_at = now
         if is_waiting and not self._updater.wants_reboot:
             self._log.write("notice", "reboot-waits", {})
-        is_outside = (
+        is_outside_cluster = (
             status is None
             and not self._local_node.run_dir.joinpath("manager.sock").exists()
-            and self._task is not Task.INSTALL
+            and self._task is not UpdaterTask.INSTALL
         )
         if is_waiting and (
-            self._updater.may_reboot(cluster) or is_outside or now > self._cluster_ready_at + NO_CLUSTER_WAIT_NS
+            self._updater.may_reboot(cluster) or is_outside_cluster or now > self._cluster_ready_at + NO_CLUSTER_WAIT_NS
         ):
             self._log.write("notice", "reboot-goes-on", {})
             self._inhibitor.release()
-        self._updater.wants_reboot = self._inhibitor.is_waiting
+        self._updater.wants_reboot = self._inhibitor.is_delaying_reboot
 
     def _publish_report(self, cluster: ClusterUpdateState) -> None:
         """Set the updater's node attribute whenever the cluster lacks the current value. A node loses its attributes
@@ -334,7 +346,7 @@ class UpdaterService:
         if report is None and not self._may_have_attribute:
             return
         text = None if report is None else report.text
-        reply = self._ask(protocol.AttributeQuery(serial=1, name=RESULT_ATTRIBUTE, node=node))
+        reply = self._ask_manager(protocol.AttributeQuery(serial=1, name=RESULT_ATTRIBUTE, node=node))
         if reply is None:
             return
         if next((attribute.value for attribute in getattr(reply, "values", ())), None) == text:
@@ -342,13 +354,13 @@ class UpdaterService:
             return
         self._may_have_attribute = True
         request_id = f"updater-{os.urandom(8).hex()}"
-        self._ask(
+        self._ask_manager(
             protocol.AttributeSet(
                 serial=1, request=request_id, name=RESULT_ATTRIBUTE, value=text, node=node, private=True
             )
         )
 
-    def _ask(self, request: protocol.Request) -> protocol.Answer | None:
+    def _ask_manager(self, request: protocol.Request) -> protocol.Answer | None:
         """Send a request to the manager. Return None while the cluster is not running here, as in the middle of every
         update.
         """
@@ -364,10 +376,16 @@ def _find_local_node(config: str | None, key_file: str) -> LocalNode:
     """
     source = places.config_path(config)
     if not source.exists() and Path(key_file).exists():
-        node = remote_key.parse(read_private_file(Path(key_file), say("keys.make-this-remote")), key_file).node
-        run = Path(os.environ.get("QUORATE_RUN") or REMOTE_RUN)
+        node = remote_key.parse_remote_key_file(
+            read_private_file(Path(key_file), say("keys.make-this-remote")), key_file
+        ).node
+        run = Path(os.environ.get("QUORATE_RUN") or REMOTE_RUN_DIR)
         return LocalNode(
-            node=node, unit="quorate-remote", run_dir=run, state_dir=Path(REMOTE_STATE, "update"), source=Path(key_file)
+            node=node,
+            unit="quorate-remote",
+            run_dir=run,
+            state_dir=Path(REMOTE_STATE_DIR, "update"),
+            source_file=Path(key_file),
         )
     node_settings = places.load_settings(source)
     paths = places.places(node_settings)
@@ -375,8 +393,8 @@ def _find_local_node(config: str | None, key_file: str) -> LocalNode:
         node=node_settings.node,
         unit="quorate",
         run_dir=paths.run,
-        state_dir=paths.state / "update",
-        source=source,
+        state_dir=paths.state_dir / "update",
+        source_file=source,
         log_file=node_settings.log_file,
     )
 

@@ -21,7 +21,7 @@ from __future__ import annotations
 import time
 
 from .requests import Volume
-from .system import StepFailed, System
+from .system import ExportStepFailed, SystemAccess
 
 CONNECT_TIMEOUT_SECONDS = 0.3
 DISCOVERY_TIMEOUT_SECONDS = 4.0
@@ -48,7 +48,7 @@ NODE_SETTINGS = {
 class VolumeInitiator:
     """Finds, logs in to and attaches the volume that another controller lends to this node."""
 
-    def __init__(self, system: System, volume: Volume, node: str) -> None:
+    def __init__(self, system: SystemAccess, volume: Volume, node: str) -> None:
         self._system, self._volume, self._node = system, volume, node
         self._target_name = ""
         self._templates: dict[
@@ -56,13 +56,13 @@ class VolumeInitiator:
         ] = {}  # For each owner, the path and text of a node record, with NAME in place of the target name.
 
     def find_target(self, owner: str) -> None:
-        """Find the target through which `owner` lends the volume. Raises StepFailed if there is none. This is quick
+        """Find the target through which `owner` lends the volume. Raises ExportStepFailed if there is none. This is quick
         even if the owner is dead.
         """
         portal = self._portal(owner)
         address, _, port = portal.rpartition(":")
         self._target_name = ""
-        offered_targets = self._system.targets(
+        offered_targets = self._system.discover_targets(
             address.strip("[]"),
             int(port),
             self._volume.initiator_name(self._node),
@@ -70,13 +70,13 @@ class VolumeInitiator:
             DISCOVERY_TIMEOUT_SECONDS,
         )
         if offered_targets is None:
-            raise StepFailed(f"{owner} does not answer at {portal}, or lends nothing")
+            raise ExportStepFailed(f"{owner} does not answer at {portal}, or lends nothing")
         prefix = self._volume.lending_target_name(owner)
         names = sorted(
             name for name in offered_targets if name.startswith(prefix) and name.removeprefix(prefix).isalnum()
         )  # The name is used as a file name.
         if not names:
-            raise StepFailed(f"{owner} does not lend {self._volume.name}")
+            raise ExportStepFailed(f"{owner} does not lend {self._volume.name}")
         self._target_name = names[-1]
 
     def _set_initiator_name(self) -> None:
@@ -84,14 +84,14 @@ class VolumeInitiator:
         iface_argv = ("iscsiadm", "-m", "iface", "-I", IFACE_NAME)
         try:
             self._system.run(*iface_argv)
-        except StepFailed:  # The record does not exist yet.
+        except ExportStepFailed:  # The record does not exist yet.
             self._system.run(*iface_argv, "-o", "new")
         self._system.run(
             *iface_argv, "-o", "update", "-n", "iface.initiatorname", "-v", self._volume.initiator_name(self._node)
         )
 
     def prepare(self) -> None:
-        """Create the record templates for a later login to any other controller. Raises StepFailed."""
+        """Create the record templates for a later login to any other controller. Raises ExportStepFailed."""
         for owner in self._volume.nodes:
             if owner != self._node and owner not in self._templates:
                 name = self._volume.lending_target_name(owner, "pattern")
@@ -115,7 +115,7 @@ class VolumeInitiator:
             self._make_record(owner, self._target_name)
         try:
             self._system.run(*self._record_argv(owner, self._target_name), "--login")
-        except StepFailed:
+        except ExportStepFailed:
             self._templates.pop(owner, None)  # The template may be faulty.
             raise
 
@@ -124,15 +124,15 @@ class VolumeInitiator:
         StepFailed.
         """
         sessions = self._sessions()
-        if not sessions or self.disk():
-            return self.disk()
+        if not sessions or self.lent_disk_name():
+            return self.lent_disk_name()
         for host in self._system.list(SCSI_HOSTS_DIR):
             if any(self._system.exists(f"{SCSI_HOSTS_DIR}/{host}/device/{session}") for session in sessions):
                 self._system.write(f"{SCSI_HOSTS_DIR}/{host}/scan", "- - 0")
         deadline = time.clock_gettime_ns(time.CLOCK_BOOTTIME) + int(DISK_TIMEOUT_SECONDS * 1e9)
-        while not (disk := self.disk()):
+        while not (disk := self.lent_disk_name()):
             if time.clock_gettime_ns(time.CLOCK_BOOTTIME) > deadline:
-                raise StepFailed(f"{', '.join(sessions.values())} is lent, and no disk of it appears here")
+                raise ExportStepFailed(f"{', '.join(sessions.values())} is lent, and no disk of it appears here")
             time.sleep(0.02)
         return disk
 
@@ -169,7 +169,7 @@ class VolumeInitiator:
             return owner, self._system.read(f"{SESSIONS_DIR}/{session}/state") == "LOGGED_IN"
         return "", False
 
-    def disk(self) -> str:
+    def lent_disk_name(self) -> str:
         """Return the kernel name (sdX) of the lent disk. udev's links appear too late on a busy controller."""
         return next((disk for session in self._sessions() if (disk := self._disk_of(session))), "")
 
@@ -192,7 +192,7 @@ class VolumeInitiator:
 
     def _portal(self, owner: str) -> str:
         # `inner` maps each node to the ADDRESS:PORT at which the other controllers reach it.
-        portal = self._volume.inner.get(owner, "")
+        portal = self._volume.peer_portals.get(owner, "")
         if not portal:
-            raise StepFailed(f"no address of {owner} between the controllers is known: give it with inner=")
+            raise ExportStepFailed(f"no address of {owner} between the controllers is known: give it with inner=")
         return portal

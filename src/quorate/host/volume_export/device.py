@@ -1,7 +1,7 @@
 """The device-mapper device of a volume export, which sits between a volume and its iSCSI targets and decides where the
 clients' I/O goes.
 
-Its table (`Table`) is one of four: REAL sends I/O to the local volume, REMOTE to the disk that the other storage
+Its table (`DeviceMapperTable`) is one of four: REAL sends I/O to the local volume, REMOTE to the disk that the other storage
 controller provides, WAIT queues it, and FAIL fails it. The devices are named "front-...".
 
 It uses the `multipath` target in `bio` mode, which works on top of any block device. Without a path, it queues I/O
@@ -16,9 +16,9 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from quorate.core.volume_export.interface import Table
+from quorate.core.volume_export.interface import DeviceMapperTable
 
-from .system import StepFailed, System
+from .system import ExportStepFailed, SystemAccess
 
 INITIAL_SECTORS = 2_048  # The size until a volume has been seen. No client is admitted before that.
 SECTOR_BYTES = 512
@@ -44,7 +44,7 @@ _PATH_STATUS = re.compile(r" (\d+:\d+) ([AF]) ")
 _NO_UDEV = ("--noudevrules", "--noudevsync")
 
 
-def kernel_name(system: System, name: str) -> str:
+def kernel_name(system: SystemAccess, name: str) -> str:
     """Return the kernel name (dm-N) of a device-mapper device, or "" if it does not exist."""
     for block in system.list("/sys/block"):
         if block.startswith("dm-") and system.read(f"/sys/block/{block}/dm/name") == name:
@@ -68,8 +68,8 @@ class ExportDevice:
     `name` is the device's name (front-...), and `volume` is the device-mapper name of the logical volume.
     """
 
-    def __init__(self, system: System, name: str, volume: str) -> None:
-        self._system, self._name, self._volume = system, name, volume
+    def __init__(self, system: SystemAccess, name: str, volume_device_name: str) -> None:
+        self._system, self._name, self._volume = system, name, volume_device_name
 
     @property
     def path(self) -> str:
@@ -98,20 +98,20 @@ class ExportDevice:
         suspended. It may also have a loaded table that `may_proceed` never approved.
         """
         if self.exists():
-            self._system.mapper("clear", self._name)
-            self._system.mapper("resume", self._name)
+            self._system.call_device_mapper("clear", self._name)
+            self._system.call_device_mapper("resume", self._name)
 
     def remove(self) -> None:
         if self.exists():
             self._system.run("dmsetup", "remove", *_NO_UDEV, self._name)
 
-    def switch_table(self, table: Table, remote_disk: str, may_proceed: Callable[[], bool]) -> bool:
+    def switch_table(self, table: DeviceMapperTable, remote_disk: str, may_proceed: Callable[[], bool]) -> bool:
         """Switch to another table, and return whether it was done.
 
         `remote_disk` is the disk that the peer lends (sdX). `may_proceed` is called last, just before the queued I/O is
         released.
         """
-        name, mapper = self._name, self._system.mapper
+        name, mapper = self._name, self._system.call_device_mapper
         text = self._table_text(table, remote_disk)
         mapper("suspend", name)
         is_loaded = is_approved = False
@@ -125,24 +125,26 @@ class ExportDevice:
             mapper("resume", name)
         return is_approved
 
-    def _table_text(self, table: Table, remote_disk: str) -> str:
-        if table is Table.REAL:
+    def _table_text(self, table: DeviceMapperTable, remote_disk: str) -> str:
+        if table is DeviceMapperTable.LOCAL:
             local_disk = kernel_name(self._system, self._volume)
             if not local_disk:
-                raise StepFailed(f"the volume {self._volume} is not active on this node")
-            self._check_sectors(local_disk)
-            return format_table(f"/dev/mapper/{self._volume}", self._sectors(local_disk), queues_io=True)
-        if table is Table.REMOTE:
+                raise ExportStepFailed(f"the volume {self._volume} is not active on this node")
+            self._check_sector_size(local_disk)
+            return format_table(f"/dev/mapper/{self._volume}", self._sector_count(local_disk), queues_io=True)
+        if table is DeviceMapperTable.REMOTE:
             if not remote_disk:
-                raise StepFailed("the other controller lends no disk")
+                raise ExportStepFailed("the other controller lends no disk")
             # The kernel queried the size and cache mode when it found the disk, perhaps before the peer's export had
             # its volume. So query again: with a wrong cache mode, data that clients flush would stay in the disks'
             # cache.
             self.rescan(remote_disk)
-            return format_table(f"/dev/{remote_disk}", self._sectors(remote_disk), queues_io=True)
-        return format_table(None, self._sectors(kernel_name(self._system, self._name)), queues_io=table is Table.WAIT)
+            return format_table(f"/dev/{remote_disk}", self._sector_count(remote_disk), queues_io=True)
+        return format_table(
+            None, self._sector_count(kernel_name(self._system, self._name)), queues_io=table is DeviceMapperTable.QUEUE
+        )
 
-    def _check_sectors(self, block: str) -> None:
+    def _check_sector_size(self, block: str) -> None:
         """Refuse a volume whose sector size is not `SECTOR_BYTES`.
 
         LIO (the kernel's iSCSI target) tells clients the sector size that the export has without a volume. With larger
@@ -150,44 +152,47 @@ class ExportDevice:
         """
         size = self._system.read(f"/sys/class/block/{block}/queue/logical_block_size")
         if size not in ("", str(SECTOR_BYTES)):
-            raise StepFailed(
+            raise ExportStepFailed(
                 f"the disks of {self._volume} have sectors of {size} bytes, and clients can be given {SECTOR_BYTES} only"
             )
 
-    def _sectors(self, block: str) -> int:
+    def _sector_count(self, block: str) -> int:
         text = self._system.read(f"/sys/class/block/{block}/size")
         if not text.isdigit() or text == "0":
-            raise StepFailed(f"the size of {block} is not known")
+            raise ExportStepFailed(f"the size of {block} is not known")
         return int(text)
 
     def rescan(self, remote_disk: str) -> None:
         self._system.write(f"/sys/class/block/{remote_disk}/device/rescan", "1")
 
-    def has_correct_size(self, table: Table, remote_disk: str) -> bool:
+    def has_correct_size(self, table: DeviceMapperTable, remote_disk: str) -> bool:
         """Return whether the export has the size of its backing volume. If it has no backing volume now, return whether
         it has ever been given a volume's size.
         """
-        export_sectors = self._sectors(kernel_name(self._system, self._name))
-        backing_disk = {Table.REAL: kernel_name(self._system, self._volume), Table.REMOTE: remote_disk}.get(table)
-        return export_sectors == self._sectors(backing_disk) if backing_disk else export_sectors != INITIAL_SECTORS
+        export_sectors = self._sector_count(kernel_name(self._system, self._name))
+        backing_disk = {
+            DeviceMapperTable.LOCAL: kernel_name(self._system, self._volume),
+            DeviceMapperTable.REMOTE: remote_disk,
+        }.get(table)
+        return export_sectors == self._sector_count(backing_disk) if backing_disk else export_sectors != INITIAL_SECTORS
 
-    def state(self) -> tuple[Table, bool]:
+    def table_and_path_state(self) -> tuple[DeviceMapperTable, bool]:
         """Return the current table, and whether its path works."""
-        text = self._system.mapper("table", self._name)
+        text = self._system.call_device_mapper("table", self._name)
         match = re.search(r" 1 (\d+:\d+) 1\s*$", text)
         if match is None:
-            return (Table.WAIT if "queue_if_no_path" in text else Table.FAIL), True
+            return (DeviceMapperTable.QUEUE if "queue_if_no_path" in text else DeviceMapperTable.FAIL), True
         is_real = self._system.read(f"/sys/dev/block/{match[1]}/dm/name") == self._volume
-        return (Table.REAL if is_real else Table.REMOTE), _is_path_active(
-            self._system.mapper("status", self._name)
+        return (DeviceMapperTable.LOCAL if is_real else DeviceMapperTable.REMOTE), _is_path_active(
+            self._system.call_device_mapper("status", self._name)
         ) is not False
 
 
-def path_states(system: System) -> dict[str, bool]:
+def path_states(system: SystemAccess) -> dict[str, bool]:
     """Return, by device name, whether the path of each export works. Exports without a path are omitted."""
     blocks = [entry for entry in system.list("/sys/block") if entry.startswith("dm-")]
     names = [name for block in blocks if (name := system.read(f"/sys/block/{block}/dm/name")).startswith("front-")]
-    states = {name: _is_path_active(system.mapper("status", name)) for name in names}
+    states = {name: _is_path_active(system.call_device_mapper("status", name)) for name in names}
     return {name: is_active for name, is_active in states.items() if is_active is not None}
 
 

@@ -25,7 +25,7 @@ RECEIVE_BYTES = 32_768
 DATA_BYTES_MAX = 1 << 20
 
 
-class NoAnswer(Exception):
+class DiscoveryError(Exception):
     """The machine offers no targets, or does not follow the protocol."""
 
 
@@ -34,7 +34,7 @@ def discover_targets(
 ) -> list[str]:
     """Return the names of the targets that a machine offers to `initiator`.
 
-    `connect_seconds` is the timeout for connecting, and `response_seconds` for each response. Raises OSError, NoAnswer.
+    `connect_seconds` is the timeout for connecting, and `response_seconds` for each response. Raises OSError, DiscoveryError.
     """
     with socket.create_connection((address, port), connect_seconds) as connection:
         connection.settimeout(response_seconds)
@@ -70,7 +70,7 @@ class _DiscoverySession:
                 FULL_FEATURE,
                 ["HeaderDigest=None", "DataDigest=None", f"MaxRecvDataSegmentLength={RECEIVE_BYTES}"],
             )
-        raise NoAnswer("the login does not end")
+        raise DiscoveryError("the login does not end")
 
     def send_text(self, query: str) -> list[str]:
         """Send a text request, and return the key=value pairs of the response."""
@@ -81,12 +81,12 @@ class _DiscoverySession:
             if header[1] & FINAL:
                 return [pair.decode(errors="replace") for pair in response.split(b"\0") if pair]
             pairs, tag = [], header[6]
-        raise NoAnswer("the list of targets does not end")
+        raise DiscoveryError("the list of targets does not end")
 
     def _exchange(
         self, code: int, flags: int, opcode_fields: bytes, tag: int, pairs: list[str], expected_code: int
     ) -> tuple[tuple[int, int, int, int, bytes, int, int, int], bytes]:
-        """Send one PDU, and return the header fields and the data of the response. Raises NoAnswer."""
+        """Send one PDU, and return the header fields and the data of the response. Raises DiscoveryError."""
         data = "".join(f"{pair}\0" for pair in pairs).encode()
         self._connection.sendall(
             _REQUEST_HEADER.pack(code, flags, len(data), opcode_fields, 1, tag, 1, self._expected_stat_sn) + _pad(data)
@@ -100,7 +100,7 @@ class _DiscoverySession:
             or length > DATA_BYTES_MAX
             or (expected_code == LOGIN_RESPONSE and any(response[36:38]))
         ):
-            raise NoAnswer(f"answer {header[0]:#x}, status {response[36:38].hex()}")
+            raise DiscoveryError(f"answer {header[0]:#x}, status {response[36:38].hex()}")
         self._expected_stat_sn = header[7] + 1
         return header, self._read(length + -length % 4)[:length]
 
@@ -109,7 +109,7 @@ class _DiscoverySession:
         while len(data) < count:
             chunk = self._connection.recv(count - len(data))
             if not chunk:
-                raise NoAnswer("the connection ended")
+                raise DiscoveryError("the connection ended")
             data += chunk
         return data
 

@@ -23,8 +23,8 @@ from collections.abc import Callable, Mapping, Sequence
 import msgspec
 
 from quorate.core.volume_export import interface
-from quorate.core.volume_export.clients import Clients
-from quorate.core.volume_export.interface import KernelState, State
+from quorate.core.volume_export.clients import ClientConnectionTracker
+from quorate.core.volume_export.interface import ExportState, KernelState
 from quorate.core.volume_export.machine import VolumeExport
 from quorate.host import clock
 from quorate.host.sockets.connections import TcpConnection, established_connections
@@ -33,8 +33,8 @@ from quorate.model.values import parse_digits
 
 from .device import path_states
 from .operations import KernelOperations
-from .requests import CLIENT_PORT, Access, Reply, Volume
-from .system import StepFailed, System
+from .requests import CLIENT_PORT, HolderReply, InitiatorAccess, Volume
+from .system import ExportStepFailed, SystemAccess
 
 # The holder process polls paths, connections and journal copies once a second for all exports. `KernelProbe` reads the
 # first two, and tests replace it.
@@ -46,11 +46,11 @@ BORROWER_SILENCE_MIN_NS = 1500 * MILLISECOND  # A controller that borrows the vo
 class KernelProbe:
     """Reads the state of the exports' paths and TCP connections from the kernel."""
 
-    def __init__(self, system: System) -> None:
+    def __init__(self, system: SystemAccess) -> None:
         self._system = system
 
-    def paths(self) -> Mapping[str, bool]:
-        """Return whether the path of each export works. Raises StepFailed."""
+    def read_path_states(self) -> Mapping[str, bool]:
+        """Return whether the path of each export works. Raises ExportStepFailed."""
         return path_states(self._system)
 
     def connections(self, ports: frozenset[int]) -> Sequence[TcpConnection]:
@@ -71,11 +71,11 @@ class ConnectionMonitor:
         self._probe = probe
         silence_ns = volume.client_silence_ms * MILLISECOND
         self._borrower_silence_ns = max(silence_ns // 2, BORROWER_SILENCE_MIN_NS)
-        self._clients = Clients(silence_ns)
+        self._clients = ClientConnectionTracker(silence_ns)
         self._lock = threading.Lock()
         self._client_ports = frozenset(port_of(portal, CLIENT_PORT) for portal in volume.portals.get(node, ()))
         # `inner` maps each node to the ADDRESS:PORT at which the other controllers reach it.
-        self._peer_port = port_of(volume.inner.get(node, ""), 0)
+        self._peer_port = port_of(volume.peer_portals.get(node, ""), 0)
 
     def poll(self, now: int, *, is_flowing: bool) -> tuple[bool, bool]:
         """Return whether a client was lost, and whether the controller that borrows the volume is silent. Raises
@@ -109,7 +109,7 @@ SIZE_CHECK_INTERVAL_NS = (
     10 * SECOND
 )  # The interval between checks of the volume's size, because it may have been extended.
 _PRIORITIES = {"error": syslog.LOG_ERR, "warning": syslog.LOG_WARNING}
-Post = Callable[[Callable[[], None]], None]  # Schedules a call in the holder's main thread.
+MainThreadScheduler = Callable[[Callable[[], None]], None]  # Schedules a call in the holder's main thread.
 
 
 class ExportDriver:
@@ -125,54 +125,65 @@ class ExportDriver:
         node: str,
         kernel: KernelOperations,
         monitor: ConnectionMonitor,
-        post: Post,
-        access: Access,
+        call_in_main_thread: MainThreadScheduler,
+        access: InitiatorAccess,
     ) -> None:
-        self.volume, self._kernel, self.monitor, self._post = volume, kernel, monitor, post
+        self.volume, self._kernel, self.monitor, self._call_in_main_thread = (
+            volume,
+            kernel,
+            monitor,
+            call_in_main_thread,
+        )
         peers = [peer for peer in volume.nodes if peer != node]
         kernel.recover()
-        kernel.admit(access)
-        self.access: Access | None = access
-        self._facts = kernel.facts()
-        self._machine = VolumeExport(
-            node, peers, self._facts, clock.now(), hold_limit_ns=volume.hold_limit_ms * MILLISECOND
+        kernel.set_access(access)
+        self.access: InitiatorAccess | None = access
+        self._kernel_state = kernel.read_state()
+        self._state_machine = VolumeExport(
+            node, peers, self._kernel_state, clock.now(), hold_limit_ns=volume.hold_limit_ms * MILLISECOND
         )
         self._timers: dict[str, int] = {}
         # The reply callbacks of the agents that are waiting, by request number.
-        self._replies: dict[int, Callable[[Reply], None]] = {}
+        self._reply_callbacks: dict[int, Callable[[HolderReply], None]] = {}
         self._last_request_number = 0
         self._next_size_check_at, self._is_checking_size = clock.now() + SIZE_CHECK_INTERVAL_NS, False
         # Incremented when a step starts or ends. A poll that overlaps a step may have seen either state.
         self.step_counter = 0
 
     @property
-    def is_gone(self) -> bool:
+    def is_removed(self) -> bool:
         """Return whether the export has been removed from the kernel, and no step or agent is waiting."""
-        return not self._machine.facts.exists and self._machine.step is None and not self._replies
+        return (
+            not self._state_machine.kernel_state.exists
+            and self._state_machine.step_in_flight is None
+            and not self._reply_callbacks
+        )
 
     @property
     def is_flowing(self) -> bool:
         """Return whether I/O is passed on to a volume, local or borrowed."""
-        return self._machine.state in (State.REAL, State.REMOTE)
+        return self._state_machine.state in (ExportState.LOCAL, ExportState.REMOTE)
 
     @property
     def state(self) -> str:
-        return self._machine.state.value if self._machine.facts.exists else "stopped"
+        return self._state_machine.state.value if self._state_machine.kernel_state.exists else "stopped"
 
-    def submit(self, event: interface.AgentRequest, reply: Callable[[Reply], None]) -> None:
+    def submit(self, event: interface.AgentRequest, reply: Callable[[HolderReply], None]) -> None:
         """Pass an agent's action to the state machine. `reply` is called with the answer."""
         self._last_request_number += 1
-        self._replies[self._last_request_number] = reply
-        self._dispatch(msgspec.structs.replace(event, number=self._last_request_number))
+        self._reply_callbacks[self._last_request_number] = reply
+        self._dispatch(msgspec.structs.replace(event, request_number=self._last_request_number))
 
     def on_poll_result(
         self, step_counter: int, is_path_active: bool | None, client_lost: bool, borrower_silent: bool
     ) -> None:
         """Handle the result of a kernel poll. `step_counter` is the value that the counter had when the poll began."""
-        path_works = is_path_active if step_counter == self.step_counter and self._machine.step is None else None
+        path_works = (
+            is_path_active if step_counter == self.step_counter and self._state_machine.step_in_flight is None else None
+        )
         # Ask the RAID array only in the state REAL. While it starts or stops, it answers no sooner than its slowest
         # disk.
-        copies = self._kernel.copies() if self._machine.state is State.REAL else None
+        copies = self._kernel.journal_copy_count() if self._state_machine.state is ExportState.LOCAL else None
         self._dispatch(
             interface.PollResult(
                 is_flowing=path_works, client_lost=client_lost, borrower_silent=borrower_silent, journal_copies=copies
@@ -183,12 +194,12 @@ class ExportDriver:
         """Check whether the volume was resized. This runs in a thread, because it may query the other controller. Other
         checks detect failures.
         """
-        with contextlib.suppress(StepFailed):
+        with contextlib.suppress(ExportStepFailed):
             if self._kernel.is_resized():
-                self._post(lambda: self._dispatch(interface.Resized()))
+                self._call_in_main_thread(lambda: self._dispatch(interface.VolumeResized()))
         self._is_checking_size = False
 
-    def admit(self, access: Access) -> None:
+    def set_access(self, access: InitiatorAccess) -> None:
         """Set which initiators may log in.
 
         This uses a thread, because the kernel waits for the requests of the initiators that it disconnects. After a
@@ -197,10 +208,10 @@ class ExportDriver:
 
         def apply_access() -> None:
             try:
-                self._kernel.admit(access)
-            except StepFailed as failure:
+                self._kernel.set_access(access)
+            except ExportStepFailed as failure:
                 syslog.syslog(syslog.LOG_ERR, f"{self.volume.name}: the list of clients is not in force: {failure}")
-                self._post(lambda: setattr(self, "access", None))
+                self._call_in_main_thread(lambda: setattr(self, "access", None))
 
         self.access = access
         threading.Thread(target=apply_access, daemon=True, name=f"{self.volume.name} clients").start()
@@ -211,7 +222,7 @@ class ExportDriver:
             now >= self._next_size_check_at
             and self.is_flowing
             and not self._is_checking_size
-            and self._machine.step is None
+            and self._state_machine.step_in_flight is None
         ):
             self._next_size_check_at, self._is_checking_size = now + SIZE_CHECK_INTERVAL_NS, True
             threading.Thread(target=self._check_size, daemon=True, name=f"{self.volume.name} size").start()
@@ -222,16 +233,16 @@ class ExportDriver:
             self._dispatch(interface.TimerFired(name=name))
 
     @property
-    def next_timer(self) -> int | None:
+    def next_timer_at(self) -> int | None:
         return min(self._timers.values(), default=None)
 
     def _dispatch(self, event: interface.Event) -> None:
         """Pass an event to the state machine, and execute its effects."""
-        for effect in self._machine.handle(event, clock.now()):
+        for effect in self._state_machine.handle(event, clock.now()):
             match effect:
-                case interface.AgentAnswer(number=number, code=code, reason=reason):
-                    self._replies.pop(number)(Reply(code=int(code), reason=reason))
-                case interface.SetTimer(name=name, at=at):
+                case interface.AgentAnswer(request_number=number, code=code, reason=reason):
+                    self._reply_callbacks.pop(number)(HolderReply(code=int(code), reason=reason))
+                case interface.SetTimer(name=name, fires_at=at):
                     self._timers[name] = at
                 case interface.LogLine(severity=severity, text=text):
                     syslog.syslog(_PRIORITIES.get(severity, syslog.LOG_NOTICE), f"{self.volume.name}: {text}")
@@ -239,32 +250,32 @@ class ExportDriver:
                     self.step_counter += 1
                     threading.Thread(target=self._run_step, args=(effect,), daemon=True, name=self.volume.name).start()
 
-    def _run_step(self, step: interface.Step) -> None:
+    def _run_step(self, step: interface.ExportStep) -> None:
         """Execute a step; this runs in its own thread. Clients may be waiting for the step, so its duration is logged."""
-        problem, is_done, facts, started_at = "", True, None, clock.now()
+        problem, is_done, kernel_state, started_at = "", True, None, clock.now()
         try:
             is_done = self._kernel.execute(step, self._has_lost_client)
-        except StepFailed as failure:
+        except ExportStepFailed as failure:
             problem = str(failure)
         # A bug in quorate. The state machine must still learn that its step has ended.
         except Exception as error:
             problem = f"an internal error in {type(step).__name__}: {type(error).__name__}: {error}"
         try:
-            facts = self._kernel.facts()
-        except StepFailed as failure:
+            kernel_state = self._kernel.read_state()
+        except ExportStepFailed as failure:
             problem = problem or str(failure)
         elapsed_ms = (clock.now() - started_at) // MILLISECOND
         # `FindLender` is not logged, because it is repeated until the other controller lends the volume.
         if not isinstance(step, interface.FindLender):
             syslog.syslog(syslog.LOG_INFO, f"{self.volume.name}: {_format_step(step)} took {elapsed_ms} ms")
-        self._post(lambda: self._on_step_done(facts, problem, client_lost=not is_done))
+        self._call_in_main_thread(lambda: self._on_step_done(kernel_state, problem, client_lost=not is_done))
 
-    def _on_step_done(self, facts: KernelState | None, problem: str, *, client_lost: bool) -> None:
+    def _on_step_done(self, kernel_state: KernelState | None, problem: str, *, client_lost: bool) -> None:
         self.step_counter += 1
-        self._facts = facts or self._facts
-        if self._facts.is_closed:
+        self._kernel_state = kernel_state or self._kernel_state
+        if self._kernel_state.is_closed:
             self.monitor.forget()
-        self._dispatch(interface.Done(facts=self._facts, error=problem, client_lost=client_lost))
+        self._dispatch(interface.StepFinished(kernel_state=self._kernel_state, error=problem, client_lost=client_lost))
 
     def _has_lost_client(self) -> bool:
         try:
@@ -275,6 +286,6 @@ class ExportDriver:
             return True
 
 
-def _format_step(step: interface.Step) -> str:
+def _format_step(step: interface.ExportStep) -> str:
     table = f" {step.table.value}" if isinstance(step, interface.LoadTable) else ""
     return f"{type(step).__name__}{table}"

@@ -16,8 +16,8 @@ from collections.abc import Mapping, Sequence
 
 from quorate.model.files import is_plain_file_name
 
-from .requests import Access, Volume
-from .system import StepFailed, System
+from .requests import InitiatorAccess, Volume
+from .system import ExportStepFailed, SystemAccess
 
 CONFIGFS_ROOT = "/sys/kernel/config/target"
 MODULES = ("dm-multipath", "dm-round-robin", "target_core_mod", "target_core_iblock", "iscsi_target_mod")
@@ -25,7 +25,7 @@ HBA = f"{CONFIGFS_ROOT}/core/iblock_0"
 OPTIMIZED, NON_OPTIMIZED = "0", "1"  # ALUA access states.
 ALUA_IMPLICIT = "1"
 UNSET_VALUE = "NULL"  # Writing this value clears a user name or password.
-CLOSING_SECONDS = 0.5  # Sessions with queued I/O close only once that I/O has failed.
+CLOSE_WAIT_SECONDS = 0.5  # Sessions with queued I/O close only once that I/O has failed.
 DRAIN_SECONDS = 8.0
 _CLIENT_TARGET_ATTRIBUTES = {
     "authentication": "0",
@@ -44,12 +44,12 @@ _LENDING_TARGET_ATTRIBUTES = {
 class LioExport:
     """The LIO backstore and targets of one volume export. `node` is the local node."""
 
-    def __init__(self, system: System, volume: Volume, node: str, device: str) -> None:
+    def __init__(self, system: SystemAccess, volume: Volume, node: str, device: str) -> None:
         self._system, self._volume, self._node, self._device = system, volume, node, device
         self._backstore = f"{HBA}/{volume.name}"
         self._target = f"{CONFIGFS_ROOT}/iscsi/{volume.target_name(node)}"
         self._closing_thread: threading.Thread | None = None
-        self._access = Access()
+        self._access = InitiatorAccess()
 
     def load_modules(self) -> None:
         """Load the kernel modules that an export needs. This names a missing module; dmsetup would only say "Invalid
@@ -114,7 +114,7 @@ class LioExport:
             system.remove(portal_group)
         system.remove(target)
 
-    def admit(self, access: Access) -> None:
+    def set_access(self, access: InitiatorAccess) -> None:
         """Set which initiators may log in. Connected initiators that are still allowed keep their sessions; the others
         lose them.
         """
@@ -153,7 +153,7 @@ class LioExport:
             self.close()
             self.open()
 
-    def _set_chap(self, directory: str, access: Access) -> None:
+    def _set_chap(self, directory: str, access: InitiatorAccess) -> None:
         for name, value in (("userid", access.user), ("password", access.password)):
             self._system.write_secret(f"{directory}/auth/{name}", value or UNSET_VALUE)
 
@@ -180,7 +180,7 @@ class LioExport:
         if self._closing_thread is not None:
             self._closing_thread.join(DRAIN_SECONDS)
             if self._closing_thread.is_alive():
-                raise StepFailed("the clients' previous sessions do not close")
+                raise ExportStepFailed("the clients' previous sessions do not close")
             self._closing_thread = None
         self._system.write(f"{self._target}/tpgt_1/enable", "1")
 
@@ -192,13 +192,13 @@ class LioExport:
         """
         if self._closing_thread is None or not self._closing_thread.is_alive():
             self._closing_thread = self._disable(self._target)
-        self._closing_thread.join(CLOSING_SECONDS)
+        self._closing_thread.join(CLOSE_WAIT_SECONDS)
 
     def _disable(self, target: str) -> threading.Thread:
         def write() -> None:
             try:
                 self._system.write(f"{target}/tpgt_1/enable", "0")
-            except StepFailed:
+            except ExportStepFailed:
                 pass  # It was already disabled. Code that waits for this reads `enable` itself.
 
         thread = threading.Thread(target=write, daemon=True, name="disable")
@@ -214,20 +214,22 @@ class LioExport:
         """Lend the volume to the other controllers only. The target is hidden from the clients' discovery."""
         system, volume = self._system, self._volume
         portal_group = f"{CONFIGFS_ROOT}/iscsi/{volume.lending_target_name(self._node, f'{time.time_ns():x}')}/tpgt_1"
-        self._make_target(portal_group.removesuffix("/tpgt_1"), [volume.inner[self._node]], _LENDING_TARGET_ATTRIBUTES)
+        self._make_target(
+            portal_group.removesuffix("/tpgt_1"), [volume.peer_portals[self._node]], _LENDING_TARGET_ATTRIBUTES
+        )
         for node in volume.nodes:
             if node != self._node:
                 self._add_acl(portal_group, volume.initiator_name(node))
         system.write(f"{portal_group}/enable", "1")
 
     def stop_lending(self) -> None:
-        """Stop lending the volume, and remove the lending targets. Raises StepFailed."""
+        """Stop lending the volume, and remove the lending targets. Raises ExportStepFailed."""
         for name in self.lending_targets():
             target = f"{CONFIGFS_ROOT}/iscsi/{name}"
             disable_thread = self._disable(target)
             disable_thread.join(DRAIN_SECONDS)
             if disable_thread.is_alive():
-                raise StepFailed("requests of the other controller do not complete")
+                raise ExportStepFailed("requests of the other controller do not complete")
             self._remove_target(target)
 
     def optimized_node(self) -> str:

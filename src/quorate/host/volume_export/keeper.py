@@ -34,7 +34,7 @@ import msgspec
 
 from quorate.base import directories
 from quorate.core.volume_export import interface
-from quorate.core.volume_export.interface import notice_in, owner_in, successor_in
+from quorate.core.volume_export.interface import next_promoted_node, parse_notification, promoted_peer
 from quorate.host import builds, clock, places, run_reserve
 from quorate.host.realtime import set_oom_score
 from quorate.host.services.groups import leave_service_cgroup
@@ -53,26 +53,26 @@ from quorate.model.settings import (
 )
 
 from .driver import ConnectionMonitor, ExportDriver, KernelProbe
-from .operations import KernelOperations, Operations
+from .operations import KernelOperations, LinuxKernelOperations
 from .requests import (
     CLIENT_PORT,
-    INNER_PORT,
     LINE_BYTES_MAX,
     NODES_MAX,
+    PEER_PORT,
     UNKNOWN_EXPORT,
-    Access,
-    Reply,
+    HolderReply,
+    InitiatorAccess,
     Request,
     Volume,
     decode,
     encode,
 )
-from .system import StepFailed, System
+from .system import ExportStepFailed, SystemAccess
 
 # Root's connection limit for this socket, from the authorization table.
 AGENTS_MAX = VOLUME_EXPORT.limits[CONNECTIONS].root
 REQUEST_SECONDS = 15
-IDLE_NS = 3 * SECOND  # How long the process stays after the last export has stopped.
+IDLE_EXIT_DELAY_NS = 3 * SECOND  # How long the process stays after the last export has stopped.
 FIRST_REQUEST_WAIT_NS = 60 * SECOND  # How long it waits for the first request; the agent that started it may be slow.
 POLL_NS = SECOND
 KernelFactory = Callable[[Volume, str], KernelOperations]
@@ -111,7 +111,7 @@ class ExportHolder:
             try:
                 request = decode(file.read_bytes())
                 self._export_for(request)
-            except (OSError, msgspec.MsgspecError, StepFailed):
+            except (OSError, msgspec.MsgspecError, ExportStepFailed):
                 continue  # The agent will repeat the request, and then gets the error.
         return listener
 
@@ -124,7 +124,7 @@ class ExportHolder:
             if now >= next_poll:
                 next_poll = now + POLL_NS
                 self._start_poll()
-            timers = [at for export in self._exports.values() if (at := export.next_timer) is not None]
+            timers = [at for export in self._exports.values() if (at := export.next_timer_at) is not None]
             wait_s = max(0, min([next_poll, *timers]) - now) / SECOND
             try:
                 self._inbox.get(timeout=wait_s)()
@@ -132,7 +132,7 @@ class ExportHolder:
                 pass
             now = clock.now()
             for export in list(self._exports.values()):
-                if (at := export.next_timer) is not None and at <= now:
+                if (at := export.next_timer_at) is not None and at <= now:
                     export.tick(now)
             self._remove_stopped()
         (self._directory / "socket").unlink(missing_ok=True)
@@ -156,7 +156,7 @@ class ExportHolder:
         try:
             with connection:
                 connection.settimeout(REQUEST_SECONDS)
-                replies: queue.Queue[Reply] = queue.Queue()
+                replies: queue.Queue[HolderReply] = queue.Queue()
                 with connection.makefile("rb") as file:
                     line = file.readline(LINE_BYTES_MAX)
                 self._inbox.put(lambda: self._on_request(line, replies.put))
@@ -169,47 +169,49 @@ class ExportHolder:
         finally:
             self._agent_slots.release()
 
-    def _on_request(self, line: bytes, reply: Callable[[Reply], None]) -> None:
+    def _on_request(self, line: bytes, reply: Callable[[HolderReply], None]) -> None:
         self._waiting_agents += 1
         try:
             request = decode(line)
-            # With `is_known`, the agent has sent only the volume's names, because it expects that the holder has this
+            # With `expects_existing_export`, the agent has sent only the volume's names, because it expects that the holder has this
             # export.
-            if request.is_known and request.volume.name not in self._exports:
-                reply(Reply(code=UNKNOWN_EXPORT))
+            if request.expects_existing_export and request.volume.name not in self._exports:
+                reply(HolderReply(code=UNKNOWN_EXPORT))
                 return
             if request.access is not None:
                 reply = _confirm_access(reply)
             export = self._export_for(request)
         except msgspec.MsgspecError as error:
-            reply(Reply(code=ExitCode.INVALID_PARAM, reason=f"the keeper does not understand its agent: {error}"))
+            reply(HolderReply(code=ExitCode.INVALID_PARAM, reason=f"the keeper does not understand its agent: {error}"))
             return
-        except StepFailed as failure:
-            reply(Reply(code=ExitCode.ERROR, reason=str(failure)))
+        except ExportStepFailed as failure:
+            reply(HolderReply(code=ExitCode.ERROR, reason=str(failure)))
             return
         # The clone notification that the action delivers.
-        notice = notice_in(request.environment) if request.action == "notify" else None
+        notice = parse_notification(request.environment) if request.action == "notify" else None
         # The other node that is promoted and stays promoted, or "".
-        owner = owner_in(request.environment, request.node)
-        successor = successor_in(request.environment)  # The node that will be promoted next, or "".
+        owner = promoted_peer(request.environment, request.node)
+        successor = next_promoted_node(request.environment)  # The node that will be promoted next, or "".
         export.submit(
-            interface.AgentRequest(number=0, action=request.action, owner=owner, successor=successor, notice=notice),
+            interface.AgentRequest(
+                request_number=0, action=request.action, owner=owner, successor=successor, notice=notice
+            ),
             reply,
         )
 
     def _on_reply_sent(self) -> None:
         self._waiting_agents -= 1
-        self._exit_at = clock.now() + IDLE_NS
+        self._exit_at = clock.now() + IDLE_EXIT_DELAY_NS
 
     def _export_for(self, request: Request) -> ExportDriver:
-        """Return the export that a request names, creating it if it is new. Raises StepFailed.
+        """Return the export that a request names, creating it if it is new. Raises ExportStepFailed.
 
         An export keeps the parameters that it was started with, except for the initiators that may log in.
         """
         name = request.volume.name
         if name in self._exports:
             if request.access is not None and request.access != self._exports[name].access:
-                self._exports[name].admit(request.access)
+                self._exports[name].set_access(request.access)
                 self._save_request(request)
         else:
             volume = self._complete_volume(request.volume, request.node)
@@ -218,14 +220,14 @@ class ExportHolder:
                     (file_name for file_name in volume.file_names if not is_plain_file_name(file_name)), None
                 )
             ) is not None:
-                raise StepFailed(
+                raise ExportStepFailed(
                     f"{invalid_name!r} is not a name that the kernel accepts for a volume, a node or a target"
                 )
             monitor, kernel = (
                 ConnectionMonitor(self._probe, volume, request.node),
                 self._make_kernel(volume, request.node),
             )
-            access = request.access or Access()
+            access = request.access or InitiatorAccess()
             self._exports[name] = ExportDriver(volume, request.node, kernel, monitor, self._inbox.put, access)
             self._save_request(request)
         return self._exports[name]
@@ -238,7 +240,7 @@ class ExportHolder:
         run_reserve.write(self._directory / f"{request.volume.name}.front", encode(record), 0o600, recycles=True)
 
     def _remove_stopped(self) -> None:
-        for name in [name for name, export in self._exports.items() if export.is_gone]:
+        for name in [name for name, export in self._exports.items() if export.is_removed]:
             del self._exports[name]
             (self._directory / f"{name}.front").unlink(missing_ok=True)
 
@@ -263,12 +265,12 @@ class ExportHolder:
         result says whether a client was lost, and whether the borrower has stopped sending (`borrower_silent`).
         """
         try:
-            paths = self._probe.paths()
-        except StepFailed:
+            paths = self._probe.read_path_states()
+        except ExportStepFailed:
             paths = None
         for name, export in exports.items():
             step_counter, was_flowing = states_before[name]
-            is_path_active = None if paths is None else paths.get(export.volume.device, True)
+            is_path_active = None if paths is None else paths.get(export.volume.device_name, True)
             try:
                 client_lost, borrower_silent = export.monitor.poll(
                     clock.now(), is_flowing=was_flowing and is_path_active is True
@@ -288,11 +290,11 @@ class ExportHolder:
         self._is_polling = False
 
 
-def _confirm_access(reply: Callable[[Reply], None]) -> Callable[[Reply], None]:
+def _confirm_access(reply: Callable[[HolderReply], None]) -> Callable[[HolderReply], None]:
     """Wrap `reply` so that the answer sets `admits`. That field confirms that the holder has understood the request's
     `access` (the initiators that may log in).
     """
-    return lambda answer: reply(msgspec.structs.replace(answer, admits=True))
+    return lambda answer: reply(msgspec.structs.replace(answer, confirms_access=True))
 
 
 # `quorate fronts` starts the holder of this node's exports; the agent ocf:quorate:VolumeFront runs it. A guardian
@@ -300,7 +302,7 @@ def _confirm_access(reply: Callable[[Reply], None]) -> Callable[[Reply], None]:
 # its own.
 
 
-RUN_DEFAULT = "/run/quorate"
+DEFAULT_RUN_DIR = "/run/quorate"
 RESTART_SECONDS = 1
 _OOM_SCORE = -900
 
@@ -309,7 +311,7 @@ def start_holder(foreground: bool) -> int:
     """Start the holder unless one is running, and return the exit code. Without `foreground`, return once it accepts
     requests.
     """
-    directory = Path(os.environ.get("QUORATE_RUN") or RUN_DEFAULT) / "fronts"
+    directory = Path(os.environ.get("QUORATE_RUN") or DEFAULT_RUN_DIR) / "fronts"
     try:
         directories.own(directory, 0o700)
         lock = os.open(directory / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -332,20 +334,23 @@ def start_holder(foreground: bool) -> int:
     return 0
 
 
-def _run_holder(directory: Path, writer: int | None = None) -> None:
-    """Run the holder. Once it listens, write a byte to the pipe `writer`, if there is one."""
-    system = System()
+def _run_holder(directory: Path, ready_fd: int | None = None) -> None:
+    """Run the holder. Once it listens, write a byte to the pipe `ready_fd`, if there is one."""
+    system = SystemAccess()
     holder = ExportHolder(
-        directory, lambda volume, node: Operations(system, volume, node), KernelProbe(system), with_default_addresses
+        directory,
+        lambda volume, node: LinuxKernelOperations(system, volume, node),
+        KernelProbe(system),
+        with_default_addresses,
     )
     listener = holder.open()
-    if writer is not None:
-        os.write(writer, b"1")
-        os.close(writer)
+    if ready_fd is not None:
+        os.write(ready_fd, b"1")
+        os.close(ready_fd)
     holder.run(listener)
 
 
-def _run_guardian(directory: Path, writer: int) -> None:
+def _run_guardian(directory: Path, ready_fd: int) -> None:
     """Run the guardian in the forked process. This never returns."""
     try:
         os.setsid()
@@ -364,7 +369,7 @@ def _run_guardian(directory: Path, writer: int) -> None:
         if warning := builds.pin_to_copy():
             syslog.syslog(syslog.LOG_WARNING, warning)
         set_oom_score(_OOM_SCORE)
-        ready_pipe: int | None = writer
+        ready_pipe: int | None = ready_fd
         while True:
             child = os.fork()
             if child == 0:
@@ -381,10 +386,10 @@ def _run_guardian(directory: Path, writer: int) -> None:
         os._exit(0)
 
 
-def _holder_main(directory: Path, writer: int | None) -> None:
+def _holder_main(directory: Path, ready_fd: int | None) -> None:
     code = 1
     try:
-        _run_holder(directory, writer)
+        _run_holder(directory, ready_fd)
         code = 0
     except Exception as error:
         syslog.syslog(syslog.LOG_ERR, f"internal error: {type(error).__name__}: {error}")
@@ -393,35 +398,39 @@ def _holder_main(directory: Path, writer: int | None) -> None:
 
 
 def with_default_addresses(volume: Volume, node: str) -> Volume:
-    """Return the volume with defaults for the addresses that the agent was not given. Raises StepFailed.
+    """Return the volume with defaults for the addresses that the agent was not given. Raises ExportStepFailed.
 
     `inner` maps each node to the address at which the other controllers reach it; the default is its address on the
     first heartbeat network. `portals` has the addresses for clients; by default they may use any address.
     """
-    inner = dict(volume.inner) or _heartbeat_addresses()
+    inner = dict(volume.peer_portals) or _heartbeat_addresses()
     if node not in inner:
-        raise StepFailed(f"inner= has no address of {node}; it names {', '.join(sorted(inner))}")
+        raise ExportStepFailed(f"inner= has no address of {node}; it names {', '.join(sorted(inner))}")
     if len(inner) > NODES_MAX:
-        raise StepFailed(f"{len(inner)} nodes would export the volume, and {NODES_MAX} can: name them with inner=")
+        raise ExportStepFailed(
+            f"{len(inner)} nodes would export the volume, and {NODES_MAX} can: name them with inner="
+        )
     portals = dict(volume.portals)
     if node not in portals:
         if portals:
-            raise StepFailed(f"portals= has no address of {node}; it names {', '.join(sorted(portals))}")
+            raise ExportStepFailed(f"portals= has no address of {node}; it names {', '.join(sorted(portals))}")
         portals[node] = (f"0.0.0.0:{CLIENT_PORT}",)
-    return msgspec.structs.replace(volume, inner=inner, portals=portals)
+    return msgspec.structs.replace(volume, peer_portals=inner, portals=portals)
 
 
 def _heartbeat_addresses() -> dict[str, str]:
     try:
         settings = places.load_settings(places.config_path(None))
     except (SettingsError, places.PlaceError) as error:
-        raise StepFailed(
+        raise ExportStepFailed(
             f"the addresses between the controllers are not known: give them with inner= ({error})"
         ) from None
     link = next((candidate for candidate in settings.links if isinstance(candidate, NetworkLink)), None)
     if link is None:
-        raise StepFailed("the cluster has no heartbeat network: give the addresses between the controllers with inner=")
+        raise ExportStepFailed(
+            "the cluster has no heartbeat network: give the addresses between the controllers with inner="
+        )
     return {
-        name: f"[{address}]:{INNER_PORT}" if ":" in address else f"{address}:{INNER_PORT}"
+        name: f"[{address}]:{PEER_PORT}" if ":" in address else f"{address}:{PEER_PORT}"
         for name, address in link.addresses.items()
     }

@@ -16,52 +16,52 @@ from collections.abc import Callable
 from typing import Protocol
 
 from quorate.core.volume_export import interface
-from quorate.core.volume_export.interface import KernelState, Table
+from quorate.core.volume_export.interface import DeviceMapperTable, KernelState
 
 from .borrowing import VolumeInitiator
 from .device import ExportDevice
 from .export import LioExport
-from .requests import Access, Volume
-from .system import StepFailed, System
+from .requests import InitiatorAccess, Volume
+from .system import ExportStepFailed, SystemAccess
 
 
 class KernelOperations(Protocol):
     """The kernel operations that the holder process needs for one export.
 
-    `execute` raises `system.StepFailed`. It returns False if the step was not done because a client was lost.
+    `execute` raises `system.ExportStepFailed`. It returns False if the step was not done because a client was lost.
     """
 
     def recover(self) -> None: ...
 
-    def facts(self) -> KernelState: ...
+    def read_state(self) -> KernelState: ...
 
-    def execute(self, step: interface.Step, has_lost_client: Callable[[], bool]) -> bool: ...
+    def execute(self, step: interface.ExportStep, has_lost_client: Callable[[], bool]) -> bool: ...
 
-    def copies(self) -> int | None: ...
+    def journal_copy_count(self) -> int | None: ...
 
     def is_resized(self) -> bool: ...
 
-    def admit(self, access: Access) -> None: ...
+    def set_access(self, access: InitiatorAccess) -> None: ...
 
 
-class Operations:
+class LinuxKernelOperations:
     """Implements `KernelOperations` with device-mapper, LIO, open-iscsi and md."""
 
-    def __init__(self, system: System, volume: Volume, node: str) -> None:
-        self._device = ExportDevice(system, volume.device, volume.logical_volume)
+    def __init__(self, system: SystemAccess, volume: Volume, node: str) -> None:
+        self._device = ExportDevice(system, volume.device_name, volume.logical_volume)
         self._export = LioExport(system, volume, node, self._device.path)
         self._initiator = VolumeInitiator(system, volume, node)
-        self._journal = RaidJournal(system, volume.set)
+        self._journal = RaidJournal(system, volume.raid_set)
 
     def recover(self) -> None:
         """Undo what a holder process that died has left half done. Call this before any other method."""
         self._device.recover()
 
-    def facts(self) -> KernelState:
+    def read_state(self) -> KernelState:
         """Read the state of the export from the kernel."""
         if not self._device.exists():
             return KernelState()
-        table, is_path_active = self._device.state()
+        table, is_path_active = self._device.table_and_path_state()
         session, is_session_up = self._initiator.session_state()
         return KernelState(
             exists=True,
@@ -72,64 +72,64 @@ class Operations:
             session_node=session,
             session_works=is_session_up,
             preferred_node=self._export.optimized_node(),
-            write_back=table is Table.REAL and self._journal.is_write_back(),
-            is_sized=self._device.has_correct_size(table, self._initiator.disk()),
+            write_back=table is DeviceMapperTable.LOCAL and self._journal.is_write_back(),
+            is_sized=self._device.has_correct_size(table, self._initiator.lent_disk_name()),
         )
 
-    def copies(self) -> int | None:
+    def journal_copy_count(self) -> int | None:
         """Return the number of up-to-date copies of the RAID journal, or None if that is unknown."""
-        return self._journal.copies()
+        return self._journal.copy_count()
 
     def is_resized(self) -> bool:
-        """Return whether the volume's size differs from the size that clients see. Raises StepFailed."""
-        table, is_path_active = self._device.state()
-        if not is_path_active or table not in (Table.REAL, Table.REMOTE):
+        """Return whether the volume's size differs from the size that clients see. Raises ExportStepFailed."""
+        table, is_path_active = self._device.table_and_path_state()
+        if not is_path_active or table not in (DeviceMapperTable.LOCAL, DeviceMapperTable.REMOTE):
             return False
-        remote_disk = self._initiator.disk()
-        if table is Table.REMOTE:
+        remote_disk = self._initiator.lent_disk_name()
+        if table is DeviceMapperTable.REMOTE:
             self._device.rescan(remote_disk)
         return not self._device.has_correct_size(table, remote_disk)
 
-    def admit(self, access: Access) -> None:
-        """Set which initiators may log in; the target need not exist yet. Raises StepFailed."""
-        self._export.admit(access)
+    def set_access(self, access: InitiatorAccess) -> None:
+        """Set which initiators may log in; the target need not exist yet. Raises ExportStepFailed."""
+        self._export.set_access(access)
 
-    def execute(self, step: interface.Step, has_lost_client: Callable[[], bool]) -> bool:
+    def execute(self, step: interface.ExportStep, has_lost_client: Callable[[], bool]) -> bool:
         match step:
             # With `checked`, the table is switched only if no client was lost since I/O last flowed.
-            case interface.LoadTable(table=table, checked=checked):
-                remote_disk = self._initiator.attach() if table is Table.REMOTE else ""
+            case interface.LoadTable(table=table, only_if_no_client_lost=checked):
+                remote_disk = self._initiator.attach() if table is DeviceMapperTable.REMOTE else ""
                 return self._device.switch_table(table, remote_disk, lambda: not (checked and has_lost_client()))
-            case interface.Create():
+            case interface.CreateExport():
                 self._export.load_modules()
                 try:
                     self._device.create()
                     self._export.create()
-                except StepFailed:
+                except ExportStepFailed:
                     self._remove()
                     raise
                 # On failure, the login prepares the record itself or reports the error.
-                with contextlib.suppress(StepFailed):
+                with contextlib.suppress(ExportStepFailed):
                     self._initiator.prepare()
-            case interface.Remove():
+            case interface.RemoveExport():
                 self._remove()
             case interface.OpenSessions():
                 self._export.open()
             case interface.CloseSessions():
                 self._export.close()
-            case interface.Lend():
+            case interface.LendVolume():
                 self._export.lend()
             case interface.StopLending():
                 self._export.stop_lending()
             case interface.FindLender(owner=owner):
                 self._initiator.find_target(owner)
-            case interface.LogIn(owner=owner):
+            case interface.LogInToLender(owner=owner):
                 self._initiator.log_in(owner)
-            case interface.LogOut():
+            case interface.LogOutOfLender():
                 self._initiator.log_out()
             case interface.PreferPath(node=node):
                 self._export.set_optimized_node(node)
-            case interface.SetWriteBack(on=on):
+            case interface.SetWriteBack(is_enabled=on):
                 self._journal.set_write_back(on)
         return True
 
@@ -146,7 +146,7 @@ class RaidJournal:
     controller.
     """
 
-    def __init__(self, system: System, array: str) -> None:
+    def __init__(self, system: SystemAccess, array: str) -> None:
         self._system, self._array = system, array
 
     def _kernel_name(self) -> str:
@@ -171,7 +171,7 @@ class RaidJournal:
     def set_write_back(self, on: bool) -> None:
         self._system.write(f"/sys/block/{self._kernel_name()}/md/journal_mode", "write-back" if on else "write-through")
 
-    def copies(self) -> int | None:
+    def copy_count(self) -> int | None:
         """Return the number of up-to-date copies of the journal.
 
         A degraded array counts as having one copy, because md and the RAID set's resource agent both refuse write-back

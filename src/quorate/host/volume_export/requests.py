@@ -17,70 +17,76 @@ from quorate.model.storage_sets import iscsi_name
 LINE_BYTES_MAX = 262_144
 NODES_MAX = 16
 CLIENT_SILENCE_MS, HOLD_LIMIT_MS = 6_000, 20_000  # The defaults of the `Volume` fields with these names.
-CLIENT_PORT, INNER_PORT = 3260, 3261  # The iSCSI ports for clients, and for the other controllers.
+CLIENT_PORT, PEER_PORT = 3260, 3261  # The iSCSI ports for clients, and for the other controllers.
 UNKNOWN_EXPORT = -1  # The reply code for an export that the holder does not know. It is not an OCF exit code.
 
 
 class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A volume that storage controllers export."""
 
-    set: str  # The RAID set.
+    raid_set: str = msgspec.field(name="set")  # The RAID set.
     volume: str
-    group: str = ""  # The LVM volume group; "" means "v" followed by the set's name.
+    volume_group: str = msgspec.field(
+        default="", name="group"
+    )  # The LVM volume group; "" means "v" followed by the set's name.
     serial: str = ""
-    target: str = "iqn.2003-01.org.linux-iscsi"  # The prefix of the target names.
-    known_as: str = ""  # The part of a target name after the prefix; "" means `name`.
+    target_prefix: str = msgspec.field(
+        default="iqn.2003-01.org.linux-iscsi", name="target"
+    )  # The prefix of the target names.
+    target_alias: str = msgspec.field(
+        default="", name="known_as"
+    )  # The part of a target name after the prefix; "" means `name`.
     strict_names: bool = False  # Target names use only the characters of RFC 3722.
-    # For each node, the ADDRESS:PORT at which clients (`portals`) and the other controllers (`inner`) reach it. If
+    # For each node, the ADDRESS:PORT at which clients (`portals`) and the other controllers (`peer_portals`) reach it. If
     # empty, the cluster's settings supply them.
     portals: dict[str, tuple[str, ...]] = {}
-    inner: dict[str, str] = {}
+    peer_portals: dict[str, str] = msgspec.field(default={}, name="inner")
     hold_limit_ms: int = HOLD_LIMIT_MS  # The longest time for which I/O may be queued.
     client_silence_ms: int = CLIENT_SILENCE_MS  # A client that is silent for this long counts as lost.
 
     @property
     def name(self) -> str:
         """Return the name of the export. A set's name has no hyphen, so two volumes never get the same name."""
-        return f"{self.set}-{self.volume}"
+        return f"{self.raid_set}-{self.volume}"
 
     @property
-    def device(self) -> str:
+    def device_name(self) -> str:
         return f"front-{self.name}"
 
     @property
     def logical_volume(self) -> str:
         """Return the device-mapper name of the logical volume."""
-        return "-".join(part.replace("-", "--") for part in (self.group or f"v{self.set}", self.volume))
+        return "-".join(part.replace("-", "--") for part in (self.volume_group or f"v{self.raid_set}", self.volume))
 
     def target_name(self, node: str) -> str:
-        name = f"{self.target}:{self.known_as or self.name}.{node}"
+        name = f"{self.target_prefix}:{self.target_alias or self.name}.{node}"
         return iscsi_name(name) if self.strict_names else name
 
     def lending_target_name(self, node: str, suffix: str = "") -> str:
         """Return the name of a target through which `node` lends the volume to its peer. `suffix` makes it unique;
         without it, this is the prefix.
         """
-        return f"{self.target}:lent-{self.name}.{node}.{suffix}"
+        return f"{self.target_prefix}:lent-{self.name}.{node}.{suffix}"
 
     def initiator_name(self, node: str) -> str:
         """Return the initiator name of a controller, which all its exports share. LIO lowercases the name that it
         receives before comparing.
         """
-        return f"{self.target}:borrower.{node}".lower()
+        return f"{self.target_prefix}:borrower.{node}".lower()
 
     @property
     def file_names(self) -> tuple[str, ...]:
         """Return the names that become file names in the kernel's file systems for this volume."""
         portals = (portal for node_portals in self.portals.values() for portal in node_portals)
-        return (self.name, *self.nodes, *map(self.target_name, self.portals), *portals, *self.inner.values())
+        return (self.name, *self.nodes, *map(self.target_name, self.portals), *portals, *self.peer_portals.values())
 
     @property
     def nodes(self) -> tuple[str, ...]:
         """Return the nodes that may export the volume, in the same order on every node."""
-        return tuple(sorted(self.inner))
+        return tuple(sorted(self.peer_portals))
 
 
-class Access(msgspec.Struct, frozen=True, kw_only=True):
+class InitiatorAccess(msgspec.Struct, frozen=True, kw_only=True):
     """The initiators that may log in."""
 
     clients: tuple[str, ...] = ()  # Initiator names; empty allows all.
@@ -97,18 +103,18 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     environment: dict[str, str] = {}  # The CRM_meta_notify_* variables, with their prefix.
     # If true, the agent expects that the holder already has this export, and has put only the names into `volume`. If
     # the holder does not have it, the reply is UNKNOWN_EXPORT.
-    is_known: bool = False
-    access: Access | None = None  # None leaves the access unchanged.
+    expects_existing_export: bool = msgspec.field(default=False, name="is_known")
+    access: InitiatorAccess | None = None  # None leaves the access unchanged.
 
 
-class Reply(msgspec.Struct, frozen=True, kw_only=True):
+class HolderReply(msgspec.Struct, frozen=True, kw_only=True):
     """The holder's reply to a request."""
 
     code: int
     reason: str = ""
     # True confirms that the request's `access` was understood. The holder of release 0.1.0 does not know `access`, and
     # leaves this unset.
-    admits: bool | msgspec.UnsetType = msgspec.UNSET
+    confirms_access: bool | msgspec.UnsetType = msgspec.field(default=msgspec.UNSET, name="admits")
 
 
 _REQUEST_DECODER = msgspec.json.Decoder(Request)

@@ -17,18 +17,18 @@ OUTPUT_CHARS_MAX = 300
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-class StepFailed(Exception):
+class ExportStepFailed(Exception):
     """A step of a volume export failed. The message is one sentence that says what failed, and why."""
 
 
-class System:
+class SystemAccess:
     """Runs commands, and accesses files below `root`."""
 
     def __init__(self, root: Path = Path("/")) -> None:
         self.root = root
 
-    def run(self, *command: str, data: str = "", seconds: float = COMMAND_SECONDS) -> str:
-        """Run a command, and return its output. Raises StepFailed."""
+    def run(self, *command: str, data: str = "", timeout_s: float = COMMAND_SECONDS) -> str:
+        """Run a command, and return its output. Raises ExportStepFailed."""
         environment = {**os.environ, "LC_ALL": "C", "PATH": _PATH}
         try:
             result = subprocess.run(
@@ -37,28 +37,28 @@ class System:
                 capture_output=True,
                 text=True,
                 errors="replace",
-                timeout=seconds,
+                timeout=timeout_s,
                 check=False,
                 env=environment,
             )
         except FileNotFoundError:
-            raise StepFailed(f"{command[0]} is not installed: install the package that holds it") from None
+            raise ExportStepFailed(f"{command[0]} is not installed: install the package that holds it") from None
         except subprocess.TimeoutExpired:
-            raise StepFailed(f"`{' '.join(command[:3])}` did not finish within {seconds:.0f} s") from None
+            raise ExportStepFailed(f"`{' '.join(command[:3])}` did not finish within {timeout_s:.0f} s") from None
         if result.returncode:
             message = " ".join((result.stderr or result.stdout).split())[-OUTPUT_CHARS_MAX:]
-            raise StepFailed(f"`{' '.join(command)}` exited with {result.returncode}: {message or 'no message'}")
+            raise ExportStepFailed(f"`{' '.join(command)}` exited with {result.returncode}: {message or 'no message'}")
         return result.stdout
 
-    def mapper(self, action: str, name: str, table: str = "") -> str:
-        """Call `suspend`, `resume`, `load`, `clear`, `table` or `status` of a device-mapper device. Raises StepFailed."""
+    def call_device_mapper(self, action: str, name: str, table: str = "") -> str:
+        """Call `suspend`, `resume`, `load`, `clear`, `table` or `status` of a device-mapper device. Raises ExportStepFailed."""
         arguments = (name, table) if action == "load" else (name,)
         try:
             return getattr(mapper, action)(*arguments) or ""
         except OSError as error:
-            raise StepFailed(f"device-mapper refuses `{action}` of {name}: {error.strerror}") from None
+            raise ExportStepFailed(f"device-mapper refuses `{action}` of {name}: {error.strerror}") from None
 
-    def targets(
+    def discover_targets(
         self, address: str, port: int, initiator: str, connect_seconds: float, response_seconds: float
     ) -> list[str] | None:
         """Return the names of the iSCSI targets that a portal offers to `initiator`, or None if it does not answer."""
@@ -66,8 +66,8 @@ class System:
             return discovery.discover_targets(address, port, initiator, connect_seconds, response_seconds)
         except OSError:
             return None
-        except discovery.NoAnswer as error:
-            raise StepFailed(f"{address}:{port} does not say which iSCSI targets it offers: {error}") from None
+        except discovery.DiscoveryError as error:
+            raise ExportStepFailed(f"{address}:{port} does not say which iSCSI targets it offers: {error}") from None
 
     def path(self, name: str) -> Path:
         return self.root / name.lstrip("/")
@@ -88,14 +88,14 @@ class System:
             finally:
                 os.close(descriptor)
         except OSError as error:
-            raise StepFailed(f"{value!r} cannot be written to {name}: {error.strerror}") from None
+            raise ExportStepFailed(f"{value!r} cannot be written to {name}: {error.strerror}") from None
 
     def write_secret(self, name: str, value: str) -> None:
         """Write a file like `write`, but keep the value out of error messages."""
         try:
             self.write(name, value)
-        except StepFailed as failure:
-            raise StepFailed(str(failure).replace(repr(value), "a user's name or password")) from None
+        except ExportStepFailed as failure:
+            raise ExportStepFailed(str(failure).replace(repr(value), "a user's name or password")) from None
 
     def exists(self, name: str) -> bool:
         return self.path(name).exists()
@@ -112,7 +112,7 @@ class System:
         try:
             self.path(name).mkdir(parents=True, exist_ok=True)
         except OSError as error:
-            raise StepFailed(f"{name} cannot be created: {error.strerror}") from None
+            raise ExportStepFailed(f"{name} cannot be created: {error.strerror}") from None
 
     def remove(self, name: str) -> None:
         """Remove a configfs object, with the files that the kernel has created in it. Do nothing if it does not exist."""
@@ -121,17 +121,17 @@ class System:
         except FileNotFoundError:
             pass
         except OSError as error:
-            raise StepFailed(f"{name} cannot be removed: {error.strerror}") from None
+            raise ExportStepFailed(f"{name} cannot be removed: {error.strerror}") from None
 
-    def link(self, name: str, to: str) -> None:
+    def link(self, name: str, target: str) -> None:
         try:
             if not self.path(name).is_symlink():
-                self.path(name).symlink_to(self.path(to))
+                self.path(name).symlink_to(self.path(target))
         except OSError as error:
-            raise StepFailed(f"{name} cannot be linked: {error.strerror}") from None
+            raise ExportStepFailed(f"{name} cannot be linked: {error.strerror}") from None
 
     def unlink(self, name: str) -> None:
         try:
             self.path(name).unlink(missing_ok=True)
         except OSError as error:
-            raise StepFailed(f"{name} cannot be removed: {error.strerror}") from None
+            raise ExportStepFailed(f"{name} cannot be removed: {error.strerror}") from None

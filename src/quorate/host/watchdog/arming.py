@@ -18,13 +18,13 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import Promise
 from quorate.model.watchdog_driver import expiries_to_reset
 
-from .device import Watchdog, WatchdogError, hand_over, open_watchdog
+from .device import Watchdog, WatchdogError, hand_over_watchdog, open_watchdog
 
-_REOPEN_NS = 5 * SECOND
+_REOPEN_DELAY_NS = 5 * SECOND
 _RESET_GRACE_NS = SECOND  # How long after its timeout a watchdog may take to reset the node.
 
 
-class ArmedWatchdog:
+class ManagedWatchdog:
     """The configured watchdog of a node, or none if `device` is None. The liveness timestamp shows other processes
     whether it is armed.
     """
@@ -70,21 +70,23 @@ class ArmedWatchdog:
         self._liveness.stamp(clock.now(), ARMED)
 
     def hand_over(self, run_dir: Path) -> bool:
-        return hand_over(run_dir, self._watchdog, self._fed_at)
+        return hand_over_watchdog(run_dir, self._watchdog, self._fed_at)
 
-    def missed_ms(self, now: int) -> int:
+    def missed_reset_ms(self, now: int) -> int:
         """Return `reset_ms` if the watchdog should have reset this node by now and has not, else 0."""
         return self.reset_ms if now - self._fed_at > self.reset_ms * MILLISECOND + _RESET_GRACE_NS else 0
 
-    def adjust(self, promise: Promise, fresh_ms: int, now: int) -> None:
+    def arm_for_promise(self, promise: Promise, feed_window_ms: int, now: int) -> None:
         """Arm the watchdog if it is not armed yet, and give it the timeout that fits the promise.
 
-        `fresh_ms` is how long after a renewal the watchdog is always fed.
+        `feed_window_ms` is how long after a renewal the watchdog is always fed.
         """
         watchdog = self._watchdog or self._arm(now)
         if watchdog is None:
             return
-        timeout_ms = watchdog_timeout_ms(promise, fresh_ms, self._timeout_max_ms, expiries_to_reset(watchdog.name))
+        timeout_ms = watchdog_timeout_ms(
+            promise, feed_window_ms, self._timeout_max_ms, expiries_to_reset(watchdog.name)
+        )
         if timeout_ms == self._requested_ms:
             return
         self._requested_ms, previous_ms = timeout_ms, watchdog.timeout_ms
@@ -137,7 +139,7 @@ class ArmedWatchdog:
         try:
             watchdog = self._watchdog = open_watchdog(self._device, self._timeout_max_ms)
         except WatchdogError as error:
-            self._next_open_at = now + _REOPEN_NS
+            self._next_open_at = now + _REOPEN_DELAY_NS
             self._report_problem("error", str(error))
             return None
         self.problem, self._requested_ms, self._fed_at = "", 0, now
@@ -151,7 +153,7 @@ class ArmedWatchdog:
         if isinstance(
             error, ConnectionError
         ):  # A simulated watchdog has gone away. A kernel watchdog stays armed, and is fed again.
-            self._watchdog, self._next_open_at = None, now + _REOPEN_NS
+            self._watchdog, self._next_open_at = None, now + _REOPEN_DELAY_NS
             self._liveness.stamp(now, 0)
 
     def _report_armed(self, watchdog: Watchdog) -> None:

@@ -67,7 +67,7 @@ class Watchdog(Protocol):
     def fileno(self) -> int: ...
 
 
-class Handed(msgspec.Struct, frozen=True):
+class WatchdogHandover(msgspec.Struct, frozen=True):
     """The description of an armed watchdog that is handed over to another process. The fields are as in `Watchdog`.
 
     The authorization table (`model/access/table.py`) lists the handover request under this class's name.
@@ -155,7 +155,7 @@ class KernelWatchdog:
         return self._descriptor
 
     @classmethod
-    def from_handover(cls, descriptor: int, handover: Handed) -> KernelWatchdog:
+    def from_handover(cls, descriptor: int, handover: WatchdogHandover) -> KernelWatchdog:
         watchdog = cls.__new__(cls)
         watchdog._descriptor = descriptor
         watchdog.name, watchdog.timeout_ms, watchdog.nowayout_reason = (
@@ -201,7 +201,7 @@ class SimulatedWatchdog:
         return self._socket.fileno()
 
     @classmethod
-    def from_handover(cls, descriptor: int, handover: Handed) -> SimulatedWatchdog:
+    def from_handover(cls, descriptor: int, handover: WatchdogHandover) -> SimulatedWatchdog:
         watchdog = cls.__new__(cls)
         watchdog._socket = socket.socket(fileno=descriptor)
         watchdog._socket.settimeout(_CONNECT_SECONDS)
@@ -257,7 +257,7 @@ _BYTES_MAX = 4096
 _ACK, _NO_WATCHDOG = b"+", b"-"
 
 
-def hand_over(run_dir: Path, watchdog: Watchdog | None, fed_at: int) -> bool:
+def hand_over_watchdog(run_dir: Path, watchdog: Watchdog | None, fed_at: int) -> bool:
     """Pass the watchdog to the next feeder, and return whether it acknowledged. `watchdog` is None if none is armed
     yet.
     """
@@ -268,14 +268,16 @@ def hand_over(run_dir: Path, watchdog: Watchdog | None, fed_at: int) -> bool:
                 connection.sendall(_NO_WATCHDOG)
             else:
                 is_simulated = isinstance(watchdog, SimulatedWatchdog)
-                handover = Handed(is_simulated, watchdog.name, watchdog.timeout_ms, watchdog.nowayout_reason, fed_at)
+                handover = WatchdogHandover(
+                    is_simulated, watchdog.name, watchdog.timeout_ms, watchdog.nowayout_reason, fed_at
+                )
                 socket.send_fds(connection, [msgspec.json.encode(handover)], [watchdog.fileno()])
             return connection.recv(1) == _ACK
     except OSError:
         return False
 
 
-def take_over(run_dir: Path) -> tuple[Watchdog, int] | None:
+def take_over_watchdog(run_dir: Path) -> tuple[Watchdog, int] | None:
     """Wait for the running feeder to hand over, and return its watchdog and the time of the last feeding.
 
     Return None if it had not armed one, or if the supervisor signals with `START_SIGNAL` that it has exited.
@@ -287,7 +289,7 @@ def take_over(run_dir: Path) -> tuple[Watchdog, int] | None:
             while signal.sigtimedwait({START_SIGNAL}, 0) is None:
                 if select.select([listener], [], [], _POLL_SECONDS)[0]:
                     connection, _ = listener.accept()
-                    if is_allowed(WATCHDOG, connection, Handed.__name__):
+                    if is_allowed(WATCHDOG, connection, WatchdogHandover.__name__):
                         return _receive_watchdog(connection)
                     connection.close()
     finally:
@@ -299,11 +301,11 @@ def _receive_watchdog(connection: socket.socket) -> tuple[Watchdog, int] | None:
     with connection:
         connection.settimeout(_HANDOVER_TIMEOUT_SECONDS)
         data, descriptors, _, _ = socket.recv_fds(connection, _BYTES_MAX, 1)
-        result = None
+        received_watchdog = None
         if descriptors:
             os.set_inheritable(descriptors[0], False)
-            handover = decode_json(data, Handed)
+            handover = decode_json(data, WatchdogHandover)
             watchdog_class = SimulatedWatchdog if handover.is_simulated else KernelWatchdog
-            result = watchdog_class.from_handover(descriptors[0], handover), handover.fed_at
+            received_watchdog = watchdog_class.from_handover(descriptors[0], handover), handover.fed_at
         connection.sendall(_ACK)
-        return result
+        return received_watchdog

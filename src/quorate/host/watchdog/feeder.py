@@ -11,14 +11,14 @@ Terms:
 - supervisor: the feeder's parent process. The feeder is orphaned if the supervisor has exited while services may still
   be running.
 
-The feeder reads the terms and the renewals, and does what the `Enforcer` of `core/promises/feeding` decides. It also
+The feeder reads the terms and the renewals, and does what the `PromiseEnforcer` of `core/promises/feeding` decides. It also
 stops feeding when a disk process is unhealthy (`core/arbitration/disk`). It has real-time priority and never accesses a
 disk.
 
 The watchdog is armed once the manager has published terms and every disk process has written its liveness timestamp,
 because a node that cannot even start runs no services. Only a clean shutdown (SIGTERM from the supervisor) disarms it.
 If the feeder is killed, the watchdog stays armed and resets the node. At a reload, the next feeder takes over the armed
-watchdog (`device.take_over`).
+watchdog (`device.take_over_watchdog`).
 
 If the watchdog should have reset the node and has not, as in a machine that was suspended, the feeder resets the node
 itself.
@@ -35,7 +35,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.core.arbitration import disk_timing
-from quorate.core.promises.feeding import URGENT_CHECK_NS, Enforcer, Verdict
+from quorate.core.promises.feeding import URGENT_CHECK_INTERVAL_NS, FeederAction, PromiseEnforcer
 from quorate.host import clock, places, realtime
 from quorate.host.disk.service import stamp_of
 from quorate.host.kept_settings import node_settings
@@ -49,14 +49,14 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import FeederState, FeederTerms, Renewals
 from quorate.model.words import LANGUAGES, table
 
-from .arming import ArmedWatchdog
-from .device import HANDOVER_SIGNAL, ORPHANED_SIGNAL, Watchdog, take_over
+from .arming import ManagedWatchdog
+from .device import HANDOVER_SIGNAL, ORPHANED_SIGNAL, Watchdog, take_over_watchdog
 
 EXIT_CONFIGURATION = 78
 # Stale timestamps are not logged for this long, because the machine may just have resumed from a pause.
 _RESUME_GRACE_NS = SECOND
-_RESET_NS = SECOND  # A self-fence command may take a moment to reset the node.
-_SUCCESSION_NS = 30 * SECOND  # Terms that a feeder enforced this recently still apply to its successor.
+_SELF_FENCE_WAIT_NS = SECOND  # A self-fence command may take a moment to reset the node.
+_INHERITED_TERMS_MAX_AGE_NS = 30 * SECOND  # Terms that a feeder enforced this recently still apply to its successor.
 _PRIORITY = realtime.PRIORITY + 1
 
 
@@ -65,7 +65,7 @@ class WatchedProcess(msgspec.Struct):
 
     name: str
     liveness: StampReader
-    stale_ns: int  # The process counts as hung if its timestamp is older than this.
+    max_age_ns: int  # The process counts as hung if its timestamp is older than this.
     updated_at: int = 0
 
     def is_alive(self, now: int) -> bool:
@@ -73,7 +73,7 @@ class WatchedProcess(msgspec.Struct):
         entry = self.liveness.read()
         if entry is not None:
             self.updated_at = entry[1]
-        return bool(self.updated_at) and now - self.updated_at <= self.stale_ns
+        return bool(self.updated_at) and now - self.updated_at <= self.max_age_ns
 
 
 class Feeder:
@@ -89,20 +89,22 @@ class Feeder:
         now: int,
     ) -> None:
         table(LANGUAGES[0], "watchdog")  # Load the messages now, because no file can be read when a disk hangs.
-        self._watchdog = ArmedWatchdog(device, timeout_ms, StampWriter(watchdog_stamp_of(paths.run), 0), log)
+        self._watchdog = ManagedWatchdog(device, timeout_ms, StampWriter(watchdog_stamp_of(paths.run), 0), log)
         self._watched_processes = processes
         self._log = log
-        self._terms_reader = RecordReader(paths.feeder_terms, FeederTerms)
-        self._renewals_reader = RecordReader(paths.renewals, Renewals)
-        self._state_reader = RecordReader(paths.feeder_state, FeederState)
-        self._state_writer = RecordWriter(paths.feeder_state)
+        self._terms_reader = RecordReader(paths.feeder_terms_file, FeederTerms)
+        self._renewals_reader = RecordReader(paths.lease_renewals_file, Renewals)
+        self._state_reader = RecordReader(paths.feeder_state_file, FeederState)
+        self._state_writer = RecordWriter(paths.feeder_state_file)
         self._manager_liveness = StampReader(paths.stamp)
         self._started_at = now
         previous_state = self._state_reader.read()
-        self._has_terms = previous_state is not None and 0 < previous_state.checked_at > now - _SUCCESSION_NS
-        self._enforcer = Enforcer(previous_state if self._has_terms else None)
-        self._is_late = False  # More than half of the promised time has passed without a renewal.
-        self._silent_names = ""  # The names of the disk processes that were last logged as silent.
+        self._has_terms = (
+            previous_state is not None and 0 < previous_state.checked_at > now - _INHERITED_TERMS_MAX_AGE_NS
+        )
+        self._enforcer = PromiseEnforcer(previous_state if self._has_terms else None)
+        self._is_renewal_late = False  # More than half of the promised time has passed without a renewal.
+        self._logged_silent_names = ""  # The names of the disk processes that were last logged as silent.
         self._silent_since = 0
         self.is_orphaned = False
 
@@ -120,32 +122,36 @@ class Feeder:
     def is_armed(self) -> bool:
         return self._watchdog.reset_ms > 0
 
-    def pause_ns(self, now: int) -> int:
+    def tick_delay_ns(self, now: int) -> int:
         """Return the time until the next tick. It is shorter while the watchdog is not being fed, because little of its
         timeout may be left.
         """
         is_urgent = self._silent_since or not self._has_terms
-        return min(self._enforcer.pause_ns(now), URGENT_CHECK_NS if is_urgent else self._watchdog.feed_every_ns)
+        return min(
+            self._enforcer.time_to_next_check_ns(now),
+            URGENT_CHECK_INTERVAL_NS if is_urgent else self._watchdog.feed_every_ns,
+        )
 
     def tick(self, now: int) -> bool:
         """Feed the watchdog if the node may keep running. Return whether the node must self-fence now."""
-        if missed_ms := self._watchdog.missed_ms(now):
+        if missed_ms := self._watchdog.missed_reset_ms(now):
             return self._report_self_fence(
                 "watchdog-missed", {"device": self._watchdog.name, "timeout_ms": str(missed_ms)}
             )
-        enforcer, is_healthy = self._enforcer, self._are_disks_healthy(now)
+        enforcer, is_healthy = self._enforcer, self._are_disk_processes_alive(now)
         if (terms := self._current_terms()) is not None:
             self._enforce(terms, is_healthy, now)
         # The verdict says what to do now: feed the watchdog, stop feeding it, or self-fence.
-        verdict, age_ms = enforcer.verdict(now), (now - enforcer.renewed_at) // MILLISECOND
-        if verdict is Verdict.SELF_FENCE:
+        verdict, age_ms = enforcer.next_action(now), (now - enforcer.renewed_at) // MILLISECOND
+        if verdict is FeederAction.SELF_FENCE:
             return self._report_self_fence(
                 # "keep-lapsed": the promised time has run out without a renewal.
-                "keep-lapsed", {"age_ms": str(age_ms), "off_ms": str(enforcer.report.enforced.off_ms)}
+                "keep-lapsed",
+                {"age_ms": str(age_ms), "off_ms": str(enforcer.report.enforced.off_ms)},
             )
         if self.is_orphaned:
             return False
-        self._watchdog.tick(now, should_feed=verdict is Verdict.FEED and is_healthy)
+        self._watchdog.tick(now, should_feed=verdict is FeederAction.FEED and is_healthy)
         if terms is not None:
             self._state_writer.write(enforcer.state(now, os.getpid()))
         self._report_lateness(age_ms, now)
@@ -160,7 +166,7 @@ class Feeder:
         state = self._state_reader.read()
         if self._enforcer.deadline is None or (state is not None and state.pid != os.getpid()):
             return False
-        return not self.is_armed or self._enforcer.verdict(now) is not Verdict.FEED
+        return not self.is_armed or self._enforcer.next_action(now) is not FeederAction.FEED
 
     def close(self) -> None:
         """Disarm the watchdog. This node has left the cluster, so it may keep running, and the terms do not apply to
@@ -183,20 +189,20 @@ class Feeder:
         promise = self._enforcer.choose_promise(terms, self._renewals_reader.read() or Renewals(), now)
         if is_healthy and not self.is_orphaned:
             # `fresh_ms` is how long after a renewal the watchdog is always fed.
-            self._watchdog.adjust(promise, terms.fresh_ms, now)
+            self._watchdog.arm_for_promise(promise, terms.fresh_ms, now)
         # Arming is waiting for a disk process.
         is_pending = not self.is_armed and not self._watchdog.is_unavailable
         self._enforcer.enforce(promise, self._watchdog.reset_ms, self._watchdog.problem, is_pending=is_pending)
 
-    def _are_disks_healthy(self, now: int) -> bool:
+    def _are_disk_processes_alive(self, now: int) -> bool:
         silent_names = ", ".join(process.name for process in self._watched_processes if not process.is_alive(now))
         self._silent_since = (self._silent_since or now) if silent_names else 0
         if (
             self.is_armed
-            and silent_names != self._silent_names
+            and silent_names != self._logged_silent_names
             and (not silent_names or now - self._silent_since >= _RESUME_GRACE_NS)
         ):
-            self._silent_names = silent_names
+            self._logged_silent_names = silent_names
             if silent_names:
                 self._log.write(
                     "critical", "watchdog-starves", {"names": silent_names, "timeout_ms": str(self._watchdog.reset_ms)}
@@ -211,17 +217,17 @@ class Feeder:
         """
         deadline = self._enforcer.deadline
         left_ms = 0 if deadline is None else (deadline - now) // MILLISECOND
-        was_late, self._is_late = (
-            self._is_late,
+        was_late, self._is_renewal_late = (
+            self._is_renewal_late,
             deadline is not None and 2 * left_ms < self._enforcer.report.enforced.off_ms,
         )
-        if self._is_late and not was_late:
+        if self._is_renewal_late and not was_late:
             at_once(  # `at_once` makes the call in a thread, and waits for it only briefly.
                 functools.partial(
                     self._log.write, "warning", "renewal-late", {"age_ms": str(age_ms), "left_ms": str(left_ms)}
                 )
             )
-        elif was_late and not self._is_late:
+        elif was_late and not self._is_renewal_late:
             at_once(functools.partial(self._log.write, "notice", "renewal-back", {}))
 
     def _report_self_fence(self, code: str, fields: dict[str, str]) -> bool:
@@ -231,7 +237,7 @@ class Feeder:
 
 def watched_processes(node_config: settings.Settings, paths: places.Places) -> list[WatchedProcess]:
     """Return the disk processes to watch: one for each quorum disk, and none without a watchdog."""
-    stale_ns = disk_timing.STALE_MS * MILLISECOND
+    stale_ns = disk_timing.LIVENESS_STALE_MS * MILLISECOND
     disks = [arbiter.name for arbiter in node_config.arbiters if arbiter.kind == "disk" and node_config.watchdog.device]
     return [
         WatchedProcess(f"the disk process of {name}", StampReader(stamp_of(paths.run, name)), stale_ns)
@@ -250,7 +256,7 @@ def run(node_config: settings.Settings, wait_for_handover: bool = False) -> int:
     signal.signal(signal.SIGHUP, lambda *_: log.reopen())
     for refusal in realtime.become_realtime(_PRIORITY):
         log.write("warning", "realtime-refused", {"what": refusal})
-    handover = take_over(paths.run) if wait_for_handover else None
+    handover = take_over_watchdog(paths.run) if wait_for_handover else None
     device = Path(node_config.watchdog.device) if node_config.watchdog.device else None
     feeder = Feeder(
         device, node_config.watchdog.timeout_ms, watched_processes(node_config, paths), paths, log, clock.now()
@@ -267,10 +273,10 @@ def run(node_config: settings.Settings, wait_for_handover: bool = False) -> int:
         if feeder.tick(clock.now()):
             # Self-fence. This returns only if the node is still up.
             end_node("reboot", node_config.self_fence_command, log)
-            signal.sigtimedwait([], _RESET_NS / SECOND)
+            signal.sigtimedwait([], _SELF_FENCE_WAIT_NS / SECOND)
         if feeder.is_orphaned and not feeder.is_needed(clock.now()):
             return 0
-        signal.sigtimedwait([], feeder.pause_ns(clock.now()) / SECOND)
+        signal.sigtimedwait([], feeder.tick_delay_ns(clock.now()) / SECOND)
     feeder.close()
     return 0
 

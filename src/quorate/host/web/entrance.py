@@ -21,7 +21,7 @@ from quorate.model.ids import SECOND
 from .access import network_of
 
 SILENCE_TIMEOUT_NS = 10 * SECOND  # How long an anonymous client may stay silent, including the TLS handshake.
-ANONYMOUS_SHARE = 4  # Anonymous clients get at least one in this many connection slots.
+ANONYMOUS_SHARE_DIVISOR = 4  # Anonymous clients get at least one in this many connection slots.
 ACCEPT_BATCH = 8  # How many connections are accepted before the existing ones are read again.
 _SET_CLIENT_KEY = "known-as"  # A key in the ASGI state of a request.
 
@@ -87,7 +87,7 @@ class LimitedListener(socket.socket):
         ):
             self._evict_anonymous(from_same_host)
         elif len(entries) >= self.connections_max:
-            if client_counts and anonymous_counts.total() < max(1, self.connections_max // ANONYMOUS_SHARE):
+            if client_counts and anonymous_counts.total() < max(1, self.connections_max // ANONYMOUS_SHARE_DIVISOR):
                 busiest_client = client_counts.most_common(1)[0][0]
                 self._evict(next(entry for entry in entries if entry.client == busiest_client))
             else:

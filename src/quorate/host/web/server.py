@@ -158,7 +158,7 @@ SHUTDOWN_SECONDS = 5
 TICKS_PER_SECOND = 10  # The rate at which uvicorn calls `on_tick`.
 
 
-class Server(uvicorn.Server):
+class WebServer(uvicorn.Server):
     """A web server that reloads renewed certificates.
 
     `files` are the certificate and key files to watch. `report_error` is called with the reason if renewed files cannot
@@ -166,12 +166,17 @@ class Server(uvicorn.Server):
     """
 
     def __init__(
-        self, config: uvicorn.Config, files: tuple[str, str], report_error: Callable[[str], None], *, checks_time: bool
+        self,
+        config: uvicorn.Config,
+        tls_files: tuple[str, str],
+        report_error: Callable[[str], None],
+        *,
+        checks_validity_period: bool,
     ) -> None:
         super().__init__(config)
-        self._files = files
+        self._tls_files = tls_files
         self._report_error = report_error
-        self._checks_time = checks_time
+        self._checks_validity_period = checks_validity_period
         self._file_mtimes: list[int] = []  # The modification times of the certificate and the key.
         self._listeners: list[LimitedListener] = []
 
@@ -190,10 +195,10 @@ class Server(uvicorn.Server):
 
     def _reload_certificate_if_changed(self, context: ssl.SSLContext) -> None:
         try:
-            mtimes = [os.stat(path).st_mtime_ns for path in self._files]
+            mtimes = [os.stat(path).st_mtime_ns for path in self._tls_files]
             if mtimes != self._file_mtimes:
                 self._file_mtimes = mtimes
-                tls.renew(context, *self._files, checks_time=self._checks_time)
+                tls.renew(context, *self._tls_files, checks_time=self._checks_validity_period)
         except OSError:
             return  # The file is being replaced.
         except tls.TlsError as error:
@@ -207,11 +212,11 @@ class Server(uvicorn.Server):
 def make_server(
     application: Any,  # noqa: ANN401 - an ASGI application, for which uvicorn has no type that others share
     context: ssl.SSLContext | None = None,
-    files: tuple[str, str] = ("", ""),
+    tls_files: tuple[str, str] = ("", ""),
     report_error: Callable[[str], None] = lambda text: None,
     *,
-    checks_time: bool = True,
-) -> Server:
+    checks_validity_period: bool = True,
+) -> WebServer:
     """Create a server for an ASGI application. Without a TLS context it serves plain HTTP."""
     config = uvicorn.Config(
         application,
@@ -231,4 +236,4 @@ def make_server(
     config.load()
     config.ssl = context  # The caller creates the context, so that errors get quorate's own messages.
     config.loaded = True
-    return Server(config, files, report_error, checks_time=checks_time)
+    return WebServer(config, tls_files, report_error, checks_validity_period=checks_validity_period)

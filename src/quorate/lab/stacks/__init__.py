@@ -2,16 +2,16 @@
 heartbeat engine, or with Corosync.
 """
 
-from .configuration import FLOATING, Configuration, web_server_files
+from .configuration import VIRTUAL_IP, Configuration, web_server_files
 from .quorate import QuorateCorosyncStack, QuorateStack
-from .stack import Stack, StackError
+from .stack import ClusterStack, StackError
 
 __all__ = [
-    "FLOATING",
+    "VIRTUAL_IP",
     "Configuration",
     "QuorateCorosyncStack",
     "QuorateStack",
-    "Stack",
+    "ClusterStack",
     "StackError",
     "web_server_files",
 ]

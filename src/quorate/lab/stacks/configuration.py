@@ -9,9 +9,9 @@ from xml.sax.saxutils import quoteattr
 
 import msgspec
 
-FLOATING = "10.77.0.100"  # The virtual IP (floating IP) of the service.
+VIRTUAL_IP = "10.77.0.100"  # The virtual IP (floating IP) of the service.
 
-NGINX = """\
+NGINX_CONF = """\
 user www-data;
 worker_processes 1;
 pid /run/nginx.pid;
@@ -29,10 +29,10 @@ http {
 
 def web_server_files() -> dict[str, tuple[str, int]]:
     """Return the files of an nginx server that answers with the name of its node."""
-    return {"/etc/nginx/nginx.conf": (NGINX, 0o644)}
+    return {"/etc/nginx/nginx.conf": (NGINX_CONF, 0o644)}
 
 
-def plain_server_files() -> dict[str, tuple[str, int]]:
+def python_server_files() -> dict[str, tuple[str, int]]:
     return {"/var/lib/web/index.html": ("{node}\n", 0o644)}
 
 
@@ -80,14 +80,14 @@ class Configuration(msgspec.Struct, frozen=True, kw_only=True):
         }
 
 
-def power(nodes: Sequence[str]) -> str:
+def fence_device_primitive(nodes: Sequence[str]) -> str:
     """Return the primitive of the lab's fence device."""
     return primitive(
         "power", "stonith:fence_laboratory", {"pcmk_host_list": " ".join(nodes)}, [("monitor", "60s", "20s")]
     )
 
 
-def first_configuration(nodes: Sequence[str]) -> str:
+def initial_configuration_xml(nodes: Sequence[str]) -> str:
     """Return what docs/install.md configures before the first service.
 
     Without a fence device no service would start, and without stickiness a service would fail back to a node that
@@ -95,19 +95,19 @@ def first_configuration(nodes: Sequence[str]) -> str:
     """
     defaults = nvpairs("rsc-options", {"resource-stickiness": "100"})
     return (
-        f"<configuration><resources>{power(nodes)}</resources>"
+        f"<configuration><resources>{fence_device_primitive(nodes)}</resources>"
         f'<rsc_defaults><meta_attributes id="rsc-options">{defaults}</meta_attributes></rsc_defaults></configuration>'
     )
 
 
-def address() -> str:
+def virtual_ip_primitive() -> str:
     """Return the primitive of the virtual IP."""
     return primitive(
-        "address", "ocf:heartbeat:IPaddr2", {"ip": FLOATING, "cidr_netmask": "24"}, [("monitor", "10s", "20s")]
+        "address", "ocf:heartbeat:IPaddr2", {"ip": VIRTUAL_IP, "cidr_netmask": "24"}, [("monitor", "10s", "20s")]
     )
 
 
-def server() -> str:
+def nginx_primitive() -> str:
     """Return the primitive of the nginx web server."""
     return primitive(
         "server",
@@ -117,7 +117,7 @@ def server() -> str:
     )
 
 
-def plain_server() -> str:
+def python_server_primitive() -> str:
     """Return the primitive of a web server that needs only Python and the resource agents."""
     options = "-m http.server 80 --directory /var/lib/web"
     params = {
@@ -129,7 +129,7 @@ def plain_server() -> str:
     return primitive("server", "ocf:heartbeat:anything", params, [("monitor", "10s", "30s"), ("start", "0s", "40s")])
 
 
-def properties(nodes: Sequence[str]) -> dict[str, str]:
+def cluster_properties(nodes: Sequence[str]) -> dict[str, str]:
     """Return the cluster properties for a cluster of these nodes."""
     return {
         "stonith-enabled": "true",
@@ -138,22 +138,29 @@ def properties(nodes: Sequence[str]) -> dict[str, str]:
     }
 
 
-def web(nodes: Sequence[str], web_server: str | None = None) -> Configuration:
+def web_group_configuration(nodes: Sequence[str], web_server: str | None = None) -> Configuration:
     """Return a group of a virtual IP and a web server, with power fencing. `web_server` is a primitive to use instead
     of nginx.
     """
     return Configuration(
-        properties=properties(nodes),
-        resources=(power(nodes), f'<group id="web">{address()}{web_server or server()}</group>'),
+        properties=cluster_properties(nodes),
+        resources=(
+            fence_device_primitive(nodes),
+            f'<group id="web">{virtual_ip_primitive()}{web_server or nginx_primitive()}</group>',
+        ),
         defaults={"resource-stickiness": "200"},
     )
 
 
-def address_on_servers(nodes: Sequence[str]) -> Configuration:
+def cloned_server_configuration(nodes: Sequence[str]) -> Configuration:
     """Return a web server cloned to every node, and a virtual IP that is colocated with it."""
     return Configuration(
-        properties=properties(nodes),
-        resources=(power(nodes), f'<clone id="servers">{server()}</clone>', address()),
+        properties=cluster_properties(nodes),
+        resources=(
+            fence_device_primitive(nodes),
+            f'<clone id="servers">{nginx_primitive()}</clone>',
+            virtual_ip_primitive(),
+        ),
         constraints=(
             '<rsc_colocation id="address-with-server" rsc="address" with-rsc="servers" score="INFINITY"/>',
             '<rsc_order id="server-first" first="servers" then="address" kind="Mandatory"/>',
@@ -162,17 +169,17 @@ def address_on_servers(nodes: Sequence[str]) -> Configuration:
     )
 
 
-def dummies(nodes: Sequence[str], count: int, interval: str = "10s") -> Configuration:
+def dummy_configuration(nodes: Sequence[str], count: int, interval: str = "10s") -> Configuration:
     """Return a configuration with `count` Dummy resources and power fencing."""
     resources = [
         primitive(f"d{n}", "ocf:heartbeat:Dummy", None, [("monitor", interval, "20s")]) for n in range(1, count + 1)
     ]
     return Configuration(
-        properties=properties(nodes),
-        resources=(power(nodes), *resources),
+        properties=cluster_properties(nodes),
+        resources=(fence_device_primitive(nodes), *resources),
         defaults={"resource-stickiness": "1"},
     )
 
 
-# The ids of the resources in the `web` group, on either stack. Used by the manual-move benchmarks and by some tests.
+# The ids of the resources in the `web_group_configuration` group, on either stack. Used by the manual-move benchmarks and by some tests.
 WEB_RESOURCES = ("address", "server")

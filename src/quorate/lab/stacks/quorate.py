@@ -17,32 +17,34 @@ from quorate.host.agents.settings import command_directory
 from quorate.model import python
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
-from quorate.tools.invocation import COMMANDS
+from quorate.tools.invocation import COMPAT_COMMANDS
 
 from ..lab import PATH, Laboratory
-from ..plan import Cable, Plan
-from .stack import FENCE_AGENT, Stack, StackError
+from ..plan import LabPlan, SerialCable
+from .stack import FENCE_AGENT, ClusterStack, StackError
 
-BIN = os.path.dirname(sys.executable)
-PACKAGES = Path(__file__).resolve().parents[3]
-SOURCE = PACKAGES.parent if PACKAGES.name == "src" else PACKAGES  # For a checkout, the whole source tree.
+BIN_DIR = os.path.dirname(sys.executable)
+PACKAGES_DIR = Path(__file__).resolve().parents[3]
+SOURCE_DIR = (
+    PACKAGES_DIR.parent if PACKAGES_DIR.name == "src" else PACKAGES_DIR
+)  # For a checkout, the whole source tree.
 
 
-SYSTEM_LOG = str(Path(__file__).parents[1] / "system_log.py")
+SYSLOG_SCRIPT = str(Path(__file__).parents[1] / "system_log.py")
 HOME = "/var/lib/home"  # Root's home, on the node's own disk, because programs keep their history there.
 SYSTEMCTL = "/etc/laboratory/systemctl"  # crmsh, hints and manuals call systemctl.
 
 
-class QuorateStack(Stack):
+class QuorateStack(ClusterStack):
     name = "quorate"
     # Strings that identify the main daemon and the messaging process by their command lines.
-    manager: tuple[str, ...] = ("quorated",)
-    engine: tuple[str, ...] = ("quorate.host.engine.heartbeat",)
+    manager_patterns: tuple[str, ...] = ("quorated",)
+    engine_patterns: tuple[str, ...] = ("quorate.host.engine.heartbeat",)
 
-    def missing(self) -> str | None:
+    def missing_prerequisite(self) -> str | None:
         """Return a sentence that says what must be installed for this stack, or None."""
-        if not os.path.exists(f"{BIN}/quorate"):
-            return f"There is no command quorate in {BIN}: install quorate, or call `make demo` or `make test` in a checkout."
+        if not os.path.exists(f"{BIN_DIR}/quorate"):
+            return f"There is no command quorate in {BIN_DIR}: install quorate, or call `make demo` or `make test` in a checkout."
         return None
 
     def plan(
@@ -52,18 +54,18 @@ class QuorateStack(Stack):
         token_ms: int = 1000,
         heartbeat_networks: Sequence[str] = ("net0", "net1"),
         networks: Sequence[str] = ("net0", "net1"),
-        cables: Sequence[Cable] = (),
+        cables: Sequence[SerialCable] = (),
         two_node: bool = False,
         observe: Sequence[str] = (),
         files: dict[str, tuple[str, int]] | None = None,
-        as_real: bool = False,
-    ) -> Plan:
+        like_production: bool = False,
+    ) -> LabPlan:
         """Return the plan of a lab that runs this stack.
 
-        With `as_real`, the nodes get the settings that `quorate init` would write, a system log and a systemctl.
+        With `like_production`, the nodes get the settings that `quorate init` would write, a system log and a systemctl.
         Without it, a node that boots alone starts services, which is what most tests want.
         """
-        base_plan = Plan(nodes=tuple(nodes), networks=tuple(networks))
+        base_plan = LabPlan(nodes=tuple(nodes), networks=tuple(networks))
         lines = [
             'cluster = "laboratory"',
             'node = "{node}"',
@@ -74,7 +76,7 @@ class QuorateStack(Stack):
             'run_dir = "/run/quorate"',
             "[quorum]",
             f"two_node = {str(two_node).lower()}",
-            *(() if as_real else ("wait_for_all = false",)),
+            *(() if like_production else ("wait_for_all = false",)),
         ]
         for number, node in enumerate(nodes, 1):
             lines += ["[[nodes]]", f'name = "{node}"', f"id = {number}"]
@@ -97,35 +99,35 @@ class QuorateStack(Stack):
                 f"devices = {{ {devices} }}",
             ]
         # Corosync's own commands stay in place. Quorate's commands of the same names come earlier in PATH.
-        commands = [name for name in sorted(COMMANDS) if not name.startswith("corosync-")]
+        commands = [name for name in sorted(COMPAT_COMMANDS) if not name.startswith("corosync-")]
         environment = {
             "PATH": f"{command_directory()}:{PATH}",
-            "HOME": HOME if as_real else "/root",
+            "HOME": HOME if like_production else "/root",
             "LC_ALL": "C.UTF-8",
             "QUORATE_CONFIG": "/etc/quorate/quorate.toml",
         }
-        return Plan(
+        return LabPlan(
             nodes=tuple(nodes),
             networks=tuple(networks),
             cables=tuple(cables),
             observe=tuple(observe),
             boot=(
-                (f"{BIN}/quorate", "run", "--config", "/etc/quorate/quorate.toml"),
-                *((tuple(python.script_argv(SYSTEM_LOG)),) if as_real else ()),
+                (f"{BIN_DIR}/quorate", "run", "--config", "/etc/quorate/quorate.toml"),
+                *((tuple(python.script_argv(SYSLOG_SCRIPT)),) if like_production else ()),
             ),
             files={
                 "/etc/quorate/quorate.toml": ("\n".join(lines) + "\n", 0o644),
                 "/etc/quorate/authkey": (new_key(), 0o600),
-                **(_as_real_files() if as_real else {}),
+                **(_production_files() if like_production else {}),
                 **(files or {}),
             },
-            keep_paths=(str(SOURCE), sys.prefix, sys.base_prefix),
+            keep_paths=(str(SOURCE_DIR), sys.prefix, sys.base_prefix),
             environment=environment,
             # Agents call some commands by the distribution's absolute path.
             sbin={
                 "fence_laboratory": FENCE_AGENT,
-                **{name: f"{BIN}/{name}" for name in commands},
-                **({"systemctl": SYSTEMCTL} if as_real else {}),
+                **{name: f"{BIN_DIR}/{name}" for name in commands},
+                **({"systemctl": SYSTEMCTL} if like_production else {}),
             },
         )
 
@@ -133,7 +135,7 @@ class QuorateStack(Stack):
         return lab.read(node, "/var/log/boot-0.log")
 
 
-def _as_real_files() -> dict[str, tuple[str, int]]:
+def _production_files() -> dict[str, tuple[str, int]]:
     """Return the additional files of a plan with `as_real`: a stand-in for systemctl, and root's home."""
     systemctl = Path(__file__).parents[1] / "systemctl.sh"
     return {SYSTEMCTL: (systemctl.read_text(), 0o755), f"{HOME}/.hushlogin": ("", 0o644)}
@@ -142,7 +144,7 @@ def _as_real_files() -> dict[str, tuple[str, int]]:
 def new_key() -> str:
     with tempfile.TemporaryDirectory() as directory:
         result = subprocess.run(
-            [f"{BIN}/quorate", "keygen", f"{directory}/authkey"], capture_output=True, text=True, check=False
+            [f"{BIN_DIR}/quorate", "keygen", f"{directory}/authkey"], capture_output=True, text=True, check=False
         )
         if result.returncode:
             raise StackError(f"quorate keygen: {result.stderr.strip()}")
@@ -155,9 +157,9 @@ COROSYNC_LOG = "/var/log/corosync.log"
 
 class QuorateCorosyncStack(QuorateStack):
     name = "quorate on corosync"
-    engine = ("corosync", "-f")
+    engine_patterns = ("corosync", "-f")
 
-    def missing(self) -> str | None:
+    def missing_prerequisite(self) -> str | None:
         if shutil.which("corosync", path=PATH) is None:
             return "Corosync is not installed: as root, apt-get install --no-install-recommends corosync."
         return super().missing()
@@ -169,12 +171,12 @@ class QuorateCorosyncStack(QuorateStack):
         token_ms: int = 1000,
         heartbeat_networks: Sequence[str] = ("net0", "net1"),
         networks: Sequence[str] = ("net0", "net1"),
-        cables: Sequence[Cable] = (),
+        cables: Sequence[SerialCable] = (),
         two_node: bool = False,
         observe: Sequence[str] = (),
         files: dict[str, tuple[str, int]] | None = None,
-        as_real: bool = False,
-    ) -> Plan:
+        like_production: bool = False,
+    ) -> LabPlan:
         if cables:
             raise StackError("Corosync has no serial links; plan it without cables")
         plan = super().plan(
@@ -185,7 +187,7 @@ class QuorateCorosyncStack(QuorateStack):
             two_node=two_node,
             observe=observe,
             files=files,
-            as_real=as_real,
+            like_production=like_production,
         )
         text, mode = plan.files["/etc/quorate/quorate.toml"]
         text = text.replace('engine = "heartbeat"', 'engine = "corosync"')

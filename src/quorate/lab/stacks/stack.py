@@ -10,31 +10,31 @@ from collections.abc import Callable, Sequence
 from typing import TypeVar
 from xml.etree import ElementTree
 
-from quorate.host.agents.settings import shipped_directory
+from quorate.host.agents.settings import shipped_agents_directory
 
 from ..kernel import boottime_ns
-from ..lab import PATIENCE_SECONDS, Laboratory
+from ..lab import MIN_TIMEOUT_SECONDS, Laboratory
 from ..machine import LaboratoryError
-from ..plan import Cable, Plan
+from ..plan import LabPlan, SerialCable
 from .configuration import Configuration
 
 T = TypeVar("T")
-FENCE_AGENT = str(shipped_directory("fence") / "fence_laboratory")
+FENCE_AGENT = str(shipped_agents_directory("fence") / "fence_laboratory")
 
 
 class StackError(Exception):
     """The stack did not reach the expected state. The message says what was seen instead."""
 
 
-class Stack(ABC):
+class ClusterStack(ABC):
     """A cluster stack that can run on a lab's nodes and that provides `cibadmin` and `crm_mon`."""
 
     name: str
-    manager: tuple[str, ...]  # Strings that identify the manager's process by its command line.
-    engine: tuple[str, ...]  # The same for the group communication engine.
+    manager_patterns: tuple[str, ...]  # Strings that identify the manager's process by its command line.
+    engine_patterns: tuple[str, ...]  # The same for the group communication engine.
 
     @abstractmethod
-    def missing(self) -> str | None:
+    def missing_prerequisite(self) -> str | None:
         """Return a sentence that says what must be installed for this stack, or None."""
 
     @abstractmethod
@@ -45,11 +45,11 @@ class Stack(ABC):
         token_ms: int = 1000,
         heartbeat_networks: Sequence[str] = ("net0", "net1"),
         networks: Sequence[str] = ("net0", "net1"),
-        cables: Sequence[Cable] = (),
+        cables: Sequence[SerialCable] = (),
         two_node: bool = False,
         observe: Sequence[str] = (),
         files: dict[str, tuple[str, int]] | None = None,
-    ) -> Plan: ...
+    ) -> LabPlan: ...
 
     @abstractmethod
     def logs(self, lab: Laboratory, node: str) -> str: ...
@@ -57,14 +57,14 @@ class Stack(ABC):
     def configure(self, lab: Laboratory, node: str, configuration: Configuration) -> None:
         xml = f"<configuration>{''.join(configuration.sections().values())}</configuration>"
         command = ["cibadmin", "--modify", "--allow-create", "--xml-text", xml]
-        self.until("the configuration is accepted", lambda: lab.run(node, command), timeout=30)
+        self.wait_until("the configuration is accepted", lambda: lab.run(node, command), timeout=30)
 
     def status(self, lab: Laboratory, node: str) -> ElementTree.Element:
         """Return the XML output of `crm_mon` on a node."""
         result = lab.run(node, ["crm_mon", "--one-shot", "--output-as=xml"], timeout=20)
         return ElementTree.fromstring(result.stdout)
 
-    def online(self, lab: Laboratory, node: str) -> set[str]:
+    def online_nodes(self, lab: Laboratory, node: str) -> set[str]:
         """Return the nodes that are online, as `node` sees it."""
         return self._online_nodes(self.status(lab, node))
 
@@ -76,7 +76,7 @@ class Stack(ABC):
             if node.get("online") == "true" and node.get("pending") != "true" and node.get("unclean") != "true"
         }
 
-    def running(self, lab: Laboratory, node: str) -> dict[str, set[str]]:
+    def running_resources(self, lab: Laboratory, node: str) -> dict[str, set[str]]:
         """Return, for each resource, the nodes that it is active on, as `node` sees it."""
         return self._running_resources(self.status(lab, node))
 
@@ -90,19 +90,26 @@ class Stack(ABC):
             by_resource.setdefault(resource.get("id", ""), set()).update(set() if is_unsettled else active_on)
         return by_resource
 
-    def until(self, what: str, ask: Callable[[], T], timeout: float = 60, step: float = 0.1, grows: bool = True) -> T:
-        """Poll `ask` until it returns a true value, and return that value. A command that fails in the meantime counts
+    def wait_until(
+        self,
+        description: str,
+        condition: Callable[[], T],
+        timeout: float = 60,
+        interval_s: float = 0.1,
+        backs_off: bool = True,
+    ) -> T:
+        """Poll `condition` until it returns a true value, and return that value. A command that fails in the meantime counts
         as false.
 
-        `what` describes the condition for the error message. `timeout` is raised to at least `PATIENCE_SECONDS`. With
-        `grows`, the interval between polls grows to a tenth of the time waited, up to a second, because most polls
+        `description` describes the condition for the error message. `timeout` is raised to at least `MIN_TIMEOUT_SECONDS`. With
+        `backs_off`, the interval between polls grows to a tenth of the time waited, up to a second, because most polls
         start a command.
         """
-        timeout = max(timeout, PATIENCE_SECONDS)
+        timeout = max(timeout, MIN_TIMEOUT_SECONDS)
         start_ns = boottime_ns()
         while True:
             try:
-                result, last_result = ask(), ""
+                result, last_result = condition(), ""
                 if result:
                     return result
                 last_result = repr(result)
@@ -110,27 +117,31 @@ class Stack(ABC):
                 last_result = str(error)
             waited_s = (boottime_ns() - start_ns) / 1e9
             if waited_s > timeout:
-                raise StackError(f"not within {timeout:.0f} s: {what} (last seen: {last_result})")
-            time.sleep(max(step, min(waited_s / 10, 1.0)) if grows else step)
+                raise StackError(f"not within {timeout:.0f} s: {description} (last seen: {last_result})")
+            time.sleep(max(interval_s, min(waited_s / 10, 1.0)) if backs_off else interval_s)
 
-    def all_online(self, lab: Laboratory, nodes: Sequence[str] | None = None, timeout: float = 90) -> None:
+    def wait_until_online(self, lab: Laboratory, nodes: Sequence[str] | None = None, timeout: float = 90) -> None:
         """Wait until `nodes` (by default all nodes) are online."""
         expected_nodes = set(nodes or lab.plan.nodes)
         viewer = sorted(expected_nodes)[0]
-        self.until(
-            f"{' '.join(sorted(expected_nodes))} online", lambda: self.online(lab, viewer) >= expected_nodes, timeout
+        self.wait_until(
+            f"{' '.join(sorted(expected_nodes))} online",
+            lambda: self.online_nodes(lab, viewer) >= expected_nodes,
+            timeout,
         )
 
-    def runs(self, lab: Laboratory, viewer: str, resources: Sequence[str], timeout: float = 60) -> None:
+    def wait_until_running(self, lab: Laboratory, viewer: str, resources: Sequence[str], timeout: float = 60) -> None:
         """Wait until the node `viewer` sees all `resources` running."""
 
         def is_running() -> bool:
-            active_nodes = self.running(lab, viewer)
+            active_nodes = self.running_resources(lab, viewer)
             return all(active_nodes.get(resource) for resource in resources)
 
-        self.until(f"{' '.join(resources)} running", is_running, timeout)
+        self.wait_until(f"{' '.join(resources)} running", is_running, timeout)
 
-    def settled(self, lab: Laboratory, nodes: Sequence[str], resources: Sequence[str], timeout: float = 150) -> None:
+    def wait_until_settled(
+        self, lab: Laboratory, nodes: Sequence[str], resources: Sequence[str], timeout: float = 150
+    ) -> None:
         """Wait until a single poll finds the nodes online, each with its engine running, no fencing pending, and the
         resources running.
 
@@ -148,10 +159,10 @@ class Stack(ABC):
                     event.get("target", "") for event in tree.iterfind(".//fence_event[@status='pending']")
                 ],
                 "not running": [resource for resource in resources if not active_nodes.get(resource)],
-                "without a group layer": [node for node in nodes if not lab.pids(node, *self.engine)],
+                "without a group layer": [node for node in nodes if not lab.pids(node, *self.engine_patterns)],
             }
             if problems := [f"{label}: {' '.join(names)}" for label, names in unmet_conditions.items() if names]:
                 raise LaboratoryError("; ".join(problems))
             return True
 
-        self.until(f"{' '.join(nodes)} online and {' '.join(resources)} running", check, timeout, step=0.5)
+        self.wait_until(f"{' '.join(nodes)} online and {' '.join(resources)} running", check, timeout, interval_s=0.5)

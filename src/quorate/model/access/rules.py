@@ -54,11 +54,11 @@ class Limit(msgspec.Struct, frozen=True, kw_only=True):
     each: int = 0  # The limit for one user other than root.
     others: int = 0  # The limit for all such users together.
 
-    def has_room(self, held: int, total: int) -> bool:
-        """Return whether a user other than root may take one more. That user holds `held`, and all such users together
-        hold `total`.
+    def has_room(self, user_count: int, total_count: int) -> bool:
+        """Return whether a user other than root may take one more. That user holds `user_count`, and all such users together
+        hold `total_count`.
         """
-        return held < self.each and total < self.others
+        return user_count < self.each and total_count < self.others
 
 
 class Listener(msgspec.Struct, frozen=True, kw_only=True):

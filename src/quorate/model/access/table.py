@@ -30,8 +30,10 @@ KEYS, BYTES = "keys", "bytes of keys and values"
 _ROOT = frozenset({Role.ROOT})
 _MEMBERS = _ROOT | {Role.MEMBER}  # Root, and the members whom no ACLs limit.
 _ALL_MEMBERS = _MEMBERS | {Role.RESTRICTED}
-_SERVICE = _ROOT | {Role.SERVICE}  # Root, and the unprivileged quorate process for which the socket exists.
-_ALLOWED = _ROOT | {Role.ALLOWED}  # Root, and the users listed in `allow` under [store] in quorate.toml.
+_ROOT_AND_CLIENT_PROCESS = _ROOT | {
+    Role.SERVICE
+}  # Root, and the unprivileged quorate process for which the socket exists.
+_ROOT_AND_ALLOWED_USERS = _ROOT | {Role.ALLOWED}  # Root, and the users listed in `allow` under [store] in quorate.toml.
 # Network clients that have presented the socket's `credential`.
 _AUTHENTICATED = frozenset({Role.AUTHENTICATED})
 _EVERYBODY = frozenset(Role)
@@ -124,13 +126,13 @@ STORE_FOR_GATEWAY = Listener(
     files=("store/service.py",),
     limits={CONNECTIONS: Limit(root=16, each=16, others=16)},
     requests={
-        "Read": Rule("read keys that begin with a slash", _SERVICE),
-        "Do": Rule("write and delete such keys", _SERVICE),
-        "Watch": Rule("watch such keys", _SERVICE),
-        "Unwatch": Rule("end a watch of the same connection", _SERVICE),
-        "Grant": Rule("get a lease", _SERVICE),
-        "Renew": Rule("renew a lease", _SERVICE),
-        "Revoke": Rule("revoke a lease", _SERVICE),
+        "Read": Rule("read keys that begin with a slash", _ROOT_AND_CLIENT_PROCESS),
+        "Do": Rule("write and delete such keys", _ROOT_AND_CLIENT_PROCESS),
+        "Watch": Rule("watch such keys", _ROOT_AND_CLIENT_PROCESS),
+        "Unwatch": Rule("end a watch of the same connection", _ROOT_AND_CLIENT_PROCESS),
+        "Grant": Rule("get a lease", _ROOT_AND_CLIENT_PROCESS),
+        "Renew": Rule("renew a lease", _ROOT_AND_CLIENT_PROCESS),
+        "Revoke": Rule("revoke a lease", _ROOT_AND_CLIENT_PROCESS),
     },
 )
 
@@ -140,14 +142,14 @@ GATEWAY = Listener(
     files=("store/etcd/process.py",),
     limits={CONNECTIONS: Limit(root=256, each=256, others=384)},
     requests={
-        "/v3/kv/range": Rule("read the user's own keys", _ALLOWED),
-        "/v3/kv/put": Rule("write such a key", _ALLOWED),
-        "/v3/kv/deleterange": Rule("delete such keys", _ALLOWED),
-        "/v3/kv/txn": Rule("run a transaction on such keys", _ALLOWED),
-        "/v3/watch": Rule("watch such keys", _ALLOWED),
-        "/v3/lease/grant": Rule("get a lease", _ALLOWED),
-        "/v3/lease/keepalive": Rule("renew a lease; this needs its secret number", _ALLOWED),
-        "/v3/lease/revoke": Rule("revoke a lease; this needs its secret number", _ALLOWED),
+        "/v3/kv/range": Rule("read the user's own keys", _ROOT_AND_ALLOWED_USERS),
+        "/v3/kv/put": Rule("write such a key", _ROOT_AND_ALLOWED_USERS),
+        "/v3/kv/deleterange": Rule("delete such keys", _ROOT_AND_ALLOWED_USERS),
+        "/v3/kv/txn": Rule("run a transaction on such keys", _ROOT_AND_ALLOWED_USERS),
+        "/v3/watch": Rule("watch such keys", _ROOT_AND_ALLOWED_USERS),
+        "/v3/lease/grant": Rule("get a lease", _ROOT_AND_ALLOWED_USERS),
+        "/v3/lease/keepalive": Rule("renew a lease; this needs its secret number", _ROOT_AND_ALLOWED_USERS),
+        "/v3/lease/revoke": Rule("revoke a lease; this needs its secret number", _ROOT_AND_ALLOWED_USERS),
         "/version": Rule("see the version", _EVERYBODY),
         "/v3/cluster/member/list": Rule("see the node's name and the gateway's address", _EVERYBODY),
         "/v3/auth/authenticate": Rule("learn that there are no passwords", _EVERYBODY),
@@ -210,17 +212,19 @@ CONSOLE_BACKEND = Listener(
     limits={CONNECTIONS: Limit(root=64, each=64, others=64)},
     credential="a session or token of the console, or the link of an alert; its scope and the user's ACLs apply as well",
     requests={
-        "Judge": Rule("check a session or token", _SERVICE),
-        "CheckLink": Rule("check a login link", _SERVICE),
-        "Enter": Rule("turn a login link into a session", _SERVICE),
-        "OnDuty": Rule("open the link of an alert", _SERVICE),
-        "Guest": Rule("identify the sender of a request to a public page", _SERVICE),
-        "Leave": Rule("end a session", _SERVICE),
-        "For": Rule("pass on a request together with the credential", _SERVICE),
-        "StatusQuery": Rule("see the status; without a credential, secrets are masked", _SERVICE | _AUTHENTICATED),
-        "Subscribe": Rule("get a message about each change", _SERVICE),
-        "AnswerGiven": Rule("give the signed answer to an alert", _SERVICE),
-        "AnswerQuery": Rule("see what a signed answer says", _SERVICE),
+        "Judge": Rule("check a session or token", _ROOT_AND_CLIENT_PROCESS),
+        "CheckLink": Rule("check a login link", _ROOT_AND_CLIENT_PROCESS),
+        "Enter": Rule("turn a login link into a session", _ROOT_AND_CLIENT_PROCESS),
+        "OnDuty": Rule("open the link of an alert", _ROOT_AND_CLIENT_PROCESS),
+        "Guest": Rule("identify the sender of a request to a public page", _ROOT_AND_CLIENT_PROCESS),
+        "Leave": Rule("end a session", _ROOT_AND_CLIENT_PROCESS),
+        "For": Rule("pass on a request together with the credential", _ROOT_AND_CLIENT_PROCESS),
+        "StatusQuery": Rule(
+            "see the status; without a credential, secrets are masked", _ROOT_AND_CLIENT_PROCESS | _AUTHENTICATED
+        ),
+        "Subscribe": Rule("get a message about each change", _ROOT_AND_CLIENT_PROCESS),
+        "AnswerGiven": Rule("give the signed answer to an alert", _ROOT_AND_CLIENT_PROCESS),
+        "AnswerQuery": Rule("see what a signed answer says", _ROOT_AND_CLIENT_PROCESS),
         "Fate": Rule("ask for the result of an earlier request", _AUTHENTICATED),
         "WaitIdle": Rule("wait until the cluster has nothing left to do", _AUTHENTICATED),
         "CibChange": Rule("patch the configuration", _AUTHENTICATED),
@@ -239,8 +243,8 @@ ANSWERS_BACKEND = Listener(
     files=("peer_requests/answers.py",),
     limits={CONNECTIONS: Limit(root=16, each=16, others=16)},
     requests={
-        "AnswerGiven": Rule("give the signed answer to an alert", _SERVICE),
-        "AnswerQuery": Rule("see what a signed answer says", _SERVICE),
+        "AnswerGiven": Rule("give the signed answer to an alert", _ROOT_AND_CLIENT_PROCESS),
+        "AnswerQuery": Rule("see what a signed answer says", _ROOT_AND_CLIENT_PROCESS),
     },
 )
 

@@ -32,7 +32,7 @@ class AgentError(Exception):
         self.report = report
 
 
-class Parameter(msgspec.Struct, frozen=True, kw_only=True):
+class AgentParameter(msgspec.Struct, frozen=True, kw_only=True):
     """A parameter of an agent."""
 
     name: str
@@ -46,8 +46,8 @@ class Parameter(msgspec.Struct, frozen=True, kw_only=True):
     deprecated: bool = False
     obsoletes: str | None = None
     values: tuple[str, ...] = ()  # The choices of a parameter of the type select.
-    short: str = ""
-    long: str = ""
+    short_description: str = ""
+    long_description: str = ""
 
 
 class AgentAction(msgspec.Struct, frozen=True, kw_only=True):
@@ -63,18 +63,18 @@ class AgentAction(msgspec.Struct, frozen=True, kw_only=True):
     automatic: bool = False  # For a fence agent's `on`: it runs when the node joins (unfencing).
 
 
-class Metadata(msgspec.Struct, frozen=True, kw_only=True):
+class AgentMetadata(msgspec.Struct, frozen=True, kw_only=True):
     """The metadata of an agent."""
 
     name: str
     version: str = ""  # The agent's own version.
     ocf_version: str = "1.0"  # The version of the OCF API that it follows.
-    short: str = ""
-    long: str = ""
-    parameters: tuple[Parameter, ...] = ()
+    short_description: str = ""
+    long_description: str = ""
+    parameters: tuple[AgentParameter, ...] = ()
     actions: tuple[AgentAction, ...] = ()
 
-    def parameter(self, name: str) -> Parameter | None:
+    def parameter(self, name: str) -> AgentParameter | None:
         return next((parameter for parameter in self.parameters if parameter.name == name), None)
 
     def action(self, name: str, role: str | None = None) -> AgentAction | None:
@@ -121,13 +121,13 @@ class Metadata(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     @property
-    def unfences(self) -> bool:
+    def requires_unfencing(self) -> bool:
         """Return whether this fence agent must unfence a node before the node may run resources."""
         action = self.action("on")
         return action is not None and action.automatic
 
 
-def fence_input(options: Mapping[str, str]) -> bytes:
+def format_fence_agent_input(options: Mapping[str, str]) -> bytes:
     """Return the standard input of a fence agent, with one line per option. Line breaks are replaced, because they
     would inject an option.
     """
@@ -135,7 +135,7 @@ def fence_input(options: Mapping[str, str]) -> bytes:
     return "".join(f"{line}\n" for line in lines).encode()
 
 
-def parse_metadata(data: bytes, agent: str = "") -> Metadata:
+def parse_metadata(data: bytes, agent: str = "") -> AgentMetadata:
     """Parse the metadata that an agent printed. `agent` is its name for error messages. Raises AgentError if there is
     no metadata XML.
     """
@@ -162,12 +162,12 @@ def parse_metadata(data: bytes, agent: str = "") -> Metadata:
         raise _error(agent, say("agents.not-xml", error=str(error)), line) from None
     if root is None or root.tag != "resource-agent":
         raise _error(agent, say("agents.other-xml", element="nothing" if root is None else str(root.tag)))
-    return Metadata(
+    return AgentMetadata(
         name=root.get("name", agent),
         version=_version(root),
         ocf_version=_ocf_version(root),
-        short=_description(root, "shortdesc") or root.get("shortdesc", ""),
-        long=_description(root, "longdesc"),
+        short_description=_description(root, "shortdesc") or root.get("shortdesc", ""),
+        long_description=_description(root, "longdesc"),
         parameters=tuple(
             _parse_parameter(element) for element in root.iterfind("parameters/parameter") if element.get("name")
         ),
@@ -179,7 +179,11 @@ def _error(agent: str, message: Sentence, line: int | None = None) -> AgentError
     location = Location(file=agent or None, line=line)
     return AgentError(
         Diagnostic(
-            code="agent-metadata", what=message, exit_code=ExitCode.DATAERR, place=location, remedy=say("agents.run-it")
+            code="agent-metadata",
+            problem=message,
+            exit_code=ExitCode.DATAERR,
+            location=location,
+            remedy=say("agents.run-it"),
         )
     )
 
@@ -215,11 +219,11 @@ def _is_ocf_1_1(version: str) -> bool:
     return tuple(parse_digits(part) for part in version.split(".")) >= (1, 1)
 
 
-def _parse_parameter(element: etree._Element) -> Parameter:
+def _parse_parameter(element: etree._Element) -> AgentParameter:
     content = element.find("content")
     default = None if content is None else content.get("default")
     group = element.get("unique-group")
-    return Parameter(
+    return AgentParameter(
         name=element.get("name", ""),
         kind="string" if content is None else content.get("type", "string"),
         default=default,
@@ -231,8 +235,8 @@ def _parse_parameter(element: etree._Element) -> Parameter:
         deprecated=is_true(element.get("deprecated")) or element.find("deprecated") is not None,
         obsoletes=element.get("obsoletes"),
         values=() if content is None else tuple(option.get("value", "") for option in content.iterfind("option")),
-        short=_description(element, "shortdesc"),
-        long=_description(element, "longdesc"),
+        short_description=_description(element, "shortdesc"),
+        long_description=_description(element, "longdesc"),
     )
 
 

@@ -2,7 +2,7 @@
 reason for the status display.
 
 It decides which lines can be the cause of a failure, how much of them is shown, and how they are made safe for a
-terminal. A reason is either plain text or a localized message (`Said`).
+terminal. A reason is either plain text or a localized message (`LocalizedText`).
 
 Source: the output of `ocf-shellfuncs` of resource-agents and of the library of fence-agents (both 4.12).
 """
@@ -12,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
 REASON_CHARACTERS_MAX = 200  # The length of an exit reason. It must fit an error with a file name and line.
-ADDED_CHARACTERS_MIN = 80  # The space for the last output lines, however long the agent's own reason is.
+EXCERPT_CHARACTERS_MIN = 80  # The space for the last output lines, however long the agent's own reason is.
 LOG_LINES_MAX = 100  # Per run of an agent.
 LOG_CHARACTERS_MAX = 1_000  # Per line.
 _EXIT_REASON_PREFIX = "ocf-exit-reason:"
@@ -88,7 +88,7 @@ def likeliest_cause(error_output: str) -> str:
     return (error_lines or other_lines or [""])[-1]
 
 
-def full_reason(reason: Said, code: int | None, error_output: str) -> Said:
+def full_reason(reason: LocalizedText, code: int | None, error_output: str) -> LocalizedText:
     """Return the agent's own exit reason, then its exit code if `code` is given, then as many of its last lines as fit,
     errors first.
     """
@@ -96,11 +96,13 @@ def full_reason(reason: Said, code: int | None, error_output: str) -> Said:
     if code is not None:
         parts.append(say("reasons.exit-code", code=code))
     reason_text = in_words(reason)
-    width = max(REASON_CHARACTERS_MAX - len("; ".join(map(in_words, parts))), ADDED_CHARACTERS_MIN)
+    width = max(REASON_CHARACTERS_MAX - len("; ".join(map(in_words, parts))), EXCERPT_CHARACTERS_MIN)
     excerpt = ""
     for group in candidate_lines(error_output):
         width -= len(f"{excerpt}; ") if excerpt else 0
-        excerpt = _most_relevant([line for line in group if line not in reason_text], width, may_cut=not excerpt)
+        excerpt = _most_relevant_text(
+            [line for line in group if line not in reason_text], width, may_shorten=not excerpt
+        )
         parts += [excerpt] if excerpt else []
     plain_parts = [part for part in parts if isinstance(part, str)]
     return (
@@ -112,18 +114,18 @@ def full_reason(reason: Said, code: int | None, error_output: str) -> Said:
     )
 
 
-def _most_relevant(output_lines: Sequence[str], width: int, *, may_cut: bool) -> str:
+def _most_relevant_text(output_lines: Sequence[str], width: int, *, may_shorten: bool) -> str:
     """Return the last lines that fit. If that would omit lines with an error, prefer those.
 
     Many programs print a banner before the error, and advice after it.
     """
-    last_text = _last_lines(output_lines, width, may_cut=may_cut)
+    last_text = _last_lines(output_lines, width, may_shorten=may_shorten)
     error_lines = [line for line in output_lines if _ERROR_WORDS.search(line)]
     if len(output_lines) < 2 or all(line in last_text for line in error_lines):
         return last_text
     text = "; ".join(error_lines)
     if len(text) > width:
-        return shorten(text, width) if may_cut else _last_lines(error_lines, width, may_cut=False)
+        return shorten(text, width) if may_shorten else _last_lines(error_lines, width, may_shorten=False)
     return (
         f"{text}; {output_lines[-1]}"
         if output_lines[-1] not in error_lines and len(f"{text}; {output_lines[-1]}") <= width
@@ -131,11 +133,11 @@ def _most_relevant(output_lines: Sequence[str], width: int, *, may_cut: bool) ->
     )
 
 
-def _last_lines(output_lines: Sequence[str], width: int, *, may_cut: bool) -> str:
-    """Return the last line, shortened if that is needed and `may_cut` allows it, with as many preceding lines as fit."""
+def _last_lines(output_lines: Sequence[str], width: int, *, may_shorten: bool) -> str:
+    """Return the last line, shortened if that is needed and `may_shorten` allows it, with as many preceding lines as fit."""
     joined = ""
     for line in reversed(output_lines):
-        candidate = f"{line}; {joined}" if joined else shorten(line, width) if may_cut else line
+        candidate = f"{line}; {joined}" if joined else shorten(line, width) if may_shorten else line
         if len(candidate) > width:
             break
         joined = candidate

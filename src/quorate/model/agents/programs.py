@@ -29,9 +29,9 @@ NAME_CHARACTERS_MAX = 200  # The kernel allows 255, and systemd adds a suffix.
 NOT_FENCE_AGENTS = frozenset(
     {"fence_ack_manual", "fence_check", "fence_kdump_send", "fence_node", "fence_tool", "fence_virtd"}
 )
-_name = lazy_pattern(r"[A-Za-z0-9_][A-Za-z0-9_.@+-]*")
-_fence_name = lazy_pattern(r"fence_[A-Za-z0-9_.+-]+")
-_unit_name = lazy_pattern(r"[A-Za-z0-9:_\\@-][A-Za-z0-9:_.\\@-]*")
+_NAME_PATTERN = lazy_pattern(r"[A-Za-z0-9_][A-Za-z0-9_.@+-]*")
+_FENCE_NAME_PATTERN = lazy_pattern(r"fence_[A-Za-z0-9_.+-]+")
+_UNIT_NAME_PATTERN = lazy_pattern(r"[A-Za-z0-9:_\\@-][A-Za-z0-9:_.\\@-]*")
 
 
 class NoSuchAgent(SaidError):
@@ -56,12 +56,12 @@ def is_valid_name(agent_class: str, name: str) -> bool:
         return False
     match agent_class:
         case "stonith":
-            return _fence_name.fullmatch(name) is not None and name not in NOT_FENCE_AGENTS
+            return _FENCE_NAME_PATTERN.fullmatch(name) is not None and name not in NOT_FENCE_AGENTS
         case "systemd":
-            return _unit_name.fullmatch(name) is not None
+            return _UNIT_NAME_PATTERN.fullmatch(name) is not None
         case "service":
             return is_valid_name("lsb", name) or is_valid_name("systemd", name)
-    return _name.fullmatch(name) is not None
+    return _NAME_PATTERN.fullmatch(name) is not None
 
 
 def search_path(directories: AgentDirectories, agent_class: str, provider: str | None = None) -> tuple[str, ...]:
@@ -144,7 +144,7 @@ UNIT_SUFFIXES = (
     ".automount",
 )
 # The unit types that are commonly run as resources.
-LISTED_UNITS = (SERVICE_SUFFIX, ".socket", ".mount", ".timer", ".path")
+COMMON_UNIT_SUFFIXES = (SERVICE_SUFFIX, ".socket", ".mount", ".timer", ".path")
 
 
 def unit_name(agent: str) -> str:

@@ -21,7 +21,7 @@ class NamedProcess(msgspec.Struct, frozen=True, array_like=True):
 class FileSystem(msgspec.Struct, frozen=True, omit_defaults=True):
     """The file system on which a file lies."""
 
-    point: str
+    mount_point: str = msgspec.field(name="point")
     type: str
     source: str  # What is mounted there.
     device: str = ""  # The device number of the disk; "" for none.
@@ -31,7 +31,9 @@ class BlockDevice(msgspec.Struct, frozen=True, omit_defaults=True):
     """A block device that a process is waiting for."""
 
     name: str
-    completed: int = 0  # The requests that it completed during the sampling window.
+    completed_requests: int = msgspec.field(
+        default=0, name="completed"
+    )  # The requests that it completed during the sampling window.
     is_suspended: bool = False
 
 
@@ -42,7 +44,7 @@ class Socket(msgspec.Struct, frozen=True, omit_defaults=True):
     state: str = ""  # open, connecting, listening or closing; "" if it has no state.
     peer: str = ""  # An address and port, or a path.
     retransmissions: int = msgspec.field(default=0, name="repeats")
-    unsent: int = 0
+    unacknowledged_bytes: int = msgspec.field(default=0, name="unsent")
     peer_pids: tuple[int, ...] = msgspec.field(
         default=(), name="ends"
     )  # The PIDs of the local processes at the other end.
@@ -56,9 +58,11 @@ class ProcessSample(msgspec.Struct, frozen=True, omit_defaults=True):
     name: str
     states: str  # One state letter per sample, as in `ps`; "-" before the process started or after it exited.
     # What the process belongs to; "other" is a process that one of the others waits for.
-    part: Literal["operation", "service", "other"] = "operation"
+    belongs_to: Literal["operation", "service", "other"] = msgspec.field(default="operation", name="part")
     call: str = ""  # The system call that it was in all the time; "" if it was in several or in none.
-    functions: tuple[str, ...] = ()  # The kernel functions in which it waited, innermost first.
+    kernel_stack: tuple[str, ...] = msgspec.field(
+        default=(), name="functions"
+    )  # The kernel functions in which it waited, innermost first.
     # The file that the call works on. For a disk wait, this and `file_system` are set only if the file system was the
     # same in every sample.
     file: str = ""
@@ -67,11 +71,15 @@ class ProcessSample(msgspec.Struct, frozen=True, omit_defaults=True):
     awaited_pids: tuple[int, ...] = msgspec.field(
         default=(), name="ends"
     )  # The PIDs that it waits for: at the other end of a pipe, or to exit.
-    holders: tuple[NamedProcess, ...] = ()  # The holders of the file lock that it waits for.
-    is_lock: bool = False
-    ran_ms: int = 0  # Its CPU time during the window.
-    waited_ms: int = 0  # The time that it was runnable but without a CPU during the window.
-    sleeps_s: float = 0  # The duration of the sleep that it requested.
+    lock_holders: tuple[NamedProcess, ...] = msgspec.field(
+        default=(), name="holders"
+    )  # The holders of the file lock that it waits for.
+    waits_for_lock: bool = msgspec.field(default=False, name="is_lock")
+    cpu_ms: int = msgspec.field(default=0, name="ran_ms")  # Its CPU time during the window.
+    runqueue_wait_ms: int = msgspec.field(
+        default=0, name="waited_ms"
+    )  # The time that it was runnable but without a CPU during the window.
+    requested_sleep_s: float = msgspec.field(default=0, name="sleeps_s")  # The duration of the sleep that it requested.
     # Its command line shows that it waits for a lock, as PostgreSQL's processes do.
     has_waiting_title: bool = False
     is_frozen: bool = False
@@ -90,4 +98,6 @@ class WaitSample(msgspec.Struct, frozen=True, omit_defaults=True):
     full_file_systems: tuple[str, ...] = msgspec.field(
         default=(), name="full"
     )  # The full file systems that the processes use.
-    answered_ms: int = -1  # How long ago the service last replied to one of its own clients; -1 if unknown.
+    last_reply_age_ms: int = msgspec.field(
+        default=-1, name="answered_ms"
+    )  # How long ago the service last replied to one of its own clients; -1 if unknown.

@@ -5,7 +5,7 @@ This module defines how an alert is read with its recipients, attributes and fil
 those of its alert, and attribute sets may have date rules. It also defines the kinds of events, and which filter passes
 each. `core/alerts` decides when an event occurs, and `host/alerts` runs the agents.
 
-Besides Pacemaker's kinds of events (node, fencing, resource, attribute), quorate has its own. `OWN_KINDS` assigns each
+Besides Pacemaker's kinds of events (node, fencing, resource, attribute), quorate has its own. `QUORATE_KINDS` assigns each
 of those to a class of Pacemaker's <select>, and the event passes if that class is selected. An alert can instead list
 the wanted kinds in its meta attribute `quorate-kinds` ("none" for none).
 
@@ -39,7 +39,7 @@ INFINITY = 1_000_000
 
 # For each kind of event, the class by which a <select> names it: first Pacemaker's four kinds, then quorate's.
 PACEMAKER_KINDS = {"node": "nodes", "fencing": "fencing", "resource": "resources", "attribute": "attributes"}
-OWN_KINDS = {
+QUORATE_KINDS = {
     "quorum": "nodes",
     "link": "nodes",
     "split-brain": "nodes",
@@ -74,10 +74,12 @@ class Alert(msgspec.Struct, frozen=True, kw_only=True):
     id: str
     path: str
     recipients: tuple[Recipient, ...]
-    classes: frozenset[str] | None = None  # None without a <select>, which means nodes, fencing and resources.
+    selected_classes: frozenset[str] | None = msgspec.field(
+        default=None, name="classes"
+    )  # None without a <select>, which means nodes, fencing and resources.
     attributes: frozenset[str] = frozenset()  # The names of the selected attributes; empty for all.
-    # The wanted kinds among quorate's own; None for those that `classes` selects.
-    own_kinds: frozenset[str] | None = None
+    # The wanted kinds among quorate's own; None for those that `selected_classes` selects.
+    quorate_kinds: frozenset[str] | None = msgspec.field(default=None, name="own_kinds")
     sends_questions: bool = msgspec.field(
         default=False, name="asks"
     )  # Questions are sent through this alert, to its recipients in turn.
@@ -86,15 +88,15 @@ class Alert(msgspec.Struct, frozen=True, kw_only=True):
         """Return whether an event of this kind passes the filters. `attribute` is the name of the attribute that
         changed.
         """
-        if kind in OWN_KINDS:
-            event_class = OWN_KINDS[kind]
-            if self.own_kinds is not None and event_class:
-                return kind in self.own_kinds
-            return not event_class or self.classes is None or event_class in self.classes
+        if kind in QUORATE_KINDS:
+            event_class = QUORATE_KINDS[kind]
+            if self.quorate_kinds is not None and event_class:
+                return kind in self.quorate_kinds
+            return not event_class or self.selected_classes is None or event_class in self.selected_classes
         event_class = PACEMAKER_KINDS.get(kind, "")
-        if self.classes is None:
+        if self.selected_classes is None:
             return event_class != "attributes"
-        if event_class not in self.classes:
+        if event_class not in self.selected_classes:
             return False
         return event_class != "attributes" or not self.attributes or attribute in self.attributes
 
@@ -133,9 +135,11 @@ def _parse_alert(cib: Cib, element: Element, wall_seconds: int) -> Alert | None:
         id=alert_id,
         path=path,
         recipients=recipients,
-        classes=classes,
+        selected_classes=classes,
         attributes=attributes or frozenset(),
-        own_kinds=None if kinds is None else frozenset(kind for kind in _SEPARATORS.split(kinds) if kind in OWN_KINDS),
+        quorate_kinds=None
+        if kinds is None
+        else frozenset(kind for kind in _SEPARATORS.split(kinds) if kind in QUORATE_KINDS),
         sends_questions=is_true(meta.get("quorate-ask")),
     )
 
@@ -220,7 +224,9 @@ class TakeoverQuestion(msgspec.Struct, frozen=True, kw_only=True):
 
     target: str
     boot_id: str
-    until: int = 0  # The wall-clock second at which they fail over without an answer; 0 for never.
+    fail_over_at: int = msgspec.field(
+        default=0, name="until"
+    )  # The wall-clock second at which they fail over without an answer; 0 for never.
     loss: int = 0  # Identifies which loss of this node is meant, because a node can be lost several times.
 
     @property
@@ -245,7 +251,7 @@ class AlertEvent(msgspec.Struct, frozen=True, kw_only=True):
     question: TakeoverQuestion | None = None
 
 
-class Queued(msgspec.Struct, frozen=True, kw_only=True, tag="queued"):
+class AlertQueued(msgspec.Struct, frozen=True, kw_only=True, tag="queued"):
     """A journal record: an event was queued for delivery."""
 
     event: AlertEvent
@@ -265,7 +271,7 @@ class LastReported(msgspec.Struct, frozen=True, kw_only=True, tag="told"):
 
     subject: str  # What the state is about, such as "node:NAME".
     state: str
-    wall: int  # Wall-clock time, in seconds.
+    wall_seconds: int = msgspec.field(name="wall")  # Wall-clock time, in seconds.
 
 
 class QuestionAsked(msgspec.Struct, frozen=True, kw_only=True, tag="asked"):
@@ -273,8 +279,10 @@ class QuestionAsked(msgspec.Struct, frozen=True, kw_only=True, tag="asked"):
 
     question: TakeoverQuestion
     alert: str
-    number: int  # The index of the recipient, from 0; -1 if the question is closed.
-    wall: int  # Wall-clock time, in seconds.
+    recipient_index: int = msgspec.field(
+        name="number"
+    )  # The index of the recipient, from 0; -1 if the question is closed.
+    wall_seconds: int = msgspec.field(name="wall")  # Wall-clock time, in seconds.
 
 
 class JournalSnapshot(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
@@ -282,22 +290,22 @@ class JournalSnapshot(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
 
     boot_id: str
     sequence: int
-    wall: int  # Wall-clock time, in seconds.
+    wall_seconds: int = msgspec.field(name="wall")  # Wall-clock time, in seconds.
     last_reported: dict[str, str] = msgspec.field(name="told")  # The last reported state of each subject.
-    queued: tuple[Queued, ...]
+    queued: tuple[AlertQueued, ...]
     questions: tuple[QuestionAsked, ...] = msgspec.field(name="asked")
 
 
-Record = Union[Queued, AlertDone, LastReported, QuestionAsked, JournalSnapshot]
+JournalRecord = Union[AlertQueued, AlertDone, LastReported, QuestionAsked, JournalSnapshot]
 
 _encoder = msgspec.msgpack.Encoder()
-_decoder: msgspec.msgpack.Decoder[Record] = msgspec.msgpack.Decoder(Record)
+_decoder: msgspec.msgpack.Decoder[JournalRecord] = msgspec.msgpack.Decoder(JournalRecord)
 
 
-def encode(record: Record) -> bytes:
+def encode(record: JournalRecord) -> bytes:
     return _encoder.encode(record)
 
 
-def decode(data: bytes) -> Record:
+def decode(data: bytes) -> JournalRecord:
     """Decode a record. Raises msgspec.ValidationError or msgspec.DecodeError."""
     return decoded(_decoder, data)

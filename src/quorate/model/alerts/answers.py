@@ -25,7 +25,7 @@ import msgspec
 
 from quorate.model.decoding import decoded
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.words import in_words
 
 DECISIONS = ("now", "no")
@@ -44,9 +44,9 @@ class SignedAnswer(msgspec.Struct, frozen=True, array_like=True):
     target: str  # The lost node.
     boot_id: str
     decision: str = msgspec.field(name="word")  # "now" or "no".
-    by: str  # The recipient's value, such as an address.
-    until: int  # The expiry, in wall-clock seconds.
-    loss: int = 0  # Identifies which loss of the node is meant.
+    recipient: str = msgspec.field(name="by")  # The recipient's value, such as an address.
+    expires_at: int = msgspec.field(name="until")  # The expiry, in wall-clock seconds.
+    loss_id: int = msgspec.field(default=0, name="loss")  # Identifies which loss of the node is meant.
 
     @property
     def request_id(self) -> str:
@@ -59,7 +59,7 @@ class SignedAnswer(msgspec.Struct, frozen=True, array_like=True):
 class AnswerError(Exception):
     """A token was rejected. `code` is malformed, forged, foreign or late. The message is one sentence for the sender."""
 
-    def __init__(self, code: str, said: Said) -> None:
+    def __init__(self, code: str, said: LocalizedText) -> None:
         super().__init__(code, said)
         self.code, self.said = code, said  # `said` is the localized message.
 
@@ -102,7 +102,7 @@ def read(token: str, keys: Sequence[bytes], cluster: str, wall_seconds: int) -> 
         raise AnswerError("malformed", say("answers.other-version")) from None
     if answer.cluster != cluster or answer.decision not in DECISIONS:
         raise AnswerError("foreign", say("answers.foreign", cluster=answer.cluster))
-    if wall_seconds > answer.until:
+    if wall_seconds > answer.expires_at:
         raise AnswerError("late", say("answers.late", node=answer.target))
     return answer
 

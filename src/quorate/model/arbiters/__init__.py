@@ -39,7 +39,7 @@ class Nature(enum.Enum):
     POSTPONE = "postpone"  # It delays the actions against a lost node.
 
 
-NATURES: dict[str, Nature] = {
+POWER_BY_KIND: dict[str, Nature] = {
     "lock": Nature.VOTE,  # A lock service outside the cluster (`quorate-arbiter`, etcd).
     "disk": Nature.VOTE,  # A shared disk, with a lease recorded in the nodes' blocks.
     "witness": Nature.VOTE,  # A third party that also controls the fence devices.
@@ -50,15 +50,15 @@ NATURES: dict[str, Nature] = {
 }
 
 
-def kinds_of(nature: Nature) -> tuple[str, ...]:
-    return tuple(kind for kind, kind_nature in NATURES.items() if kind_nature is nature)
+def kinds_with_power(power: Nature) -> tuple[str, ...]:
+    return tuple(kind for kind, kind_power in POWER_BY_KIND.items() if kind_power is power)
 
 
-def format_kinds(nature: Nature, quote: str = "") -> str:
+def format_kinds(power: Nature, quote: str = "") -> str:
     """Return the kinds of arbiters with this power as a phrase for the reference documentation, such as "lock, disk and
     witness".
     """
-    *names, last = (f"{quote}{kind}{quote}" for kind in kinds_of(nature))
+    *names, last = (f"{quote}{kind}{quote}" for kind in kinds_with_power(power))
     return f"{', '.join(names)} and {last}" if names else last
 
 
@@ -77,8 +77,8 @@ class KindOption(msgspec.Struct, frozen=True, kw_only=True):
     """One key of `[arbiters.options]`."""
 
     name: str
-    form: OptionFormat
-    text: str  # The description for the reference documentation.
+    value_format: OptionFormat
+    description: str  # The description for the reference documentation.
     required: bool = False
     default: str = ""
     minimum: int = 0  # `minimum` and `maximum` apply to a NUMBER.
@@ -88,135 +88,151 @@ class KindOption(msgspec.Struct, frozen=True, kw_only=True):
 
 REBOOT_OPTION = KindOption(
     name="reboot",
-    form=OptionFormat.BOOLEAN,
+    value_format=OptionFormat.BOOLEAN,
     default="false",
-    text="If this arbiter objects and a node loses its rights, the node reboots at once instead of stopping its services first.",
+    description="If this arbiter objects and a node loses its rights, the node reboots at once instead of stopping its services first.",
 )
 
 # The options of each kind. The maintainer of a kind edits its entry. An option that is not listed is refused when the
 # file is read.
 KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
     "lock": (
-        KindOption(name="url", form=OptionFormat.URL, required=True, text="Address of the lock service."),
-        KindOption(name="name", form=OptionFormat.TEXT, text="Name of the lock. Empty: the cluster's name."),
+        KindOption(
+            name="url", value_format=OptionFormat.URL, required=True, description="Address of the lock service."
+        ),
+        KindOption(
+            name="name", value_format=OptionFormat.TEXT, description="Name of the lock. Empty: the cluster's name."
+        ),
         KindOption(
             name="server_ca",
-            form=OptionFormat.PATH,
-            text="For https: CA certificate that checks the lock service. Empty: the system's.",
+            value_format=OptionFormat.PATH,
+            description="For https: CA certificate that checks the lock service. Empty: the system's.",
         ),
         KindOption(
             name="token_file",
-            form=OptionFormat.PATH,
+            value_format=OptionFormat.PATH,
             required=True,
-            text="File with the token of this node or cluster, mode 0600.",
+            description="File with the token of this node or cluster, mode 0600.",
         ),
         KindOption(
             name="insecure",
-            form=OptionFormat.BOOLEAN,
+            value_format=OptionFormat.BOOLEAN,
             default="false",
-            text="The token may be sent without TLS (http).",
+            description="The token may be sent without TLS (http).",
         ),
     ),
     "disk": (
         KindOption(
-            name="device", form=OptionFormat.PATH, required=True, text="The shared device, the same disk on all nodes."
+            name="device",
+            value_format=OptionFormat.PATH,
+            required=True,
+            description="The shared device, the same disk on all nodes.",
         ),
         KindOption(
             name="beat_ms",
-            form=OptionFormat.NUMBER,
+            value_format=OptionFormat.NUMBER,
             default="500",
             minimum=100,
             maximum=5_000,
-            text="How often a node writes its state to the disk and reads the state and the messages of the others, in milliseconds.",
+            description="How often a node writes its state to the disk and reads the state and the messages of the others, in milliseconds.",
         ),
     ),
     "witness": (
-        KindOption(name="url", form=OptionFormat.URL, required=True, text="Address of the witness."),
+        KindOption(name="url", value_format=OptionFormat.URL, required=True, description="Address of the witness."),
         KindOption(
             name="server_ca",
-            form=OptionFormat.PATH,
-            text="For https: CA certificate that checks the witness. Empty: the system's.",
+            value_format=OptionFormat.PATH,
+            description="For https: CA certificate that checks the witness. Empty: the system's.",
         ),
         KindOption(
             name="token_file",
-            form=OptionFormat.PATH,
+            value_format=OptionFormat.PATH,
             required=True,
-            text="File with the token of this node, mode 0600. Each node has its own token.",
+            description="File with the token of this node, mode 0600. Each node has its own token.",
         ),
         KindOption(
             name="insecure",
-            form=OptionFormat.BOOLEAN,
+            value_format=OptionFormat.BOOLEAN,
             default="false",
-            text="The token may be sent without TLS (http).",
+            description="The token may be sent without TLS (http).",
         ),
         KindOption(
             name="report_ms",
-            form=OptionFormat.NUMBER,
+            value_format=OptionFormat.NUMBER,
             default="1000",
             minimum=100,
             maximum=60_000,
-            text="How often a node sends its state to the witness, in milliseconds.",
+            description="How often a node sends its state to the witness, in milliseconds.",
         ),
     ),
     "reference": (
-        KindOption(name="addresses", form=OptionFormat.WORDS, required=True, text="Addresses that should answer."),
+        KindOption(
+            name="addresses",
+            value_format=OptionFormat.WORDS,
+            required=True,
+            description="Addresses that should answer.",
+        ),
         KindOption(
             name="method",
-            form=OptionFormat.TEXT,
+            value_format=OptionFormat.TEXT,
             default="icmp",
             values=("icmp", "arp", "either"),
-            text="How quorate checks the addresses. For IPv6, `arp` means Neighbour Discovery.",
+            description="How quorate checks the addresses. For IPv6, `arp` means Neighbour Discovery.",
         ),
         KindOption(
             name="need",
-            form=OptionFormat.NUMBER,
+            value_format=OptionFormat.NUMBER,
             default="1",
             minimum=1,
             maximum=16,
-            text="How many of the addresses must answer.",
+            description="How many of the addresses must answer.",
         ),
-        KindOption(name="interface", form=OptionFormat.TEXT, text="Send the requests through this interface only."),
+        KindOption(
+            name="interface",
+            value_format=OptionFormat.TEXT,
+            description="Send the requests through this interface only.",
+        ),
         REBOOT_OPTION,
     ),
     "command": (
         KindOption(
             name="command",
-            form=OptionFormat.WORDS,
+            value_format=OptionFormat.WORDS,
             required=True,
-            text="The program and its arguments. It runs without a shell. Exit code 0 means: no objection.",
+            description="The program and its arguments. It runs without a shell. Exit code 0 means: no objection.",
         ),
         KindOption(
             name="clear",
-            form=OptionFormat.TEXT,
+            value_format=OptionFormat.TEXT,
             default="0",
-            text="Exit codes that mean: no objection. Separated by spaces or commas.",
+            description="Exit codes that mean: no objection. Separated by spaces or commas.",
         ),
         REBOOT_OPTION,
     ),
     "delay": (
         KindOption(
             name="alarm_ms",
-            form=OptionFormat.NUMBER,
+            value_format=OptionFormat.NUMBER,
             default="60000",
             maximum=86_400_000,
-            text="Time between the loss of a node and the alarm, in milliseconds.",
+            description="Time between the loss of a node and the alarm, in milliseconds.",
         ),
         KindOption(
             name="takeover_ms",
-            form=OptionFormat.NUMBER,
+            value_format=OptionFormat.NUMBER,
             default="300000",
             minimum=1_000,
             maximum=86_400_000,
-            text="Time between the loss of a node and the takeover of its services, in milliseconds.",
+            description="Time between the loss of a node and the takeover of its services, in milliseconds.",
         ),
     ),
     "manual": (
         KindOption(
             name="alarm_ms",
-            form=OptionFormat.NUMBER,
+            value_format=OptionFormat.NUMBER,
             default="0",
             maximum=86_400_000,
-            text="Time between the loss of a node and the alert that calls a person, in milliseconds.",
+            description="Time between the loss of a node and the alert that calls a person, in milliseconds.",
         ),
     ),
 }
@@ -239,10 +255,14 @@ def option_errors(kind: str, options: Mapping[str, str]) -> Iterator[tuple[str, 
             continue
         problem = _value_problem(known_options[name], value)
         if problem:
-            yield name, problem, say(_REMEDIES[known_options[name].form], name=name)
+            yield name, problem, say(_REMEDIES[known_options[name].value_format], name=name)
     for option in known_options.values():
         if option.required and not options.get(option.name):
-            yield option.name, say("mistakes.missing"), say("mistakes.write-key", name=option.name, text=option.text)
+            yield (
+                option.name,
+                say("mistakes.missing"),
+                say("mistakes.write-key", name=option.name, text=option.description),
+            )
 
 
 _REMEDIES = {
@@ -259,7 +279,7 @@ def _value_problem(option: KindOption, value: str) -> Sentence | None:
     masked_value = f"{mask_urls(value)!r}"[:60]
     if option.values and value not in option.values:
         return say("mistakes.not-one-of", value=masked_value, values=option.values)
-    match option.form:
+    match option.value_format:
         case OptionFormat.PATH:
             return None if value.startswith("/") else say("mistakes.no-path", value=masked_value)
         case OptionFormat.URL:
@@ -299,16 +319,16 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
     interval_ms: int = 2_000  # The time between two requests.
     # If true, the node that runs the services holds the grant at all times. Otherwise the grant is requested only once
     # a node is lost (the "smart" mode).
-    hold: bool = False
+    always_holds_grant: bool = msgspec.field(default=False, name="hold")
     drift_ppm: int = DRIFT_PPM_DEFAULT  # See `DRIFT_PPM_DEFAULT`.
     options: dict[str, str] = {}  # The options of the kind, as text by name.
 
     @property
     def nature(self) -> Nature:
-        return NATURES[self.kind]
+        return POWER_BY_KIND[self.kind]
 
     @property
-    def weight(self) -> int:
+    def quorum_votes(self) -> int:
         """Return its votes in the quorum calculation, which are 0 for kinds that cannot grant."""
         return self.votes if self.nature is Nature.VOTE else 0
 
@@ -339,7 +359,7 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         return self.votes == other.votes and self.is_same_party(other)
 
     @property
-    def valid_ms(self) -> int:
+    def grant_validity_ms(self) -> int:
         """Return how long a grant is valid by the requester's clock, from the time of the request: the lease minus the
         declared drift.
         """
@@ -350,7 +370,7 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         """Return the time that a grant must outlast: the interval until the next renewal, plus two timeouts."""
         return self.interval_ms + 2 * self.timeout_ms
 
-    def lease_for_token(self, token_ms: int) -> int:
+    def lease_for_token_timeout(self, token_ms: int) -> int:
         """Return the lease to request, given the membership token timeout.
 
         One node asks the arbiter for its whole partition. The other members treat the grant as expiring one token
@@ -360,13 +380,13 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         needed_ms = self.renewal_period_ms + token_ms + 2
         return max(self.lease_ms, -(-needed_ms * 1_000_000 // (1_000_000 - self.drift_ppm)))
 
-    def lease_for_cluster(self, nodes: int, token_ms: int) -> int:
-        """Return the lease to request in a cluster with `nodes` nodes.
+    def lease_for_cluster(self, node_count: int, token_ms: int) -> int:
+        """Return the lease to request in a cluster with `node_count` nodes.
 
         With two nodes, a node needs the arbiter only when it is alone, and then it asks the arbiter itself. So the
-        longer lease of `lease_for_token` is not needed.
+        longer lease of `lease_for_token_timeout` is not needed.
         """
-        return self.lease_for_token(token_ms) if nodes > 2 else self.lease_ms
+        return self.lease_for_token_timeout(token_ms) if node_count > 2 else self.lease_ms
 
 
 class Operation(enum.Enum):

@@ -26,7 +26,7 @@ class LeasePlan(msgspec.Struct, frozen=True, kw_only=True):
     timeout_ms: int  # A renewal that is not answered within this time counts as failed.
     stop_ms: int  # The longest time to stop, in sequence, everything that depends on the lease.
     # The time from giving up until the first stop begins (a monitor's interval and run, and a scheduler run).
-    notice_ms: int = 0
+    reaction_ms: int = 0
     drift_ppm: int = 10_000  # How much slower the holder's clock may run than the granter's.
 
     @property
@@ -38,7 +38,7 @@ class LeasePlan(msgspec.Struct, frozen=True, kw_only=True):
         """Return the time from the request of the last successful renewal until stopping must begin. It may be
         negative.
         """
-        return self.usable_ms - self.stop_ms - self.notice_ms
+        return self.usable_ms - self.stop_ms - self.reaction_ms
 
     @property
     def renewal_attempts(self) -> int:
@@ -53,7 +53,7 @@ def usable_ms(lease_ms: int, drift_ppm: int) -> int:
     return lease_ms * (PPM - drift_ppm) // PPM
 
 
-def longest_ms(lease_ms: int, drift_ppm: int) -> int:
+def longest_use_ms(lease_ms: int, drift_ppm: int) -> int:
     """Return how long a grant may still be in use, by the clock of an observer that runs faster than the holder's."""
     return -(-lease_ms * (PPM + drift_ppm) // PPM)
 
@@ -66,14 +66,14 @@ def timing_problems(plan: LeasePlan) -> list[tuple[Sentence, Sentence]]:
     if not 0 <= plan.drift_ppm < PPM // 2:
         return [(say("leases.drift", drift_ppm=plan.drift_ppm, most=PPM // 2 - 1),) * 2]
     if plan.renewal_attempts == 0:
-        needed_ms = plan.interval_ms + plan.timeout_ms + plan.notice_ms + plan.stop_ms
+        needed_ms = plan.interval_ms + plan.timeout_ms + plan.reaction_ms + plan.stop_ms
         min_lease_ms = -(-needed_ms * PPM // (PPM - plan.drift_ppm))
         problem = say(
             "leases.too-short",
             lease_ms=plan.lease_ms,
             interval_ms=plan.interval_ms,
             timeout_ms=plan.timeout_ms,
-            notice_ms=plan.notice_ms,
+            notice_ms=plan.reaction_ms,
             stop_ms=plan.stop_ms,
             needed_ms=needed_ms,
         )

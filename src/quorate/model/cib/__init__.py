@@ -1,7 +1,7 @@
 """The cluster information base (CIB): a versioned XML document, and the operations on it.
 
 `Cib` is a mutable document with one owner. `apply` runs one operation with cibadmin's semantics, in place and
-atomically. `diff` and `patch` use Pacemaker's version 2 patch sets. `validate` checks against quorate's own schema
+atomically. `create_patchset` and `apply_patchset` use Pacemaker's version 2 patch sets. `validate` checks against quorate's own schema
 tables. Every change goes through `Edit`, which maintains the index of IDs, can undo, and produces the patch set of its
 changes.
 """
@@ -12,9 +12,9 @@ from .digests import operation_digest, parameters_digest, restart_digest, secure
 from .document import Cib, CibError, CibVersion, parse_fragment
 from .edit import Edit
 from .operations import Operation, apply, query, query_paths
-from .options import option_name, options_at, parsed_options_at
+from .options import effective_option_name, options_at, parsed_options_at
 from .outcome import CibResult
-from .patchset import diff, patch
+from .patchset import apply_patchset, create_patchset
 from .schema import validate
 
 __all__ = [
@@ -25,14 +25,14 @@ __all__ = [
     "Edit",
     "Operation",
     "apply",
-    "diff",
+    "create_patchset",
     "operation_digest",
-    "option_name",
+    "effective_option_name",
     "options_at",
     "parameters_digest",
     "parse_fragment",
     "parsed_options_at",
-    "patch",
+    "apply_patchset",
     "query",
     "query_paths",
     "restart_digest",

@@ -19,7 +19,7 @@ import msgspec
 from lxml import etree
 
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 
 from . import paths
 from .document import Cib, CibError, Element, attributes_of, parse_fragment
@@ -38,7 +38,7 @@ class Access(enum.IntEnum):
     DENY = 3
 
 
-READABLE = (Access.READ, Access.WRITE)
+READABLE_LEVELS = (Access.READ, Access.WRITE)
 
 
 class AclRule(msgspec.Struct, frozen=True, kw_only=True):
@@ -105,7 +105,7 @@ class Permissions:
         return Access.NOTHING
 
     def may_read(self, element: Element, attribute: str | None = None) -> bool:
-        return self.access(element, attribute) in READABLE
+        return self.access(element, attribute) in READABLE_LEVELS
 
     def may_write(
         self, element: Element, attribute: str | None = None, former_parents: Mapping[Element, Element] | None = None
@@ -205,15 +205,17 @@ def select_elements(root: Element, xpath: str) -> list[Element] | None:
         return [root]
     elements: list[Element] = []
     for branch in _branches(xpath):
-        matches = paths.quick_search(root, branch, paths.ACL_TESTS)
+        matches = paths.quick_search(root, branch, paths.ACL_TEST_PATTERN)
         if matches is None:
             return None
         elements += matches
     return elements
 
 
-def is_supported(xpath: str) -> bool:
-    return xpath.strip() == "/" or all(paths.is_quick(branch, paths.ACL_TESTS) for branch in _branches(xpath))
+def is_supported_xpath(xpath: str) -> bool:
+    return xpath.strip() == "/" or all(
+        paths.is_quick_search(branch, paths.ACL_TEST_PATTERN) for branch in _branches(xpath)
+    )
 
 
 def _branches(xpath: str) -> list[str]:
@@ -233,12 +235,12 @@ def unsupported_xpaths(top: Element) -> Iterator[tuple[str, Sentence]]:
     for element in top.iter(*PERMISSION_TAGS, "change-attr"):
         is_patch = element.tag == "change-attr"
         xpath = element.get("value" if is_patch else "xpath")
-        if xpath is not None and not (is_patch and element.get("name") != "xpath") and not is_supported(xpath):
+        if xpath is not None and not (is_patch and element.get("name") != "xpath") and not is_supported_xpath(xpath):
             # `say` builds a localized message from its code and fields.
             yield element.get("id", "xpath"), say("configuration.slow-list", xpath=xpath[:200])
 
 
-def xpath_refusal_reason(cib: Cib, xml: bytes | None) -> Said:
+def xpath_refusal_reason(cib: Cib, xml: bytes | None) -> LocalizedText:
     """Return why a change must not add this XML, or "" if it may. Unsupported XPaths that the ACLs already contain are
     tolerated.
     """
@@ -305,11 +307,11 @@ class _HidingPlan:
         """Plan the steps for an element, and return whether any part of it is readable."""
         access = self._permissions.elements.get(element, parent_access)
         attribute_access = self._permissions.attributes.get(element)
-        is_readable = is_shown = access in READABLE
+        is_readable = is_shown = access in READABLE_LEVELS
         first_step = len(self.steps)
         if attribute_access is not None or not is_readable:
             overrides = attribute_access or {}
-            names = [name for name, _ in attributes_of(element) if overrides.get(name, access) in READABLE]
+            names = [name for name, _ in attributes_of(element) if overrides.get(name, access) in READABLE_LEVELS]
             is_shown = is_shown or bool(names)
             if len(names) < len(element.attrib):
                 self.steps.append((element, names))

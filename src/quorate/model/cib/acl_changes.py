@@ -17,21 +17,21 @@ from collections.abc import Collection
 
 from lxml import etree
 
-from quorate.model.options import CLUSTER_BY_NAME
+from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.options.reading import BOOTSTRAP_SET_ID
 from quorate.model.reports import Diagnostic, ExitCode, Location
-from quorate.model.rules import IdIndex, PairSets
+from quorate.model.rules import IdIndex, NvpairSets
 from quorate.model.sentences import Sentence, say
 
 from .acl import CODE, Access, AclRule, Permissions, permissions_of
 from .document import Cib, Element, ancestors, attributes_of, is_comment
 from .edit import Edit
-from .schema import REPORTS_MAX
+from .schema import DIAGNOSTICS_MAX
 
 _ACCESS_RANKS = {Access.READ: 1, Access.WRITE: 2}  # Denied access counts as no access.
 
 
-class ChangeChecker:
+class AclChangeChecker:
     """Checks one change. Create it before the change, call `violations` once afterwards, and undo the change if there
     are any.
 
@@ -62,14 +62,14 @@ class ChangeChecker:
 
     def violations(self, edit: Edit) -> list[Diagnostic]:
         """Return an error for each part of the edit that the user may not do, or [] if all of it is allowed."""
-        after = Permissions(edit.cib, self._rules, _ImpostorCheck(edit))
-        reports = [
+        permissions_after = Permissions(edit.cib, self._rules, _ImpostorCheck(edit))
+        errors = [
             *self._check_removals(edit),
-            *self._check_creations(edit, after),
-            *self._check_moves(edit, after),
-            *self._check_modifications(edit, after),
+            *self._check_creations(edit, permissions_after),
+            *self._check_moves(edit, permissions_after),
+            *self._check_modifications(edit, permissions_after),
         ]
-        return reports or self._check_escalation(edit, after)
+        return errors or self._check_escalation(edit, permissions_after)
 
     def _check_removals(self, edit: Edit) -> list[Diagnostic]:
         """Return errors for the elements that the user may not remove."""
@@ -90,13 +90,15 @@ class ChangeChecker:
                 return False
         return True
 
-    def _check_creations(self, edit: Edit, after: Permissions) -> list[Diagnostic]:
+    def _check_creations(self, edit: Edit, permissions_after: Permissions) -> list[Diagnostic]:
         created = (element for element in edit.inserted if edit.cib.contains(element))
         return [
-            self._refusal("configuration.acl-create", element) for element in created if not _may_create(after, element)
+            self._refusal("configuration.acl-create", element)
+            for element in created
+            if not _may_create(permissions_after, element)
         ]
 
-    def _check_moves(self, edit: Edit, after: Permissions) -> list[Diagnostic]:
+    def _check_moves(self, edit: Edit, permissions_after: Permissions) -> list[Diagnostic]:
         """Return errors for elements that the user may not move among their siblings. The order of siblings is
         significant.
         """
@@ -104,22 +106,25 @@ class ChangeChecker:
         return [
             self._refusal("configuration.acl-move", element)
             for element, parent in parents
-            if parent is not None and not (self._permissions_before.may_write(parent) and after.may_write(parent))
+            if parent is not None
+            and not (self._permissions_before.may_write(parent) and permissions_after.may_write(parent))
         ]
 
-    def _check_modifications(self, edit: Edit, after: Permissions) -> list[Diagnostic]:
-        reports: list[Diagnostic] = []
+    def _check_modifications(self, edit: Edit, permissions_after: Permissions) -> list[Diagnostic]:
+        errors: list[Diagnostic] = []
         for element, old_attributes in edit.modified.items():
             if not edit.cib.contains(element) or edit.is_new(element):
                 continue
-            if len(reports) >= REPORTS_MAX:
+            if len(errors) >= DIAGNOSTICS_MAX:
                 break
             for name in sorted({name for name, _ in set(old_attributes) ^ set(attributes_of(element))}):
-                if not (self._permissions_before.may_write(element, name) and after.may_write(element, name)):
-                    reports.append(self._refusal("configuration.acl-set", element, name))
-        return reports
+                if not (
+                    self._permissions_before.may_write(element, name) and permissions_after.may_write(element, name)
+                ):
+                    errors.append(self._refusal("configuration.acl-set", element, name))
+        return errors
 
-    def _check_escalation(self, edit: Edit, after: Permissions) -> list[Diagnostic]:
+    def _check_escalation(self, edit: Edit, permissions_after: Permissions) -> list[Diagnostic]:
         """Return an error if the change gives the user more permissions than before."""
         if self._may_write_acls:
             return []
@@ -127,12 +132,12 @@ class ChangeChecker:
             return [self._escalation_error("configuration.acl-restricts", edit.cib.configuration)]
         rules = permissions_of(edit.cib, self._user, self._groups) if self._rules_override is None else self._rules
         if rules != self._rules:
-            after = Permissions(edit.cib, rules)
+            permissions_after = Permissions(edit.cib, rules)
         escalated_element = next(
             (
                 element
-                for element in self._elements_with_changed_access(after)
-                if self._has_gained_access(edit, after, element)
+                for element in self._elements_with_changed_access(permissions_after)
+                if self._has_gained_access(edit, permissions_after, element)
             ),
             None,
         )
@@ -140,27 +145,32 @@ class ChangeChecker:
             [] if escalated_element is None else [self._escalation_error("configuration.acl-more", escalated_element)]
         )
 
-    def _elements_with_changed_access(self, after: Permissions) -> list[Element]:
+    def _elements_with_changed_access(self, permissions_after: Permissions) -> list[Element]:
         """Return the elements whose permissions differ from before. Their descendants inherit the difference."""
-        before = self._permissions_before
+        permissions_before = self._permissions_before
         changed_elements = [
             element
-            for element in {**before.elements, **after.elements}
-            if before.elements.get(element) != after.elements.get(element)
+            for element in {**permissions_before.elements, **permissions_after.elements}
+            if permissions_before.elements.get(element) != permissions_after.elements.get(element)
         ]
-        attribute_permissions = {**before.attributes, **after.attributes}
+        attribute_permissions = {**permissions_before.attributes, **permissions_after.attributes}
         return changed_elements + [
             element
             for element in attribute_permissions
-            if before.attributes.get(element) != after.attributes.get(element)
+            if permissions_before.attributes.get(element) != permissions_after.attributes.get(element)
         ]
 
-    def _has_gained_access(self, edit: Edit, after: Permissions, element: Element) -> bool:
+    def _has_gained_access(self, edit: Edit, permissions_after: Permissions, element: Element) -> bool:
         if not edit.cib.contains(element) or edit.is_new(element):
             return False
-        names = [None, *self._permissions_before.attributes.get(element, ()), *after.attributes.get(element, ())]
+        names = [
+            None,
+            *self._permissions_before.attributes.get(element, ()),
+            *permissions_after.attributes.get(element, ()),
+        ]
         return any(
-            _access_rank(after, element, name) > _access_rank(self._permissions_before, element, name) for name in names
+            _access_rank(permissions_after, element, name) > _access_rank(self._permissions_before, element, name)
+            for name in names
         )
 
     def _refusal(self, code: str, element: Element, name: str | None = None) -> Diagnostic:
@@ -179,7 +189,9 @@ class ChangeChecker:
 
 def _acl_diagnostic(message: Sentence, element: Element, remedy: Sentence) -> Diagnostic:
     location = Location(element=str(element.tag) if not is_comment(element) else "comment", id=element.get("id"))
-    return Diagnostic(code=CODE, what=message, exit_code=ExitCode.INSUFFICIENT_PRIV, place=location, remedy=remedy)
+    return Diagnostic(
+        code=CODE, problem=message, exit_code=ExitCode.INSUFFICIENT_PRIV, location=location, remedy=remedy
+    )
 
 
 def _access_rank(permissions: Permissions, element: Element, attribute: str | None) -> int:
@@ -250,8 +262,8 @@ def _enable_acl_settings(cib: Cib) -> list[tuple[object, ...]]:
     options = cib.section("crm_config")
     if options is None:
         return []
-    names = CLUSTER_BY_NAME["enable-acl"].names
-    sets = PairSets(options.iterchildren("cluster_property_set"), IdIndex(cib.root).resolve, BOOTSTRAP_SET_ID).sets
+    names = CLUSTER_OPTIONS_BY_NAME["enable-acl"].names
+    sets = NvpairSets(options.iterchildren("cluster_property_set"), IdIndex(cib.root).resolve, BOOTSTRAP_SET_ID).sets
     settings = [
         (
             special,

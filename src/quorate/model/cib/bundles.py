@@ -76,7 +76,7 @@ def containers_of(bundle: Element) -> dict[str, str]:
     return {f"{bundle.get('id')}-{kind}-{number}": name for number, name in enumerate(nodes_of(bundle))}
 
 
-def nodes_in(top: Element) -> list[str]:
+def all_guest_nodes(top: Element) -> list[str]:
     """Return the guest nodes of all bundles, in document order."""
     return [name for bundle in with_primitive(top) for name in nodes_of(bundle)]
 

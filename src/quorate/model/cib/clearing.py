@@ -14,7 +14,7 @@ from quorate.model.patterns import lazy_pattern
 
 from .document import Cib, Element, detach
 from .holdings import forget_history, is_probe_that_found_active
-from .status import PENDING, has_failed
+from .status import PENDING, is_failed_result
 from .status_marks import is_sought
 
 
@@ -129,7 +129,9 @@ def _should_clear(record: Element, cleanup: HistoryCleared) -> bool:
         rc, status = int(record.get("rc-code", "0")), int(record.get("op-status", "0"))
     except ValueError:
         return True
-    return record.get("id", "").endswith("_last_failure_0") or has_failed(rc, status, record.get("transition-key", ""))
+    return record.get("id", "").endswith("_last_failure_0") or is_failed_result(
+        rc, status, record.get("transition-key", "")
+    )
 
 
 _FAILURE_ATTRIBUTE_PATTERN = lazy_pattern(

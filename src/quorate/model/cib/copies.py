@@ -15,8 +15,8 @@ import msgspec
 from quorate.model import entries
 
 from .document import Cib, Element
-from .holdings import ACTIVE_CODES, RC_NOT_RUNNING, number_in
-from .status import COMPLETE, PENDING, find_history, transition_target
+from .holdings import ACTIVE_MONITOR_RCS, RC_NOT_RUNNING, number_in
+from .status import COMPLETE, PENDING, expected_rc_of, find_history
 
 _ATTRIBUTE_PREFIX = "#found-twice-"
 # Limits a stored timestamp to a range that can be shown as a date. Anyone who can set attributes may have written the
@@ -31,7 +31,7 @@ class MultipleActive(msgspec.Struct, frozen=True, kw_only=True):
     resource: str
     nodes: tuple[str, ...]
     at: int  # When it was found, in wall-clock seconds.
-    holders: tuple[str, ...] = ()  # The nodes that have the attribute.
+    recording_nodes: tuple[str, ...] = ()  # The nodes that have the attribute.
 
 
 def detect_multiple_active(
@@ -41,10 +41,13 @@ def detect_multiple_active(
 
     Only the nodes in `online` count, because it is unknown what runs on a lost node.
     """
-    is_probe = (
-        result.operation == "monitor" and not result.interval_ms and transition_target(result.key) == RC_NOT_RUNNING
-    )
-    if not is_probe or result.status != COMPLETE or result.rc not in ACTIVE_CODES or result.agent_class == "stonith":
+    is_probe = result.operation == "monitor" and not result.interval_ms and expected_rc_of(result.key) == RC_NOT_RUNNING
+    if (
+        not is_probe
+        or result.status != COMPLETE
+        or result.rc not in ACTIVE_MONITOR_RCS
+        or result.agent_class == "stonith"
+    ):
         return None
     element = cib.find_id(result.resource)
     if element is None or any(ancestor.tag in _MULTI_INSTANCE_TAGS for ancestor in element.iterancestors()):
@@ -65,28 +68,30 @@ def _is_active(history: Element) -> bool:
     results = [record for record in history.iterchildren("lrm_rsc_op") if number_in(record, "op-status") != PENDING]
     last = max(results, key=lambda record: number_in(record, "call-id"), default=None)
     is_successful = (
-        last is not None and number_in(last, "op-status") == COMPLETE and number_in(last, "rc-code") in ACTIVE_CODES
+        last is not None
+        and number_in(last, "op-status") == COMPLETE
+        and number_in(last, "rc-code") in ACTIVE_MONITOR_RCS
     )
     return last is not None and is_successful and last.get("operation") not in ("stop", "migrate_to")
 
 
-def recording_updates(finding: MultipleActive, request: str) -> list[entries.AttributeUpdate]:
+def recording_updates(finding: MultipleActive, request_id: str) -> list[entries.AttributeUpdate]:
     """Return the attribute updates that record a finding on its nodes."""
-    return _attribute_updates(finding, finding.nodes, " ".join((str(finding.at), *finding.nodes)), request)
+    return _attribute_updates(finding, finding.nodes, " ".join((str(finding.at), *finding.nodes)), request_id)
 
 
-def cleanup_updates(finding: MultipleActive, request: str) -> list[entries.AttributeUpdate]:
+def cleanup_updates(finding: MultipleActive, request_id: str) -> list[entries.AttributeUpdate]:
     """Return the attribute updates that delete a finding."""
-    return _attribute_updates(finding, finding.holders, None, request)
+    return _attribute_updates(finding, finding.recording_nodes, None, request_id)
 
 
 def _attribute_updates(
-    finding: MultipleActive, holders: tuple[str, ...], value: str | None, request: str
+    finding: MultipleActive, nodes: tuple[str, ...], value: str | None, request_id: str
 ) -> list[entries.AttributeUpdate]:
     name = _ATTRIBUTE_PREFIX + finding.resource
     return [
-        entries.AttributeUpdate(request=f"{request}:{finding.resource}:{node}", node=node, name=name, value=value)
-        for node in holders
+        entries.AttributeUpdate(request=f"{request_id}:{finding.resource}:{node}", node=node, name=name, value=value)
+        for node in nodes
     ]
 
 
@@ -99,9 +104,12 @@ def multiple_active_findings(root: Element) -> tuple[MultipleActive, ...]:
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair"):
             name, (at, *nodes) = pair.get("name") or "", (pair.get("value") or "").split() or [""]
             if name.startswith(_ATTRIBUTE_PREFIX) and at.isdecimal() and len(at) <= _TIME_DIGITS_MAX:
-                resource, holder = name.removeprefix(_ATTRIBUTE_PREFIX), state.get("uname") or ""
+                resource, recording_node = name.removeprefix(_ATTRIBUTE_PREFIX), state.get("uname") or ""
                 finding = MultipleActive(resource=resource, nodes=tuple(nodes), at=int(at))
                 latest_finding = max(by_resource.get(resource, finding), finding, key=lambda candidate: candidate.at)
-                holders = (*(by_resource[resource].holders if resource in by_resource else ()), holder)
-                by_resource[resource] = msgspec.structs.replace(latest_finding, holders=holders)
+                recording_nodes = (
+                    *(by_resource[resource].recording_nodes if resource in by_resource else ()),
+                    recording_node,
+                )
+                by_resource[resource] = msgspec.structs.replace(latest_finding, recording_nodes=recording_nodes)
     return tuple(sorted(by_resource.values(), key=lambda entry: entry.at))

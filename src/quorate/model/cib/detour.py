@@ -33,13 +33,13 @@ def build_detour_constraint(
     target: str | None,
     *,
     return_at: int,
-    end: int,
+    end_at: int,
     promoted: bool = False,
     marker_attribute: str = "",
 ) -> bytes:
-    """Return the constraint that moves a resource to `target` until `return_at`, and then to `home` until `end`.
+    """Return the constraint that moves a resource to `target` until `return_at`, and then to `home` until `end_at`.
 
-    `return_at` and `end` are wall-clock seconds. If `target` is None, there is only the move home. With `promoted`, the
+    `return_at` and `end_at` are wall-clock seconds. If `target` is None, there is only the move home. With `promoted`, the
     constraint applies to the promoted instance of a clone. With `marker_attribute`, the resource leaves only when its
     home node has lost the attribute of that name.
     """
@@ -61,7 +61,7 @@ def build_detour_constraint(
             )
             for rule in (target_rule, stay_rule):
                 rule.set("score", EQUAL_SCORE)
-    _add_rule(location, "back", home, operation="in_range", start=_format_time(return_at), end=_format_time(end))
+    _add_rule(location, "back", home, operation="in_range", start=_format_time(return_at), end=_format_time(end_at))
     return bytes(etree.tostring(location))
 
 
@@ -75,5 +75,5 @@ def _add_rule(location: etree._Element, phase: str, node: str, **date: str) -> e
     return rule
 
 
-def _format_time(at: int) -> str:
-    return f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d %H:%M:%SZ}"
+def _format_time(epoch_s: int) -> str:
+    return f"{datetime.fromtimestamp(epoch_s, UTC):%Y-%m-%d %H:%M:%SZ}"

@@ -21,7 +21,7 @@ from lxml import etree
 from quorate.model.options import ParsedOptions
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import Diagnostic, ExitCode, Location
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import SaidError
 from quorate.model.zones import Zone
 
@@ -70,7 +70,7 @@ class CibError(Exception):
         return str(self.report)
 
     @property
-    def said(self) -> Said:
+    def said(self) -> LocalizedText:
         """Return the error as a localized message."""
         return self.report.said
 
@@ -79,7 +79,7 @@ def _error(
     code: str, message: Sentence, *, remedy: Sentence, line: int | None = None, element: str | None = None
 ) -> CibError:
     location = Location(element=element, line=line)
-    return CibError(Diagnostic(code=code, what=message, remedy=remedy, place=location, exit_code=ExitCode.CONFIG))
+    return CibError(Diagnostic(code=code, problem=message, remedy=remedy, location=location, exit_code=ExitCode.CONFIG))
 
 
 _PARSERS = tuple(  # The strict parser and the recovering one, indexed by `recover`.
@@ -174,9 +174,9 @@ class Cib:
         "_configuration_changes",
         "_digest_cache",
         "_text_cache",
-        "histories",
-        "options",
-        "derived",
+        "history_cache",
+        "options_cache",
+        "derived_cache",
     )
 
     def __init__(self, root: Element) -> None:
@@ -187,12 +187,12 @@ class Cib:
         self._digest_cache: tuple[int, str] | None = None
         self._text_cache: tuple[int, bytes] | None = None
         # A cache for the `status` module: the element in which the history of (node, resource) was last found.
-        self.histories: dict[tuple[str, str], Element] = {}
-        self.options: tuple[int, tuple[int, Zone], ParsedOptions] | None = (
+        self.history_cache: dict[tuple[str, str], Element] = {}
+        self.options_cache: tuple[int, tuple[int, Zone], ParsedOptions] | None = (
             # A cache for `parsed_options_at`, keyed by the change counter, the wall-clock second and the time zone.
             None
         )
-        self.derived: dict[
+        self.derived_cache: dict[
             str, tuple[int, object]
             # Values that other modules derive from the configuration, each with the change counter for which it is valid.
         ] = {}
@@ -232,16 +232,16 @@ class Cib:
         return cls(root)
 
     @classmethod
-    def restore(cls, root: Element, changes: int) -> Cib:
+    def restore(cls, root: Element, change_counter: int) -> Cib:
         """Restore a document that was saved by another process.
 
-        `changes` is the value that `configuration_changes` had there. It is kept, because that process used it as a
+        `change_counter` is the value that `configuration_changes` had there. It is kept, because that process used it as a
         cache key. Documents that are created later get greater values.
         """
         global _document_numbers
         cib = cls(root)
-        cib._configuration_changes = changes
-        _document_numbers = itertools.count(max(next(_document_numbers), (changes >> 32) + 1))
+        cib._configuration_changes = change_counter
+        _document_numbers = itertools.count(max(next(_document_numbers), (change_counter >> 32) + 1))
         return cib
 
     def serialize(self, pretty: bool = False) -> bytes:

@@ -186,15 +186,15 @@ class Edit:
 
         self._undo_actions.append(undo)
 
-    def move(self, element: Element, before: Element | None, *, always: bool = False) -> None:
-        """Move an element among its siblings: before one of them, or to the end. With `always`, record a move even if
+    def move(self, element: Element, before: Element | None, *, always_record: bool = False) -> None:
+        """Move an element among its siblings: before one of them, or to the end. With `always_record`, record a move even if
         it is already there.
         """
         parent = element.getparent()
         if parent is None:
             raise SaidError(say("configuration.root-rests"))  # The root element cannot be moved.
         next_sibling = element.getnext()
-        if not always and (before is element or before is next_sibling):
+        if not always_record and (before is element or before is next_sibling):
             return
         self._count_change(self._in_configuration(parent))
         parent.remove(element)
@@ -229,8 +229,8 @@ class Edit:
         ):
             return True
         return any(
-            self._in_configuration(element) and self._is_attached(element) and attributes_of(element) != before
-            for element, before in self.modified.items()
+            self._in_configuration(element) and self._is_attached(element) and attributes_of(element) != old_attributes
+            for element, old_attributes in self.modified.items()
         )
 
     @property
@@ -239,7 +239,7 @@ class Edit:
         before = dict(self.modified.get(root, ()))
         return bool(before) and any(before.get(name) != root.get(name) for name in ("validate-with", "crm_feature_set"))
 
-    def is_durable(self, source: CibVersion) -> bool:
+    def must_be_persisted(self, source: CibVersion) -> bool:
         """Return whether the change must be written to disk, because it affects the configuration, its schema or its
         epochs.
         """
@@ -254,7 +254,8 @@ class Edit:
         ):
             return True
         return any(
-            self._is_attached(element) and attributes_of(element) != before for element, before in self.modified.items()
+            self._is_attached(element) and attributes_of(element) != old_attributes
+            for element, old_attributes in self.modified.items()
         )
 
     def patch(self, source: CibVersion) -> bytes:
@@ -266,13 +267,17 @@ class Edit:
                 change.set("position", str(position))
         positions = _DocumentPositions()
         changes: list[tuple[tuple[float, ...], Callable[[], None]]] = []
-        for element, before in self.modified.items():
+        for element, old_attributes in self.modified.items():
             if self._is_attached(element) and not self.is_new(element):
                 changes.append(
                     (
                         positions.sort_key(element),
                         partial(
-                            _append_attribute_change, diff, element, before, self.reordered_attributes.get(element, ())
+                            _append_attribute_change,
+                            diff,
+                            element,
+                            old_attributes,
+                            self.reordered_attributes.get(element, ()),
                         ),
                     )
                 )
@@ -372,8 +377,8 @@ def too_many_attributes_diagnostic(element: Element, limit: int) -> Diagnostic:
     )
     return Diagnostic(
         code=TOO_MANY_ATTRIBUTES_CODE,
-        what=message,
-        place=location,
+        problem=message,
+        location=location,
         remedy=say("configuration.leave-out"),
         exit_code=ExitCode.DATAERR,
     )
@@ -412,12 +417,12 @@ def new_patchset(source: CibVersion, target: CibVersion) -> Element:
 
 
 def _append_attribute_change(
-    diff: Element, element: Element, before: list[tuple[str, str]], always_listed: Collection[str]
+    diff: Element, element: Element, old_attributes: list[tuple[str, str]], always_listed: Collection[str]
 ) -> None:
     """Add the changes of an element's attributes to a patch set. The names in `always_listed` are included even if
     their value is unchanged.
     """
-    old = dict(before)
+    old = dict(old_attributes)
     new = dict(attributes_of(element))
     if old == new and not always_listed:
         return

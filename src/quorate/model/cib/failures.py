@@ -1,9 +1,9 @@
 """Find the failed operation for which a node is fenced: the resource, and the error that its agent reported.
 
 If a resource has several failures on the node, a failed stop counts as the cause, and otherwise the newest. This module
-also interprets a cause in the fencing history (`failed_resource`, `is_requested`).
+also interprets a cause in the fencing history (`failed_resource`, `is_fencing_requested`).
 
-A cause has the type `Said`: either a `Sentence` (a message code with fields, built by `say`) or plain text. Causes that
+A cause has the type `LocalizedText`: either a `Sentence` (a message code with fields, built by `say`) or plain text. Causes that
 were written by earlier releases are plain text.
 """
 
@@ -11,12 +11,12 @@ from __future__ import annotations
 
 from quorate.model.agents.error_output import shorten
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import in_words
 
 from .document import Cib, Element
 from .holdings import NEVER_STARTED_ATTRIBUTE, number_in
-from .status import COMPLETE, TIMEOUT, find_node_state, has_failed
+from .status import COMPLETE, TIMEOUT, find_node_state, is_failed_result
 from .status_marks import exit_reason
 
 _REASON_CHARACTERS_MAX = 240
@@ -33,7 +33,7 @@ _REQUESTED_CODE = "reasons.asked"
 _FAILURE_TEXT = lazy_pattern(r"^(?:\S+ of )?(\S+) (?:could not be stopped|failed) there\b")
 
 
-def failed_resource(cause: Said) -> str:
+def failed_resource(cause: LocalizedText) -> str:
     """Return the resource whose failure caused a fencing, or "" if the node was lost or the fencing was requested."""
     if isinstance(cause, Sentence):
         return str(cause.fields["resource"]) if cause.code in _FAILURE_CODES else ""
@@ -41,12 +41,12 @@ def failed_resource(cause: Said) -> str:
     return match[1] if match else ""
 
 
-def is_requested(cause: Said) -> bool:
+def is_fencing_requested(cause: LocalizedText) -> bool:
     """Return whether a node is fenced on request."""
     return cause.code == _REQUESTED_CODE if isinstance(cause, Sentence) else cause.startswith("asked for by ")
 
 
-def describe_failure(cib: Cib, node: str, resource: str = "") -> Said:
+def describe_failure(cib: Cib, node: str, resource: str = "") -> LocalizedText:
     """Return a message that says which operation of the resource failed on the node and why, or "" if its history there
     has no failure.
 
@@ -70,7 +70,7 @@ def describe_failure(cib: Cib, node: str, resource: str = "") -> Said:
 
 
 def _has_failed(record: Element) -> bool:
-    is_failure = has_failed(
+    is_failure = is_failed_result(
         number_in(record, "rc-code"), number_in(record, "op-status"), record.get("transition-key", "")
     )
     # `NEVER_STARTED_ATTRIBUTE` marks the stop of a resource that was never known to be active on the node.
@@ -91,7 +91,7 @@ def _failure_message(resource: str, record: Element) -> Sentence:
     return say("reasons.failed", operation=operation, resource=resource)
 
 
-def _failure_detail(record: Element) -> Said:
+def _failure_detail(record: Element) -> LocalizedText:
     reason, status = exit_reason(record), number_in(record, "op-status")
     text = in_words(reason)
     reason = reason if len(text) <= _REASON_CHARACTERS_MAX else shorten(text, _REASON_CHARACTERS_MAX)

@@ -4,7 +4,7 @@
 load. So old and new spellings are both accepted (master and clone, Master and Promoted, acl_user and acl_target). Free
 content (the status section) is not described.
 
-`say` builds a localized message (a `Sentence`) from its code; `Said` is such a message or plain text.
+`say` builds a localized message (a `Sentence`) from its code; `LocalizedText` is such a message or plain text.
 
 Source: Pacemaker Explained and the schemas of Pacemaker 1.0 to 4.0, whose results on the scheduler corpus are compared
 in tests/property/test_cib_schema.py.
@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping
 import msgspec
 
 from ..patterns import lazy_pattern
-from ..sentences import Said, Sentence, say
+from ..sentences import LocalizedText, Sentence, say
 from .document import Element
 
 UNBOUNDED = 1 << 30
@@ -26,7 +26,7 @@ UNBOUNDED = 1 << 30
 class AttributeType(msgspec.Struct, frozen=True, kw_only=True):
     """A type of attribute value."""
 
-    text: Said
+    display_name: LocalizedText
     matches: Callable[[str], bool]  # Returns whether a value is valid.
     is_id: bool = False  # The value defines an ID.
     is_reference: bool = False  # The value refers to an ID.
@@ -39,25 +39,31 @@ def _pattern_matcher(expression: str) -> Callable[[str], bool]:
 
 def one_of(*values: str) -> AttributeType:
     allowed = frozenset(values)
-    return AttributeType(text=say("configuration.one-of", values=values), matches=lambda value: value in allowed)
+    return AttributeType(
+        display_name=say("configuration.one-of", values=values), matches=lambda value: value in allowed
+    )
 
 
-_NAME = _pattern_matcher(r"[^\W\d][\w.·-]*")
-TEXT = AttributeType(text=say("configuration.a-text"), matches=lambda value: True)
-ID = AttributeType(text=say("configuration.an-id"), matches=_NAME, is_id=True)
-REFERENCE = AttributeType(text=say("configuration.a-reference"), matches=_NAME, is_reference=True)
+_is_xml_name = _pattern_matcher(r"[^\W\d][\w.·-]*")
+TEXT = AttributeType(display_name=say("configuration.a-text"), matches=lambda value: True)
+ID = AttributeType(display_name=say("configuration.an-id"), matches=_is_xml_name, is_id=True)
+REFERENCE = AttributeType(display_name=say("configuration.a-reference"), matches=_is_xml_name, is_reference=True)
 BOOLEAN = one_of("true", "false", "1", "0")
-INTEGER = AttributeType(text=say("configuration.an-integer"), matches=_pattern_matcher(r"\s*[+-]?[0-9]+\s*"))
-COUNT = AttributeType(text=say("configuration.a-count"), matches=_pattern_matcher(r"\s*\+?[0-9]+\s*"))
-POSITIVE = AttributeType(text=say("configuration.positive"), matches=_pattern_matcher(r"\s*\+?0*[1-9][0-9]*\s*"))
-SCORE = AttributeType(text=say("configuration.a-score"), matches=_pattern_matcher(r"\s*[+-]?[0-9]+\s*|[+-]?INFINITY"))
-PORTS = AttributeType(text=say("configuration.a-port"), matches=_pattern_matcher(r"[0-9]+(-[0-9]+)?"))
-DEVICES = AttributeType(text=say("configuration.devices"), matches=_pattern_matcher(r"[^,]+(,[^,]+)*"))
+INTEGER = AttributeType(display_name=say("configuration.an-integer"), matches=_pattern_matcher(r"\s*[+-]?[0-9]+\s*"))
+COUNT = AttributeType(display_name=say("configuration.a-count"), matches=_pattern_matcher(r"\s*\+?[0-9]+\s*"))
+POSITIVE = AttributeType(
+    display_name=say("configuration.positive"), matches=_pattern_matcher(r"\s*\+?0*[1-9][0-9]*\s*")
+)
+SCORE = AttributeType(
+    display_name=say("configuration.a-score"), matches=_pattern_matcher(r"\s*[+-]?[0-9]+\s*|[+-]?INFINITY")
+)
+PORTS = AttributeType(display_name=say("configuration.a-port"), matches=_pattern_matcher(r"[0-9]+(-[0-9]+)?"))
+DEVICES = AttributeType(display_name=say("configuration.devices"), matches=_pattern_matcher(r"[^,]+(,[^,]+)*"))
 ROLE = one_of("Stopped", "Started", "Promoted", "Unpromoted", "Master", "Slave")
 ACTION = one_of("start", "promote", "demote", "stop")
 ORDER_KIND = one_of("Optional", "Mandatory", "Serialize")
 
-Check = Callable[[Element], Sentence | None]
+ElementCheck = Callable[[Element], Sentence | None]
 
 
 class ElementGrammar(msgspec.Struct, frozen=True, kw_only=True):
@@ -67,7 +73,7 @@ class ElementGrammar(msgspec.Struct, frozen=True, kw_only=True):
     required: tuple[str, ...] = ()
     # The minimum and maximum count of each child tag.
     children: Mapping[str, tuple[int, int]] = msgspec.field(default_factory=dict)
-    check: Check | None = None  # Checks what the tables cannot express, and returns an error message or None.
+    check: ElementCheck | None = None  # Checks what the tables cannot express, and returns an error message or None.
 
 
 def _any_number_of(*tags: str) -> dict[str, tuple[int, int]]:
@@ -123,7 +129,7 @@ def _check_location(element: Element) -> Sentence | None:
     return None if element.find("rule") is not None else say("configuration.node-or-rule")
 
 
-def _pair_or_sets_check(first: str, second: str) -> Check:
+def _pair_or_sets_check(first: str, second: str) -> ElementCheck:
     """Return a check that a constraint names either both resources (the attributes `first` and `second`) or resource
     sets.
     """
@@ -174,7 +180,7 @@ def _check_only_reference(element: Element, allowed: tuple[str, ...]) -> Sentenc
     return None
 
 
-def _id_or_reference_check(*required_names: str) -> Check:
+def _id_or_reference_check(*required_names: str) -> ElementCheck:
     """Return a check that an element either is a bare `id-ref`, or has an ID and the required attributes."""
 
     def check(element: Element) -> Sentence | None:
@@ -299,7 +305,7 @@ _ACL_TARGET = ElementGrammar(attributes={"id": TEXT, "name": TEXT}, required=("i
 _ACL_GROUP = ElementGrammar(attributes={"id": ID, "name": TEXT}, required=("id",), children=_any_number_of("role"))
 _SETS_OR_LIFETIME = {"resource_set": (0, UNBOUNDED), "lifetime": (0, 1)}
 
-ELEMENTS: dict[str, ElementGrammar] = {
+GRAMMAR_BY_TAG: dict[str, ElementGrammar] = {
     "configuration": ElementGrammar(
         children={
             "crm_config": (1, 1),
@@ -606,7 +612,7 @@ ELEMENTS: dict[str, ElementGrammar] = {
     "attribute": ElementGrammar(attributes={"id": ID, "name": TEXT}, required=("id", "name")),
 }
 
-ROOT = ElementGrammar(
+ROOT_GRAMMAR = ElementGrammar(
     attributes={
         "crm_feature_set": TEXT,
         "validate-with": TEXT,
@@ -643,7 +649,7 @@ ROOT = ElementGrammar(
 
 # Elements whose `id` names something else, such as a node or a user, and need not be unique.
 NON_UNIQUE_ID_TAGS = frozenset({"node", "acl_target", "obj_ref", "resource_ref", "role", "role_ref"})
-SCHEMA_NAMES = lazy_pattern(
+SCHEMA_NAME_PATTERN = lazy_pattern(
     r"none|pacemaker-next|pacemaker-0\.[67]|transitional-0\.6|pacemaker-1\.[0-3]"
     r"|pacemaker-2\.(10|[0-9])|pacemaker-3\.(10|[0-9])|pacemaker-4\.[0-9]+"
 )

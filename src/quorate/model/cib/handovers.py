@@ -37,10 +37,10 @@ def is_reloading(cib: Cib, node: str) -> bool:
     return get_any_attribute(cib, node, RELOAD_ATTRIBUTE) is not None
 
 
-def hand_over_history(cib: Cib, node: str, active: Collection[str], *, trust_migrations: bool = True) -> None:
+def hand_over_history(cib: Cib, node: str, active_resources: Collection[str], *, trust_migrations: bool = True) -> None:
     """Update a node's history when its new manager has joined, in the same boot.
 
-    `active` lists the resources that may run there, according to what the previous manager left behind. With
+    `active_resources` lists the resources that may run there, according to what the previous manager left behind. With
     `trust_migrations`, the state of a resource that arrived by live migration also counts as unambiguous. Nodes of an
     earlier release probe such a resource instead.
     """
@@ -49,14 +49,14 @@ def hand_over_history(cib: Cib, node: str, active: Collection[str], *, trust_mig
     kept_histories = [
         history
         for history in unambiguous_histories
-        if (history.get("id") in active) == (_resource_state(_latest_record(history, suffixes)) != STOPPED)
+        if (history.get("id") in active_resources) == (_resource_state(_latest_record(history, suffixes)) != STOPPED)
     ]
     for history in kept_histories:
         kept_suffixes = suffixes if is_connection_element(history) else (*suffixes, "_last_failure_0")
         for record in history.findall("lrm_rsc_op"):
             if not record.get("id", "").endswith(kept_suffixes):
                 history.remove(record)
-    reset_history_for_probing(cib, node, keep={history.get("id", "") for history in kept_histories})
+    reset_history_for_probing(cib, node, kept_resources={history.get("id", "") for history in kept_histories})
 
 
 def active_on(cib: Cib, node: str) -> dict[str, bool]:

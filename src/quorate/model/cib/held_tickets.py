@@ -20,31 +20,31 @@ from quorate.model.values import is_true, parse_digits
 
 from . import status
 from .document import Cib, CibError, parse_fragment
-from .holdings import holders, keep_only_histories, mark_holding
+from .holdings import holder_boot_ids, keep_only_histories, mark_as_holder
 
 HELD_TICKETS_ATTRIBUTE = "#held-tickets"  # Its value is a `tickets` element.
 
 
-def hold_tickets(cib: Cib, node: str, boot_id: str) -> None:
+def preserve_granted_tickets(cib: Cib, node: str, boot_id: str) -> None:
     """Record the granted tickets in the state of the last node that leaves, if services keep running anywhere."""
     granted_tickets = [state for state in cib.status.iterfind("tickets/ticket_state") if is_true(state.get("granted"))]
-    holder_nodes = holders(cib)
+    holder_nodes = holder_boot_ids(cib)
     if not granted_tickets or not holder_nodes:
         return
     if node not in holder_nodes:
         keep_only_histories(cib, node, ())
-        mark_holding(cib, node, boot_id)  # A node's state is read back from disk only if it has this mark.
+        mark_as_holder(cib, node, boot_id)  # A node's state is read back from disk only if it has this mark.
     tickets = etree.Element("tickets")
     tickets.extend(copy.deepcopy(state) for state in granted_tickets)
     status.set_attribute(cib, node, HELD_TICKETS_ATTRIBUTE, etree.tostring(tickets, encoding="unicode"))
 
 
-def unexpired_tickets(text: str, now: int) -> bytes | None:
+def unexpired_tickets(tickets_xml: str, now: int) -> bytes | None:
     """Return a `tickets` element with the recorded grants that have not expired by booth's `expires`, or None if there
     are none.
     """
     try:
-        recorded_tickets = parse_fragment(text.encode())
+        recorded_tickets = parse_fragment(tickets_xml.encode())
     except CibError:
         return None  # The attribute has been overwritten.
     tickets = etree.Element("tickets")

@@ -17,7 +17,7 @@ from quorate.model.entries import ActionRequest
 from quorate.model.values import is_true
 
 from .document import Cib, Element
-from .status import COMPLETE, NOT_INSTALLED, PENDING, find_history, find_node_state, has_failed, set_attribute
+from .status import COMPLETE, NOT_INSTALLED, PENDING, find_history, find_node_state, is_failed_result, set_attribute
 from .status_marks import is_sought, mark_sought
 
 HOLDING_ATTRIBUTE = "holding"  # An attribute of a holder's node_state. Its value is the boot ID.
@@ -31,7 +31,7 @@ FIRST_PROBE_ATTRIBUTE = "first-probe"
 # An attribute of a stop's record: there was no reason to think that the resource was running.
 NEVER_STARTED_ATTRIBUTE = "never-begun"
 # The OCF exit codes of a monitor that found the resource active.
-ACTIVE_CODES = frozenset({0, 8, 9, 190, 191})
+ACTIVE_MONITOR_RCS = frozenset({0, 8, 9, 190, 191})
 RC_INVALID, RC_NOT_INSTALLED, RC_NOT_RUNNING = 2, 5, 7
 _REFUSAL_CODES = frozenset(
     {2, 3, 4, 5, 6}
@@ -42,7 +42,7 @@ _REMOTE_CONNECTION_AGENT = ("ocf", "pacemaker", "remote")  # The agent of a conn
 _ACTIVATING_OPERATIONS = frozenset({"start", "promote", "demote", "migrate_from", "migrate_to"})
 
 
-def possibly_active(cib: Cib, node: str) -> tuple[str, ...]:
+def possibly_active_resources(cib: Cib, node: str) -> tuple[str, ...]:
     """Return the resources that may be active on the node, in document order. Fence devices do not count.
 
     If the node has left, its sought resources count too, because they cannot be probed.
@@ -55,7 +55,7 @@ def possibly_active(cib: Cib, node: str) -> tuple[str, ...]:
         for history in histories
         if history.get("class") != "stonith"
         and (
-            may_run(history)
+            may_be_running(history)
             or is_sought(history)
             and (has_left or not _is_configured_instance(cib, history.get("id", "")))
         )
@@ -68,11 +68,16 @@ def connection_host(cib: Cib, remote: str) -> str:
         state.get("uname", "") for state in cib.status.iterchildren("node_state") if state.get("remote_node") != "true"
     )
     return next(
-        (name for name in names if (history := find_history(cib, name, remote)) is not None and may_run(history)), ""
+        (
+            name
+            for name in names
+            if (history := find_history(cib, name, remote)) is not None and may_be_running(history)
+        ),
+        "",
     )
 
 
-def mark_holding(cib: Cib, node: str, boot_id: str | None) -> None:
+def mark_as_holder(cib: Cib, node: str, boot_id: str | None) -> None:
     """Mark the node as a holder: it left the cluster during the boot `boot_id`, and the resources in its history may
     still run.
 
@@ -93,7 +98,7 @@ def mark_return_awaited(cib: Cib, node: str) -> None:
         state.set(RETURN_AWAITED_ATTRIBUTE, "true")
 
 
-def holders(cib: Cib) -> dict[str, str]:
+def holder_boot_ids(cib: Cib) -> dict[str, str]:
     """Map each node that left with resources running to the boot ID at that time, or to "" if that is unknown."""
     boot_ids = {state.get("uname", ""): state.get(HOLDING_ATTRIBUTE) for state in cib.status.iterchildren("node_state")}
     return {node: "" if boot == UNKNOWN_BOOT else boot for node, boot in boot_ids.items() if boot is not None}
@@ -115,20 +120,20 @@ def keep_only_histories(cib: Cib, node: str, resources: Collection[str]) -> None
             parent.remove(history)
 
 
-def reset_history_for_probing(cib: Cib, node: str, keep: Collection[str] = ()) -> None:
+def reset_history_for_probing(cib: Cib, node: str, kept_resources: Collection[str] = ()) -> None:
     """Reset the history of a node whose new manager does not know what is running.
 
     A configured resource is marked as sought, so that it is probed even if it is deleted from the configuration before
     the probe. A resource that is no longer configured keeps its history, so that it can be stopped. The `shutdown`
     attribute is cleared, because the new manager has not been asked to shut down. Everything else about the node stays
-    valid, as does the history of the resources in `keep`.
+    valid, as does the history of the resources in `kept_resources`.
     """
     state = find_node_state(cib, node)
     for history in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():
         id, parent = history.get("id", ""), history.getparent()
-        if is_sought(history) or id in keep:
+        if is_sought(history) or id in kept_resources:
             continue
-        if parent is not None and (history.get("class") == "stonith" or not may_run(history)):
+        if parent is not None and (history.get("class") == "stonith" or not may_be_running(history)):
             parent.remove(history)
             continue
         is_connection = (
@@ -152,7 +157,7 @@ def _is_configured_instance(cib: Cib, id: str) -> bool:
     base, _, number = id.rpartition(":")
     exact_primitive, base_primitive = _primitive(cib, id), _primitive(cib, base) if number.isdecimal() else None
     if exact_primitive is not None:
-        return not any(_is_unique(clone) for clone in exact_primitive.iterancestors("clone", "master"))
+        return not any(_is_globally_unique(clone) for clone in exact_primitive.iterancestors("clone", "master"))
     if base_primitive is not None:
         return any(True for _ in base_primitive.iterancestors("clone", "master", "bundle"))
     resources = cib.section("resources")
@@ -165,18 +170,18 @@ def _primitive(cib: Cib, id: str) -> Element | None:
     return next((element for element in elements if element.tag == "primitive"), None)
 
 
-def _is_unique(clone: Element) -> bool:
+def _is_globally_unique(clone: Element) -> bool:
     pairs = clone.iterfind("meta_attributes/nvpair")
     return any(pair.get("name") == "globally-unique" and is_true(pair.get("value")) for pair in pairs)
 
 
-def may_run(resource: Element) -> bool:
+def may_be_running(history: Element) -> bool:
     """Return whether a resource may be running on a node, given its `lrm_resource` element there."""
-    if ARRIVING_FROM_ATTRIBUTE in resource.attrib or any(
-        number_in(record, "op-status") == PENDING for record in resource.iterchildren("lrm_rsc_op")
+    if ARRIVING_FROM_ATTRIBUTE in history.attrib or any(
+        number_in(record, "op-status") == PENDING for record in history.iterchildren("lrm_rsc_op")
     ):
         return True
-    newest = newest_record(resource)
+    newest = newest_record(history)
     if newest is None:
         return False
     rc, status = number_in(newest, "rc-code"), number_in(newest, "op-status")
@@ -193,22 +198,22 @@ def is_probe_that_found_active(record: Element) -> bool:
     return is_probe and number_in(record, "rc-code") in (0, 8) and number_in(record, "op-status") == COMPLETE
 
 
-def forget_history(resource: Element) -> None:
+def forget_history(history: Element) -> None:
     """Clear an `lrm_resource` element. If the resource may be running, keep that fact by marking it as sought."""
-    parent = resource.getparent()
-    if is_sought(resource) or may_run(resource) and not _counts_as_stopped(resource):
-        mark_sought(resource)
+    parent = history.getparent()
+    if is_sought(history) or may_be_running(history) and not _counts_as_stopped(history):
+        mark_sought(history)
     elif parent is not None:
-        parent.remove(resource)
+        parent.remove(history)
 
 
-def _counts_as_stopped(resource: Element) -> bool:
+def _counts_as_stopped(history: Element) -> bool:
     """Return whether the scheduler treats the resource as stopped.
 
     That is so if the probe failed because of invalid parameters, or if a stop failed for a resource that was never
     started there.
     """
-    newest = newest_record(resource)
+    newest = newest_record(history)
     if newest is None:
         return False
     if newest.get("operation") == "monitor" and newest.get("interval", "0") == "0":
@@ -271,9 +276,9 @@ def forget_first_probes(cib: Cib, node: str) -> None:
             parent.remove(history)
 
 
-def newest_record(resource: Element) -> Element | None:
+def newest_record(history: Element) -> Element | None:
     """Return the newest operation record in an `lrm_resource` element."""
-    records = resource.iterchildren("lrm_rsc_op")
+    records = history.iterchildren("lrm_rsc_op")
     return max(
         records,
         key=lambda record: (number_in(record, "call-id"), record.get("id", "").endswith("_last_0")),
@@ -290,12 +295,12 @@ def _history(cib: Cib, node: str, resource: str) -> Element | None:
 def _suggests_activity(record: Element) -> bool:
     operation, rc, status = record.get("operation"), number_in(record, "rc-code"), number_in(record, "op-status")
     if operation == "monitor":
-        return status in (COMPLETE, PENDING) and rc in ACTIVE_CODES
+        return status in (COMPLETE, PENDING) and rc in ACTIVE_MONITOR_RCS
     if operation == "stop":
         return record.get(NEVER_STARTED_ATTRIBUTE) != "true"
     if operation in _ACTIVATING_OPERATIONS:
         return not (
-            has_failed(rc, status, record.get("transition-key", ""))
+            is_failed_result(rc, status, record.get("transition-key", ""))
             and (rc in _REFUSAL_CODES or status == NOT_INSTALLED)
         )
     return True

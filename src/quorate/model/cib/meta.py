@@ -12,7 +12,7 @@ def find_meta(cib: Cib, resource: str, name: str) -> str | None:
     """Return the value from the primitive, its template, its parents or the defaults, in this order. Sets with a rule
     are ignored.
     """
-    values = (pair_value(ordered_sets(holder, "meta_attributes"), name) for holder in _meta_sources(cib, resource))
+    values = (pair_value(ordered_sets(source, "meta_attributes"), name) for source in _meta_sources(cib, resource))
     return next((value for value in values if value is not None), None)
 
 
@@ -20,7 +20,7 @@ def find_possible_meta(cib: Cib, resource: str, name: str) -> list[str]:
     """Return every value that may be in effect: that of `find_meta`, and those of sets with a rule."""
     value = find_meta(cib, resource, name)
     conditional_pairs = [
-        pair for holder in _meta_sources(cib, resource) for pair in holder.iterfind("meta_attributes[rule]/nvpair")
+        pair for source in _meta_sources(cib, resource) for pair in source.iterfind("meta_attributes[rule]/nvpair")
     ]
     return [
         *([] if value is None else [value]),
@@ -41,4 +41,4 @@ def _meta_sources(cib: Cib, resource: str) -> list[Element]:
         *primitive.iterancestors(*_PARENT_TAGS),
         cib.section("rsc_defaults"),
     )
-    return [holder for holder in sources if holder is not None]
+    return [source for source in sources if source is not None]

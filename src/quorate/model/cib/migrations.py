@@ -17,7 +17,7 @@ from quorate.model.entries import ActionResult
 from quorate.model.values import parse_integer
 
 from .document import Cib, Element
-from .holdings import ARRIVING_FROM_ATTRIBUTE, may_run
+from .holdings import ARRIVING_FROM_ATTRIBUTE, may_be_running
 from .status import COMPLETE, PENDING, RC_REFUSED, find_history, find_node_state
 from .status_marks import mark_sought
 
@@ -56,12 +56,12 @@ def update_migration_marks(cib: Cib, result: ActionResult) -> None:
     if source is not None:
         del history.attrib[ARRIVING_FROM_ATTRIBUTE]
         _finish_migration(cib, resource, source, result.node)
-    if operation == "stop" and not may_run(history):
+    if operation == "stop" and not may_be_running(history):
         for record in history.findall("lrm_rsc_op[@migrate_target]"):
             _finish_migration(cib, resource, record.get("migrate_source", ""), record.get("migrate_target", ""))
 
 
-def is_outdated(cib: Cib, result: ActionResult) -> bool:
+def is_outdated_probe_result(cib: Cib, result: ActionResult) -> bool:
     """Return whether a result is that of an abandoned probe, which began before the resource was migrated to this node."""
     history = find_history(cib, result.node, result.resource)
     return (
@@ -83,10 +83,10 @@ def _finish_migration(cib: Cib, resource: str, source: str, target: str) -> None
         _migration_record(source_history, "migrate_to", target),
         _migration_record(target_history, "migrate_from", source),
     )
-    is_on_target = target_history is not None and may_run(target_history)
+    is_on_target = target_history is not None and may_be_running(target_history)
     if (
         source_history is not None
-        and may_run(source_history)
+        and may_be_running(source_history)
         or target_history is not None
         and target_history.get(ARRIVING_FROM_ATTRIBUTE) == source
     ):
@@ -113,7 +113,7 @@ def _migration_record(history: Element | None, operation: str, peer_node: str) -
     )
 
 
-def assume_arrived(cib: Cib, node: str) -> None:
+def assume_migrations_arrived(cib: Cib, node: str) -> None:
     """Record that all resources that were migrating to a node have arrived. This is for a node that has left the
     cluster and cannot be asked.
     """

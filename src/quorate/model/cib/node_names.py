@@ -15,7 +15,7 @@ import msgspec
 from lxml import etree
 
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 
 from .document import Cib, Element
 
@@ -29,7 +29,7 @@ _NODE_NAME_ATTRIBUTES = {
 _HOST_LIST, _HOST_MAP = "pcmk_host_list", "pcmk_host_map"
 _MAP_PARAMETERS = (_HOST_MAP, "pcmk_delay_base", "pcmk_delay_max")
 # A cluster property that lists the names of the voting nodes, separated by spaces.
-_ELECTORATE = "quorate-electorate"
+_VOTERS_PROPERTY = "quorate-electorate"
 _NODE_TAGS = ("node", "node_state", "lrm_rsc_op")  # These elements are removed together with the node.
 
 
@@ -37,7 +37,7 @@ class NodeReference(msgspec.Struct, frozen=True, kw_only=True):
     """A reference to a node in the configuration."""
 
     id: str  # The ID of the constraint, fencing level or resource.
-    what: Said  # a localized message or plain text
+    description: LocalizedText  # a localized message or plain text
     # True if it certainly refers to the node. False if a value merely contains the name as a word.
     is_certain: bool = True
 
@@ -58,14 +58,14 @@ def _iter_references(cib: Cib, name: str) -> Iterator[NodeReference]:
             description = say(
                 "configuration.a-level" if element.tag == "fencing-level" else "configuration.a-constraint"
             )
-            yield NodeReference(id=_owner_id(element), what=description)
-        elif element.tag != "nvpair" or not element.get("value") or key in (_ELECTORATE, "quorate-settings"):
+            yield NodeReference(id=_owner_id(element), description=description)
+        elif element.tag != "nvpair" or not element.get("value") or key in (_VOTERS_PROPERTY, "quorate-settings"):
             continue
         elif key == _HOST_LIST or key in _MAP_PARAMETERS:
             if name in host_names(element.get("value", ""), is_map=key != _HOST_LIST):
-                yield NodeReference(id=_owner_id(element), what=say("configuration.a-device", parameter=key))
+                yield NodeReference(id=_owner_id(element), description=say("configuration.a-device", parameter=key))
         elif name in re.split(r"[\s,;:=@/]+", element.get("value", "")):
-            yield NodeReference(id=_owner_id(element), what=f"{key}={element.get('value')}", is_certain=False)
+            yield NodeReference(id=_owner_id(element), description=f"{key}={element.get('value')}", is_certain=False)
 
 
 def rename_node(cib: Cib, old_name: str, new_name: str) -> None:
@@ -110,17 +110,17 @@ def _owner_id(element: Element) -> str:
 
 def _rename_pair(cib: Cib, pair: Element, old_name: str, new_name: str) -> None:
     key, text = pair.get("name", ""), pair.get("value", "")
-    if key == _ELECTORATE:
+    if key == _VOTERS_PROPERTY:
         pair.set("value", " ".join(new_name if word == old_name else word for word in text.split(" ")))
         return
     if (key != _HOST_LIST and key not in _MAP_PARAMETERS) or old_name not in host_names(text, is_map=key != _HOST_LIST):
         return
     pair.set("value", _rename_host(text, old_name, new_name, is_map=key != _HOST_LIST))
     if key == _HOST_LIST:
-        _keep_alias(cib, pair, old_name, new_name)
+        _map_new_name_to_old(cib, pair, old_name, new_name)
 
 
-def _keep_alias(cib: Cib, host_list: Element, old_name: str, new_name: str) -> None:
+def _map_new_name_to_old(cib: Cib, host_list: Element, old_name: str, new_name: str) -> None:
     """Map the node's new name to its old one for a fence device, unless the device's host map already has an entry for
     it.
     """
@@ -149,18 +149,18 @@ def _find_host_map(cib: Cib, resource: Element | None) -> Element | None:
 # at spaces and semicolons. As in Pacemaker, a backslash before one of those keeps it in the value, and is not itself
 # part of the value. A comma belongs to the value: plugs 2 and 3 are "n2:2,3".
 
-LIST_WORD = lazy_pattern(r"[^\s,;]+")
-MAP_WORD = lazy_pattern(r"(?s:\\.|[^\s;\\])+")
+HOST_LIST_ENTRY = lazy_pattern(r"[^\s,;]+")
+HOST_MAP_ENTRY = lazy_pattern(r"(?s:\\.|[^\s;\\])+")
 
 
 def parse_host_list(text: str) -> list[str]:
-    return [match[0] for match in LIST_WORD.finditer(text)]
+    return [match[0] for match in HOST_LIST_ENTRY.finditer(text)]
 
 
 def parse_host_map(text: str) -> dict[str, str]:
     """Return the port of each node in a host map. Malformed entries are skipped."""
     hosts = {}
-    for match in MAP_WORD.finditer(text):
+    for match in HOST_MAP_ENTRY.finditer(text):
         node, *value = re.split("[:=]", match[0], maxsplit=1)
         if node and value and value[0]:
             hosts[node] = value[0].replace("\\", "")
@@ -169,10 +169,12 @@ def parse_host_map(text: str) -> dict[str, str]:
 
 def host_names(text: str, *, is_map: bool) -> list[str]:
     """Return the node names in a host list or map."""
-    return [re.split("[:=]", match[0])[0] for match in (MAP_WORD if is_map else LIST_WORD).finditer(text)]
+    return [re.split("[:=]", match[0])[0] for match in (HOST_MAP_ENTRY if is_map else HOST_LIST_ENTRY).finditer(text)]
 
 
 def _rename_host(text: str, old_name: str, new_name: str, *, is_map: bool) -> str:
     """Return a host list or map with a node's new name. Everything else stays as it was written."""
     name_pattern = re.compile(rf"\A{re.escape(old_name)}(?=[:=]|\Z)")
-    return (MAP_WORD if is_map else LIST_WORD).sub(lambda match: name_pattern.sub(lambda _: new_name, match[0]), text)
+    return (HOST_MAP_ENTRY if is_map else HOST_LIST_ENTRY).sub(
+        lambda match: name_pattern.sub(lambda _: new_name, match[0]), text
+    )

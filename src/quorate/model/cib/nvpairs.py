@@ -50,9 +50,9 @@ def resource_location(cib: Cib, resource: str, set_tag: str) -> PairLocation:
         raise CibError(
             Diagnostic(
                 code="cib-no-resource",
-                what=say("configuration.no-resource", resource=resource),
+                problem=say("configuration.no-resource", resource=resource),
                 exit_code=ExitCode.NOSUCH,
-                place=Location(id=resource),
+                location=Location(id=resource),
                 remedy=say("configuration.list-resources"),
             )
         )
@@ -61,13 +61,13 @@ def resource_location(cib: Cib, resource: str, set_tag: str) -> PairLocation:
     )
 
 
-def ordered_sets(parent: Element, set_tag: str, first: str | None = None) -> list[Element]:
-    """Return the sets without rules in order of precedence: the one with the ID `first`, then by descending score, then
+def ordered_sets(parent: Element, set_tag: str, first_set_id: str | None = None) -> list[Element]:
+    """Return the sets without rules in order of precedence: the one with the ID `first_set_id`, then by descending score, then
     in document order.
     """
     sets = [pair_set for pair_set in parent.iterchildren(set_tag) if pair_set.find("rule") is None]
     return sorted(
-        sets, key=lambda pair_set: (pair_set.get("id") != first, -score_or_zero(pair_set.get("score") or "0"))
+        sets, key=lambda pair_set: (pair_set.get("id") != first_set_id, -score_or_zero(pair_set.get("score") or "0"))
     )
 
 
@@ -184,9 +184,9 @@ def _ambiguous_pair_error(name: str, matches: list[Element]) -> CibError:
     return CibError(
         Diagnostic(
             code="cib-several-pairs",
-            what=say("configuration.several-pairs", name=name, ids=ids),
+            problem=say("configuration.several-pairs", name=name, ids=ids),
             exit_code=ExitCode.MULTIPLE,
-            place=Location(element="nvpair"),
+            location=Location(element="nvpair"),
             remedy=say("configuration.tell-which"),  # "tell-which": select one of the pairs by its ID
         )
     )

@@ -17,12 +17,12 @@ import msgspec
 from lxml import etree
 
 from quorate.model.reports import Diagnostic, ExitCode, Location, Severity
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.values import expand_score
 from quorate.model.words import error_message
 
 from . import acl, paths, schema
-from .acl_changes import ChangeChecker
+from .acl_changes import AclChangeChecker
 from .document import (
     CONFIGURATION_SECTIONS,
     OPTIONAL_SECTIONS,
@@ -38,11 +38,11 @@ from .document import (
     parse_fragment,
 )
 from .edit import Edit, element_path
-from .outcome import CibResult, failure
-from .patchset import patch_edit, reconcile
-from .schema import upgrade
+from .outcome import CibResult, failure_result
+from .patchset import apply_patchset_to_edit, reconcile_element
+from .schema import upgrade_schema
 
-KINDS = ("create", "modify", "replace", "delete", "delete-all", "patch", "bump", "erase", "upgrade")
+OPERATION_KINDS = ("create", "modify", "replace", "delete", "delete-all", "patch", "bump", "erase", "upgrade")
 _find_by_id = element_xpath("descendant-or-self::*[name() = $tag and @id = $id]")
 _find_without_id = element_xpath("descendant-or-self::*[name() = $tag and not(@id)]")
 
@@ -57,27 +57,27 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True):
     allow_create: bool = False
     force: bool = False
     user: str | None = None  # ACLs apply to this user and to `groups`.
-    # `written`, `origin` and `client` are stored on the root if the configuration changes, as cib-last-written,
+    # `written_at`, `origin` and `client` are stored on the root if the configuration changes, as cib-last-written,
     # update-origin and update-client.
-    written: str | None = None
+    written_at: str | None = None
     origin: str | None = None
     client: str | None = None
     groups: tuple[str, ...] = ()  # The groups that the user belongs to.
-    at: int = 0  # The wall-clock second at which `enable-acl` is evaluated.
+    acl_time: int = 0  # The wall-clock second at which `enable-acl` is evaluated.
     writer: str | None = None  # Stored as update-user; the default is `user`.
     # ACL rules that apply instead of the user's permissions in the CIB.
     within: tuple[acl.AclRule, ...] | None = None
     # The operation was checked when it was first made, and is only being replayed. ACLs and the schema are not checked
     # again.
-    accepted: bool = False
+    is_replay: bool = False
 
 
 class _RefusedError(Exception):
     """Aborts an operation. `outcome` is the result that `apply` returns for it."""
 
-    def __init__(self, rc: int, message: Said, *reports: Diagnostic) -> None:
+    def __init__(self, rc: int, message: LocalizedText, *diagnostics: Diagnostic) -> None:
         """`rc` is the exit code, and `message` is a localized message (from `say`) or plain text."""
-        self.outcome = failure(rc, message, *reports)
+        self.outcome = failure_result(rc, message, *diagnostics)
 
 
 def apply(
@@ -87,29 +87,31 @@ def apply(
 
     With `with_patch`, the result includes a patch set of the changes. `attributes_max` is as for `Edit`.
     """
-    source = cib.version
+    old_version = cib.version
     edit = Edit(cib, attributes_max=attributes_max)
-    needs_acl_check = not operation.accepted and (
-        operation.within is not None or acl.is_restricted(cib, operation.user, operation.at)
+    needs_acl_check = not operation.is_replay and (
+        operation.within is not None or acl.is_restricted(cib, operation.user, operation.acl_time)
     )
-    checker = ChangeChecker(cib, operation.user or "", operation.groups, operation.within) if needs_acl_check else None
+    checker = (
+        AclChangeChecker(cib, operation.user or "", operation.groups, operation.within) if needs_acl_check else None
+    )
     try:
         _run_operation(edit, operation)
         if checker is not None:
             _check_access(checker, edit)
-        _check_not_older(source, cib.version)
-        if validate and not operation.accepted:
+        _check_not_older(old_version, cib.version)
+        if validate and not operation.is_replay:
             _check_schema(edit, operation)
-        config_changed = _increment_version(edit, source, operation)
+        config_changed = _increment_version(edit, old_version, operation)
     except _RefusedError as refusal:
         edit.undo()
         return refusal.outcome
     except CibError as error:
         edit.undo()
-        return failure(error.report.exit_code, error.report.said, error.report)
+        return failure_result(error.report.exit_code, error.report.said, error.report)
     except ValueError as error:  # lxml raises this for characters that XML cannot hold.
         edit.undo()
-        return failure(
+        return failure_result(
             ExitCode.DATAERR, say("configuration.not-possible", kind=operation.kind, problem=error_message(error))
         )
     except BaseException:
@@ -118,7 +120,7 @@ def apply(
     changed = edit.has_changes
     return CibResult(
         rc=ExitCode.OK,
-        patch=edit.patch(source) if changed and with_patch else None,
+        patch=edit.patch(old_version) if changed and with_patch else None,
         config_changed=config_changed,
         changed=changed,
     )
@@ -127,22 +129,26 @@ def apply(
 def _run_operation(edit: Edit, operation: Operation) -> None:
     action = _ACTIONS.get(operation.kind)
     if action is None:
-        raise _RefusedError(ExitCode.USAGE, say("configuration.no-kind", kind=operation.kind, kinds=KINDS))
+        raise _RefusedError(ExitCode.USAGE, say("configuration.no-kind", kind=operation.kind, kinds=OPERATION_KINDS))
     action(edit, operation)
 
 
-def _check_access(checker: ChangeChecker, edit: Edit) -> None:
-    reports = checker.violations(edit)
-    if reports:
-        raise _RefusedError(ExitCode.INSUFFICIENT_PRIV, say("configuration.denied", reason=reports[0].said), *reports)
+def _check_access(checker: AclChangeChecker, edit: Edit) -> None:
+    diagnostics = checker.violations(edit)
+    if diagnostics:
+        raise _RefusedError(
+            ExitCode.INSUFFICIENT_PRIV, say("configuration.denied", reason=diagnostics[0].said), *diagnostics
+        )
 
 
-def _check_not_older(source: CibVersion, current: CibVersion) -> None:
-    if (current.admin_epoch, current.epoch) < (source.admin_epoch, source.epoch):
-        raise _RefusedError(ExitCode.OLD, say("configuration.older", offered=str(current), present=str(source)))
+def _check_not_older(old_version: CibVersion, new_version: CibVersion) -> None:
+    if (new_version.admin_epoch, new_version.epoch) < (old_version.admin_epoch, old_version.epoch):
+        raise _RefusedError(
+            ExitCode.OLD, say("configuration.older", offered=str(new_version), present=str(old_version))
+        )
 
 
-def _increment_version(edit: Edit, source: CibVersion, operation: Operation) -> bool:
+def _increment_version(edit: Edit, old_version: CibVersion, operation: Operation) -> bool:
     """Increment the version, and return whether the change must be written to disk."""
     root = edit.cib.root
     current = edit.cib.version
@@ -155,12 +161,12 @@ def _increment_version(edit: Edit, source: CibVersion, operation: Operation) -> 
         return True
     if edit.has_changes:
         edit.set(root, "num_updates", str(min(current.num_updates + 1, VERSION_MAX)))
-    return edit.is_durable(source)
+    return edit.must_be_persisted(old_version)
 
 
 def _record_author(edit: Edit, operation: Operation) -> None:
     attributes = (
-        ("cib-last-written", operation.written),
+        ("cib-last-written", operation.written_at),
         ("update-origin", operation.origin),
         ("update-client", operation.client),
         ("update-user", operation.writer or operation.user),
@@ -172,8 +178,8 @@ def _record_author(edit: Edit, operation: Operation) -> None:
 
 def _check_schema(edit: Edit, operation: Operation) -> None:
     is_whole_document = operation.kind in ("replace", "patch", "erase", "upgrade") and operation.xpath is None
-    reports = schema.validate(edit.cib) if is_whole_document and edit.has_changes else schema.validate_edit(edit)
-    errors = tuple(report for report in reports if report.severity is Severity.ERROR)
+    diagnostics = schema.validate(edit.cib) if is_whole_document and edit.has_changes else schema.validate_edit(edit)
+    errors = tuple(report for report in diagnostics if report.severity is Severity.ERROR)
     if errors:
         message = say("configuration.invalid", problem=errors[0].said)
         if len(errors) > 1:
@@ -206,7 +212,7 @@ def xpath_elements(cib: Cib, xpath: str) -> list[Element]:
         raise CibError(
             Diagnostic(
                 code="cib-xpath",
-                what=say("configuration.no-xpath", xpath=xpath, error=str(error)),
+                problem=say("configuration.no-xpath", xpath=xpath, error=str(error)),
                 remedy=say("configuration.check-xpath"),
                 exit_code=ExitCode.NOSUCH,
             )
@@ -221,7 +227,7 @@ def xpath_elements(cib: Cib, xpath: str) -> list[Element]:
     return list(elements)
 
 
-def _matches(edit: Edit, operation: Operation) -> list[Element]:
+def _xpath_matches(edit: Edit, operation: Operation) -> list[Element]:
     """Return the elements that the operation's XPath selects. Comments are included only for a deletion."""
     assert operation.xpath is not None
     elements = xpath_elements(edit.cib, operation.xpath)
@@ -236,25 +242,25 @@ def _no_match_error(operation: Operation) -> _RefusedError:
     return _RefusedError(ExitCode.NOSUCH, say("configuration.no-match", xpath=operation.xpath or ""))
 
 
-def _find_by_tag_and_id(cib: Cib, start: Element, pattern: Element) -> Element | None:
-    """Return the first element at or below `start` with the tag and ID of `pattern`. A pattern without an ID matches
+def _find_by_tag_and_id(cib: Cib, scope: Element, pattern: Element) -> Element | None:
+    """Return the first element at or below `scope` with the tag and ID of `pattern`. A pattern without an ID matches
     only elements without one.
     """
     tag, id = str(pattern.tag), pattern.get("id")
-    if start.tag == tag and start.get("id") == id:
-        return start
+    if scope.tag == tag and scope.get("id") == id:
+        return scope
     if id is None:
-        matches = _find_without_id(start, tag=tag)
+        matches = _find_without_id(scope, tag=tag)
         return matches[0] if matches else None
     for element in cib.ids().get(id, ()):
-        if element.tag == tag and _is_below(element, start):
+        if element.tag == tag and _is_below(element, scope):
             return element
-    for child in start.iterchildren(tag):
+    for child in scope.iterchildren(tag):
         if child.get("id") == id:
             return child
-    if start.tag in CONFIGURATION_SECTIONS and tag not in _REFERENCE_TAGS:
+    if scope.tag in CONFIGURATION_SECTIONS and tag not in _REFERENCE_TAGS:
         return None  # The index covers all IDs of this section.
-    matches = _find_by_id(start, tag=tag, id=id)
+    matches = _find_by_id(scope, tag=tag, id=id)
     return matches[0] if matches else None
 
 
@@ -301,14 +307,14 @@ def _format_element(element: Element) -> str:
 
 
 def _create(edit: Edit, operation: Operation) -> None:
-    new = _parse_input(operation)
+    new_element = _parse_input(operation)
     if operation.xpath is not None:
-        matches = _matches(edit, operation)
+        matches = _xpath_matches(edit, operation)
         if not matches:
             raise _no_match_error(operation)
-        _add_child(edit, matches[0], new, _ChildIndex(matches[0]))
+        _add_child(edit, matches[0], new_element, _ChildIndex(matches[0]))
         return
-    if operation.section in (None, "all", "cib") or new.tag == "cib":
+    if operation.section in (None, "all", "cib") or new_element.tag == "cib":
         _modify(edit, operation)
         return
     parent = (
@@ -319,7 +325,7 @@ def _create(edit: Edit, operation: Operation) -> None:
     if parent is None:
         parent = _ensure_section(edit, str(operation.section))
     children = _ChildIndex(parent)
-    for child in list(new) if new.tag == operation.section else [new]:
+    for child in list(new_element) if new_element.tag == operation.section else [new_element]:
         _add_child(edit, parent, child, children)
 
 
@@ -337,9 +343,9 @@ def _add_child(edit: Edit, parent: Element, new: Element, children: _ChildIndex)
     if not is_comment(new) and children.find_match(new) is not None:
         report = Diagnostic(
             code="cib-exists",
-            what=say("configuration.exists", element=_format_element(new)),
+            problem=say("configuration.exists", element=_format_element(new)),
             exit_code=ExitCode.EXISTS,
-            place=Location(element=str(new.tag), id=new.get("id")),
+            location=Location(element=str(new.tag), id=new.get("id")),
             remedy=say("configuration.modify-it"),
         )
         raise _RefusedError(ExitCode.EXISTS, say("configuration.file-exists", element=_format_element(new)), report)
@@ -351,7 +357,7 @@ def _add_child(edit: Edit, parent: Element, new: Element, children: _ChildIndex)
 def _modify(edit: Edit, operation: Operation) -> None:
     update = _parse_input(operation)
     if operation.xpath is not None:
-        matches = _matches(edit, operation)
+        matches = _xpath_matches(edit, operation)
         if not matches:
             raise _no_match_error(operation)
         start = matches[0]
@@ -392,28 +398,32 @@ def _merge(edit: Edit, target: Element, update: Element, child_indexes: dict[Ele
 
 
 def _replace(edit: Edit, operation: Operation) -> None:
-    new = _parse_input(operation)
+    replacement = _parse_input(operation)
     if operation.xpath is not None:
-        matches = _matches(edit, operation)
+        matches = _xpath_matches(edit, operation)
         if not matches:
             raise _no_match_error(operation)
-        _replace_element(edit, matches[0], new)
+        _replace_element(edit, matches[0], replacement)
         return
-    if new.tag == "cib":
-        _replace_from_cib(edit, operation, new)
+    if replacement.tag == "cib":
+        _replace_from_cib(edit, operation, replacement)
         return
-    start = edit.cib.root if new.tag == operation.section else _scope_element(edit, operation)
-    target = None if start is None else _find_by_tag_and_id(edit.cib, start, new)
-    if target is None and new.tag in OPTIONAL_SECTIONS and new.tag == (operation.section or new.tag):
-        target = _ensure_section(edit, str(new.tag))
+    start = edit.cib.root if replacement.tag == operation.section else _scope_element(edit, operation)
+    target = None if start is None else _find_by_tag_and_id(edit.cib, start, replacement)
+    if (
+        target is None
+        and replacement.tag in OPTIONAL_SECTIONS
+        and replacement.tag == (operation.section or replacement.tag)
+    ):
+        target = _ensure_section(edit, str(replacement.tag))
     if target is None:
-        raise _RefusedError(ExitCode.NOSUCH, say("configuration.absent", element=_format_element(new)))
-    _replace_element(edit, target, new)
+        raise _RefusedError(ExitCode.NOSUCH, say("configuration.absent", element=_format_element(replacement)))
+    _replace_element(edit, target, replacement)
 
 
 def _replace_element(edit: Edit, old: Element, new: Element) -> None:
     if old.tag == new.tag and old.get("id") == new.get("id"):
-        reconcile(edit, old, new)
+        reconcile_element(edit, old, new)
         return
     parent = old.getparent()
     if parent is None:
@@ -423,7 +433,7 @@ def _replace_element(edit: Edit, old: Element, new: Element) -> None:
     edit.insert(parent, position, copy.deepcopy(new))
 
 
-def _replace_from_cib(edit: Edit, operation: Operation, new: Element) -> None:
+def _replace_from_cib(edit: Edit, operation: Operation, new_root: Element) -> None:
     """Replace the whole CIB or, if the operation names a section, only that section of it."""
     if operation.section not in (None, "all", "cib"):
         path = (
@@ -431,33 +441,33 @@ def _replace_from_cib(edit: Edit, operation: Operation, new: Element) -> None:
             if operation.section in ("configuration", "status")
             else f"configuration/{operation.section}"
         )
-        part = new.find(str(path))
+        part = new_root.find(str(path))
         if part is None or operation.section not in (*CONFIGURATION_SECTIONS, "configuration", "status"):
             raise _RefusedError(ExitCode.NOSUCH, say("configuration.section-not-given", section=str(operation.section)))
         target = edit.cib.section(operation.section)
-        reconcile(edit, target if target is not None else _ensure_section(edit, operation.section), part)
+        reconcile_element(edit, target if target is not None else _ensure_section(edit, operation.section), part)
         return
-    new_version = Cib(new).version
+    new_version = Cib(new_root).version
     current_version = edit.cib.version
     if new_version < current_version:
         raise _RefusedError(
             ExitCode.OLD, say("configuration.older", offered=str(new_version), present=str(current_version))
         )
-    if new.find("configuration") is None:
+    if new_root.find("configuration") is None:
         # the new CIB has no configuration section
         raise _RefusedError(ExitCode.CONFIG, say("configuration.bare"))
-    if new.find("status") is None:
-        new.append(copy.deepcopy(edit.cib.status))
+    if new_root.find("status") is None:
+        new_root.append(copy.deepcopy(edit.cib.status))
     for name in ("crm_feature_set", "validate-with"):
         value = edit.cib.root.get(name)
-        if new.get(name) is None and value is not None:
-            new.set(name, value)
-    reconcile(edit, edit.cib.root, new)
+        if new_root.get(name) is None and value is not None:
+            new_root.set(name, value)
+    reconcile_element(edit, edit.cib.root, new_root)
 
 
 def _delete(edit: Edit, operation: Operation) -> None:
     if operation.xpath is not None:
-        for element in _matches(edit, operation)[: None if operation.kind == "delete-all" else 1]:
+        for element in _xpath_matches(edit, operation)[: None if operation.kind == "delete-all" else 1]:
             if edit.cib.contains(element):
                 _delete_element(edit, element)
         return
@@ -466,7 +476,7 @@ def _delete(edit: Edit, operation: Operation) -> None:
     if start is None:
         return
     targets = list(criteria) if criteria.tag == operation.section else [criteria]
-    finder = _DeletionFinder(edit.cib, start, is_single=len(targets) == 1)
+    finder = _DeletionFinder(edit.cib, start, has_single_pattern=len(targets) == 1)
     for pattern in targets:
         if is_comment(pattern):
             continue
@@ -494,10 +504,10 @@ class _DeletionFinder:
     left off.
     """
 
-    __slots__ = ("_cib", "_is_single", "_remaining", "_by_attribute", "_start")
+    __slots__ = ("_cib", "_has_single_pattern", "_remaining", "_by_attribute", "_scope")
 
-    def __init__(self, cib: Cib, start: Element, *, is_single: bool) -> None:
-        self._cib, self._start, self._is_single = cib, start, is_single
+    def __init__(self, cib: Cib, scope: Element, *, has_single_pattern: bool) -> None:
+        self._cib, self._scope, self._has_single_pattern = cib, scope, has_single_pattern
         self._remaining: dict[tuple[str, frozenset[tuple[str, str]]], Iterator[Element]] = {}
         self._by_attribute: dict[
             str, dict[tuple[str, str] | None, list[Element]]
@@ -506,24 +516,24 @@ class _DeletionFinder:
     def find_next(self, pattern: Element) -> Element | None:
         attributes = attributes_of(pattern)
         if (
-            self._is_start_deleted
-            and pattern.tag == self._start.tag
+            self._is_scope_deleted
+            and pattern.tag == self._scope.tag
             and "id" not in pattern.attrib
-            and _has_attributes(self._start, attributes)
+            and _has_attributes(self._scope, attributes)
         ):
             # Return the section although it is already deleted, so that the second deletion is refused. This behaviour
             # must not change: nodes that run different quorate versions apply the same operation, and must get the same
             # result.
-            return self._start
+            return self._scope
         key = (str(pattern.tag), frozenset(attributes))
         if key not in self._remaining:
             self._remaining[key] = self._matching_elements(str(pattern.tag), attributes, pattern.get("id"))
-        return next((element for element in self._remaining[key] if _is_below(element, self._start)), None)
+        return next((element for element in self._remaining[key] if _is_below(element, self._scope)), None)
 
     @property
-    def _is_start_deleted(self) -> bool:
+    def _is_scope_deleted(self) -> bool:
         """Return whether a deletion within a section has deleted the section itself."""
-        return self._start is not self._cib.root and self._start.getparent() is None
+        return self._scope is not self._cib.root and self._scope.getparent() is None
 
     def _matching_elements(self, tag: str, attributes: list[tuple[str, str]], id: str | None) -> Iterator[Element]:
         if id is not None:
@@ -532,16 +542,16 @@ class _DeletionFinder:
                 for candidate in self._cib.ids().get(id, ())
                 if candidate.tag == tag and _has_attributes(candidate, attributes)
             ]
-            if self._start.tag in CONFIGURATION_SECTIONS and tag not in _REFERENCE_TAGS:
+            if self._scope.tag in CONFIGURATION_SECTIONS and tag not in _REFERENCE_TAGS:
                 return
-        for element in list(self._start.iter(tag)) if self._is_single else self._candidates(tag, attributes):
+        for element in list(self._scope.iter(tag)) if self._has_single_pattern else self._candidates(tag, attributes):
             if _has_attributes(element, attributes):
                 yield element
 
     def _candidates(self, tag: str, attributes: list[tuple[str, str]]) -> list[Element]:
         """Return the elements with this tag that have the rarest of these attributes."""
         if tag not in self._by_attribute:
-            new_index = self._by_attribute[tag] = {None: list(self._start.iter(tag))}
+            new_index = self._by_attribute[tag] = {None: list(self._scope.iter(tag))}
             for element in new_index[None]:
                 for attribute in attributes_of(element):
                     new_index.setdefault(attribute, []).append(element)
@@ -556,7 +566,7 @@ def _has_attributes(element: Element, attributes: list[tuple[str, str]]) -> bool
 def _patch(edit: Edit, operation: Operation) -> None:
     if not operation.xml:
         raise _RefusedError(ExitCode.USAGE, say("configuration.needs-xml", kind=operation.kind))
-    problem = patch_edit(edit, operation.xml)
+    problem = apply_patchset_to_edit(edit, operation.xml)
     if problem is not None:
         refusal = _RefusedError(problem.rc, problem.said)
         refusal.outcome = problem
@@ -584,7 +594,7 @@ def _erase(edit: Edit, operation: Operation) -> None:
 
 def _upgrade(edit: Edit, operation: Operation) -> None:
 
-    upgrade(edit)
+    upgrade_schema(edit)
 
 
 _ACTIONS: dict[str, Callable[[Edit, Operation], None]] = {

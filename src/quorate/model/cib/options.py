@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.model.options import CLUSTER_BY_NAME, ClusterOptions, ParsedOptions, read_options
+from quorate.model.options import CLUSTER_OPTIONS_BY_NAME, ClusterOptions, ParsedOptions, read_options
 from quorate.model.zones import UTC, LocalTime, Zone, zone_of
 
 from .document import Cib
@@ -22,15 +22,15 @@ def parsed_options_at(cib: Cib, now: int, zone: Zone = UTC) -> ParsedOptions:
     The cache matters because a daemon calls this a dozen times after every change.
     """
     cached, zone = (
-        cib.options,
+        cib.options_cache,
         zone_of(now) if isinstance(now, LocalTime) else zone,
     )  # The zone is part of the key, because times of different zones compare equal as numbers.
     if cached is None or cached[0] != cib.configuration_changes or (cached[2].has_rules and cached[1] != (now, zone)):
-        cached = cib.options = (cib.configuration_changes, (now, zone), read_options(cib.root, now, zone))
+        cached = cib.options_cache = (cib.configuration_changes, (now, zone), read_options(cib.root, now, zone))
     return cached[2]
 
 
-def option_name(cib: Cib | None, name: str) -> str:
+def effective_option_name(cib: Cib | None, name: str) -> str:
     """Return the name or alias under which a cluster option is set and in effect, or `name` if it is unset.
 
     Commands that change the option use this name.
@@ -39,14 +39,14 @@ def option_name(cib: Cib | None, name: str) -> str:
     set_names = (
         {pair.get("name") for pair in section.iterfind("cluster_property_set/nvpair")} if section is not None else set()
     )
-    return next((alias for alias in CLUSTER_BY_NAME[name].names if alias in set_names), name)
+    return next((alias for alias in CLUSTER_OPTIONS_BY_NAME[name].names if alias in set_names), name)
 
 
-def option_texts(cib: Cib, name: str) -> list[str]:
+def literal_option_values(cib: Cib, name: str) -> list[str]:
     """Return the literal values that any set has under any name of a cluster option.
 
     This is for code that preserves what is written, not for code that obeys the option.
     """
     section = cib.section("crm_config")
     pairs = section.iterfind("cluster_property_set/nvpair") if section is not None else ()
-    return [pair.get("value") or "" for pair in pairs if pair.get("name") in CLUSTER_BY_NAME[name].names]
+    return [pair.get("value") or "" for pair in pairs if pair.get("name") in CLUSTER_OPTIONS_BY_NAME[name].names]

@@ -1,4 +1,4 @@
-"""`CibResult`, which `operations.apply` and `patchset.patch` return: an exit code, and either an error or the changes
+"""`CibResult`, which `operations.apply` and `patchset.apply_patchset` return: an exit code, and either an error or the changes
 made.
 """
 
@@ -7,7 +7,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.model.reports import Diagnostic
-from quorate.model.sentences import Said
+from quorate.model.sentences import LocalizedText
 from quorate.model.words import in_words
 
 
@@ -15,7 +15,7 @@ class CibResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of an operation on the CIB."""
 
     rc: int  # The exit code of Pacemaker's tools. Unless it is 0 (OK), the document is unchanged.
-    said: Said = ""  # The error message, in a form that can be translated.
+    said: LocalizedText = ""  # The error message, in a form that can be translated.
     patch: bytes | None = None  # The version 2 patch set of the changes; None if nothing changed.
     # The configuration, its epochs or its schema changed, so it must be on disk before it is acknowledged.
     config_changed: bool = False
@@ -28,5 +28,5 @@ class CibResult(msgspec.Struct, frozen=True, kw_only=True):
         return in_words(self.said)
 
 
-def failure(rc: int, message: Said, *reports: Diagnostic) -> CibResult:
-    return CibResult(rc=int(rc), said=message, reports=reports)
+def failure_result(rc: int, message: LocalizedText, *diagnostics: Diagnostic) -> CibResult:
+    return CibResult(rc=int(rc), said=message, reports=diagnostics)

@@ -15,31 +15,33 @@ from typing import TypeVar
 import msgspec
 from lxml import etree
 
-from quorate.model.cib.paths import LENGTH_MAX
+from quorate.model.cib.paths import XPATH_LENGTH_MAX
 from quorate.model.patterns import lazy_pattern
 
 from .document import Element, is_comment
 
 INDEX_THRESHOLD = 8  # For up to this many paths, an index is not worth building.
 _NAME = r"[A-Za-z_][\w.-]*"
-_TEST = rf"\[@({_NAME})=('[^']*'|\"[^\"]*\")\]"
-_STEP = lazy_pattern(rf"/({_NAME})((?:{_TEST})*)", re.ASCII)
-_TESTS = lazy_pattern(_TEST, re.ASCII)
+_PREDICATE = rf"\[@({_NAME})=('[^']*'|\"[^\"]*\")\]"
+_STEP_PATTERN = lazy_pattern(rf"/({_NAME})((?:{_PREDICATE})*)", re.ASCII)
+_PREDICATE_PATTERN = lazy_pattern(_PREDICATE, re.ASCII)
 _INDEXED_ATTRIBUTES = ("id", "id-ref")
 
 # (tag, one of _INDEXED_ATTRIBUTES, its value). A key like ("primitive", "", "") covers all elements with the tag.
-Key = tuple[str, str, str]
+IndexKey = tuple[str, str, str]
 
 
 class _Step(msgspec.Struct):
     """One step of a path: a tag, and the (attribute, value) pairs that must match."""
+
     tag: str
-    tests: list[tuple[str, str]]
+    predicates: list[tuple[str, str]]
 
     @property
-    def key(self) -> Key:
+    def key(self) -> IndexKey:
         return next(
-            ((self.tag, name, value) for name, value in self.tests if name in _INDEXED_ATTRIBUTES), (self.tag, "", "")
+            ((self.tag, name, value) for name, value in self.predicates if name in _INDEXED_ATTRIBUTES),
+            (self.tag, "", ""),
         )
 
 
@@ -54,7 +56,7 @@ class PathFinder:
     def __init__(self, root: Element) -> None:
         self._root = root
         self._lookup_count = 0
-        self._children: dict[Element, dict[Key, dict[Element, None]]] = {}
+        self._children: dict[Element, dict[IndexKey, dict[Element, None]]] = {}
 
     def find(self, path: str, position: int | None = None) -> Element | None:
         """Return the element that a path names, or None. A comment is identified by its `position` in the parent."""
@@ -71,7 +73,7 @@ class PathFinder:
         top = steps[0]
         return (
             next(self._matches(self._root, steps, 1), None)
-            if self._root.tag == top.tag and _passes_tests(self._root, top)
+            if self._root.tag == top.tag and _matches_predicates(self._root, top)
             else None
         )
 
@@ -81,15 +83,15 @@ class PathFinder:
             return
         step = steps[depth]
         for child in self._child_index(parent).get(step.key, ()):
-            if _passes_tests(child, step):
+            if _matches_predicates(child, step):
                 yield from self._matches(child, steps, depth + 1)
 
-    def _child_index(self, parent: Element) -> dict[Key, dict[Element, None]]:
+    def _child_index(self, parent: Element) -> dict[IndexKey, dict[Element, None]]:
         index = self._children.get(parent)
         if index is None:
             index = self._children[parent] = {}
             for child in parent.iterchildren(etree.Element):
-                for key in keys_of(child):
+                for key in index_keys(child):
                     index.setdefault(key, {})[child] = None
         return index
 
@@ -97,12 +99,12 @@ class PathFinder:
         """Forget an element. Call this before the element is removed."""
         parent = element.getparent()
         if parent is not None and (index := self._children.get(parent)) is not None and not is_comment(element):
-            for key in keys_of(element):
+            for key in index_keys(element):
                 index[key].pop(element, None)
 
-    def on_attributes_changed(self, element: Element, old_keys: list[Key]) -> None:
+    def on_attributes_changed(self, element: Element, old_keys: list[IndexKey]) -> None:
         """Update the index after an element's attributes have changed. `old_keys` holds its previous keys."""
-        parent, keys = element.getparent(), keys_of(element)
+        parent, keys = element.getparent(), index_keys(element)
         if keys == old_keys or parent is None or (index := self._children.get(parent)) is None:
             return
         for key in old_keys[1:]:
@@ -116,7 +118,7 @@ class PathFinder:
             index[key] = {element: None}
 
 
-def keys_of(element: Element) -> list[Key]:
+def index_keys(element: Element) -> list[IndexKey]:
     """Return the index keys of an element. The first is the key of all elements with its tag."""
     tag = str(element.tag)
     return [
@@ -130,20 +132,20 @@ def is_indexable(path: str) -> bool:
     return _parse_steps(path.removesuffix("/comment")) is not None
 
 
-def _passes_tests(element: Element, step: _Step) -> bool:
-    return all(element.get(name) == value for name, value in step.tests)
+def _matches_predicates(element: Element, step: _Step) -> bool:
+    return all(element.get(name) == value for name, value in step.predicates)
 
 
 def _parse_steps(path: str) -> list[_Step] | None:
     """Return the steps of a path, or None if it is not a path of names and IDs."""
-    if len(path) > LENGTH_MAX:
+    if len(path) > XPATH_LENGTH_MAX:
         return None
     steps: list[_Step] = []
     offset = 0
     while offset < len(path):
-        if (step := _STEP.match(path, offset)) is None:
+        if (step := _STEP_PATTERN.match(path, offset)) is None:
             return None
-        steps.append(_Step(step[1], [(name, value[1:-1]) for name, value in _TESTS.findall(step[2])]))
+        steps.append(_Step(step[1], [(name, value[1:-1]) for name, value in _PREDICATE_PATTERN.findall(step[2])]))
         offset = step.end()
     return steps or None
 

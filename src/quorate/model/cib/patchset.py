@@ -1,6 +1,6 @@
 """Create a version 2 patch set from two documents, and apply one to a document.
 
-`reconcile` turns one document into another with a small `Edit`, and the patch set is the record of that edit. Siblings
+`reconcile_element` turns one document into another with a small `Edit`, and the patch set is the record of that edit. Siblings
 are matched by tag and ID; indistinguishable ones are removed and recreated together. A patch set can name a comment
 only by its position, and only to delete it. So a comment is never moved: it stays where it is, or is deleted and
 recreated.
@@ -22,13 +22,13 @@ from quorate.model.values import parse_digits
 
 from .document import Cib, CibError, CibVersion, Element, attributes_of, is_comment, line_of, parse_fragment
 from .edit import Edit, new_patchset
-from .outcome import CibResult, failure
-from .patch_paths import PathFinder, displaced_attributes, displaced_siblings, keys_of
+from .outcome import CibResult, failure_result
+from .patch_paths import PathFinder, displaced_attributes, displaced_siblings, index_keys
 
 _VERSION_PARTS = ("admin_epoch", "epoch", "num_updates")
 
 
-def diff(old: Cib, new: Cib, *, with_digest: bool = False, all_moves: bool = False) -> bytes:
+def create_patchset(old: Cib, new: Cib, *, with_digest: bool = False, all_moves: bool = False) -> bytes:
     """Return the patch set from `old` to `new`. Attributes keep their order from `old`, so the digest is valid only if
     the orders agree.
 
@@ -39,8 +39,8 @@ def diff(old: Cib, new: Cib, *, with_digest: bool = False, all_moves: bool = Fal
     working_copy = old.copy()
     edit = Edit(working_copy)
     if all_moves:
-        record_moves(edit, working_copy.root, new.root, attributes=not with_digest)
-    reconcile(edit, working_copy.root, new.root)
+        record_moves(edit, working_copy.root, new.root, include_attributes=not with_digest)
+    reconcile_element(edit, working_copy.root, new.root)
     text = edit.patch(old.version)
     if not with_digest:
         return text
@@ -59,11 +59,11 @@ class _PendingWork(msgspec.Struct, frozen=True, eq=False):
     child_work: list[_PendingWork]
 
 
-def record_moves(edit: Edit, old: Element, new: Element, *, attributes: bool) -> None:
+def record_moves(edit: Edit, old: Element, new: Element, *, include_attributes: bool) -> None:
     """Make the edit list all children, and optionally attributes, that have another position in `new`. Call this before
-    `reconcile`.
+    `reconcile_element`.
     """
-    if attributes and (names := displaced_attributes(attributes_of(old), attributes_of(new))):
+    if include_attributes and (names := displaced_attributes(attributes_of(old), attributes_of(new))):
         edit.set_ordered_attributes(old, attributes_of(new), names)
     matches = _match_children(list(old), list(new))
     partners = {child: position for position, child in matches.items()}
@@ -74,10 +74,10 @@ def record_moves(edit: Edit, old: Element, new: Element, *, attributes: bool) ->
     )
     for child in before:
         if not is_comment(child):
-            record_moves(edit, child, new[partners[child]], attributes=attributes)
+            record_moves(edit, child, new[partners[child]], include_attributes=include_attributes)
 
 
-def reconcile(edit: Edit, old: Element, new: Element) -> None:
+def reconcile_element(edit: Edit, old: Element, new: Element) -> None:
     """Make `old` equal to `new` with few changes. `new` is not modified."""
     pending = _remove_obsolete(edit, old, new)
     if pending is not None:
@@ -165,18 +165,18 @@ def _match_comments(
         next_kept = kept_elements.get(position, next_kept)
     kept_children = set(kept_elements.values())
     # Each old comment, with the kept element that it precedes.
-    owners: list[tuple[Element, Element | None]] = []
+    comment_anchors: list[tuple[Element, Element | None]] = []
     next_kept = None
     for child in reversed(old_children):
         if is_comment(child):
-            owners.append((child, next_kept))
+            comment_anchors.append((child, next_kept))
         elif child in kept_children:
             next_kept = child
     kept_comments: dict[int, Element] = {}
     old_positions = {child: position for position, child in enumerate(old_children)}
     last_position = -1
-    for child, owner in reversed(owners):
-        candidates = positions.get((child.text or "", owner), deque())
+    for child, anchor in reversed(comment_anchors):
+        candidates = positions.get((child.text or "", anchor), deque())
         while candidates and candidates[0] <= last_position:
             candidates.popleft()
         position = candidates.popleft() if candidates else old_positions[child]
@@ -233,22 +233,26 @@ def _serialize_by_key(
     return texts
 
 
-def patch(cib: Cib, patch_xml: bytes, *, check_version: bool = True, takes_version: bool = True) -> CibResult:
+def apply_patchset(
+    cib: Cib, patch_xml: bytes, *, check_version: bool = True, adopt_target_version: bool = True
+) -> CibResult:
     """Apply a patch set atomically. Afterwards the document has the patch set's target version.
 
-    If `check_version` is false, it applies to a document of any version. If `takes_version` is false, the version changes
+    If `check_version` is false, it applies to a document of any version. If `adopt_target_version` is false, the version changes
     only as far as the patch set's own changes say.
     """
     edit = Edit(cib)
     source = cib.version
-    problem = patch_edit(edit, patch_xml, check_version=check_version, takes_version=takes_version)
+    problem = apply_patchset_to_edit(
+        edit, patch_xml, check_version=check_version, adopt_target_version=adopt_target_version
+    )
     if problem is not None:
         edit.undo()
         return problem
     return CibResult(
         rc=ExitCode.OK,
         patch=edit.patch(source),
-        config_changed=edit.is_durable(source),
+        config_changed=edit.must_be_persisted(source),
         changed=edit.has_changes,
     )
 
@@ -260,75 +264,79 @@ def strip_root_versions(patch_xml: bytes) -> bytes:
     attributes, including the versions of the file that it was made from.
     """
     try:
-        element = parse_fragment(patch_xml)
+        patchset = parse_fragment(patch_xml)
     except CibError:
         return patch_xml  # The code that applies the patch set reports the error.
-    if element.tag != "diff" or element.find("version") is not None:
+    if patchset.tag != "diff" or patchset.find("version") is not None:
         return patch_xml
-    for change in element.iterfind("change[@path='/cib']"):
+    for change in patchset.iterfind("change[@path='/cib']"):
         result = change.find("change-result")
         if result is not None and change.find("change-list") is not None:
             change.remove(result)
-    text: bytes = etree.tostring(element, encoding="utf-8", xml_declaration=False)
+    text: bytes = etree.tostring(patchset, encoding="utf-8", xml_declaration=False)
     return text
 
 
-def patch_edit(
-    edit: Edit, patch_xml: bytes, *, check_version: bool = True, takes_version: bool = True
+def apply_patchset_to_edit(
+    edit: Edit, patch_xml: bytes, *, check_version: bool = True, adopt_target_version: bool = True
 ) -> CibResult | None:
     """Apply a patch set through `edit`. Return the failure if there is one; the caller must then undo the edit."""
     try:
-        element = parse_fragment(patch_xml)
+        patchset = parse_fragment(patch_xml)
     except CibError as error:
-        return failure(ExitCode.CONFIG, error.report.what, error.report)
-    if element.tag != "diff" or element.get("format") not in ("2", None):
-        patch_format = repr(element.get("format"))
-        return failure(ExitCode.DATAERR, say("configuration.no-patch", element=str(element.tag), format=patch_format))
-    problem = _check_source(edit.cib, element) if check_version else None
+        return failure_result(ExitCode.CONFIG, error.report.problem, error.report)
+    if patchset.tag != "diff" or patchset.get("format") not in ("2", None):
+        patch_format = repr(patchset.get("format"))
+        return failure_result(
+            ExitCode.DATAERR, say("configuration.no-patch", element=str(patchset.tag), format=patch_format)
+        )
+    problem = _check_source_version(edit.cib, patchset) if check_version else None
     if problem is not None:
         return problem
-    problem = _apply_changes(edit, element)
+    problem = _apply_changes(edit, patchset)
     if problem is not None:
         return problem
-    target = element.find("version/target")
-    if target is not None and check_version and takes_version:
+    target = patchset.find("version/target")
+    if target is not None and check_version and adopt_target_version:
         for part in _VERSION_PARTS:
             if (value := target.get(part)) is not None:
                 edit.set(edit.cib.root, part, value)
-    digest = element.get("digest")
+    digest = patchset.get("digest")
     if digest is not None and edit.cib.digest() != digest:
-        return failure(ExitCode.ERROR, say("configuration.patch-digest", digest=digest))
+        return failure_result(ExitCode.ERROR, say("configuration.patch-digest", digest=digest))
     return None
 
 
-def _check_source(cib: Cib, element: Element) -> CibResult | None:
+def _check_source_version(cib: Cib, patchset: Element) -> CibResult | None:
     """Check the patch set's source version. A part that it omits matches anything: without num_updates, the status may
     have changed.
     """
-    source = element.find("version/source")
+    source = patchset.find("version/source")
     if source is None:
         return None
     try:
         expected = CibVersion(*(int(source.get(part, "0")) for part in _VERSION_PARTS))
     except ValueError:
-        return failure(ExitCode.DATAERR, say("configuration.patch-version"))
+        return failure_result(ExitCode.DATAERR, say("configuration.patch-version"))
     current = CibVersion(*(getattr(cib.version, part) if part in source.attrib else 0 for part in _VERSION_PARTS))
     if current > expected:
-        return failure(ExitCode.OLD, say("configuration.patch-older", start=str(expected), present=str(current)))
+        return failure_result(ExitCode.OLD, say("configuration.patch-older", start=str(expected), present=str(current)))
     if current < expected:
-        return failure(ExitCode.ERROR, say("configuration.patch-ahead", start=str(expected), present=str(current)))
+        return failure_result(
+            ExitCode.ERROR, say("configuration.patch-ahead", start=str(expected), present=str(current))
+        )
     return None
 
 
-def _apply_changes(edit: Edit, element: Element) -> CibResult | None:
+def _apply_changes(edit: Edit, patchset: Element) -> CibResult | None:
     placements: list[tuple[int, int, Element, Element]] = []
     finder = PathFinder(edit.cib.root)
-    for order, change in enumerate(element.iterchildren("change")):
+    for order, change in enumerate(patchset.iterchildren("change")):
         operation, path = change.get("operation"), change.get("path")
         if operation is None:
             continue
         if path is None:
-            return failure(
+            return failure_result(
                 ExitCode.DATAERR, say("configuration.patch-path", line=line_of(change) or 0, operation=operation)
             )
         position = _position(change)
@@ -339,15 +347,15 @@ def _apply_changes(edit: Edit, element: Element) -> CibResult | None:
                 edit.remove(target)
             continue
         if target is None:
-            return failure(ExitCode.ERROR, say("configuration.patch-nothing", path=path))
+            return failure_result(ExitCode.ERROR, say("configuration.patch-nothing", path=path))
         if operation == "modify":
-            old_keys = keys_of(target)
+            old_keys = index_keys(target)
             _apply_attributes(edit, target, change)
             finder.on_attributes_changed(target, old_keys)
         elif operation in ("create", "move"):
             placements.append((position if position is not None else 1 << 30, order, change, target))
         else:
-            return failure(
+            return failure_result(
                 ExitCode.DATAERR, say("configuration.patch-operation", line=line_of(change) or 0, operation=operation)
             )
     _create_and_move(edit, [entry[2:] for entry in sorted(placements, key=lambda entry: entry[:2])])
@@ -383,7 +391,9 @@ def _create_and_move(edit: Edit, placements: list[tuple[Element, Element]]) -> N
             ):
                 siblings = [sibling for sibling in parent if sibling is not target]
                 edit.move(
-                    target, siblings[index] if -len(siblings) <= index < len(siblings) else None, always=index < 0
+                    target,
+                    siblings[index] if -len(siblings) <= index < len(siblings) else None,
+                    always_record=index < 0,
                 )
                 child_list.set_cursor(None, 0)
             else:
@@ -407,12 +417,12 @@ def _child_list(child_lists: dict[Element, _ChildList], parent: Element) -> _Chi
 class _ChildList:
     """The children of an element, for insertions at ascending positions. Each lookup continues from the previous one."""
 
-    __slots__ = ("_last", "_parent", "_last_position", "parked_count", "count")
+    __slots__ = ("_cursor", "_parent", "_cursor_position", "parked_count", "count")
 
     def __init__(self, parent: Element) -> None:
         self._parent = parent
-        self._last: Element | None = None
-        self._last_position = 0
+        self._cursor: Element | None = None
+        self._cursor_position = 0
         self.count = len(parent)
         self.parked_count = 0  # The number of children that are parked at the end.
 
@@ -423,15 +433,15 @@ class _ChildList:
     def child_at(self, position: int) -> Element | None:
         if not -self.count <= position < self.count:
             return None
-        if self._last is None or position < self._last_position:
+        if self._cursor is None or position < self._cursor_position:
             return self._parent[position]
-        child: Element | None = self._last
-        for _ in range(position - self._last_position):
+        child: Element | None = self._cursor
+        for _ in range(position - self._cursor_position):
             child = child.getnext() if child is not None else None
         return child
 
     def set_cursor(self, element: Element | None, position: int) -> None:
-        self._last, self._last_position = element, position
+        self._cursor, self._cursor_position = element, position
 
 
 def _position(change: Element) -> int | None:
@@ -450,4 +460,11 @@ def _apply_attributes(edit: Edit, target: Element, change: Element) -> None:
             edit.set(target, name, None if entry.get("operation") == "unset" else entry.get("value", ""))
 
 
-__all__ = ["diff", "new_patchset", "patch", "patch_edit", "reconcile", "strip_root_versions"]
+__all__ = [
+    "create_patchset",
+    "new_patchset",
+    "apply_patchset",
+    "apply_patchset_to_edit",
+    "reconcile_element",
+    "strip_root_versions",
+]

@@ -26,20 +26,20 @@ from .edit import element_path, xpath_literal
 # IDs, so that every node changes the same elements without searching.
 
 
-LENGTH_MAX = 4_096
+XPATH_LENGTH_MAX = 4_096
 TESTS_MAX = 16
-PARTS_MAX = 4
+SEGMENTS_MAX = 4
 # Matches only a whole name, so that @vendor is not read as @vend and "or".
 _WHOLE_NAME = r"[A-Za-z_][\w.-]*(?![\w.-])"
 _SEARCH_STEP = lazy_pattern(rf"(//?)({_WHOLE_NAME}|\*)", re.ASCII)
 _VALUE = r"""(?:'[^']*'|"[^"]*")\s*"""
 _TEST_TERMINATOR = r"(and\b|or\b|\])"
-TESTS = lazy_pattern(rf"\s*@{_WHOLE_NAME}\s*(?:=\s*{_VALUE})?{_TEST_TERMINATOR}", re.ASCII)
+SIMPLE_TEST_PATTERN = lazy_pattern(rf"\s*@{_WHOLE_NAME}\s*(?:=\s*{_VALUE})?{_TEST_TERMINATOR}", re.ASCII)
 _CONDITION = (
     rf"(?:@{_WHOLE_NAME}\s*(?:!?=\s*{_VALUE})?|(?:contains|starts-with)\(\s*@{_WHOLE_NAME}\s*,\s*{_VALUE}\)\s*)"
 )
 # The tests that `acl` allows.
-ACL_TESTS = lazy_pattern(rf"\s*(?:{_CONDITION}|not\(\s*{_CONDITION}\)\s*){_TEST_TERMINATOR}", re.ASCII)
+ACL_TEST_PATTERN = lazy_pattern(rf"\s*(?:{_CONDITION}|not\(\s*{_CONDITION}\)\s*){_TEST_TERMINATOR}", re.ASCII)
 _POSITION = lazy_pattern(r"\[\s*\d{1,6}\s*\]", re.ASCII)
 _ATTRIBUTE = lazy_pattern(rf"/@({_WHOLE_NAME})", re.ASCII)
 _TESTED_ATTRIBUTE = lazy_pattern(rf"@({_WHOLE_NAME})", re.ASCII)
@@ -52,68 +52,70 @@ class _Segment(msgspec.Struct):
     depth: int = 0  # The number of steps from its first element down to its matches.
 
 
-def is_quick(search: str, tests: re.Pattern[str] = TESTS) -> bool:
+def is_quick_search(search: str, test_pattern: re.Pattern[str] = SIMPLE_TEST_PATTERN) -> bool:
     """Return whether `quick_search` can evaluate a search.
 
-    `tests` matches the tests that are allowed in brackets. A search for a change must use the default, `TESTS`, because
+    `test_pattern` matches the tests that are allowed in brackets. A search for a change must use the default, `SIMPLE_TEST_PATTERN`, because
     a change can identify its matches only by such attribute values.
     """
-    return _parse_segments(search, tests) is not None
+    return _parse_segments(search, test_pattern) is not None
 
 
-def quick_search(root: Element, search: str, tests: re.Pattern[str] = TESTS) -> list[Element] | None:
+def quick_search(
+    root: Element, search: str, test_pattern: re.Pattern[str] = SIMPLE_TEST_PATTERN
+) -> list[Element] | None:
     """Return the matches of a quick search in document order. An attribute stands for its element.
 
     Return None if the search is not quick, or if it exceeds a limit of libxml2.
     """
-    parts = _parse_segments(search, tests)
-    if parts is None:
+    segments = _parse_segments(search, test_pattern)
+    if segments is None:
         return None
     matches: list[Element] = []
-    for number, part in enumerate(parts):
+    for number, segment in enumerate(segments):
         try:
-            part_matches = cast("list[Element]", etree.XPath(part.path, smart_strings=False)(root))
+            segment_matches = cast("list[Element]", etree.XPath(segment.path, smart_strings=False)(root))
         except etree.XPathError:
             return None
         if number:
             outer_matches = set(matches)
-            part_matches = [
+            segment_matches = [
                 element
-                for element in part_matches
-                if not outer_matches.isdisjoint(islice(element.iterancestors(), part.depth, None))
+                for element in segment_matches
+                if not outer_matches.isdisjoint(islice(element.iterancestors(), segment.depth, None))
             ]
-        matches = part_matches
+        matches = segment_matches
     return matches
 
 
-def _parse_segments(search: str, tests: re.Pattern[str] = TESTS) -> list[_Segment] | None:
+def _parse_segments(search: str, test_pattern: re.Pattern[str] = SIMPLE_TEST_PATTERN) -> list[_Segment] | None:
     """Return the parts of a quick search, or None if the search is not quick."""
-    if len(search) > LENGTH_MAX or len(_TESTED_ATTRIBUTE.findall(search)) > TESTS_MAX:
+    if len(search) > XPATH_LENGTH_MAX or len(_TESTED_ATTRIBUTE.findall(search)) > TESTS_MAX:
         return None
-    parts: list[_Segment] = []
+    segments: list[_Segment] = []
     offset = 0
     while offset < len(search):
-        if parts and (attribute := _ATTRIBUTE.fullmatch(search, offset)) is not None:
-            parts[-1].path += f"[@{attribute[1]}]"
+        if segments and (attribute := _ATTRIBUTE.fullmatch(search, offset)) is not None:
+            segments[-1].path += f"[@{attribute[1]}]"
             break
         step = _SEARCH_STEP.match(search, offset)
         if step is None:
             return None
-        end = _end_of_tests(search, step.end(), tests, is_child=step[1] == "/")
+        end = _end_of_tests(search, step.end(), test_pattern, is_child=step[1] == "/")
         if end is None:
             return None
         if step[1] == "//":
-            parts.append(_Segment(f"/descendant::{search[step.start(2) : end]}"))
-        elif parts:
-            parts[-1].path += search[offset:end]
-            parts[-1].depth += 1
+            segments.append(_Segment(f"/descendant::{search[step.start(2) : end]}"))
+        elif segments:
+            segments[-1].path += search[offset:end]
+            segments[-1].depth += 1
         else:
-            parts.append(_Segment(search[offset:end]))
+            segments.append(_Segment(search[offset:end]))
         offset = end
-    return parts if 0 < len(parts) <= PARTS_MAX else None
+    return segments if 0 < len(segments) <= SEGMENTS_MAX else None
 
 
-def _end_of_tests(search: str, offset: int, tests: re.Pattern[str], *, is_child: bool) -> int | None:
+def _end_of_tests(search: str, offset: int, test_pattern: re.Pattern[str], *, is_child: bool) -> int | None:
     """Return the offset after the brackets at `offset`, or None if they are not allowed.
 
     A position counts within one parent, so it is not allowed after //.
@@ -123,7 +125,7 @@ def _end_of_tests(search: str, offset: int, tests: re.Pattern[str], *, is_child:
             offset = position.end()
             continue
         offset += 1
-        while (test := tests.match(search, offset)) is not None and test[1] != "]":
+        while (test := test_pattern.match(search, offset)) is not None and test[1] != "]":
             offset = test.end()
         if test is None:
             return None
@@ -131,10 +133,10 @@ def _end_of_tests(search: str, offset: int, tests: re.Pattern[str], *, is_child:
     return offset
 
 
-def is_path(text: str) -> bool:
+def is_absolute_path(text: str) -> bool:
     """Return whether the text is a path that descends step by step from the root, like those of patch sets."""
-    parts = _parse_segments(text)
-    return parts is not None and len(parts) == 1 and not text.startswith("//")
+    segments = _parse_segments(text)
+    return segments is not None and len(segments) == 1 and not text.startswith("//")
 
 
 def tested_attributes(search: str) -> list[str]:

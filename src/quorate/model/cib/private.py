@@ -2,7 +2,7 @@
 users.
 
 A *member* is a full cluster node, as opposed to a remote node. Private attributes have the same lifetime as transient
-ones. The scheduler, and clients that read or change the CIB, get the document without them (`without_private`).
+ones. The scheduler, and clients that read or change the CIB, get the document without them (`without_private_attributes`).
 
 All members must apply the replicated log in the same way, so the rules for applying it are versioned. Which attributes
 are private depends on that version:
@@ -10,7 +10,7 @@ are private depends on that version:
 - Since version `MEMBERS_PRIVACY` (`set_attribute`), an attribute is private on all members or on none, and the member
   that sets it first decides. A name that is private on the members is private on remote nodes too. For any other name,
   each remote node decides for itself.
-- Before that version (`is_private`, `can_become_private`), the first node that set the attribute decided for all, even
+- Before that version (`is_private_attribute`, `can_become_private`), the first node that set the attribute decided for all, even
   if it was a remote node.
 """
 
@@ -56,7 +56,7 @@ def get_any_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_
     return status.get_attribute(cib, node, name, set_type) if pair is None else pair.get("value")
 
 
-def is_private(cib: Cib, name: str) -> bool:
+def is_private_attribute(cib: Cib, name: str) -> bool:
     """Return whether an attribute is private. A deleted one counts too, because it stays private when it is set again.
 
     This is called for every attribute that is set, so it checks all nodes in one pass.
@@ -66,7 +66,7 @@ def is_private(cib: Cib, name: str) -> bool:
 
 def can_become_private(cib: Cib, name: str) -> bool:
     """Return whether `--private` takes effect for this attribute, which it does only for a new one."""
-    return not any(_exists_on_any_node(cib, part, name) for part in _PUBLIC_SET_PATHS)
+    return not any(_exists_on_any_node(cib, set_path, name) for set_path in _PUBLIC_SET_PATHS)
 
 
 def _exists_on_any_node(cib: Cib, set_path: str, name: str) -> bool:
@@ -104,7 +104,7 @@ def set_attribute(
         private_requested and (name in INTERNAL_ATTRIBUTE_NAMES or not _pairs_of_members(cib, _PUBLIC_SET_PATHS, name))
     ):
         return status.set_attribute(cib, node, name, value, set_type, set_id) or changed
-    changed = set_private(cib, node, name, value) | status.set_attribute(cib, node, name, None, set_type)
+    changed = set_private_attribute(cib, node, name, value) | status.set_attribute(cib, node, name, None, set_type)
     if (
         private_requested
         and not is_remote
@@ -154,12 +154,15 @@ def _states_of_members(cib: Cib) -> list[Element]:
 def _pairs_of_members(cib: Cib, set_paths: tuple[str, ...], name: str) -> list[Element]:
     text = status.xml_text(name)
     pairs = (
-        pair for state in _states_of_members(cib) for part in set_paths for pair in state.iterfind(f"{part}/nvpair")
+        pair
+        for state in _states_of_members(cib)
+        for set_path in set_paths
+        for pair in state.iterfind(f"{set_path}/nvpair")
     )
     return [pair for pair in pairs if pair.get("name") == text]
 
 
-def set_private(cib: Cib, node: str, name: str, value: str | None) -> bool:
+def set_private_attribute(cib: Cib, node: str, name: str, value: str | None) -> bool:
     """Set a private attribute, or delete it if `value` is None. Return whether the value changed."""
     pair, text = _find_private_pair(cib, node, name), None if value is None else status.xml_text(value)
     if pair is None:
@@ -175,7 +178,7 @@ def set_private(cib: Cib, node: str, name: str, value: str | None) -> bool:
     return True
 
 
-def delete_private(cib: Cib, node: str, pattern: str) -> bool:
+def delete_private_attributes(cib: Cib, node: str, pattern: str) -> bool:
     """Delete the node's private attributes whose names match a regular expression anywhere. A malformed expression
     matches nothing.
     """
@@ -192,26 +195,28 @@ def delete_private(cib: Cib, node: str, pattern: str) -> bool:
 
 
 @contextmanager
-def without_private(cib: Cib) -> Iterator[None]:
+def without_private_attributes(cib: Cib) -> Iterator[None]:
     """Hide the private attributes for the duration of the block. Afterwards they are restored on the nodes that still
     exist.
     """
     private_sets = [
-        (state.get("uname", ""), state.index(part), part)
+        (state.get("uname", ""), state.index(private_set), private_set)
         for state in cib.status
-        for part in state.iterchildren(status.PRIVATE_SET_TAG)
+        for private_set in state.iterchildren(status.PRIVATE_SET_TAG)
     ]
-    for _, _, part in private_sets:
-        detach(part)
+    for _, _, private_set in private_sets:
+        detach(private_set)
     try:
         yield
     finally:
-        for part in [part for state in cib.status for part in state.iterchildren(status.PRIVATE_SET_TAG)]:
-            detach(part)
-        for node, position, part in private_sets:
+        for private_set in [
+            private_set for state in cib.status for private_set in state.iterchildren(status.PRIVATE_SET_TAG)
+        ]:
+            detach(private_set)
+        for node, position, private_set in private_sets:
             state = status.find_node_state(cib, node)
             if state is not None:
-                state.insert(position, part)
+                state.insert(position, private_set)
 
 
 def _find_private_pair(cib: Cib, node: str, name: str) -> Element | None:

@@ -16,13 +16,13 @@ from .document import Cib
 from .meta import find_meta, find_possible_meta
 from .status import INFINITY
 
-EVENT_OPTION = "monitor-on-event"
+MONITOR_ON_EVENT_META = "monitor-on-event"
 RECOVERY_META = "recovery"  # The meta attribute that carries the prediction in requests to a remote node.
 
 # The kinds of recovery. "polled": `monitor-on-event` is off, so only the regular monitor counts. "restart": the service
 # is restarted on its node. "move": the service has to leave its node. "lasting": the cluster cannot undo the recovery,
 # as with a promotion elsewhere, a fenced node or a blocked service.
-Recovery = Literal["polled", "restart", "move", "lasting"]
+RecoveryKind = Literal["polled", "restart", "move", "lasting"]
 
 _PROMOTED_RC = 8
 _RESTARTING_ON_FAIL_VALUES = ("restart", "ignore", "nothing")
@@ -31,12 +31,14 @@ _STAY_DOWN_MULTIPLE_ACTIVE_VALUES = ("block", "stop_only")
 
 def has_event_option(cib: Cib) -> bool:
     """Return whether any resource may have events turned off. This is much cheaper than checking each resource."""
-    return bool(cib.root.xpath("boolean(configuration//meta_attributes/nvpair[@name=$name])", name=EVENT_OPTION))
+    return bool(
+        cib.root.xpath("boolean(configuration//meta_attributes/nvpair[@name=$name])", name=MONITOR_ON_EVENT_META)
+    )
 
 
 def is_monitored_on_event(cib: Cib, resource: str) -> bool:
     """Return whether an event may trigger the resource's monitor early."""
-    return is_true(find_meta(cib, resource, EVENT_OPTION), True)
+    return is_true(find_meta(cib, resource, MONITOR_ON_EVENT_META), True)
 
 
 def restarts_on_failure(request: ActionRequest) -> bool:
@@ -44,7 +46,7 @@ def restarts_on_failure(request: ActionRequest) -> bool:
     return request.meta.get("on_fail", "restart").lower() in _RESTARTING_ON_FAIL_VALUES
 
 
-def predict_recovery(cib: Cib, monitor: ActionRequest) -> Recovery:
+def predict_recovery(cib: Cib, monitor: ActionRequest) -> RecoveryKind:
     """Return the recovery that follows if this recurring monitor fails once more."""
     resource = monitor.resource
     if not is_monitored_on_event(cib, resource):
@@ -60,10 +62,10 @@ def predict_recovery(cib: Cib, monitor: ActionRequest) -> Recovery:
     return "lasting" if stays_down else "move"
 
 
-def read_recovery(monitor: ActionRequest) -> Recovery:
+def read_recovery(monitor: ActionRequest) -> RecoveryKind:
     """Return the prediction that a request carries. An older cluster node sends none, and then the worst is assumed."""
     value = monitor.meta.get(RECOVERY_META)
-    return cast("Recovery", value) if value in get_args(Recovery) else "lasting"
+    return cast("Recovery", value) if value in get_args(RecoveryKind) else "lasting"
 
 
 def _count_failures(cib: Cib, monitor: ActionRequest) -> int:

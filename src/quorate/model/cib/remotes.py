@@ -9,7 +9,7 @@ from typing import Protocol
 
 from quorate.model.entries import BUNDLES, REMOTE_NODES
 
-from .bundles import has_guest_nodes, nodes_in
+from .bundles import all_guest_nodes, has_guest_nodes
 from .document import Cib, Element
 from .status import ensure_node_state, find_node_state
 
@@ -44,10 +44,10 @@ def is_connection_element(element: Element) -> bool:
 
 def remote_names(cib: Cib) -> frozenset[str]:
     """Return the names of the configured remote and guest nodes. The result is cached until the configuration changes."""
-    cached = cib.derived.get(_CACHE_KEY)
+    cached = cib.derived_cache.get(_CACHE_KEY)
     if cached is None or cached[0] != cib.configuration_changes:
         resources = cib.section("resources")
-        cached = cib.derived[_CACHE_KEY] = (
+        cached = cib.derived_cache[_CACHE_KEY] = (
             cib.configuration_changes,
             frozenset(remote_and_guest_names(resources) if resources is not None else ()),
         )
@@ -55,7 +55,7 @@ def remote_names(cib: Cib) -> frozenset[str]:
     return cached[1]
 
 
-def min_rules_version(cib: Cib) -> int:
+def min_rules_version_for_remotes(cib: Cib) -> int:
     """Return the lowest version of the rules for applying the replicated log that supports this CIB's remote nodes.
 
     Every cluster node must support that version. `BUNDLES` and `REMOTE_NODES` are the versions that introduced those
@@ -91,7 +91,7 @@ def remote_and_guest_names(resources: Element) -> list[str]:
     return (
         remotes
         + [value for pair in pairs if pair.get("name") == GUEST and (value := pair.get("value"))]
-        + nodes_in(resources)
+        + all_guest_nodes(resources)
     )
 
 

@@ -13,7 +13,7 @@ from itertools import islice
 
 from lxml import etree
 
-from quorate.model.options import CLUSTER_BY_NAME
+from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import Sentence, say
@@ -21,21 +21,21 @@ from quorate.model.values import parse_digits
 
 from .document import SCHEMA_DEFAULT, Cib, Element, attributes_of, id_and_references, line_of
 from .edit import Edit
-from .grammar import ELEMENTS, NON_UNIQUE_ID_TAGS, ROOT, SCHEMA_NAMES, ElementGrammar
+from .grammar import GRAMMAR_BY_TAG, NON_UNIQUE_ID_TAGS, ROOT_GRAMMAR, SCHEMA_NAME_PATTERN, ElementGrammar
 
-REPORTS_MAX = 200
+DIAGNOSTICS_MAX = 200
 
 
 def validate(cib: Cib) -> list[Diagnostic]:
-    """Return the errors of the document in document order, at most `REPORTS_MAX`."""
+    """Return the errors of the document in document order, at most `DIAGNOSTICS_MAX`."""
     if _is_validation_disabled(cib):
         return []
-    reports, ids = _check_root(cib), _IdOwners(cib)
+    diagnostics, id_owners = _check_root(cib), _IdOwners(cib)
     for element in cib.configuration.iter(etree.Element):
-        reports += _check_element(ids, element)
-        if len(reports) >= REPORTS_MAX:
+        diagnostics += _check_element(id_owners, element)
+        if len(diagnostics) >= DIAGNOSTICS_MAX:
             break
-    return reports[:REPORTS_MAX]
+    return diagnostics[:DIAGNOSTICS_MAX]
 
 
 def validate_edit(edit: Edit) -> list[Diagnostic]:
@@ -45,23 +45,23 @@ def validate_edit(edit: Edit) -> list[Diagnostic]:
     cib = edit.cib
     if _is_validation_disabled(cib):
         return []
-    reports: list[Diagnostic] = []
-    parents, ids = dict(edit.changed_parents), _IdOwners(cib)
+    diagnostics: list[Diagnostic] = []
+    parents, id_owners = dict(edit.changed_parents), _IdOwners(cib)
     if cib.root in edit.modified or cib.root in parents:
-        reports += _check_root(cib)
+        diagnostics += _check_root(cib)
     for element in edit.inserted:
         if _in_configuration(cib, element):
             for descendant in element.iter(etree.Element):
-                reports += _check_element(ids, descendant, is_new=True)
+                diagnostics += _check_element(id_owners, descendant, is_new=True)
     for element in edit.modified:
         if element is not cib.root and _in_configuration(cib, element):
-            reports += _check_element(ids, element)
+            diagnostics += _check_element(id_owners, element)
             parents.pop(element, None)
     for element in parents:
         if element is not cib.root and _in_configuration(cib, element):
-            reports += _check_element(ids, element)
-    reports += _check_dangling(ids, edit)
-    return reports[:REPORTS_MAX]
+            diagnostics += _check_element(id_owners, element)
+    diagnostics += _check_dangling(id_owners, edit)
+    return diagnostics[:DIAGNOSTICS_MAX]
 
 
 class _IdOwners:
@@ -101,65 +101,65 @@ def _in_configuration(cib: Cib, element: Element) -> bool:
 
 def _schema_error(element: Element, code: str, message: Sentence, remedy: Sentence) -> Diagnostic:
     location = Location(element=str(element.tag), id=element.get("id"), line=line_of(element))
-    return Diagnostic(code=code, what=message, place=location, remedy=remedy, exit_code=ExitCode.CONFIG)
+    return Diagnostic(code=code, problem=message, location=location, remedy=remedy, exit_code=ExitCode.CONFIG)
 
 
 def _check_root(cib: Cib) -> list[Diagnostic]:
     root = cib.root
-    reports = _check_grammar(root, ROOT)
+    diagnostics = _check_grammar(root, ROOT_GRAMMAR)
     schema = root.get("validate-with")
-    if schema is None or SCHEMA_NAMES.fullmatch(schema) is None:
+    if schema is None or SCHEMA_NAME_PATTERN.fullmatch(schema) is None:
         message = (
             say("configuration.schema-missing")
             if schema is None
             else say("configuration.schema-unknown", schema=schema)
         )
-        reports.append(_schema_error(root, "cib-schema", message, say("configuration.set-schema")))
-    return reports
+        diagnostics.append(_schema_error(root, "cib-schema", message, say("configuration.set-schema")))
+    return diagnostics
 
 
-def _check_element(ids: _IdOwners, element: Element, *, is_new: bool = False) -> list[Diagnostic]:
-    grammar = ELEMENTS.get(str(element.tag))
+def _check_element(id_owners: _IdOwners, element: Element, *, is_new: bool = False) -> list[Diagnostic]:
+    grammar = GRAMMAR_BY_TAG.get(str(element.tag))
     if grammar is None:
         return []  # The check of its parent reports the unknown element.
-    reports = _check_grammar(element, grammar)
-    reports += _check_id(ids, element, is_new=is_new)
-    reports += _check_references(ids, element, grammar)
-    return reports
+    diagnostics = _check_grammar(element, grammar)
+    diagnostics += _check_id(id_owners, element, is_new=is_new)
+    diagnostics += _check_references(id_owners, element, grammar)
+    return diagnostics
 
 
 def _check_grammar(element: Element, grammar: ElementGrammar) -> list[Diagnostic]:
-    reports: list[Diagnostic] = []
+    diagnostics: list[Diagnostic] = []
     for name, value in attributes_of(element):
-        if len(reports) >= REPORTS_MAX:
+        if len(diagnostics) >= DIAGNOSTICS_MAX:
             break
         attribute_type = grammar.attributes.get(name)
         if attribute_type is None:
             remedy = say("configuration.known-none")
             if grammar.attributes:
                 remedy = say("configuration.known-attributes", names=tuple(sorted(grammar.attributes)))
-            reports.append(
+            diagnostics.append(
                 _schema_error(element, "cib-attribute", say("configuration.attribute", name=name, value=value), remedy)
             )
         elif not attribute_type.matches(value):
-            remedy = say("configuration.must-be", name=name, kind=attribute_type.text)
-            reports.append(
+            remedy = say("configuration.must-be", name=name, kind=attribute_type.display_name)
+            diagnostics.append(
                 _schema_error(element, "cib-value", say("configuration.value", name=name, value=value), remedy)
             )
     for name in grammar.required:
         if name not in element.attrib:
             message = say("configuration.attribute-missing", name=name)
-            reports.append(
+            diagnostics.append(
                 _schema_error(element, "cib-missing", message, say("configuration.add-attribute", name=name))
             )
-    reports += _check_children(element, grammar)
+    diagnostics += _check_children(element, grammar)
     if grammar.check is not None and (problem := grammar.check(element)) is not None:
-        reports.append(_schema_error(element, "cib-condition", problem, say("configuration.correct-element")))
-    return reports
+        diagnostics.append(_schema_error(element, "cib-condition", problem, say("configuration.correct-element")))
+    return diagnostics
 
 
 def _check_children(element: Element, grammar: ElementGrammar) -> list[Diagnostic]:
-    reports = []
+    diagnostics = []
     counts: Counter[str] = Counter()
     for child in element.iterchildren(etree.Element):
         tag = str(child.tag)
@@ -170,7 +170,7 @@ def _check_children(element: Element, grammar: ElementGrammar) -> list[Diagnosti
             remedy = say("configuration.allowed-none")
             if grammar.children:
                 remedy = say("configuration.allowed", elements=tuple(grammar.children))
-            reports.append(
+            diagnostics.append(
                 _schema_error(child, "cib-element", say("configuration.misplaced", element=parent_text), remedy)
             )
         counts[tag] += 1
@@ -180,21 +180,21 @@ def _check_children(element: Element, grammar: ElementGrammar) -> list[Diagnosti
                 say("configuration.child-missing", element=tag),
                 say("configuration.add-child", element=tag),
             )
-            reports.append(_schema_error(element, "cib-missing", message, remedy))
+            diagnostics.append(_schema_error(element, "cib-missing", message, remedy))
         elif counts[tag] > maximum:
             message = say("configuration.too-many", count=counts[tag], element=tag, most=maximum)
-            reports.append(_schema_error(element, "cib-element", message, say("configuration.merge")))
-    return reports
+            diagnostics.append(_schema_error(element, "cib-element", message, say("configuration.merge")))
+    return diagnostics
 
 
-def _check_id(ids: _IdOwners, element: Element, *, is_new: bool) -> Iterable[Diagnostic]:
+def _check_id(id_owners: _IdOwners, element: Element, *, is_new: bool) -> Iterable[Diagnostic]:
     """Report an ID that two elements define. The error is reported for the later one, or, with `is_new`, always for
     this element.
     """
     id = element.get("id")
     if id is None or element.tag in NON_UNIQUE_ID_TAGS:
         return
-    owners = ids.owners(id)
+    owners = id_owners.owners(id)
     other_owner = next((other for other in owners if other is not element), None)
     if other_owner is not None and (is_new or owners[0] is not element):
         message, line = say("configuration.id-twice", element=str(other_owner.tag)), line_of(other_owner)
@@ -203,15 +203,15 @@ def _check_id(ids: _IdOwners, element: Element, *, is_new: bool) -> Iterable[Dia
         yield _schema_error(element, "cib-id-twice", message, say("configuration.other-id"))
 
 
-def _check_references(ids: _IdOwners, element: Element, grammar: ElementGrammar) -> Iterable[Diagnostic]:
+def _check_references(id_owners: _IdOwners, element: Element, grammar: ElementGrammar) -> Iterable[Diagnostic]:
     for name, attribute_type in grammar.attributes.items():
         target = element.get(name) if attribute_type.is_reference else None
-        if target is not None and not ids.owners(target):
+        if target is not None and not id_owners.owners(target):
             message = say("configuration.reference", name=name, id=target)
             yield _schema_error(element, "cib-reference", message, say("configuration.define-first", id=target))
 
 
-def _check_dangling(ids: _IdOwners, edit: Edit) -> Iterable[Diagnostic]:
+def _check_dangling(id_owners: _IdOwners, edit: Edit) -> Iterable[Diagnostic]:
     """Report the references to IDs that the edit has removed or renamed."""
     removed_ids: dict[str, None] = {}
     for path, _, top in edit.removed:
@@ -225,7 +225,7 @@ def _check_dangling(ids: _IdOwners, edit: Edit) -> Iterable[Diagnostic]:
         if old_id is not None and old_id != element.get("id"):
             removed_ids[old_id] = None
     for id in removed_ids:
-        if not ids.owners(id):
+        if not id_owners.owners(id):
             yield from (
                 _dangling_reference_error(referrer, id)
                 for referrer in edit.cib.references().get(id, ())
@@ -258,7 +258,7 @@ def schema_version(schema: str | None) -> tuple[int, int] | None:
     return None if match is None else (parse_digits(match[1]), parse_digits(match[2]))
 
 
-def upgrade(edit: Edit) -> None:
+def upgrade_schema(edit: Edit) -> None:
     """Upgrade the document to the newest schema. Do nothing if it is already that new, or if its schema has no version."""
     root = edit.cib.root
     current, newest = schema_version(root.get("validate-with")), schema_version(SCHEMA_DEFAULT)
@@ -274,7 +274,7 @@ def upgrade(edit: Edit) -> None:
 
 def _rename_options(edit: Edit) -> None:
     for pair in edit.cib.configuration.iterfind("crm_config/cluster_property_set/nvpair"):
-        option = CLUSTER_BY_NAME.get(pair.get("name", ""))
+        option = CLUSTER_OPTIONS_BY_NAME.get(pair.get("name", ""))
         if option is not None and pair.get("name") in option.older_names:
             edit.set(pair, "name", option.name)
 

@@ -15,14 +15,14 @@ from __future__ import annotations
 
 from .document import Cib
 
-START_REQUIRES = "start_requires"  # A meta attribute of a start, promote or migrate_from action.
-QUORUM, NOTHING = "quorum", "nothing"  # The values of that attribute.
+START_REQUIRES_META = "start_requires"  # A meta attribute of a start, promote or migrate_from action.
+REQUIRES_QUORUM, REQUIRES_NOTHING = "quorum", "nothing"  # The values of that attribute.
 
 
-def has_lower_requirement(cib: Cib) -> bool:
+def has_relaxed_start_requirement(cib: Cib) -> bool:
     """Return whether the configuration lets any resource start before lost nodes are known to be stopped."""
     pairs = cib.configuration.iterfind(".//meta_attributes/nvpair[@name='requires']")
-    return any(pair.get("value", "").lower() in (QUORUM, NOTHING) for pair in pairs)
+    return any(pair.get("value", "").lower() in (REQUIRES_QUORUM, REQUIRES_NOTHING) for pair in pairs)
 
 
 def requires_nothing(cib: Cib, resource: str) -> bool:
@@ -38,5 +38,5 @@ def requires_nothing(cib: Cib, resource: str) -> bool:
         if values := {
             pair.get("value", "").lower() for pair in owner.iterfind("meta_attributes/nvpair[@name='requires']")
         }:
-            return NOTHING in values
+            return REQUIRES_NOTHING in values
     return False

@@ -20,7 +20,7 @@ from typing import cast
 from lxml import etree
 
 from quorate.model.entries import ActionCancel, ActionRequest, ActionResult
-from quorate.model.options import operation_value
+from quorate.model.options import operation_option_value
 from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.time import parse_interval_ms
@@ -40,7 +40,7 @@ RC_UNKNOWN = 193  # The return code of a pending operation.
 # Pacemaker's "direct nack": the operation was not executed, and nothing is known to have changed.
 RC_REFUSED = 99
 INFINITY = 1_000_000
-HISTORIES_MAX = 20_000
+HISTORY_CACHE_SIZE_MAX = 20_000
 SET_TYPES = ("instance_attributes", "utilization")
 PRIVATE_SET_TAG = "private_attributes"  # See the module `private`.
 # The children of a node_state that hold the node's history and attributes.
@@ -111,7 +111,7 @@ def set_node_state(
     return changed
 
 
-def erase_node(cib: Cib, name: str) -> bool:
+def erase_node_history_and_attributes(cib: Cib, name: str) -> bool:
     """Remove a node's history and transient attributes, because it was fenced, has left, or has rebooted."""
     state = find_node_state(cib, name)
     if state is None:
@@ -133,8 +133,8 @@ def replace_node_state(cib: Cib, element: Element | bytes) -> bool:
     if source.tag != "node_state" or not name:
         raise ValueError(f"<{source.tag}> is not a node_state with a uname")
     state, changed = _get_or_create_node_state(cib, name, source.get("id"))
-    before = [etree.tostring(part) for part in _history_and_attributes(state)]
-    if not changed and before == [etree.tostring(part) for part in _history_and_attributes(source)]:
+    old_xml = [etree.tostring(part) for part in _history_and_attributes(state)]
+    if not changed and old_xml == [etree.tostring(part) for part in _history_and_attributes(source)]:
         return False
     for part in _history_and_attributes(state):
         state.remove(part)
@@ -186,7 +186,7 @@ def _set_if_changed(element: Element, attribute: str, value: str | None) -> bool
     return True
 
 
-def transition_target(key: str) -> int | None:
+def expected_rc_of(key: str) -> int | None:
     """Return the expected return code from a transition key "ACTION:TRANSITION:TARGETRC:UUID", or None if the key is
     malformed.
     """
@@ -197,7 +197,7 @@ def transition_target(key: str) -> int | None:
         return None
 
 
-def has_failed(rc: int, status: int, key: str) -> bool:
+def is_failed_result(rc: int, status: int, transition_key: str) -> bool:
     """Return whether a result is a failure, because of its op-status or because its return code is not the expected
     one.
     """
@@ -205,8 +205,8 @@ def has_failed(rc: int, status: int, key: str) -> bool:
         return False
     if status in _FAILED_STATUS:
         return True
-    target = transition_target(key)
-    return rc != (0 if target is None else target)
+    expected_rc = expected_rc_of(transition_key)
+    return rc != (0 if expected_rc is None else expected_rc)
 
 
 def effective_rc(rc: int) -> int:
@@ -216,15 +216,15 @@ def effective_rc(rc: int) -> int:
     return {190: 0, 191: 8}.get(rc, rc)
 
 
-def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_SET, at: int = 0) -> bool:
+def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_SET, requested_at: int = 0) -> bool:
     """Record that an operation is pending, whatever `record-pending` says, because the next transition is computed from
     the record.
 
-    `at` is the time in wall-clock seconds, or 0 if not every replica knows it.
+    `requested_at` is the time in wall-clock seconds, or 0 if not every replica knows it.
     """
     if request.operation in _UNRECORDED_OPERATIONS:
         return False
-    if request.agent_class == "" or request.operation == "" or _is_monitor_of_sought(cib, request):
+    if request.agent_class == "" or request.operation == "" or _is_monitor_awaiting_probe(cib, request):
         return False
     digest = request_digest(request)
     values = _operation_values(
@@ -239,8 +239,8 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
         executor=request.executor,
         call_id=-1,
     )
-    if at:
-        values |= {"last-rc-change": str(at)}
+    if requested_at:
+        values |= {"last-rc-change": str(requested_at)}
     values |= {"exec-time": "0", "queue-time": "0"}
     values |= _migration_attributes(
         request.operation, request.meta.get("migrate_source"), request.meta.get("migrate_target")
@@ -261,14 +261,14 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
         return _forget_recurring(cib, result.node, result.resource, result.operation, result.interval_ms)
     if result.operation in _UNRECORDED_OPERATIONS:
         return False
-    if _is_monitor_of_sought(cib, result):
+    if _is_monitor_awaiting_probe(cib, result):
         return False
     if result.rc == RC_REFUSED:
         return _forget_pending(cib, result.node, result.resource, result.key)
     operation, interval_ms = result.operation, result.interval_ms
     if operation in _RELOADS:  # A reload is recorded as a new start, or as a failed monitor.
         operation = "start" if result.status == COMPLETE else "monitor"
-    is_failure = has_failed(result.rc, result.status, result.key)
+    is_failure = is_failed_result(result.rc, result.status, result.key)
     values = _operation_values(
         resource=result.resource,
         operation=operation,
@@ -339,7 +339,7 @@ def _forget_record(record: Element) -> None:
         detach(record)
 
 
-def pending_keys(cib: Cib, node: str) -> tuple[str, ...]:
+def pending_transition_keys(cib: Cib, node: str) -> tuple[str, ...]:
     """Return the transition keys of a node's pending operations, in document order."""
     state = find_node_state(cib, node)
     if state is None:
@@ -429,16 +429,16 @@ def _write_operation(history: Element, record_id: str, values: dict[str, str]) -
     return True
 
 
-def _ensure_history(cib: Cib, node: str, id: str, agent_class: str, provider: str | None, agent: str) -> Element:
+def _ensure_history(cib: Cib, node: str, resource: str, agent_class: str, provider: str | None, agent: str) -> Element:
     state, _ = _get_or_create_node_state(cib, node)
-    history = _lookup_history(cib, state, node, id)
+    history = _lookup_history(cib, state, node, resource)
     if history is not None:
         clear_sought(history)
         _set_if_changed(history, "type", agent)
         _set_if_changed(history, "class", agent_class)
         _set_if_changed(history, "provider", provider)
         return history
-    history = etree.SubElement(_ensure_lrm_resources(state, node), "lrm_resource", id=id, type=agent)
+    history = etree.SubElement(_ensure_lrm_resources(state, node), "lrm_resource", id=resource, type=agent)
     history.set("class", agent_class)
     if provider:
         history.set("provider", provider)
@@ -464,33 +464,33 @@ def put_history(cib: Cib, node: str, history: Element) -> Element:
     return history
 
 
-def find_history(cib: Cib, node: str, id: str) -> Element | None:
+def find_history(cib: Cib, node: str, resource: str) -> Element | None:
     """Return a node's history of a resource, an `lrm_resource`, or None."""
     state = find_node_state(cib, node)
-    return None if state is None else _lookup_history(cib, state, node, id)
+    return None if state is None else _lookup_history(cib, state, node, resource)
 
 
-def _lookup_history(cib: Cib, state: Element, node: str, id: str) -> Element | None:
+def _lookup_history(cib: Cib, state: Element, node: str, resource: str) -> Element | None:
     """Return a node's history of a resource from the cache if that is still valid, or else by searching the node's
     resources.
     """
-    cached = cib.histories.get((node, id))
-    if cached is not None and cached.get("id") == id:
+    cached = cib.history_cache.get((node, resource))
+    if cached is not None and cached.get("id") == resource:
         resources = cached.getparent()
         lrm = resources.getparent() if resources is not None else None
         if lrm is not None and lrm.getparent() is state:
             return cached
-    matches = _resource_by_id(state, id=id)
+    matches = _resource_by_id(state, id=resource)
     if not matches:
-        cib.histories.pop((node, id), None)
+        cib.history_cache.pop((node, resource), None)
         return None
-    if len(cib.histories) >= HISTORIES_MAX:
-        cib.histories.clear()
-    cib.histories[(node, id)] = matches[0]
+    if len(cib.history_cache) >= HISTORY_CACHE_SIZE_MAX:
+        cib.history_cache.clear()
+    cib.history_cache[(node, resource)] = matches[0]
     return matches[0]
 
 
-def _is_monitor_of_sought(cib: Cib, operation: ActionRequest | ActionResult) -> bool:
+def _is_monitor_awaiting_probe(cib: Cib, operation: ActionRequest | ActionResult) -> bool:
     """Return whether this is a recurring monitor of a resource that is waiting for a probe (a sought one).
 
     Such a monitor was requested before the history was cleared, and does not show with which parameters the resource
@@ -512,14 +512,14 @@ def _forget_recurring(cib: Cib, node: str, resource: str, operation: str, interv
     return bool(records)
 
 
-def _forget_pending(cib: Cib, node: str, resource: str, key: str) -> bool:
+def _forget_pending(cib: Cib, node: str, resource: str, transition_key: str) -> bool:
     """Drop the pending record of a refused operation. That is no failure, but the resource's state is then unknown, so
     it is probed.
     """
     history = find_history(cib, node, resource)
     if history is None:
         return False
-    records = [record for record in history if record.get("transition-key") == key]
+    records = [record for record in history if record.get("transition-key") == transition_key]
     records = [record for record in records if record.get("op-status") == str(PENDING)]
     for record in records:
         _forget_record(record)
@@ -546,16 +546,19 @@ def is_known_failure(cib: Cib, result: ActionResult) -> bool:
     history = find_history(cib, result.node, result.resource) if result.interval_ms else None
     records = [] if history is None else _operation_by_id(history, id=f"{result.resource}_last_failure_0")
     magic = f"{result.status}:{result.rc};{xml_text(result.key)}"
-    return any((r.get("transition-magic"), r.get("last-rc-change")) == (magic, str(result.changed_at)) for r in records)
+    return any(
+        (record.get("transition-magic"), record.get("last-rc-change")) == (magic, str(result.changed_at))
+        for record in records
+    )
 
 
-def count_failure(cib: Cib, result: ActionResult) -> bool:
+def increment_fail_count(cib: Cib, result: ActionResult) -> bool:
     """Increment the fail count of a failed operation, as Pacemaker's controller does.
 
     Recurring operations, promote and demote add one. A start adds one, or sets INFINITY with start-failure-is-fatal. A
     stop sets INFINITY. Probes, migrations, reloads and operations with on-fail=ignore do not count.
     """
-    if result.rc == RC_REFUSED or not has_failed(effective_rc(result.rc), result.status, result.key):
+    if result.rc == RC_REFUSED or not is_failed_result(effective_rc(result.rc), result.status, result.key):
         return False
     is_fatal = False
     if result.operation == "start" and not result.interval_ms:
@@ -565,7 +568,7 @@ def count_failure(cib: Cib, result: ActionResult) -> bool:
         is_fatal = True
     elif not result.interval_ms and result.operation not in ("promote", "demote", "asyncmon"):
         return False
-    if operation_value("on-fail", _configured_on_fail(cib, result)) == "ignore":
+    if operation_option_value("on-fail", _configured_on_fail(cib, result)) == "ignore":
         return False
     suffix = _failure_suffix(result.resource, result.operation, result.interval_ms)
     count = INFINITY if is_fatal else _parse_score(get_attribute(cib, result.node, f"fail-count-{suffix}")) + 1
@@ -650,7 +653,7 @@ def set_attribute(
     """Set a transient attribute, or delete it if `value` is None. `set_type` is instance_attributes or utilization."""
     if value is None:
         state = find_node_state(cib, node)
-        return state is not None and _delete_pairs(state, set_type, lambda other: other == name)
+        return state is not None and _delete_pairs(state, set_type, lambda pair_name: pair_name == name)
     state, _ = _get_or_create_node_state(cib, node)
     pairs = _pair_by_name(state, set=set_type, name=name)
     if pairs:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.model.decoding import decoded
-from quorate.model.sentences import Said, Sentence
+from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.words import message_or_fallback
 
 from .document import Element
@@ -27,49 +27,51 @@ PENDING_ORIGIN = "quorate"  # The value of crm-debug-origin, which is free text 
 # never seen.
 #
 # This is safe only if the cluster cannot have started the resource there unnoticed. So the node's state must have
-# `FOLLOWED_SINCE_BOOT`, which says that the replicated log holds everything that the cluster has done on the node since
+# `LOGGED_SINCE_BOOT_ATTRIBUTE`, which says that the replicated log holds everything that the cluster has done on the node since
 # its boot. `core/replication/unseen` writes the marks, and `core/scheduler/facts/unseen` interprets them.
 
-FOLLOWED_SINCE_BOOT = "followed-since-boot"  # An attribute of a node_state.
-NEVER_SEEN = "never-seen"  # An attribute of an operation record.
-NEVER_SEEN_SUSPENDED = (
-    # Replaces `NEVER_SEEN` while a node of an earlier release is in the cluster. Only the scheduler uses it.
+LOGGED_SINCE_BOOT_ATTRIBUTE = "followed-since-boot"  # An attribute of a node_state.
+NEVER_SEEN_ATTRIBUTE = "never-seen"  # An attribute of an operation record.
+NEVER_SEEN_SUSPENDED_ATTRIBUTE = (
+    # Replaces `NEVER_SEEN_ATTRIBUTE` while a node of an earlier release is in the cluster. Only the scheduler uses it.
     "never-seen-before"
 )
-RETRY_COUNT, RETRIED_AT = (
+RETRY_COUNT_ATTRIBUTE, RETRIED_AT_ATTRIBUTE = (
     "asked-again",
     "asked-at",
     # Attributes of the same record: the number of retries on the node since its stop failed, and the time of the last
     # one, in seconds of the DC's clock.
 )
-RESOLVES_NEVER_SEEN = (
+RESOLVES_NEVER_SEEN_META = (
     # A meta attribute of a stop or probe whose success settles whether the resource runs there. A new transition is
     # computed after it.
     "ends_doubt"
 )
-NEVER_SEEN_HERE, SERVED_ELSEWHERE = (
+NEVER_SEEN_HERE, RUNNING_ELSEWHERE = (
     "here",
     "served-elsewhere",
-    # The values of `NEVER_SEEN`. `SERVED_ELSEWHERE` means that another node was running the resource while this node
+    # The values of `NEVER_SEEN_ATTRIBUTE`. `RUNNING_ELSEWHERE` means that another node was running the resource while this node
     # was asked to stop it.
 )
 
 
 def never_seen_mark(record: Element) -> str | None:
     """Return a record's never-seen mark, in either of its two attributes."""
-    return record.get(NEVER_SEEN) or record.get(NEVER_SEEN_SUSPENDED)
+    return record.get(NEVER_SEEN_ATTRIBUTE) or record.get(NEVER_SEEN_SUSPENDED_ATTRIBUTE)
 
 
 def is_never_seen(history: Element) -> bool:
     """Return whether all that is known of a resource on a node is that its agent failed. `history` is an
     `lrm_resource`.
     """
-    return len(history) > 0 and all(NEVER_SEEN in record.attrib for record in history.iterchildren("lrm_rsc_op"))
+    return len(history) > 0 and all(
+        NEVER_SEEN_ATTRIBUTE in record.attrib for record in history.iterchildren("lrm_rsc_op")
+    )
 
 
-def is_served_elsewhere(history: Element) -> bool:
+def is_running_elsewhere(history: Element) -> bool:
     return is_never_seen(history) and any(
-        record.get(NEVER_SEEN) == SERVED_ELSEWHERE for record in history.iterchildren("lrm_rsc_op")
+        record.get(NEVER_SEEN_ATTRIBUTE) == RUNNING_ELSEWHERE for record in history.iterchildren("lrm_rsc_op")
     )
 
 
@@ -79,7 +81,7 @@ def is_served_elsewhere(history: Element) -> bool:
 # until the next operation there is recorded. The scheduler probes the resource with the agent that it had when it ran
 # (`core/scheduler/actions/probes`).
 
-SOUGHT = "sought"  # An attribute of an `lrm_resource`: it may run there, and nothing else is known.
+SOUGHT_ATTRIBUTE = "sought"  # An attribute of an `lrm_resource`: it may run there, and nothing else is known.
 _IDENTITY_ATTRIBUTES = frozenset({"id", "class", "provider", "type", "container"})
 
 
@@ -96,38 +98,38 @@ def mark_sought(history: Element) -> None:
         history.remove(record)
     for name in [name for name in history.attrib if name not in _IDENTITY_ATTRIBUTES]:
         del history.attrib[name]
-    history.set(SOUGHT, "true")
+    history.set(SOUGHT_ATTRIBUTE, "true")
 
 
 def is_sought(history: Element) -> bool:
-    return SOUGHT in history.attrib
+    return SOUGHT_ATTRIBUTE in history.attrib
 
 
 def clear_sought(history: Element) -> None:
     """Remove the sought mark of a resource, because an operation is being recorded for it."""
-    if SOUGHT in history.attrib:
-        del history.attrib[SOUGHT]
+    if SOUGHT_ATTRIBUTE in history.attrib:
+        del history.attrib[SOUGHT_ATTRIBUTE]
 
 
 # Why an operation failed, as stored in its record. Pacemaker's `exit-reason` has the English text. A second attribute
 # has the same message with its code, so that it can be shown in other languages. Text that an agent wrote has no code,
 # nor has text from earlier releases or from Pacemaker.
 
-EXIT_REASON = "exit-reason"
-LOCALIZED_REASON = "exit-reason-said"  # The localized message (a `Sentence`) as JSON.
+EXIT_REASON_ATTRIBUTE = "exit-reason"
+LOCALIZED_REASON_ATTRIBUTE = "exit-reason-said"  # The localized message (a `Sentence`) as JSON.
 
 _decoder: msgspec.json.Decoder[Sentence] = msgspec.json.Decoder(Sentence)
 
 
 def localized_reason_attribute(reason: Sentence | msgspec.UnsetType) -> dict[str, str]:
-    return {LOCALIZED_REASON: msgspec.json.encode(reason).decode()} if isinstance(reason, Sentence) else {}
+    return {LOCALIZED_REASON_ATTRIBUTE: msgspec.json.encode(reason).decode()} if isinstance(reason, Sentence) else {}
 
 
-def exit_reason(record: Element) -> Said:
+def exit_reason(record: Element) -> LocalizedText:
     """Return why the operation of an `lrm_rsc_op` failed: as a localized message, or as plain text if that cannot be
-    decoded. The type `Said` covers both.
+    decoded. The type `LocalizedText` covers both.
     """
-    text, encoded = record.get(EXIT_REASON) or "", record.get(LOCALIZED_REASON)
+    text, encoded = record.get(EXIT_REASON_ATTRIBUTE) or "", record.get(LOCALIZED_REASON_ATTRIBUTE)
     if not text or encoded is None:
         return text
     try:

@@ -44,7 +44,7 @@ def property_set_xml(updates: Updates | None) -> bytes:
     return etree.tostring(element)
 
 
-def proposed_updates(xml: bytes | None) -> Updates | None:
+def proposed_update_state(xml: bytes | None) -> Updates | None:
     """Return the update state that a CIB change contains, or None. Raises msgspec.MsgspecError."""
     if not xml or UPDATE_SET_ID.encode() not in xml:
         return None
@@ -52,13 +52,13 @@ def proposed_updates(xml: bytes | None) -> Updates | None:
     return decode_json(text, Updates) if text else None
 
 
-def updates_in(cib: Cib) -> Updates | None:
+def read_update_state(cib: Cib) -> Updates | None:
     """Return the update state in the CIB, or None if a later release wrote it. The result is cached until the
     configuration changes.
     """
-    cached = cib.derived.get(UPDATE_SET_ID)
+    cached = cib.derived_cache.get(UPDATE_SET_ID)
     if cached is None or cached[0] != cib.configuration_changes:
-        cached = cib.derived[UPDATE_SET_ID] = (
+        cached = cib.derived_cache[UPDATE_SET_ID] = (
             cib.configuration_changes,
             _decode_updates(_update_property(cib.section("crm_config"), UPDATE_SET_ID)),
         )

@@ -7,7 +7,7 @@ programs.
 
 Application messages share the agreed order with the manager's messages. To tell them apart, they begin with two bytes
 (`ENVELOPE_PREFIX`). The manager's messages do not normally begin with those, because 0xC1 is unused in msgpack. If one
-does anyway, it is sent as a `Wrapped`.
+does anyway, it is sent as a `WrappedManagerMessage`.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ ENVELOPE_PREFIX: Final = b"\xc1G"
 GroupViewId = tuple[int, int, int, int]
 
 
-def is_reserved(name: str) -> bool:
+def is_reserved_group_name(name: str) -> bool:
     return name.startswith(RESERVED_PREFIX)
 
 
-class GroupJoin(msgspec.Struct, frozen=True, kw_only=True, tag="group-join"):
+class GroupJoinRequest(msgspec.Struct, frozen=True, kw_only=True, tag="group-join"):
     """A program's first request, which joins a group. A connection is one member of one group, and a group has one
     member per node.
     """
@@ -40,14 +40,14 @@ class GroupJoin(msgspec.Struct, frozen=True, kw_only=True, tag="group-join"):
     name: str
 
 
-class GroupSend(msgspec.Struct, frozen=True, kw_only=True, tag="group-send"):
+class GroupSendRequest(msgspec.Struct, frozen=True, kw_only=True, tag="group-send"):
     """A request to send a message to all members, including the sender."""
 
     token: int  # Returned with the delivery or the loss of the message.
     payload: bytes  # At most MESSAGE_BYTES_MAX.
 
 
-GroupRequest = Union[GroupJoin, GroupSend]
+GroupRequest = Union[GroupJoinRequest, GroupSendRequest]
 
 
 class GroupView(msgspec.Struct, frozen=True, kw_only=True, tag="group-view"):
@@ -58,7 +58,7 @@ class GroupView(msgspec.Struct, frozen=True, kw_only=True, tag="group-view"):
     members: tuple[str, ...]  # The sorted names of the member nodes.
     # The members that came from this node's previous view and received the same messages there. On joining, it is this
     # node alone.
-    together: tuple[str, ...]
+    transitional_members: tuple[str, ...] = msgspec.field(name="together")
 
 
 class GroupMessage(msgspec.Struct, frozen=True, kw_only=True, tag="group-message"):
@@ -66,17 +66,17 @@ class GroupMessage(msgspec.Struct, frozen=True, kw_only=True, tag="group-message
 
     sender: str
     payload: bytes
-    token: int | None = None  # The token of the `GroupSend` on the sender's own node, else None.
+    token: int | None = None  # The token of the `GroupSendRequest` on the sender's own node, else None.
 
 
-class GroupLost(msgspec.Struct, frozen=True, kw_only=True, tag="group-lost"):
+class GroupMessageLost(msgspec.Struct, frozen=True, kw_only=True, tag="group-lost"):
     """Reports that a sent message was lost. It is unknown whether the other members received it."""
 
     token: int
     cause: str
 
 
-class GroupEnded(msgspec.Struct, frozen=True, kw_only=True, tag="group-ended"):
+class GroupMembershipEnded(msgspec.Struct, frozen=True, kw_only=True, tag="group-ended"):
     """The last event, which says why this program is no longer a member, or never became one. The connection then
     closes.
     """
@@ -84,10 +84,10 @@ class GroupEnded(msgspec.Struct, frozen=True, kw_only=True, tag="group-ended"):
     cause: str
 
 
-GroupEvent = Union[GroupView, GroupMessage, GroupLost, GroupEnded]
+GroupEvent = Union[GroupView, GroupMessage, GroupMessageLost, GroupMembershipEnded]
 
 
-class _Enveloped(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class _InterEngineMessage(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The base class of the messages between engines, which are sent with the prefix `ENVELOPE_PREFIX`."""
 
     pass
@@ -96,14 +96,14 @@ class _Enveloped(msgspec.Struct, frozen=True, array_like=True, gc=False):
 RosterViewId = tuple[int, int, int]  # The ID of the engine's view in which all nodes exchanged their rosters.
 
 
-class Roster(_Enveloped, frozen=True, array_like=True, gc=False, tag=1):
+class Roster(_InterEngineMessage, frozen=True, array_like=True, gc=False, tag=1):
     """All (group, member) pairs on the sender's node. It is sent at the beginning of the engine's view `roster_view`."""
 
     roster_view: RosterViewId = msgspec.field(name="settlement")
     members: tuple[tuple[str, int], ...]
 
 
-class Joined(_Enveloped, frozen=True, array_like=True, gc=False, tag=2):
+class MemberJoined(_InterEngineMessage, frozen=True, array_like=True, gc=False, tag=2):
     """A member has joined a group. Like the two messages below, it is ignored in any view other than `roster_view`."""
 
     roster_view: RosterViewId = msgspec.field(name="settlement")
@@ -111,7 +111,7 @@ class Joined(_Enveloped, frozen=True, array_like=True, gc=False, tag=2):
     member: int
 
 
-class Left(_Enveloped, frozen=True, array_like=True, gc=False, tag=3):
+class MemberLeft(_InterEngineMessage, frozen=True, array_like=True, gc=False, tag=3):
     """A member has left a group."""
 
     roster_view: RosterViewId = msgspec.field(name="settlement")
@@ -119,7 +119,7 @@ class Left(_Enveloped, frozen=True, array_like=True, gc=False, tag=3):
     member: int
 
 
-class MemberMessage(_Enveloped, frozen=True, array_like=True, gc=False, tag=4):
+class MemberMessage(_InterEngineMessage, frozen=True, array_like=True, gc=False, tag=4):
     """A message that a member has sent to its group."""
 
     roster_view: RosterViewId = msgspec.field(name="settlement")
@@ -128,16 +128,16 @@ class MemberMessage(_Enveloped, frozen=True, array_like=True, gc=False, tag=4):
     payload: bytes
 
 
-class Wrapped(_Enveloped, frozen=True, array_like=True, gc=False, tag=5):
+class WrappedManagerMessage(_InterEngineMessage, frozen=True, array_like=True, gc=False, tag=5):
     """A message of the manager that happens to begin with `ENVELOPE_PREFIX`."""
 
     payload: bytes
 
 
-Enveloped = Union[Roster, Joined, Left, MemberMessage, Wrapped]
+EnvelopedMessage = Union[Roster, MemberJoined, MemberLeft, MemberMessage, WrappedManagerMessage]
 
 _encoder = msgspec.msgpack.Encoder()
-_envelope_decoder: msgspec.msgpack.Decoder[Enveloped] = msgspec.msgpack.Decoder(Enveloped)
+_envelope_decoder: msgspec.msgpack.Decoder[EnvelopedMessage] = msgspec.msgpack.Decoder(EnvelopedMessage)
 _request_decoder: msgspec.msgpack.Decoder[GroupRequest] = msgspec.msgpack.Decoder(GroupRequest)
 _event_decoder: msgspec.msgpack.Decoder[GroupEvent] = msgspec.msgpack.Decoder(GroupEvent)
 
@@ -156,10 +156,10 @@ def decode_event(data: bytes) -> GroupEvent:
     return decoded(_event_decoder, data)
 
 
-def encode_enveloped(value: Enveloped) -> bytes:
+def encode_enveloped(value: EnvelopedMessage) -> bytes:
     return ENVELOPE_PREFIX + _encoder.encode(value)
 
 
-def decode_enveloped(payload: bytes) -> Enveloped:
+def decode_enveloped(payload: bytes) -> EnvelopedMessage:
     """Decode a payload that begins with ENVELOPE_PREFIX. Raises ValueError."""
     return decoded(_envelope_decoder, memoryview(payload)[len(ENVELOPE_PREFIX) :])

@@ -14,17 +14,17 @@ import msgspec
 from quorate.model.decoding import decoded
 
 
-class KeysAsked(msgspec.Struct, frozen=True, kw_only=True, tag="keys-asked"):
+class KeyStatusRequest(msgspec.Struct, frozen=True, kw_only=True, tag="keys-asked"):
     """A request for the `KeyStatus`."""
 
     pass
 
 
-class KeysReload(msgspec.Struct, frozen=True, kw_only=True, tag="keys-reload"):
+class ReloadKeysRequest(msgspec.Struct, frozen=True, kw_only=True, tag="keys-reload"):
     """A request to reload the key file. If the file is unusable, the current keys stay in use."""
 
 
-ControlRequest = Union[KeysAsked, KeysReload]
+ControlRequest = Union[KeyStatusRequest, ReloadKeysRequest]
 
 
 class PeerKeys(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,13 +50,13 @@ class KeyStatus(msgspec.Struct, frozen=True, kw_only=True, tag="key-status"):
     )  # The accepted epochs that are no longer in the key file.
 
 
-class Unsupported(msgspec.Struct, frozen=True, kw_only=True, tag="unsupported"):
+class UnsupportedRequestReply(msgspec.Struct, frozen=True, kw_only=True, tag="unsupported"):
     """The reply of an engine that does not support the request."""
 
     cause: str
 
 
-ControlAnswer = Union[KeyStatus, Unsupported]
+ControlAnswer = Union[KeyStatus, UnsupportedRequestReply]
 
 _encoder = msgspec.msgpack.Encoder()
 _request_decoder: msgspec.msgpack.Decoder[ControlRequest] = msgspec.msgpack.Decoder(ControlRequest)

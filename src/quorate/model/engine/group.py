@@ -5,16 +5,16 @@ socket (`encode`, `decode_event`, `decode_request`), and the simulator passes th
 membership. The contract, tested by one suite for all engines:
 
 * `ViewChanged` ids grow at each node; every view contains the node itself; one id has one content.
-* `Delivered` messages come in one agreed order. A message is delivered in the view in which its sender was a member, at
+* `MessageDelivered` messages come in one agreed order. A message is delivered in the view in which its sender was a member, at
   most once, and first-in first-out for each sender. Members that go together from one view to the next (`transitional`)
   have delivered the same messages in the earlier one.
-* `members` are the nodes whose manager has joined; only they receive `Delivered`. A manager's joining and leaving takes
+* `members` are the nodes whose manager has joined; only they receive `MessageDelivered`. A manager's joining and leaving takes
   its place in the agreed order, as a `ViewChanged` with the next `minor`.
-* Each `Submit` ends in exactly one of: `Delivered` to the submitter (with its token) or `SubmissionLost`. Submissions
+* Each `SubmitRequest` ends in exactly one of: `MessageDelivered` to the submitter (with its token) or `SubmissionLost`. Submissions
   are never refused below the bound given by the last `FlowControl`; above it they are answered by `SubmissionLost` with
   cause "overflow".
 * A message is at most `MESSAGE_BYTES_MAX`; a longer one is the submitter's error.
-* Each `Reconfigure` ends in a `Reconfigured`, unless a newer one supersedes it. It does not end a view by itself: only
+* Each `ReconfigureRequest` ends in a `ReconfigureReply`, unless a newer one supersedes it. It does not end a view by itself: only
   nodes that are added or removed change the view, as if they joined or left. Nodes may be reconfigured at different
   times and in any order.
 """
@@ -27,7 +27,7 @@ import msgspec
 
 from quorate.model.decoding import decoded
 from quorate.model.ids import SECOND, NodeId, ViewId
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 DIAGNOSIS_INTERVAL_NS = 10 * SECOND  # The minimum time between two diagnoses of the same kind.
@@ -43,14 +43,14 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     # Those of `members` that came from this node's previous view and delivered the same messages there.
     transitional: tuple[NodeId, ...]
     # True if the engine's own quorum service (Corosync's) reports no quorum. If it reports quorum, that is ignored.
-    vetoed: bool = False
+    is_quorum_vetoed: bool = msgspec.field(default=False, name="vetoed")
 
 
 class ViewChanged(msgspec.Struct, frozen=True, kw_only=True, tag="view"):
     view: View
 
 
-class Delivered(msgspec.Struct, frozen=True, kw_only=True, tag="delivered"):
+class MessageDelivered(msgspec.Struct, frozen=True, kw_only=True, tag="delivered"):
     """A message in agreed order. `token` is the submitter's own number if this node sent it, else None."""
 
     view: ViewId
@@ -68,7 +68,7 @@ class SubmissionLost(msgspec.Struct, frozen=True, kw_only=True, tag="lost"):
     cause: str
 
 
-ENGINE_EXIT_CAUSES = frozenset(
+PEER_ENGINE_EXIT_CAUSES = frozenset(
     {"the peer restarted", "the peer said good-bye"}
 )  # The causes of a link going down that show that the peer's machine is still alive.
 
@@ -116,7 +116,7 @@ class LinkStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EngineStatus(msgspec.Struct, frozen=True, kw_only=True, tag="status"):
-    """The reply to `StatusAsked`, with the facts for crm_mon and for output like that of corosync-cfgtool."""
+    """The reply to `EngineStatusRequest`, with the facts for crm_mon and for output like that of corosync-cfgtool."""
 
     engine: str
     node: NodeId
@@ -125,21 +125,21 @@ class EngineStatus(msgspec.Struct, frozen=True, kw_only=True, tag="status"):
     links: tuple[LinkStatus, ...]
     counters: dict[str, int]
     # The epoch of the settings that the engine uses. It is -1 if the engine is of a release that would close the
-    # connection on a `Reconfigure`.
+    # connection on a `ReconfigureRequest`.
     epoch: int = -1
 
 
 class KeyState(msgspec.Struct, frozen=True, kw_only=True, tag="keys"):
-    """The state of the engine's keys. It is sent when it changes, and after `StatusAsked`."""
+    """The state of the engine's keys. It is sent when it changes, and after `EngineStatusRequest`."""
 
-    newest: int  # The newest key epoch that is accepted.
+    newest_epoch: int = msgspec.field(name="newest")  # The newest key epoch that is accepted.
     sending_epoch: int = msgspec.field(name="sends")  # The key epoch that is used for sending.
     # The nodes that are not known to use the newest epoch; empty while there is only one.
-    behind: tuple[NodeId, ...]
+    lagging_nodes: tuple[NodeId, ...] = msgspec.field(name="behind")
 
 
-class Reconfigured(msgspec.Struct, frozen=True, kw_only=True, tag="reconfigured"):
-    """The reply to `Reconfigure`. It is sent again whenever its `problem` changes."""
+class ReconfigureReply(msgspec.Struct, frozen=True, kw_only=True, tag="reconfigured"):
+    """The reply to `ReconfigureRequest`. It is sent again whenever its `problem` changes."""
 
     epoch: int  # The epoch of the agreed settings that the engine uses.
     # One sentence on a setting that is not active here and is being retried, such as a port that cannot be bound; "" if
@@ -152,10 +152,10 @@ class NewerSettingsSeen(msgspec.Struct, frozen=True, kw_only=True, tag="settings
     may talk to.
     """
 
-    agreed: Agreed  # The settings that all nodes share, as that peer has them.
+    settings: AgreedSettings = msgspec.field(name="agreed")  # The settings that all nodes share, as that peer has them.
 
 
-class EngineGone(msgspec.Struct, frozen=True, kw_only=True, tag="gone"):
+class EngineDied(msgspec.Struct, frozen=True, kw_only=True, tag="gone"):
     """The engine itself has died. The manager's connection to the engine generates this event. Until a new view
     arrives, this node may only stop resources.
     """
@@ -165,30 +165,30 @@ class EngineGone(msgspec.Struct, frozen=True, kw_only=True, tag="gone"):
 
 EngineEvent = Union[
     ViewChanged,
-    Delivered,
+    MessageDelivered,
     SubmissionLost,
     LinkChanged,
     Diagnosis,
     FlowControl,
     EngineStatus,
     KeyState,
-    Reconfigured,
+    ReconfigureReply,
     NewerSettingsSeen,
-    EngineGone,
+    EngineDied,
 ]
 
 
-class Join(msgspec.Struct, frozen=True, kw_only=True, tag="join"):
+class JoinRequest(msgspec.Struct, frozen=True, kw_only=True, tag="join"):
     """The manager is ready and becomes a member. `incarnation` is the manager's random number for this run."""
 
     incarnation: int
 
 
-class Leave(msgspec.Struct, frozen=True, kw_only=True, tag="leave"):
+class LeaveRequest(msgspec.Struct, frozen=True, kw_only=True, tag="leave"):
     """The manager leaves the group, while the node stays up. An engine's goodbye is not a clean shutdown of the node."""
 
 
-class Submit(msgspec.Struct, frozen=True, kw_only=True, tag="submit"):
+class SubmitRequest(msgspec.Struct, frozen=True, kw_only=True, tag="submit"):
     """Multicast a message to all members, including the sender. `bulk` traffic has lower priority."""
 
     token: int
@@ -196,22 +196,22 @@ class Submit(msgspec.Struct, frozen=True, kw_only=True, tag="submit"):
     bulk: bool = False
 
 
-class StatusAsked(msgspec.Struct, frozen=True, kw_only=True, tag="status-asked"):
+class EngineStatusRequest(msgspec.Struct, frozen=True, kw_only=True, tag="status-asked"):
     """A request for the `EngineStatus`."""
 
     pass
 
 
-class Reconfigure(msgspec.Struct, frozen=True, kw_only=True, tag="reconfigure"):
+class ReconfigureRequest(msgspec.Struct, frozen=True, kw_only=True, tag="reconfigure"):
     """Use these settings from now on. Nodes, links and timeouts change in place.
 
     An epoch older than the current one changes nothing, and is answered with the current one.
     """
 
-    agreed: Agreed
+    settings: AgreedSettings = msgspec.field(name="agreed")
 
 
-EngineRequest = Union[Join, Leave, Submit, StatusAsked, Reconfigure]
+EngineRequest = Union[JoinRequest, LeaveRequest, SubmitRequest, EngineStatusRequest, ReconfigureRequest]
 
 _encoder = msgspec.msgpack.Encoder()
 _event_decoder: msgspec.msgpack.Decoder[EngineEvent] = msgspec.msgpack.Decoder(EngineEvent)

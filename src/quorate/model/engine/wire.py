@@ -40,7 +40,7 @@ from quorate.model.decoding import decoded
 MAGIC: Final = 0x51  # "Q"
 VERSION_OLDEST: Final = 1
 VERSION_NEWEST: Final = 2
-LARGE_BLOCKS_SINCE: Final = (
+LARGE_BLOCKS_MIN_VERSION: Final = (
     # From this version on, a packet may be larger than a frame, and is then sent in parts (host/engine/parts.py).
     2
 )
@@ -75,12 +75,12 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     incarnation: int
     sequence: int
     version: int = VERSION_OLDEST  # The protocol version of the body, from 1 to 15.
-    oldest: int = VERSION_OLDEST  # The oldest version that the sender supports, from 1 to 15.
+    oldest_version: int = VERSION_OLDEST  # The oldest version that the sender supports, from 1 to 15.
 
     def pack(self) -> bytes:
         return _HEADER.pack(
             MAGIC,
-            self.version << 4 | self.oldest,
+            self.version << 4 | self.oldest_version,
             self.cluster,
             self.source,
             self.link,
@@ -101,7 +101,7 @@ def unpack_header(data: bytes) -> Header:
         raise HeaderError("garbage", f"versions {versions >> 4} and {versions & 0x0F} are none of a packet of ours")
     return Header(
         version=versions >> 4,
-        oldest=versions & 0x0F,
+        oldest_version=versions & 0x0F,
         cluster=cluster,
         source=source,
         link=link,
@@ -123,16 +123,16 @@ class _Packet(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 ViewKey = tuple[int, int]  # The (counter, coordinator) of a view or a round. (0, 0) means none.
-NO_KEY: Final[ViewKey] = (0, 0)
+NO_VIEW_KEY: Final[ViewKey] = (0, 0)
 
 
-class RelayedRow(_Packet, frozen=True, array_like=True, gc=False):
+class RelayedNodeState(_Packet, frozen=True, array_like=True, gc=False):
     """The state of one node, relayed by a peer that hears it: its view, and the nodes that it hears."""
 
     node: int
     view: ViewKey
-    hears: tuple[int, ...]
-    since: int = 0  # As in `Heartbeat.since`.
+    heard_peers: tuple[int, ...] = msgspec.field(name="hears")
+    seniority: int = msgspec.field(default=0, name="since")  # As in `Heartbeat.seniority`.
     is_rejoining: bool = False  # The node is returning from a pause.
 
 
@@ -144,55 +144,61 @@ class Heartbeat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     view: ViewKey
     counter: int  # The highest view counter that the sender has seen.
     flags: int  # The FLAG_* bits, and the method by which the link sends.
-    hears: tuple[int, ...]  # The peers that are up on any link.
-    hears_here: tuple[int, ...] | None  # The peers that are up on this link; None if the same as `hears`.
-    # The heard peers whose state matches the sender's, so that they need no entry in `rows`. Such a peer has the
+    heard_peers: tuple[int, ...] = msgspec.field(name="hears")  # The peers that are up on any link.
+    heard_peers_on_link: tuple[int, ...] | None = msgspec.field(
+        name="hears_here"
+    )  # The peers that are up on this link; None if the same as `heard_peers`.
+    # The heard peers whose state matches the sender's, so that they need no entry in `relayed_states`. Such a peer has the
     # sender's view, hears the same nodes (counting itself), and is not returning from a pause. None means all heard
     # peers.
     matching_peers: tuple[int, ...] | None = msgspec.field(name="alike")
-    rows: tuple[RelayedRow, ...]  # The state of the other heard peers.
+    relayed_states: tuple[RelayedNodeState, ...] = msgspec.field(name="rows")  # The state of the other heard peers.
     # For a few peers in turn: (peer, the last `timestamp_us` heard from it on this link, microseconds since then).
     echoes: tuple[tuple[int, int, int], ...]
-    received: int  # The sender has received the messages of `view` up to this number.
-    top: int  # From the coordinator: the highest number that it has assigned.
-    stable: int  # From the coordinator: the highest number that all members have received.
+    received_up_to: int = msgspec.field(
+        name="received"
+    )  # The sender has received the messages of `view` up to this number.
+    highest_assigned: int = msgspec.field(name="top")  # From the coordinator: the highest number that it has assigned.
+    stable_up_to: int = msgspec.field(
+        name="stable"
+    )  # From the coordinator: the highest number that all members have received.
     # The counter of the view since which the sender has been together with its current peers
     # (core/membership/conclusion.py).
-    since: int = 0
-    # The `since` of each node in `matching_peers`, minus the sender's. Empty if all equal the sender's.
-    matching_since: tuple[int, ...] = msgspec.field(default=(), name="alike_since")
+    seniority: int = msgspec.field(default=0, name="since")
+    # The `seniority` of each node in `matching_peers`, minus the sender's. Empty if all equal the sender's.
+    matching_seniority_offsets: tuple[int, ...] = msgspec.field(default=(), name="alike_since")
     version_range: tuple[int, int] = msgspec.field(
         default=(1, 1), name="speaks"
     )  # The oldest and the newest protocol version that the sender supports.
     padding: bytes = b""  # Makes some heartbeats as large as the largest packets.
     # The epoch of the agreed settings that the sender uses; 0 from a release that does not report it.
-    epoch: int = 0
+    settings_epoch: int = msgspec.field(default=0, name="epoch")
     # The token timeout that the sender's own links require: the silence after which it considers a peer lost. It is 0
     # from a release that does not report it.
     token_ms: int = 0
 
     def hears_on_this_link(self, node: int) -> bool:
         """Return whether the sender hears the node on this link."""
-        return node in (self.hears if self.hears_here is None else self.hears_here)
+        return node in (self.heard_peers if self.heard_peers_on_link is None else self.heard_peers_on_link)
 
-    def matching_peers_with_since(self) -> list[tuple[int, int]]:
+    def matching_peers_with_seniority(self) -> list[tuple[int, int]]:
         """Return (node, seniority) for each node of `matching_peers`."""
-        nodes = self.hears if self.matching_peers is None else self.matching_peers
+        nodes = self.heard_peers if self.matching_peers is None else self.matching_peers
         return [
-            (node, self.since + offset)
-            for node, offset in zip(nodes, self.matching_since or (0,) * len(nodes), strict=False)
+            (node, self.seniority + offset)
+            for node, offset in zip(nodes, self.matching_seniority_offsets or (0,) * len(nodes), strict=False)
         ]
 
 
 FLAG_STARTING: Final = 1  # This run has no view yet, so peers should answer with heartbeats at once.
 # The sender requests a new round even if the members stay the same, because it was paused or is stuck.
-FLAG_REFORM: Final = 2
+FLAG_NEW_ROUND_REQUESTED: Final = 2
 FLAG_SLOW_LINKS: Final = 4  # The sender reaches some member of its view only over slow links.
 FLAG_FROZEN: Final = 8  # The sender is taking part in a round.
 NODE_FLAGS_MASK: Final = 15  # The mask of the flags above. The remaining bits describe the link.
-METHOD_SHIFT: Final = 4  # Three bits: 0 if unspecified, else the position in `METHODS`, counted from 1.
+METHOD_SHIFT: Final = 4  # Three bits: 0 if unspecified, else the position in `LINK_METHODS`, counted from 1.
 FLAG_LARGE_LOST: Final = 128  # The sender does not receive the large heartbeats of some peer on this link.
-METHODS: Final = ("udp", "multicast", "broadcast", "serial")
+LINK_METHODS: Final = ("udp", "multicast", "broadcast", "serial")
 
 
 class GoodBye(_Packet, frozen=True, array_like=True, gc=False, tag=2):
@@ -201,7 +207,7 @@ class GoodBye(_Packet, frozen=True, array_like=True, gc=False, tag=2):
     cause: str
 
 
-class Propose(_Packet, frozen=True, array_like=True, gc=False, tag=3):
+class ViewProposal(_Packet, frozen=True, array_like=True, gc=False, tag=3):
     """The first half of a view change. A member freezes its view (delivers nothing more in it) and answers with a
     `StatePacket`. `members` are (node, run).
     """
@@ -210,56 +216,60 @@ class Propose(_Packet, frozen=True, array_like=True, gc=False, tag=3):
     members: tuple[tuple[int, int], ...]
 
 
-class Refuse(_Packet, frozen=True, array_like=True, gc=False, tag=4):
+class ProposalRefusal(_Packet, frozen=True, array_like=True, gc=False, tag=4):
     """The refusal of a proposal, for one of these reasons:
     - The sender has already answered the proposal of a higher round. `counter` is that round's counter.
     - The member list names a wrong run, or a node that the sender does not hear.
     - The sender was paused, and the member list lacks a node that the sender will not abandon after that pause.
 
-    `unheard` names the nodes that caused the refusal.
+    `disputed_nodes` names the nodes that caused the refusal.
     """
 
     round: ViewKey
     counter: int
-    unheard: tuple[int, ...]
+    disputed_nodes: tuple[int, ...] = msgspec.field(name="unheard")
 
 
 class StatePacket(_Packet, frozen=True, array_like=True, gc=False, tag=5):
-    """A member's reply to `Propose`, with its position in its old view. It delivers nothing more there until the round
+    """A member's reply to `ViewProposal`, with its position in its old view. It delivers nothing more there until the round
     ends.
     """
 
     round: ViewKey
     run: int
     view: ViewKey
-    received: int  # It holds or has delivered all blocks up to this number.
+    received_up_to: int = msgspec.field(name="received")  # It holds or has delivered all blocks up to this number.
     # The blocks that it holds above the first missing number. Each is (number, sender, sender's run, the last
     # submission that this block completes or 0).
     out_of_order_blocks: tuple[tuple[int, int, int, int], ...] = msgspec.field(name="beyond")
     # How far the submissions of each node have been ordered, as (node, run, highest submission ordered up to
-    # `received`, view counter of the last change).
+    # `received_up_to`, view counter of the last change).
     submission_marks: tuple[tuple[int, int, int, int], ...] = msgspec.field(name="marks")
-    manager: int  # The incarnation of the manager that is joined now; 0 for none.
-    manager_before: int  # The incarnation of the manager that was a member of the old view.
-    newest: int = 1  # The newest protocol version that it supports.
+    manager_incarnation: int = msgspec.field(
+        name="manager"
+    )  # The incarnation of the manager that is joined now; 0 for none.
+    old_manager_incarnation: int = msgspec.field(
+        name="manager_before"
+    )  # The incarnation of the manager that was a member of the old view.
+    newest_version: int = msgspec.field(default=1, name="newest")  # The newest protocol version that it supports.
 
 
 class ViewCut(_Packet, frozen=True, array_like=True, gc=False):
     """The point at which the members that come from one old view end that view."""
 
     view: ViewKey
-    cut: int  # The number of the last block to deliver in the old view.
+    last_block: int = msgspec.field(name="cut")  # The number of the last block to deliver in the old view.
     # The nodes to fetch missing blocks from, as (node, received, numbers held beyond that).
     sources: tuple[tuple[int, int, tuple[int, ...]], ...]
     transitional: tuple[int, ...]  # The members that come from that view.
 
 
-class Install(_Packet, frozen=True, array_like=True, gc=False, tag=6):
+class InstallView(_Packet, frozen=True, array_like=True, gc=False, tag=6):
     """The second half of a view change: deliver the old view up to its `ViewCut`, and then begin the view `round`."""
 
     round: ViewKey
     members: tuple[tuple[int, int, int], ...]  # (node, run, incarnation of its manager or 0)
-    sections: tuple[ViewCut, ...]  # One entry for each old view that members come from.
+    cuts: tuple[ViewCut, ...] = msgspec.field(name="sections")  # One entry for each old view that members come from.
     submission_marks: tuple[tuple[int, int, int, int], ...] = msgspec.field(name="marks")  # As in `StatePacket`.
     # The protocol version of the view's packets, which is the newest that all members support.
     version: int = 1
@@ -268,12 +278,12 @@ class Install(_Packet, frozen=True, array_like=True, gc=False, tag=6):
 class Block(_Packet, frozen=True, array_like=True, gc=False):
     """The unit of ordering: what one sender has put into one packet.
 
-    `kind` is one of KIND_*. For KIND_MESSAGES, item i is the whole message of submission `start` + i. Otherwise there
-    is one item: a fragment of submission `start`, or the manager's incarnation in decimal digits.
+    `kind` is one of KIND_*. For KIND_MESSAGES, item i is the whole message of submission `first_submission` + i. Otherwise there
+    is one item: a fragment of submission `first_submission`, or the manager's incarnation in decimal digits.
     """
 
     sender: int
-    start: int
+    first_submission: int = msgspec.field(name="start")
     kind: int
     items: tuple[bytes, ...]
 
@@ -290,25 +300,25 @@ KIND_JOIN: Final = 4  # The sender's manager joins, or leaves.
 KIND_LEAVE: Final = 5
 
 
-class Submitted(_Packet, frozen=True, array_like=True, gc=False, tag=7):
-    """Blocks that a member sends to the coordinator, numbered from `first` in its own stream for this view. It also
-    acknowledges `received`.
+class SubmittedBlocks(_Packet, frozen=True, array_like=True, gc=False, tag=7):
+    """Blocks that a member sends to the coordinator, numbered from `first_number` in its own stream for this view. It also
+    acknowledges `received_up_to`.
     """
 
     view: ViewKey
-    first: int
-    received: int
+    first_number: int = msgspec.field(name="first")
+    received_up_to: int = msgspec.field(name="received")
     bulk: bool
     blocks: tuple[Block, ...]
 
 
-class Ordered(_Packet, frozen=True, array_like=True, gc=False, tag=8):
-    """Blocks that the coordinator has ordered, numbered from `first`. All members have the blocks up to `stable`."""
+class OrderedBlocks(_Packet, frozen=True, array_like=True, gc=False, tag=8):
+    """Blocks that the coordinator has ordered, numbered from `first_number`. All members have the blocks up to `stable_up_to`."""
 
     view: ViewKey
-    first: int  # The number of the first block.
-    top: int  # The highest number that the coordinator has assigned.
-    stable: int
+    first_number: int = msgspec.field(name="first")  # The number of the first block.
+    highest_assigned: int = msgspec.field(name="top")  # The highest number that the coordinator has assigned.
+    stable_up_to: int = msgspec.field(name="stable")
     blocks: tuple[Block, ...]
 
 
@@ -316,33 +326,32 @@ class Ack(_Packet, frozen=True, array_like=True, gc=False, tag=9):
     """An acknowledgement to the coordinator."""
 
     view: ViewKey
-    received: int  # All blocks up to this number were received.
-    missing: tuple[tuple[int, int], ...]  # The inclusive ranges to retransmit.
+    received_up_to: int = msgspec.field(name="received")  # All blocks up to this number were received.
+    missing_ranges: tuple[tuple[int, int], ...] = msgspec.field(name="missing")  # The inclusive ranges to retransmit.
 
 
 class OrderProgress(_Packet, frozen=True, array_like=True, gc=False, tag=10):
-    """The coordinator's report of how far the order has advanced. `top` and `stable` are as in `Ordered`. A member
+    """The coordinator's report of how far the order has advanced. `highest_assigned` and `stable_up_to` are as in `OrderedBlocks`. A member
     answers with an Ack.
     """
 
     view: ViewKey
-    top: int
-    stable: int
+    highest_assigned: int = msgspec.field(name="top")
+    stable_up_to: int = msgspec.field(name="stable")
 
 
-class Fetch(_Packet, frozen=True, array_like=True, gc=False, tag=11):
-    """A request for blocks of the old view, by inclusive ranges. It goes to one of the sources that an `Install` names.
-    """
+class FetchRequest(_Packet, frozen=True, array_like=True, gc=False, tag=11):
+    """A request for blocks of the old view, by inclusive ranges. It goes to one of the sources that an `InstallView` names."""
 
     view: ViewKey
     ranges: tuple[tuple[int, int], ...]
 
 
 class FetchReply(_Packet, frozen=True, array_like=True, gc=False, tag=12):
-    """The reply to `Fetch`: blocks of the old view, numbered from `first`."""
+    """The reply to `FetchRequest`: blocks of the old view, numbered from `first_number`."""
 
     view: ViewKey
-    first: int
+    first_number: int = msgspec.field(name="first")
     blocks: tuple[Block, ...]
 
 
@@ -376,21 +385,23 @@ class SettingsPacket(_Packet, frozen=True, array_like=True, gc=False, tag=15):
     Such a peer may not know the nodes that were added since, and could otherwise never join them.
     """
 
-    agreed: bytes  # The sender's settings (`model.settings.agreed`), as JSON compressed with zlib.
+    compressed_settings: bytes = msgspec.field(
+        name="agreed"
+    )  # The sender's settings (`model.settings.agreed`), as JSON compressed with zlib.
 
 
 Packet = Union[
     Heartbeat,
     GoodBye,
-    Propose,
-    Refuse,
+    ViewProposal,
+    ProposalRefusal,
     StatePacket,
-    Install,
-    Submitted,
-    Ordered,
+    InstallView,
+    SubmittedBlocks,
+    OrderedBlocks,
     Ack,
     OrderProgress,
-    Fetch,
+    FetchRequest,
     FetchReply,
     Challenge,
     ChallengeAnswer,

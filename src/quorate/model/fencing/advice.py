@@ -19,7 +19,7 @@ from quorate.model.cib import Cib, options_at, parsed_options_at
 from quorate.model.cib.remotes import remote_nodes_in
 from quorate.model.node_names import ByNodeName
 from quorate.model.posix import PatternError, compile_pattern
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import parse_digits
 
@@ -28,16 +28,16 @@ from .devices import (
     CHECK_TIMEOUT_MS,
     DELAY_OPTIONS,
     LEVEL_INDEX_MAX,
-    Device,
+    FenceDevice,
     HostCheck,
     fencing_levels,
     node_attributes,
     read_devices,
 )
 
-ACTIONS = ("reboot", "off", "on", "list", "monitor", "status")
+FENCE_ACTIONS = ("reboot", "off", "on", "list", "monitor", "status")
 # The timeout that applies to an action whose pcmk_ACTION_timeout is invalid, for the message.
-_FALLBACK_TIMEOUTS: dict[str, Said] = {
+_FALLBACK_TIMEOUTS: dict[str, LocalizedText] = {
     "list": f"{CHECK_TIMEOUT_MS // 1000}s",
     "status": f"{CHECK_TIMEOUT_MS // 1000}s",
     "monitor": say("devices.monitor-timeout"),
@@ -99,8 +99,8 @@ def unfenceable_nodes(cib: Cib, now: int, *, has_watchdogs: bool) -> list[Unfenc
 
 
 def ways_to_fence(
-    cib: Cib, node: str, devices: Sequence[Device], *, has_watchdogs: bool = False
-) -> list[tuple[Device, ...]]:
+    cib: Cib, node: str, devices: Sequence[FenceDevice], *, has_watchdogs: bool = False
+) -> list[tuple[FenceDevice, ...]]:
     """Return the fencing levels that may work, or else the single devices.
 
     Each way needs all of its devices, and at least one of them really stops the node. A device with a dynamic host list
@@ -113,11 +113,11 @@ def ways_to_fence(
     ]
 
 
-def ineffective_devices(cib: Cib, devices: Sequence[Device]) -> list[tuple[Device, AgentLimitation]]:
+def ineffective_devices(cib: Cib, devices: Sequence[FenceDevice]) -> list[tuple[FenceDevice, AgentLimitation]]:
     """Return the devices that are configured for a node but would not stop it, alone or together with the rest of their
     level.
     """
-    by_id: dict[str, tuple[Device, AgentLimitation]] = {}
+    by_id: dict[str, tuple[FenceDevice, AgentLimitation]] = {}
     if all(agent_limitation(device.agent) is None for device in devices):
         return []
     for node in _member_names(cib):
@@ -131,8 +131,8 @@ def ineffective_devices(cib: Cib, devices: Sequence[Device]) -> list[tuple[Devic
 
 
 def _configured_ways(
-    cib: Cib, node: str, devices: Sequence[Device], *, has_watchdogs: bool = False
-) -> list[tuple[Device, ...]]:
+    cib: Cib, node: str, devices: Sequence[FenceDevice], *, has_watchdogs: bool = False
+) -> list[tuple[FenceDevice, ...]]:
     """Return the configured ways to fence a node, including ineffective ones. An empty way is the node's own watchdog."""
     by_id = {device.id: device for device in devices}
     available = {*by_id, _WATCHDOG} if has_watchdogs else set(by_id)
@@ -149,7 +149,11 @@ def _member_names(cib: Cib) -> list[str]:
     """Return the names of the nodes that are full members."""
     section = cib.section("nodes")
     elements = section.iterchildren("node") if section is not None else ()
-    return [e.get("uname", "") for e in elements if e.get("uname") and e.get("type", "member") in ("member", "normal")]
+    return [
+        element.get("uname", "")
+        for element in elements
+        if element.get("uname") and element.get("type", "member") in ("member", "normal")
+    ]
 
 
 def _watchdog_findings(cib: Cib, now: int) -> Iterator[Sentence]:
@@ -165,7 +169,7 @@ def _watchdog_findings(cib: Cib, now: int) -> Iterator[Sentence]:
 
 
 def _check_fenceable(
-    cib: Cib, node: str, devices: Sequence[Device], members: Sequence[str], has_watchdogs: bool
+    cib: Cib, node: str, devices: Sequence[FenceDevice], members: Sequence[str], has_watchdogs: bool
 ) -> UnfenceableNode | None:
     ways = ways_to_fence(cib, node, devices, has_watchdogs=has_watchdogs)
     other_members = set(members) - {node}
@@ -206,7 +210,7 @@ def _check_fenceable(
     )
 
 
-def _may_fence(device: Device, node: str) -> bool:
+def _may_fence(device: FenceDevice, node: str) -> bool:
     """Return whether the device may be able to fence the node. This is certain only for a static host list; otherwise
     the device must be asked.
     """
@@ -215,7 +219,7 @@ def _may_fence(device: Device, node: str) -> bool:
     return not is_static or node in device.hosts
 
 
-def _unknown_host_findings(cib: Cib, device: Device, nodes: Sequence[str]) -> Iterator[Sentence]:
+def _unknown_host_findings(cib: Cib, device: FenceDevice, nodes: Sequence[str]) -> Iterator[Sentence]:
     section = cib.section("resources")
     guests = {
         pair.get("value", "")
@@ -223,7 +227,9 @@ def _unknown_host_findings(cib: Cib, device: Device, nodes: Sequence[str]) -> It
         if pair.get("name") == "remote-node"
     }
     remotes = {
-        e.get("id", "") for e in (section.iter("primitive") if section is not None else ()) if e.get("type") == "remote"
+        element.get("id", "")
+        for element in (section.iter("primitive") if section is not None else ())
+        if element.get("type") == "remote"
     }
     if not nodes:
         return
@@ -232,7 +238,7 @@ def _unknown_host_findings(cib: Cib, device: Device, nodes: Sequence[str]) -> It
         yield say("devices.no-node", device=device.id, node=name)
 
 
-def _level_findings(cib: Cib, devices: dict[str, Device]) -> Iterator[Sentence]:
+def _level_findings(cib: Cib, devices: dict[str, FenceDevice]) -> Iterator[Sentence]:
     section = cib.section("fencing-topology")
     for level in section.iterchildren("fencing-level") if section is not None else ():
         level_id = level.get("id") or "fencing-level"
@@ -256,9 +262,9 @@ def _level_findings(cib: Cib, devices: dict[str, Device]) -> Iterator[Sentence]:
                 yield say("devices.level-fails", device=name, node=node)
 
 
-def _device_option_findings(device: Device) -> Iterator[Sentence]:
+def _device_option_findings(device: FenceDevice) -> Iterator[Sentence]:
     options = device.options
-    for action in ACTIONS:
+    for action in FENCE_ACTIONS:
         name = f"pcmk_{action}_timeout"
         if name in options and (parse_interval_ms(options[name], None) or 0) <= 0:
             fallback = _FALLBACK_TIMEOUTS.get(action, "stonith-timeout")

@@ -10,7 +10,7 @@ cut the power or stop the machine itself.
   that stops the node.
 - `fence_kdump` is reliable, but only for a kernel that has crashed. A node that hangs needs another device.
 - An agent that revokes a node's disk access leaves its IP addresses in place, unless a watchdog script (its *guard*)
-  then resets the node (`UNGUARDED_ATTRIBUTE`).
+  then resets the node (`UNGUARDED_DISK_AGENTS_ATTRIBUTE`).
 
 Source: the agents' metadata and code (fence-agents: sbd, heuristics_ping, crosslink, compute, evacuate, dummy, kdump,
 scsi, mpath). fence_xvm has its companion on the host and fails without one, so its result is trusted.
@@ -25,9 +25,9 @@ from collections.abc import Collection, Iterable
 from quorate.model.cib import Cib, status
 from quorate.model.sentences import Sentence, say
 
-from .devices import Device
+from .devices import FenceDevice
 
-UNGUARDED_ATTRIBUTE = (
+UNGUARDED_DISK_AGENTS_ATTRIBUTE = (
     # A transient attribute: the agents that can revoke this node's disk access without the node noticing.
     "#disk-unguarded"
 )
@@ -35,7 +35,7 @@ GUARD_SCRIPT_PREFIXES = {
     "fence_scsi": "fence_scsi_check",
     "fence_mpath": "fence_mpath_check",
 }  # For each agent, the name prefix of its watchdog script.
-WATCHDOG_SCRIPTS = "/etc/watchdog.d"
+WATCHDOG_SCRIPT_DIRECTORY = "/etc/watchdog.d"
 
 
 class AgentLimitation(enum.Enum):
@@ -62,7 +62,7 @@ _LIMITATIONS = {
 _HEURISTICS_PREFIX = "fence_heuristics_"
 
 
-def device_limitation(device: Device, cib: Cib, node: str) -> AgentLimitation | None:
+def device_limitation(device: FenceDevice, cib: Cib, node: str) -> AgentLimitation | None:
     """Return why the device alone does not stop the node, or None if it does.
 
     A node that reports nothing about its guard (the watchdog script) is assumed to have one. The reason is that nodes
@@ -71,7 +71,7 @@ def device_limitation(device: Device, cib: Cib, node: str) -> AgentLimitation | 
     limitation = agent_limitation(device.agent)
     if (
         limitation is AgentLimitation.ONLY_REVOKES_DISK
-        and device.agent not in (status.get_attribute(cib, node, UNGUARDED_ATTRIBUTE) or "").split()
+        and device.agent not in (status.get_attribute(cib, node, UNGUARDED_DISK_AGENTS_ATTRIBUTE) or "").split()
     ):
         return None
     return limitation
@@ -85,19 +85,19 @@ def agent_limitation(agent: str) -> AgentLimitation | None:
     return AgentLimitation.ONLY_CHECKS if agent.startswith(_HEURISTICS_PREFIX) else _LIMITATIONS.get(agent)
 
 
-def proves_node_off(devices: Iterable[Device], cib: Cib, node: str) -> bool:
+def proves_node_off(devices: Iterable[FenceDevice], cib: Cib, node: str) -> bool:
     """Return whether the node is certainly off if all these devices report success."""
     return any(
         device_limitation(device, cib, node) in (None, AgentLimitation.ONLY_CONFIRMS_CRASH) for device in devices
     )
 
 
-def can_stop_node(devices: Iterable[Device], cib: Cib, node: str) -> bool:
+def can_stop_node(devices: Iterable[FenceDevice], cib: Cib, node: str) -> bool:
     """Return whether these devices together can stop a running node."""
     return any(device_limitation(device, cib, node) is None for device in devices)
 
 
-def format_device_problem(device: Device, limitation: AgentLimitation) -> Sentence:
+def format_device_problem(device: FenceDevice, limitation: AgentLimitation) -> Sentence:
     """Return a message that says what is wrong with the device, and the remedy."""
     return say("devices.of-device", device=device.id, what=format_agent_problem(device.agent, limitation))
 

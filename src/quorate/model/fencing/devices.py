@@ -54,8 +54,10 @@ class AgentCapabilities(msgspec.Struct, frozen=True, kw_only=True):
     # Empty if the metadata is unknown; the usual actions are then assumed.
     actions: frozenset[str] = frozenset()
     port_parameter: str = "port"
-    on_target: bool = False  # `on` is run by the target itself (unfencing).
-    automatic: bool = False  # `on` is run when a node joins.
+    unfences_on_target: bool = msgspec.field(
+        default=False, name="on_target"
+    )  # `on` is run by the target itself (unfencing).
+    unfences_on_join: bool = msgspec.field(default=False, name="automatic")  # `on` is run when a node joins.
     takes_boot_id: bool = False  # The agent accepts the boot ID of the target.
 
     def supports(self, action: str) -> bool:
@@ -65,7 +67,7 @@ class AgentCapabilities(msgspec.Struct, frozen=True, kw_only=True):
 UNKNOWN_AGENT = AgentCapabilities()
 
 
-class Device(msgspec.Struct, frozen=True, kw_only=True):
+class FenceDevice(msgspec.Struct, frozen=True, kw_only=True):
     """An enabled primitive of the class stonith."""
 
     id: str
@@ -80,7 +82,7 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
     )  # The nodes that may not run the device.
     # Set only for a virtual device, which stands for the target's self-fencing (`core/fencing/watchdog_fencing`): no
     # agent is run, and the fencing succeeds after this time.
-    wait_ms: int = 0
+    self_fence_wait_ms: int = msgspec.field(default=0, name="wait_ms")
 
     def __post_init__(self) -> None:
         # `ByNodeName` is a dict that ignores the case of node names.
@@ -91,7 +93,7 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
 
         That is the configured method, or else the host lists if there are any, or else what the agent supports.
         """
-        if self.wait_ms:
+        if self.self_fence_wait_ms:
             return HostCheck.STATIC if self.hosts else HostCheck.NONE
         configured_check = self.options.get("pcmk_host_check", "")
         for check in HostCheck:
@@ -105,11 +107,11 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
             return HostCheck.DYNAMIC
         return HostCheck.STATUS if "status" in capabilities.actions else HostCheck.NONE
 
-    def excludes(self, node: str, capabilities: AgentCapabilities) -> bool:
+    def excludes_node(self, node: str, capabilities: AgentCapabilities) -> bool:
         """Return whether the device's static host list rules out fencing the node."""
         return self.host_check(capabilities) is HostCheck.STATIC and node not in self.hosts
 
-    def alias(self, node: str) -> str:
+    def node_alias(self, node: str) -> str:
         """Return the name or port by which the device knows a node."""
         return self.hosts.get(node, node)
 
@@ -160,33 +162,33 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
                 if (
                     self.parameters.get(name, "dynamic").lower() == "dynamic"
                 ):  # A fixed port= means that the device is for one node.
-                    parameters[name] = self.alias(node)
+                    parameters[name] = self.node_alias(node)
         return parameters
 
 
-def failure_reason(errors: str) -> str:
+def failure_reason(error_output: str) -> str:
     """Return why a fence agent failed, in one line, or "" if its output does not say."""
-    reason = likeliest_cause(errors)
+    reason = likeliest_cause(error_output)
     if reason != _GENERIC_ERROR:
         return reason
-    details = [line for line in candidate_lines(errors)[1] if "error" in line.lower()]
+    details = [line for line in candidate_lines(error_output)[1] if "error" in line.lower()]
     return f"{reason}: {details[-1]}" if details else f"{reason}; with verbose=1 the agent says why"
 
 
-def timeout_message(action: str, timeout_ms: int, errors: str = "") -> Sentence:
+def timeout_message(action: str, timeout_ms: int, error_output: str = "") -> Sentence:
     """Return the message for a fence agent that was killed at its timeout. It names the option that gives the agent
     more time.
     """
-    reason, option, seconds = failure_reason(errors), f"pcmk_{action}_timeout", f"{timeout_ms / 1000:g}"
+    reason, option, seconds = failure_reason(error_output), f"pcmk_{action}_timeout", f"{timeout_ms / 1000:g}"
     if reason:
         return say("reasons.late-after-why", seconds=seconds, why=reason, option=option)
     return say("reasons.late-after", seconds=seconds, option=option)
 
 
-def read_devices(cib: Cib) -> tuple[Device, ...]:
+def read_devices(cib: Cib) -> tuple[FenceDevice, ...]:
     """Return all enabled devices, by descending priority and then by ID."""
     resources = cib.section("resources")
-    devices: list[Device] = []
+    devices: list[FenceDevice] = []
     for primitive in resources.iter("primitive") if resources is not None else ():
         device = _parse_device(cib, primitive)
         if device is not None:
@@ -228,7 +230,7 @@ def parameters_for_agent(pairs: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def _parse_device(cib: Cib, primitive: Element) -> Device | None:
+def _parse_device(cib: Cib, primitive: Element) -> FenceDevice | None:
     source = _template_or_self(cib, primitive)
     template = None if source is primitive else source
     if (primitive.get("class") or source.get("class")) != "stonith":
@@ -238,7 +240,7 @@ def _parse_device(cib: Cib, primitive: Element) -> Device | None:
         return None
     pairs = _nvpair_values(primitive, template, "instance_attributes")
     device_id = primitive.get("id", "")
-    return Device(
+    return FenceDevice(
         id=device_id,
         agent=primitive.get("type") or source.get("type") or "",
         priority=_parse_int(meta.get("priority") or pairs.get("priority")),
@@ -373,7 +375,7 @@ def nodes_running_device(cib: Cib, device: str) -> tuple[str, ...]:
     return tuple(node for node in status.node_names(cib) if _is_started(cib, node, device))
 
 
-def is_starting(cib: Cib, device: str) -> bool:
+def is_device_starting(cib: Cib, device: str) -> bool:
     """Return whether the device's first start is pending, and no failure has been recorded for it."""
     states = (status.find_node_state(cib, node) for node in status.node_names(cib))
     records = [record for state in states for record in _operation_records(state, device)]
@@ -432,7 +434,7 @@ def _operation_records(state: Element | None, device: str) -> Iterator[Element]:
             yield from resource.iterchildren("lrm_rsc_op")
 
 
-def parse_agent(xml: bytes, agent: str) -> AgentCapabilities:
+def parse_agent_capabilities(xml: bytes, agent: str) -> AgentCapabilities:
     """Parse the relevant parts of a fence agent's metadata. Raises AgentError if it cannot be read."""
     metadata = parse_metadata(xml, agent)
     port = next((name for name in ("port", "plug") if metadata.parameter(name) is not None), "")
@@ -440,7 +442,7 @@ def parse_agent(xml: bytes, agent: str) -> AgentCapabilities:
     return AgentCapabilities(
         actions=frozenset(action.name for action in metadata.actions),
         port_parameter=port,
-        on_target=on_action is not None and on_action.on_target,
-        automatic=metadata.unfences,
+        unfences_on_target=on_action is not None and on_action.on_target,
+        unfences_on_join=metadata.requires_unfencing,
         takes_boot_id=metadata.parameter("boot_id") is not None,
     )

@@ -19,7 +19,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from quorate.model.sentences import Said, say, with_remedy
+from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.words import SaidError
 
 SECRET_BYTES = 32
@@ -39,16 +39,18 @@ class AuthKey(msgspec.Struct, frozen=True, kw_only=True):
 class AuthKeyError(SaidError):
     """The key file cannot be used. `place` is the file, with the line if there is one. `problem` includes the remedy.
 
-    Both are `Said`: a localized message, which `say` builds from its code, or plain text.
+    Both are `LocalizedText`: a localized message, which `say` builds from its code, or plain text.
     """
 
-    def __init__(self, place: Said, problem: Said) -> None:
+    def __init__(self, place: LocalizedText, problem: LocalizedText) -> None:
         super().__init__(say("flaws.at", place=place, problem=problem) if place else problem)
         self.place = place
         self.problem = problem
 
 
-def check_and_parse(data: bytes, *, mode: int, owner_uid: int, reader_uid: int, source: str) -> tuple[AuthKey, ...]:
+def check_and_parse_key_file(
+    data: bytes, *, mode: int, owner_uid: int, reader_uid: int, source: str
+) -> tuple[AuthKey, ...]:
     """Check a key file's content, mode and owner, and return its keys. `reader_uid` is the user who reads it.
 
     Raises AuthKeyError if the file is not private, belongs to another user, or is damaged.
@@ -63,10 +65,10 @@ def check_and_parse(data: bytes, *, mode: int, owner_uid: int, reader_uid: int, 
         raise AuthKeyError(source, with_remedy(say("keys.of-other", owner=owner_uid), say("keys.give-to-root")))
     if len(data) > FILE_BYTES_MAX:
         raise AuthKeyError(source, say("keys.too-long"))
-    return parse(data.decode("ascii", "replace"), source)
+    return parse_key_file(data.decode("ascii", "replace"), source)
 
 
-def parse(text: str, source: str) -> tuple[AuthKey, ...]:
+def parse_key_file(text: str, source: str) -> tuple[AuthKey, ...]:
     """Return all keys of the file, newest first."""
     keys: list[AuthKey] = []
     for number, line in enumerate(text.splitlines(), start=1):
@@ -76,7 +78,7 @@ def parse(text: str, source: str) -> tuple[AuthKey, ...]:
         key, location = _parse_line(fields), say("flaws.line-of", element=source, line=number)
         if key is None:
             raise AuthKeyError(location, with_remedy(say("keys.damaged"), say("keys.copy-again")))
-        if any(other.epoch == key.epoch for other in keys):
+        if any(earlier_key.epoch == key.epoch for earlier_key in keys):
             raise AuthKeyError(location, with_remedy(say("keys.epoch-twice", epoch=key.epoch), say("keys.remove-one")))
         keys.append(key)
     if not keys:
@@ -85,7 +87,7 @@ def parse(text: str, source: str) -> tuple[AuthKey, ...]:
         raise AuthKeyError(
             source, with_remedy(say("keys.too-many", count=len(keys), most=KEYS_MAX), say("keys.remove-oldest"))
         )
-    if len(keys) == 2 and is_newer(keys[1].epoch, keys[0].epoch):
+    if len(keys) == 2 and is_newer_epoch(keys[1].epoch, keys[0].epoch):
         keys.reverse()
     return tuple(keys)
 
@@ -94,9 +96,9 @@ def next_epoch(epoch: int) -> int:
     return epoch % EPOCH_MAX + 1
 
 
-def is_newer(epoch: int, other: int) -> bool:
-    """Return whether `epoch` is newer than `other`. Epochs wrap around, so it must be less than half the range ahead."""
-    return 0 < (epoch - other) % EPOCH_MAX <= EPOCH_MAX // 2
+def is_newer_epoch(epoch: int, other_epoch: int) -> bool:
+    """Return whether `epoch` is newer than `other_epoch`. Epochs wrap around, so it must be less than half the range ahead."""
+    return 0 < (epoch - other_epoch) % EPOCH_MAX <= EPOCH_MAX // 2
 
 
 def fingerprint(key: AuthKey) -> str:

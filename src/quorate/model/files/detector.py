@@ -18,7 +18,7 @@ from quorate.model.sentences import say
 from . import problems
 from . import toml as toml_file
 
-FILE_DEFAULT = "/etc/quorate/detect.toml"
+DETECTOR_FILE_DEFAULT = "/etc/quorate/detect.toml"
 NODES_MAX = 64
 ADDRESSES_MAX = 256
 
@@ -40,7 +40,7 @@ class WatchedService(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_f
     verify: bool = True  # Verify the TLS certificate.
 
 
-class Command(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class NodeQueryCommand(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A command that queries the node itself, such as `["ssh", "n1", "ip", "-o", "address"]`.
 
     `what` says which output is expected:
@@ -66,10 +66,10 @@ class WatchedNode(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     macs: tuple[str, ...] = ()
     keepalived: str = ""  # The path of a local copy of its keepalived.conf.
     services: tuple[WatchedService, ...] = ()
-    commands: tuple[Command, ...] = ()
+    commands: tuple[NodeQueryCommand, ...] = ()
 
 
-class Address(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class WatchedAddress(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A virtual (floating) IP address."""
 
     address: str
@@ -81,7 +81,7 @@ class DetectorFile(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     """The contents of detect.toml."""
 
     nodes: tuple[WatchedNode, ...]
-    addresses: tuple[Address, ...] = ()
+    addresses: tuple[WatchedAddress, ...] = ()
     timeout_ms: Milliseconds = 1_000
     command_timeout_ms: Milliseconds = 10_000
     interval_ms: Annotated[int, msgspec.Meta(ge=200, le=3_600_000)] = 5_000
@@ -110,7 +110,7 @@ def _validate(file: DetectorFile) -> Iterator[toml_file.Finding]:
         yield ("alarm",), say("detector.no-path", value=file.alarm[0]), say("detector.begin-without-shell")
     names: set[str] = set()
     for number, node in enumerate(file.nodes):
-        key_path: problems.Path = ("nodes", number)
+        key_path: problems.KeyPath = ("nodes", number)
         if not NAME_PATTERN.fullmatch(node.name):
             yield (*key_path, "name"), say("detector.no-name", value=node.name), say("detector.use-letters")
         if node.name in names:
@@ -136,7 +136,7 @@ def _validate(file: DetectorFile) -> Iterator[toml_file.Finding]:
         yield (), say("detector.nothing"), say("detector.add-something")
 
 
-def _validate_node(node: WatchedNode, key_path: problems.Path) -> Iterator[toml_file.Finding]:
+def _validate_node(node: WatchedNode, key_path: problems.KeyPath) -> Iterator[toml_file.Finding]:
     if not _is_address(node.address):
         yield (*key_path, "address"), say("detector.no-address", value=node.address), say("detector.write-address")
     for mac in node.macs:
@@ -144,7 +144,7 @@ def _validate_node(node: WatchedNode, key_path: problems.Path) -> Iterator[toml_
             yield (*key_path, "macs"), say("detector.no-mac", value=mac), say("detector.write-mac")
     service_names: set[str] = set()
     for number, service in enumerate(node.services):
-        item_path: problems.Path = (*key_path, "services", number)
+        item_path: problems.KeyPath = (*key_path, "services", number)
         if service.name in service_names:
             yield (*item_path, "name"), say("detector.twice", name=service.name), say("detector.own-service-name")
         service_names.add(service.name)

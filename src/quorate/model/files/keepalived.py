@@ -22,7 +22,7 @@ from itertools import islice
 
 import msgspec
 
-from quorate.model.escaping import invisible_names
+from quorate.model.escaping import invisible_character_names
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import parse_digits
@@ -47,7 +47,7 @@ _INCLUDES = ("include", "includer", "includem", "includew", "includeb", "include
 IncludeReader = Callable[[str, str], Sequence[tuple[str, str]]]
 
 
-class Instance(msgspec.Struct, frozen=True, kw_only=True):
+class VrrpInstance(msgspec.Struct, frozen=True, kw_only=True):
     """One `vrrp_instance`."""
 
     name: str
@@ -70,11 +70,11 @@ class ParseProblem(msgspec.Struct, frozen=True, kw_only=True):
 
     file: str = ""  # "" for the text that was passed without a name.
     line: int  # 0 if the problem concerns the whole file.
-    what: Sentence  # a localized message, which `say` builds from its code
+    message: Sentence  # a localized message, which `say` builds from its code
 
 
 class KeepalivedConf(msgspec.Struct, frozen=True, kw_only=True):
-    instances: tuple[Instance, ...] = ()
+    instances: tuple[VrrpInstance, ...] = ()
     problems: tuple[ParseProblem, ...] = ()
 
 
@@ -92,14 +92,14 @@ class _Statement(msgspec.Struct):
 
 class _ParserState(msgspec.Struct):
     configuration_id: str
-    include: IncludeReader | None
+    read_include: IncludeReader | None
     definitions: dict[str, str] = msgspec.field(default_factory=dict)
     problems: list[ParseProblem] = msgspec.field(default_factory=list)
-    size: int = 0  # The total size of everything that was read.
+    total_size: int = 0  # The total size of everything that was read.
 
     def add_problem(self, line: _Line, message: Sentence) -> None:
         if len(self.problems) < 64:
-            self.problems.append(ParseProblem(file=line.file, line=line.number, what=message))
+            self.problems.append(ParseProblem(file=line.file, line=line.number, message=message))
 
 
 def parse(
@@ -116,14 +116,14 @@ def parse(
     for statement in statements:
         if statement.words[0] == "global_defs":
             version = _vrrp_version(statement, version)
-    instances: list[Instance] = []
+    instances: list[VrrpInstance] = []
     for statement in statements:
         if statement.words[0] == "vrrp_instance":
             if len(instances) == INSTANCES_MAX:
                 parser.add_problem(statement.line, say("vrrp.many-instances", most=INSTANCES_MAX))
                 break
             instance = _parse_instance(statement, version, parser)
-            if any(other.name == instance.name for other in instances):
+            if any(earlier_instance.name == instance.name for earlier_instance in instances):
                 parser.add_problem(statement.line, say("vrrp.instance-twice", instance=instance.name))
             instances.append(instance)
     return KeepalivedConf(instances=tuple(instances), problems=tuple(parser.problems))
@@ -131,12 +131,12 @@ def parse(
 
 def _expanded_lines(text: str, file: str, depth: int, parser: _ParserState) -> Iterator[_Line]:
     """Yield the lines for this configuration ID, without comments, and with definitions and includes expanded."""
-    parser.size += len(text)
+    parser.total_size += len(text)
     for line in _applicable_lines(text, file, parser):
         for repeated_text, definitions in _expand_repeats(line, line.text, parser.definitions, parser):
             expanded = _substitute(repeated_text, definitions)
-            parser.size += max(0, len(expanded) - len(line.text))
-            if parser.size > FILE_BYTES_MAX:
+            parser.total_size += max(0, len(expanded) - len(line.text))
+            if parser.total_size > FILE_BYTES_MAX:
                 parser.add_problem(line, say("vrrp.too-long", most=FILE_BYTES_MAX))
                 return
             for part in expanded.split("\n"):
@@ -170,9 +170,9 @@ def _expand_repeats(
         parser.add_problem(line, say("vrrp.no-sequence", text=text[:60]))
         return
     for values in bindings:
-        parser.size += len(rest) + 1
+        parser.total_size += len(rest) + 1
         yield from _expand_repeats(line, rest, {**definitions, **values}, parser, depth + 1)
-        if parser.size > FILE_BYTES_MAX:
+        if parser.total_size > FILE_BYTES_MAX:
             return
 
 
@@ -216,7 +216,7 @@ def _applicable_lines(text: str, file: str, parser: _ParserState) -> Iterator[_L
             message = say("vrrp.marked")  # the file begins with a byte order mark
             parser.add_problem(_Line(file, 1), message)
             content = _BOM + content
-        elif characters := invisible_names(content):
+        elif characters := invisible_character_names(content):
             # the line has invisible characters
             parser.add_problem(_Line(file, number), say("vrrp.unseen", characters=characters))
         if continued_name:
@@ -263,10 +263,10 @@ def _included_lines(pattern: str, line: _Line, depth: int, parser: _ParserState)
     if depth > _DEPTH_MAX:
         parser.add_problem(line, say("vrrp.includes-itself", file=pattern))
         return
-    if parser.size > FILE_BYTES_MAX:
+    if parser.total_size > FILE_BYTES_MAX:
         return
-    files = parser.include(pattern, line.file) if parser.include is not None else ()
-    if not files and (parser.include is None or not set(pattern) & set("*?[")):
+    files = parser.read_include(pattern, line.file) if parser.read_include is not None else ()
+    if not files and (parser.read_include is None or not set(pattern) & set("*?[")):
         parser.add_problem(line, say("vrrp.not-here", file=pattern))  # the included file was not found
     for file, text in files:
         yield from _expanded_lines(text, file, depth, parser)
@@ -339,7 +339,7 @@ def _vrrp_version(statement: _Statement, version: int) -> int:
     return version
 
 
-def _parse_instance(statement: _Statement, version: int, parser: _ParserState) -> Instance:
+def _parse_instance(statement: _Statement, version: int, parser: _ParserState) -> VrrpInstance:
     name = statement.words[1] if len(statement.words) > 1 else ""
     if not name or statement.block is None:
         parser.add_problem(statement.line, say("vrrp.nameless-instance"))
@@ -376,7 +376,7 @@ def _parse_instance(statement: _Statement, version: int, parser: _ParserState) -
             peers += _parse_addresses(child, parser)
     if router_id is None:
         parser.add_problem(statement.line, say("vrrp.no-router-id", instance=name))
-    return Instance(
+    return VrrpInstance(
         name=name,
         line=statement.line.number,
         interface=interface,

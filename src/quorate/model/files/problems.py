@@ -3,7 +3,7 @@
 tomllib does not report the line of a key, so lines are found by pattern matching. If the line is not found, the error
 is reported without one.
 
-`say` builds a localized message (a `Sentence`) from its code. `Said` is such a message or plain text, and `in_words`
+`say` builds a localized message (a `Sentence`) from its code. `LocalizedText` is such a message or plain text, and `in_words`
 renders either as text.
 """
 
@@ -14,10 +14,10 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said, Sentence, say, with_remedy
+from quorate.model.sentences import LocalizedText, Sentence, say, with_remedy
 from quorate.model.words import in_words
 
-Path = tuple[str | int, ...]  # The path of a key, such as ("nodes", 0, "address").
+KeyPath = tuple[str | int, ...]  # The path of a key, such as ("nodes", 0, "address").
 
 _HEADER = lazy_pattern(r"\s*+(\[\[?)\s*+([A-Za-z0-9_.\" -]++)\s*+\]")
 _DEPTH_MAX = 64  # The most names in a table's header. No file of quorate has nearly as many.
@@ -30,8 +30,8 @@ class Mistake(msgspec.Struct, frozen=True, kw_only=True):
     source: str  # The name of the file.
     line: int  # 0 if unknown.
     key: str
-    what: Said
-    remedy: Said
+    what: LocalizedText
+    remedy: LocalizedText
 
     def __str__(self) -> str:
         return in_words(self.said)
@@ -43,11 +43,13 @@ class Mistake(msgspec.Struct, frozen=True, kw_only=True):
         return say(
             "flaws.at",
             place=location,
-            problem=say("flaws.at", place=self.key, problem=self.advice) if self.key else self.advice,
+            problem=say("flaws.at", place=self.key, problem=self.problem_and_remedy)
+            if self.key
+            else self.problem_and_remedy,
         )
 
     @property
-    def advice(self) -> Said:
+    def problem_and_remedy(self) -> LocalizedText:
         """Return the problem and the remedy, without the location."""
         return with_remedy(self.what, self.remedy)
 
@@ -63,11 +65,11 @@ class SettingsError(Exception):
         return "\n".join(map(str, self.problems))
 
 
-def key_line_numbers(text: str) -> dict[Path, int]:
+def key_line_numbers(text: str) -> dict[KeyPath, int]:
     """Return the line number of each table and key, counted from 1."""
-    lines: dict[Path, int] = {}
-    array_indexes: dict[Path, int] = {}
-    table_path: Path = ()
+    lines: dict[KeyPath, int] = {}
+    array_indexes: dict[KeyPath, int] = {}
+    table_path: KeyPath = ()
     for number, line in enumerate(text.splitlines(), start=1):
         if header := _HEADER.match(line):
             table_path = _table_path(
@@ -79,13 +81,13 @@ def key_line_numbers(text: str) -> dict[Path, int]:
     return lines
 
 
-def line_of(path: Path, lines: Mapping[Path, int]) -> int:
+def line_of(path: KeyPath, lines: Mapping[KeyPath, int]) -> int:
     """Return the line of a key, or else that of its table, or 0 if neither is found."""
     candidates = (candidate for length in range(len(path), 0, -1) for candidate in (path[:length], (*path[:length], 0)))
     return next((lines[candidate] for candidate in candidates if candidate in lines), 0)
 
 
-def format_key_path(path: Path) -> str:
+def format_key_path(path: KeyPath) -> str:
     """Format a key path for users, who count from 1: ("nodes", 0, "address") becomes `nodes[1].address`."""
     text = ""
     for part in path:
@@ -93,8 +95,8 @@ def format_key_path(path: Path) -> str:
     return text
 
 
-def _table_path(names: tuple[str, ...], is_array: bool, array_indexes: dict[Path, int]) -> Path:
-    path: Path = ()
+def _table_path(names: tuple[str, ...], is_array: bool, array_indexes: dict[KeyPath, int]) -> KeyPath:
+    path: KeyPath = ()
     for depth, name in enumerate(names):
         path = (*path, name)
         if is_array and depth == len(names) - 1:

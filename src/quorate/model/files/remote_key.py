@@ -52,7 +52,7 @@ def render(key: RemoteKey) -> str:
     return "\n".join(lines) + "\n"
 
 
-def parse(text: str, source: str) -> RemoteKey:
+def parse_remote_key_file(text: str, source: str) -> RemoteKey:
     """Parse the key file of a remote node. Raises AuthKeyError with the location, the problem and the remedy."""
     node_keys: list[tuple[str, AuthKey]] = []
     for number, line in enumerate(text.splitlines(), start=1):

@@ -29,13 +29,13 @@ _TOML_TOKEN = lazy_pattern(  # Matches TOML's four kinds of strings, and comment
 )
 CONFIGURATION_BYTES_MAX = 1024 * 1024
 # The characters that are stripped from both ends of a secret; the same as in agents/alert/alerting.py.
-SECRET_EDGES = "\ufeff\r\n"
-REMEDY = say("mistakes.save-as-utf8")
+SECRET_STRIP_CHARACTERS = "\ufeff\r\n"
+SAVE_AS_UTF8_REMEDY = say("mistakes.save-as-utf8")
 
 
 class NotText(SaidError):
     """A file is not valid text. The message completes a sentence that begins with the file's name; the remedy is
-    `REMEDY`.
+    `SAVE_AS_UTF8_REMEDY`.
     """
 
 
@@ -57,7 +57,7 @@ def secret_in(data: bytes) -> str:
 
     Raises NotText.
     """
-    return decode_text(data).strip(SECRET_EDGES)
+    return decode_text(data).strip(SECRET_STRIP_CHARACTERS)
 
 
 def decode_text(data: bytes, *, errors: str = "strict") -> str:

@@ -5,7 +5,7 @@ function `validate` for the conditions between fields. That function yields (pat
 a path such as ("nodes", 0, "address"). quorate.toml uses a table of keys instead of a Struct
 (`model/settings/parser.py`).
 
-Problems and remedies are `Said`: a localized message, which `say` builds from its code, or plain text.
+Problems and remedies are `LocalizedText`: a localized message, which `say` builds from its code, or plain text.
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ from msgspec import inspect
 
 from quorate.model.files.problems import Mistake, SettingsError
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 
 from . import saved_text
-from .problems import Path, format_key_path, key_line_numbers, line_of
+from .problems import KeyPath, format_key_path, key_line_numbers, line_of
 
 FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
 ERRORS_MAX = 100  # A file of the maximum size can have so many errors that listing them takes seconds.
 CORRECT_IT = say("mistakes.correct-it")
 WRONG_FILE_REMEDY = say("mistakes.name-file")
 
-Finding = tuple[Path, Said, Said]  # (key path, problem, remedy)
+Finding = tuple[KeyPath, LocalizedText, LocalizedText]  # (key path, problem, remedy)
 _T = TypeVar("_T")
 
 
@@ -50,14 +50,14 @@ class TomlTooDeepError(TomlSyntaxError):
 
 # Do not rename this function. After an upgrade, a long-running process of an earlier release (the volume export keeper)
 # loads this file and calls it.
-def text_of(data: bytes, source: str, too_long_remedy: Said = WRONG_FILE_REMEDY) -> str:
+def text_of(data: bytes, source: str, too_long_remedy: LocalizedText = WRONG_FILE_REMEDY) -> str:
     """Decode the content of a file, of which the caller has read up to FILE_BYTES_MAX + 1 bytes. Raises SettingsError."""
     if len(data) > FILE_BYTES_MAX:
         raise SettingsError([_file_error(source, say("mistakes.too-long", most=FILE_BYTES_MAX), too_long_remedy)])
     try:
         return saved_text.text_of(data)
     except saved_text.NotText as error:
-        raise SettingsError([_file_error(source, error.said, saved_text.REMEDY)]) from None
+        raise SettingsError([_file_error(source, error.said, saved_text.SAVE_AS_UTF8_REMEDY)]) from None
 
 
 def values_of(text: str, source: str = "") -> dict[str, Any]:
@@ -79,7 +79,7 @@ def read(
     schema: type[_T],
     validate: Callable[[_T], Iterable[Finding]],
     *,
-    remedy: Said = CORRECT_IT,
+    remedy: LocalizedText = CORRECT_IT,
 ) -> _T:
     """Read a TOML file into a value of type `schema`. Raises SettingsError with the first `ERRORS_MAX` errors.
 
@@ -88,7 +88,7 @@ def read(
     text = text_of(data, source)
     lines = key_line_numbers(text)
 
-    def make_error(path: Path, problem: Said, advice: Said) -> Mistake:
+    def make_error(path: KeyPath, problem: LocalizedText, advice: LocalizedText) -> Mistake:
         return Mistake(source=source, line=line_of(path, lines), key=format_key_path(path), what=problem, remedy=advice)
 
     try:
@@ -111,7 +111,7 @@ def read(
     return value
 
 
-def _file_error(source: str, problem: Said, remedy: Said, line: int = 0) -> Mistake:
+def _file_error(source: str, problem: LocalizedText, remedy: LocalizedText, line: int = 0) -> Mistake:
     return Mistake(source=source, line=line, key="", what=problem, remedy=remedy)
 
 
@@ -133,10 +133,10 @@ _BOUND_REMEDIES = {
 }
 
 
-def _explain_error(error: str, schema: Any, remedy: Said) -> Finding:
+def _explain_error(error: str, schema: Any, remedy: LocalizedText) -> Finding:
     """Translate a msgspec validation error into a message for users, with the values that would be allowed."""
     problem, _, path_text = error.partition(" - at `$")
-    path: Path = tuple(int(part) if part.isdecimal() else part for part in re.findall(r"[A-Za-z0-9_-]+", path_text))
+    path: KeyPath = tuple(int(part) if part.isdecimal() else part for part in re.findall(r"[A-Za-z0-9_-]+", path_text))
     expected_type = _type_at(inspect.type_info(schema), path)
     if unknown_field := re.search(r"unknown field `(.*)`", problem):
         choices = (
@@ -181,7 +181,7 @@ def _suggestion(text: str, choices: list[str]) -> Sentence | None:
     return say("mistakes.use-one", names=tuple(choices)) if choices else None
 
 
-def _type_at(type_info: inspect.Type | None, path: Path) -> inspect.Type | None:
+def _type_at(type_info: inspect.Type | None, path: KeyPath) -> inspect.Type | None:
     """Return the type that the schema has at a path, or None if it has none."""
     for part in path:
         if isinstance(type_info, inspect.StructType):

@@ -4,10 +4,10 @@ Both run a handshake with the invitation code (`quorate.base.handshake`). After 
 messages:
 
 1. New node, `Proof`: it knows a node's code, and connects from that node's address.
-2. Inviting node, `Configuration`: its settings file, the invited nodes, and the key fingerprints.
+2. Inviting node, `InvitationSettings`: its settings file, the invited nodes, and the key fingerprints.
 3. New node, `Choice`: which node it is. Nothing on its disk conflicts with that.
-4. Inviting node, `Key` or `Refusal`. Each node gets the key only once.
-5. New node, `Written`: both files are on its disk.
+4. Inviting node, `ClusterKeyMessage` or `InvitationRefusal`. Each node gets the key only once.
+5. New node, `FilesWritten`: both files are on its disk.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ PORT: Final = 5405  # TCP. The links usually have the same number, with UDP.
 ANSWER_BYTES_MAX: Final = FILE_BYTES_MAX + 16_384  # The file, the node names, and the encoding overhead.
 REQUEST_BYTES_MAX: Final = 1024
 
-ALPHABET: Final = "abcdefghjkmnpqrstuvwxyz23456789"  # Without i, l, o, 0 and 1, which are easily confused.
+CODE_ALPHABET: Final = "abcdefghjkmnpqrstuvwxyz23456789"  # Without i, l, o, 0 and 1, which are easily confused.
 CODE_LENGTH: Final = 28  # 138 bits
 _CODE_GROUP_LENGTH = 4
 
@@ -37,12 +37,14 @@ class Proof(msgspec.Struct, frozen=True, kw_only=True, tag="proof"):
     """An empty message, which proves that the sender knows the code."""
 
 
-class Configuration(msgspec.Struct, frozen=True, kw_only=True, tag="configuration"):
+class InvitationSettings(msgspec.Struct, frozen=True, kw_only=True, tag="configuration"):
     """The settings that an invited node gets."""
 
     text: str  # The inviting node's quorate.toml.
-    invited: tuple[str, ...]
-    keys: tuple[str, ...]  # The key fingerprints, for comparing with a key that the new node already has.
+    invited_nodes: tuple[str, ...] = msgspec.field(name="invited")
+    key_fingerprints: tuple[str, ...] = msgspec.field(
+        name="keys"
+    )  # The key fingerprints, for comparing with a key that the new node already has.
     wall_ms: int = 0  # The inviting node's clock; 0 from a version that does not send it.
 
 
@@ -52,7 +54,7 @@ class Choice(msgspec.Struct, frozen=True, kw_only=True, tag="choice"):
     node: str
 
 
-class Key(msgspec.Struct, frozen=True, kw_only=True, tag="key"):
+class ClusterKeyMessage(msgspec.Struct, frozen=True, kw_only=True, tag="key"):
     """The cluster's key for an invited node. `text` is the key file."""
 
     text: str
@@ -61,7 +63,7 @@ class Key(msgspec.Struct, frozen=True, kw_only=True, tag="key"):
         return "Key(...)"
 
 
-class Refusal(msgspec.Struct, frozen=True, kw_only=True, tag="refusal"):
+class InvitationRefusal(msgspec.Struct, frozen=True, kw_only=True, tag="refusal"):
     """The inviting node refuses, and says why. `addresses` are the allowed source addresses, if the node came from
     another.
     """
@@ -70,11 +72,11 @@ class Refusal(msgspec.Struct, frozen=True, kw_only=True, tag="refusal"):
     addresses: tuple[str, ...] = ()
 
 
-class Written(msgspec.Struct, frozen=True, kw_only=True, tag="written"):
+class FilesWritten(msgspec.Struct, frozen=True, kw_only=True, tag="written"):
     """The new node has written its files."""
 
 
-Message = Union[Proof, Configuration, Choice, Key, Refusal, Written]
+Message = Union[Proof, InvitationSettings, Choice, ClusterKeyMessage, InvitationRefusal, FilesWritten]
 _decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)
 
 
@@ -89,8 +91,10 @@ def decode(data: bytes) -> Message:
 
 def new_code(choose: Callable[[str], str]) -> str:
     """Return a new invitation code. `choose` picks a random character of a string (`secrets.choice`)."""
-    letters = "".join(choose(ALPHABET) for _ in range(CODE_LENGTH))
-    return "-".join(letters[at : at + _CODE_GROUP_LENGTH] for at in range(0, CODE_LENGTH, _CODE_GROUP_LENGTH))
+    letters = "".join(choose(CODE_ALPHABET) for _ in range(CODE_LENGTH))
+    return "-".join(
+        letters[offset : offset + _CODE_GROUP_LENGTH] for offset in range(0, CODE_LENGTH, _CODE_GROUP_LENGTH)
+    )
 
 
 def parse_code(text: str) -> bytes:
@@ -98,7 +102,7 @@ def parse_code(text: str) -> bytes:
     valid code.
     """
     letters = re.sub(r"[\s-]", "", text).lower()
-    if invalid_letters := sorted({letter for letter in letters if letter not in ALPHABET}):
+    if invalid_letters := sorted({letter for letter in letters if letter not in CODE_ALPHABET}):
         raise SaidError(say("enrolment.no-letter", letters=tuple(invalid_letters)))
     if len(letters) != CODE_LENGTH:
         raise SaidError(say("enrolment.code-length", count=len(letters), wanted=CODE_LENGTH))

@@ -1,11 +1,11 @@
 """The messages of the peer RPC service, through which a program asks other nodes to do something.
 
-The requests (`Work`) handle secrets, collect the files of a report, and check whether new settings suit a node. On the
+The requests (`PeerTask`) handle secrets, collect the files of a report, and check whether new settings suit a node. On the
 local socket (root only), a program sends a `PeerRequest` to its own node's service and gets `PeerAnswers`. Between the
-nodes, `Ask`, `AnswerPiece` and `Offer` are sent on the cluster's own channel, as messages of the group
+nodes, `PeerTaskMessage`, `AnswerPiece` and `SecretsOffer` are sent on the cluster's own channel, as messages of the group
 `quorate.courier`. "Courier" is the service's name in group and socket names.
 
-`Agreed` holds the settings that all nodes share. `Said` is a localized message (a `Sentence`, which `say` builds from
+`AgreedSettings` holds the settings that all nodes share. `LocalizedText` is a localized message (a `Sentence`, which `say` builds from
 its code) or plain text.
 """
 
@@ -19,78 +19,82 @@ import msgspec
 from quorate.model.decoding import decoded
 from quorate.model.readiness import CouldStart
 from quorate.model.secrets import Secret
-from quorate.model.sentences import Said, Sentence, say, unpack_remedy, with_remedy
-from quorate.model.settings.agreed import Agreed
-from quorate.model.state.drills import KeepDrills
+from quorate.model.sentences import LocalizedText, Sentence, say, unpack_remedy, with_remedy
+from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.state.drills import StoreDrillRecordRequest
 from quorate.model.state.durations import ActionStats
 from quorate.model.state.fencings import FencingAttempts
-from quorate.model.state.history import TakeFork
+from quorate.model.state.history import FetchForkRequest
 from quorate.model.words import in_words
 
-GROUP: Final = "quorate.courier"
+PEER_RPC_GROUP: Final = "quorate.courier"
 PIECE_BYTES: Final = 48 * 1024  # The size of one piece of an answer, which is one group message.
 ANSWER_BYTES_MAX: Final = 16 * 1024 * 1024  # Per node.
 FRAME_BYTES_MAX: Final = 64 * ANSWER_BYTES_MAX
 SOCKET_NAME: Final = "courier.sock"
 # The problems that are reported for a node that is offline, and for one that left before it answered.
-NOT_UP: Final = say("errands.not-up")
-WENT_AWAY: Final = say("errands.went-away")
+NODE_OFFLINE_PROBLEM: Final = say("errands.not-up")
+NODE_LEFT_PROBLEM: Final = say("errands.went-away")
 
 
-class KeepSecrets(msgspec.Struct, frozen=True, kw_only=True, tag="keep-secrets"):
+class StoreSecretsRequest(msgspec.Struct, frozen=True, kw_only=True, tag="keep-secrets"):
     """Store these secrets. The answer is the number of secrets that changed."""
 
     secrets: tuple[Secret, ...]
 
 
-class ReadSecret(msgspec.Struct, frozen=True, kw_only=True, tag="read-secret"):
+class ReadSecretRequest(msgspec.Struct, frozen=True, kw_only=True, tag="read-secret"):
     """Read one secret. The answer is its value."""
 
     resource: str
     parameter: str
 
 
-class AllSecrets(msgspec.Struct, frozen=True, kw_only=True, tag="all-secrets"):
+class ListSecretsRequest(msgspec.Struct, frozen=True, kw_only=True, tag="all-secrets"):
     """List all secrets. The answer is a list of Secret, including deletions."""
 
 
-class Collect(msgspec.Struct, frozen=True, kw_only=True, tag="collect"):
+class CollectFilesRequest(msgspec.Struct, frozen=True, kw_only=True, tag="collect"):
     """Collect the node's files for a report. The answer maps names to contents."""
 
     since: int  # This and `until` are wall-clock seconds.
     until: int
-    masks: tuple[str, ...] = ()  # Regular expressions for the names whose values are masked.
+    mask_patterns: tuple[str, ...] = msgspec.field(
+        default=(), name="masks"
+    )  # Regular expressions for the names whose values are masked.
     logs: tuple[str, ...] = ()
-    parts: tuple[str, ...] = ()  # Collect only the files whose names begin with one of these; empty for all.
+    name_prefixes: tuple[str, ...] = msgspec.field(
+        default=(), name="parts"
+    )  # Collect only the files whose names begin with one of these; empty for all.
 
 
-class Examine(msgspec.Struct, frozen=True, kw_only=True, tag="examine"):
-    """Check the node itself for `quorate doctor`. The answer is `Examined`."""
+class ExamineNodeRequest(msgspec.Struct, frozen=True, kw_only=True, tag="examine"):
+    """Check the node itself for `quorate doctor`. The answer is `NodeExamination`."""
 
 
 class MachineProblem(msgspec.Struct, frozen=True, kw_only=True):
     """A problem that `quorate check` finds on a machine."""
 
     code: str = "machine"  # The problem's code in `quorate doctor`.
-    place: Said  # Where the problem is.
+    place: LocalizedText  # Where the problem is.
     text: str = ""  # The whole problem in English, which is what nodes of earlier releases send and read.
-    fatal: bool  # The node cannot run.
+    is_fatal: bool = msgspec.field(name="fatal")  # The node cannot run.
     lines: tuple[str, ...] = ()  # The commands to run, or the lines to write.
-    said: Said = ""  # The localized problem and remedy, which `unpack_remedy` separates.
+    said: LocalizedText = ""  # The localized problem and remedy, which `unpack_remedy` separates.
     is_refused: bool = False  # The requester was not permitted to check this.
 
     @property
     def severity(self) -> str:
-        return "error" if self.fatal else "warning"
+        return "error" if self.is_fatal else "warning"
 
     @property
-    def reason(self) -> str:
+    def message_code(self) -> str:
         """Return the message code of the problem, or "" for plain text."""
         problem, _ = unpack_remedy(self.said)
         return problem.code if isinstance(problem, Sentence) else ""
 
     @property
-    def full_message(self) -> Said:
+    def full_message(self) -> LocalizedText:
         """Return the problem together with its commands, as one message."""
         if not self.lines:
             return self.said or self.text
@@ -106,8 +110,8 @@ class MachineProblem(msgspec.Struct, frozen=True, kw_only=True):
         return msgspec.structs.replace(self, place=in_words(self.place), text=in_words(self.full_message))
 
 
-class Examined(msgspec.Struct, frozen=True, kw_only=True):
-    """A node's answer to `Examine`."""
+class NodeExamination(msgspec.Struct, frozen=True, kw_only=True):
+    """A node's answer to `ExamineNodeRequest`."""
 
     version: str
     digest: str  # The digest of the settings that must be equal on all nodes.
@@ -118,7 +122,9 @@ class Examined(msgspec.Struct, frozen=True, kw_only=True):
         default={}, name="tried"
     )  # The fencing attempts that it knows of.
     zone: str = ""  # Its time zone.
-    offsets: tuple[int, ...] = ()  # The zone's offsets from UTC in the coming year.
+    utc_offsets: tuple[int, ...] = msgspec.field(
+        default=(), name="offsets"
+    )  # The zone's offsets from UTC in the coming year.
     action_stats: dict[str, ActionStats] = msgspec.field(default={}, name="took")  # How long its agents have taken.
     is_virtual: bool = False
     watchdog_identity: str = ""  # As its driver reports it.
@@ -127,35 +133,39 @@ class Examined(msgspec.Struct, frozen=True, kw_only=True):
     renewal_gap_ms: int = 0
 
 
-class Fit(msgspec.Struct, frozen=True, kw_only=True, tag="fit"):
-    """Ask whether a node could work with these settings. The answer is `Fitness`."""
+class CheckSettingsRequest(msgspec.Struct, frozen=True, kw_only=True, tag="fit"):
+    """Ask whether a node could work with these settings. The answer is `CheckSettingsResult`."""
 
-    agreed: Agreed
+    agreed: AgreedSettings
 
 
-class Fitness(msgspec.Struct, frozen=True, kw_only=True):
-    """A node's answer to `Fit`. The messages do not include the node's name."""
+class CheckSettingsResult(msgspec.Struct, frozen=True, kw_only=True):
+    """A node's answer to `CheckSettingsRequest`. The messages do not include the node's name."""
 
     objections: tuple[str, ...] = ()  # The reasons why the change would cut this node off from the cluster.
     warnings: tuple[str, ...] = ()
     # The problem of each arbiter (external tie-breaker) that the node could not use. Each problem is also in
     # `warnings`, for nodes of earlier releases.
-    arbiters: Mapping[str, str] = {}
-    keys: tuple[str, ...] = ()  # The fingerprints of the cluster keys that it has.
-    file: Agreed | None = None  # The settings in its quorate.toml; None if that file is unusable.
+    arbiter_problems: Mapping[str, str] = msgspec.field(default={}, name="arbiters")
+    key_fingerprints: tuple[str, ...] = msgspec.field(
+        default=(), name="keys"
+    )  # The fingerprints of the cluster keys that it has.
+    file_settings: AgreedSettings | None = msgspec.field(
+        default=None, name="file"
+    )  # The settings in its quorate.toml; None if that file is unusable.
     # That file differs only because it is out of date: it was not edited, and is about to be rewritten.
-    is_behind: bool = False
+    is_file_outdated: bool = msgspec.field(default=False, name="is_behind")
     wall_ms: int = 0  # Its clock at the end of the check.
     took_ms: int = 0  # How long the check took.
 
 
-class Follow(msgspec.Struct, frozen=True, kw_only=True, tag="follow"):
+class RewriteSettingsFileRequest(msgspec.Struct, frozen=True, kw_only=True, tag="follow"):
     """Rewrite quorate.toml from these settings. The answer is whether it had to change."""
 
-    agreed: Agreed
+    agreed: AgreedSettings
 
 
-class SeeOut(msgspec.Struct, frozen=True, kw_only=True, tag="see-out"):
+class RemoveNodeRequest(msgspec.Struct, frozen=True, kw_only=True, tag="see-out"):
     """Drain and stop the node `node`, and remove it from the settings.
 
     The node that is to be removed sends this request. The answer is the reason why that is not possible. On success the
@@ -166,17 +176,27 @@ class SeeOut(msgspec.Struct, frozen=True, kw_only=True, tag="see-out"):
     force: bool = False
 
 
-# Three of these are defined elsewhere. `TakeFork` fetches a saved configuration that has diverged from the cluster's,
-# `CouldStart` asks whether a node could start resources, and `KeepDrills` stores the results of planned failover tests.
-Work = Union[
-    KeepSecrets, ReadSecret, AllSecrets, Collect, Examine, Fit, Follow, SeeOut, TakeFork, CouldStart, KeepDrills
+# Three of these are defined elsewhere. `FetchForkRequest` fetches a saved configuration that has diverged from the cluster's,
+# `CouldStart` asks whether a node could start resources, and `StoreDrillRecordRequest` stores the results of planned failover tests.
+PeerTask = Union[
+    StoreSecretsRequest,
+    ReadSecretRequest,
+    ListSecretsRequest,
+    CollectFilesRequest,
+    ExamineNodeRequest,
+    CheckSettingsRequest,
+    RewriteSettingsFileRequest,
+    RemoveNodeRequest,
+    FetchForkRequest,
+    CouldStart,
+    StoreDrillRecordRequest,
 ]
 
 
 class PeerRequest(msgspec.Struct, frozen=True, kw_only=True):
     """A request for some nodes to do `work`. If `nodes` is None, all nodes are asked."""
 
-    work: Work
+    work: PeerTask
     nodes: tuple[str, ...] | None = None
     timeout_ms: int = 30_000
 
@@ -189,13 +209,13 @@ class NodeAnswer(msgspec.Struct, frozen=True, kw_only=True):
     said: Sentence | None = None  # `problem` as a localized message, if it has one.
 
     @property
-    def reason(self) -> str:
+    def message_code(self) -> str:
         """Return the message code of the problem, or "" if it has none."""
         problem, _ = unpack_remedy(self.said or "")
         return problem.code if isinstance(problem, Sentence) else ""
 
 
-def refusal_answer(message: Said) -> NodeAnswer:
+def refusal_answer(message: LocalizedText) -> NodeAnswer:
     return NodeAnswer(problem=in_words(message), said=message if isinstance(message, Sentence) else None)
 
 
@@ -207,12 +227,12 @@ class PeerAnswers(msgspec.Struct, frozen=True, kw_only=True):
     answers: dict[str, NodeAnswer] = {}  # By node. A node that did not answer has an entry with the problem.
 
 
-class Ask(msgspec.Struct, frozen=True, kw_only=True, tag="ask"):
+class PeerTaskMessage(msgspec.Struct, frozen=True, kw_only=True, tag="ask"):
     """A request from one node's service to the services of `nodes`."""
 
     id: str
     nodes: tuple[str, ...]
-    work: Work
+    work: PeerTask
 
 
 class AnswerPiece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
@@ -225,7 +245,7 @@ class AnswerPiece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
     said: Sentence | None = None
 
 
-class Offer(msgspec.Struct, frozen=True, kw_only=True, tag="offer"):
+class SecretsOffer(msgspec.Struct, frozen=True, kw_only=True, tag="offer"):
     """The sender's secrets, which it sends when nodes have joined. Each receiver keeps those that are newer than its
     own.
     """
@@ -233,12 +253,12 @@ class Offer(msgspec.Struct, frozen=True, kw_only=True, tag="offer"):
     secrets: tuple[Secret, ...]
 
 
-GroupPayload = Union[Ask, AnswerPiece, Offer]
+GroupPayload = Union[PeerTaskMessage, AnswerPiece, SecretsOffer]
 
 _encoder = msgspec.msgpack.Encoder()
 _payload_decoder: msgspec.msgpack.Decoder[GroupPayload] = msgspec.msgpack.Decoder(GroupPayload)
 _request_decoder = msgspec.msgpack.Decoder(PeerRequest)
-_examined_decoder = msgspec.msgpack.Decoder(Examined)
+_examined_decoder = msgspec.msgpack.Decoder(NodeExamination)
 _answers_decoder = msgspec.msgpack.Decoder(PeerAnswers)
 
 
@@ -255,7 +275,7 @@ def decode_request(data: bytes) -> PeerRequest:
     return decoded(_request_decoder, data)
 
 
-def decode_examined(data: bytes) -> Examined:
+def decode_examined(data: bytes) -> NodeExamination:
     return decoded(_examined_decoder, data)
 
 

@@ -27,7 +27,7 @@ REQUEST_RIGHTS = tuple(
     RequestRights(request=getattr(protocol, name), description=rule.what, share=rule.share)
     for name, rule in MANAGER.requests.items()
 )
-OPEN_TO_RESTRICTED = tuple(row.request for row in REQUEST_RIGHTS if row.share is not Share.NOTHING)
+REQUESTS_OPEN_TO_RESTRICTED_USERS = tuple(row.request for row in REQUEST_RIGHTS if row.share is not Share.NOTHING)
 
 
 def format_grants(row: RequestRights) -> tuple[str, str, str, str, str]:

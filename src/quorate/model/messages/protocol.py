@@ -27,7 +27,7 @@ import msgspec
 
 from quorate.model.decoding import decoded
 from quorate.model.promises import Promise
-from quorate.model.sentences import Said, Sentence
+from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.state.usage import NodeUsage
 from quorate.model.store.won import WonKeysReport
 from quorate.model.untrusted import decode_bounded
@@ -90,7 +90,7 @@ class StatusQuery(_Request, frozen=True, kw_only=True, tag="status"):
     cib: bool = True
 
 
-class FenceAsked(_Request, frozen=True, kw_only=True, tag="fence"):
+class FenceNodeRequest(_Request, frozen=True, kw_only=True, tag="fence"):
     """stonith_admin --fence, --reboot or --unfence. The reply comes when the action has succeeded or failed, within
     `timeout_ms`.
     """
@@ -103,7 +103,7 @@ class FenceAsked(_Request, frozen=True, kw_only=True, tag="fence"):
     delay_ms: int = 0
 
 
-class FenceConfirmed(_Request, frozen=True, kw_only=True, tag="confirm"):
+class ConfirmFencingRequest(_Request, frozen=True, kw_only=True, tag="confirm"):
     """stonith_admin --confirm: the operator confirms that the node is off. `forced` accepts that despite signs that it
     is alive.
     """
@@ -119,7 +119,7 @@ class FenceDevices(_Request, frozen=True, kw_only=True, tag="fence-devices"):
     target: str | None = None
 
 
-class FenceHistory(_Request, frozen=True, kw_only=True, tag="fence-history"):
+class FenceHistoryRequest(_Request, frozen=True, kw_only=True, tag="fence-history"):
     """List the fencing history, oldest first. `clear` deletes the finished entries (of `target`, or all) on every node."""
 
     target: str | None = None
@@ -146,20 +146,20 @@ class ResourceFail(_Request, frozen=True, kw_only=True, tag="fail"):
     node: str
 
 
-class NodeRemove(_Request, frozen=True, kw_only=True, tag="node-remove"):
+class NodeRemovalRequest(_Request, frozen=True, kw_only=True, tag="node-remove"):
     request: str
     node: str
     forced: bool = False
 
 
-class Shutdown(_Request, frozen=True, kw_only=True, tag="shutdown"):
+class ShutdownRequest(_Request, frozen=True, kw_only=True, tag="shutdown"):
     """Drain a node and make it leave the cluster cleanly. `node` is None for this node."""
 
     request: str
     node: str | None = None
 
 
-class TakeoverAsked(_Request, frozen=True, kw_only=True, tag="takeover"):
+class FailoverDecisionRequest(_Request, frozen=True, kw_only=True, tag="takeover"):
     """An operator's decision whether the services of a lost node may fail over, made once for each boot of the node."""
 
     request: str
@@ -169,7 +169,9 @@ class TakeoverAsked(_Request, frozen=True, kw_only=True, tag="takeover"):
     decided_by: str = msgspec.field(
         default="", name="by"
     )  # Who decided, from a trusted proxy; empty for the user of the request.
-    once: bool = False  # Refuse a request ID that is already known, instead of replying with its outcome.
+    refuse_repeat: bool = msgspec.field(
+        default=False, name="once"
+    )  # Refuse a request ID that is already known, instead of replying with its outcome.
     loss_number: int = msgspec.field(default=0, name="loss")  # Which loss of the node is meant; 0 for the current one.
     forced: bool = False  # Accept the decision despite signs that the node is alive.
 
@@ -178,10 +180,10 @@ class ArbitersQuery(_Request, frozen=True, kw_only=True, tag="arbiters"):
     """Request each arbiter's last answer, as this node knows it. `Reply.data` is a table of plain values."""
 
 
-class TroublesQuery(_Request, frozen=True, kw_only=True, tag="troubles"):
+class NetworkProblemsQuery(_Request, frozen=True, kw_only=True, tag="troubles"):
     """Request the recent network problems of this node that are not known to be resolved.
 
-    The manager's process answers with a `TroublesReply`.
+    The manager's process answers with a `NetworkProblemsReply`.
     """
 
 
@@ -205,10 +207,10 @@ class AnswerQuery(_Request, frozen=True, kw_only=True, tag="answer-query"):
     token: str
 
 
-class AlertRaised(_Request, frozen=True, kw_only=True, tag="alert"):
+class RaiseAlertRequest(_Request, frozen=True, kw_only=True, tag="alert"):
     """Send an event from this node through the configured alerts. The reply's data is {"recipients": number}.
 
-    `kind` is one of `model.alerts.OWN_KINDS`; "test" goes to all recipients.
+    `kind` is one of `model.alerts.QUORATE_KINDS`; "test" goes to all recipients.
     """
 
     kind: str = "test"
@@ -238,18 +240,18 @@ class Metadata(_Request, frozen=True, kw_only=True, tag="metadata"):
     agent: str
 
 
-class Agents(_Request, frozen=True, kw_only=True, tag="agents"):
+class AgentListQuery(_Request, frozen=True, kw_only=True, tag="agents"):
     """Request a list for crm_resource --list-agents, --list-ocf-providers or --list-standards. `Reply.data` is a list
     of names.
     """
 
     standard: str | None = None
     provider: str | None = None
-    what: str = "agents"  # agents | providers | standards
+    list_kind: str = msgspec.field(default="agents", name="what")  # agents | providers | standards
 
 
-class Subscribe(_Request, frozen=True, kw_only=True, tag="subscribe"):
-    """Subscribe to changes. From now on, `Changed` values are sent on this connection, coalesced to at most one per 50
+class SubscribeRequest(_Request, frozen=True, kw_only=True, tag="subscribe"):
+    """Subscribe to changes. From now on, `ChangeNotification` values are sent on this connection, coalesced to at most one per 50
     ms.
     """
 
@@ -260,25 +262,25 @@ Request = Union[
     AttributeSet,
     AttributeQuery,
     StatusQuery,
-    FenceAsked,
-    FenceConfirmed,
+    FenceNodeRequest,
+    ConfirmFencingRequest,
     FenceDevices,
-    FenceHistory,
+    FenceHistoryRequest,
     ClearHistory,
     ResourceFail,
-    NodeRemove,
-    Shutdown,
-    TakeoverAsked,
+    NodeRemovalRequest,
+    ShutdownRequest,
+    FailoverDecisionRequest,
     ArbitersQuery,
-    TroublesQuery,
+    NetworkProblemsQuery,
     AnswerGiven,
     AnswerQuery,
-    AlertRaised,
+    RaiseAlertRequest,
     Fate,
     WaitIdle,
     Metadata,
-    Agents,
-    Subscribe,
+    AgentListQuery,
+    SubscribeRequest,
     SettingsQuery,
     SettingsChange,
     UpdateChange,
@@ -330,11 +332,11 @@ class FenceRecord(msgspec.Struct, frozen=True, kw_only=True):
     said_reason: Sentence | None = None  # `reason` as a localized message.
 
     @property
-    def cause_message(self) -> Said:
+    def cause_message(self) -> LocalizedText:
         return message_or_fallback(self.said_cause, self.cause)
 
     @property
-    def failure_message(self) -> Said:
+    def failure_message(self) -> LocalizedText:
         """Return why the action failed."""
         return message_or_fallback(self.said_reason, self.reason)
 
@@ -353,7 +355,7 @@ class NodeInfo(msgspec.Struct, frozen=True, kw_only=True):
     id: int
     name: str
     in_view: bool  # The node is up.
-    manager: bool  # Its manager is a member.
+    has_manager: bool = msgspec.field(name="manager")  # Its manager is a member.
     synced: bool  # It has the replicated state of the current view.
     boot_id: str
     feature_set: str
@@ -377,25 +379,27 @@ class ArbiterState(msgspec.Struct, frozen=True, kw_only=True):
     granted: bool  # Its grant or consent currently counts for this partition.
     # Its last answer to this node (`model.arbiters.Verdict`). It is "" if the arbiter was not asked, or is of a kind
     # that only delays a failover.
-    last: str = ""
+    last_verdict: str = msgspec.field(default="", name="last")
     detail: str = ""
     said: Sentence | None = None  # `detail` as a localized message.
 
 
-class OpenQuestion(msgspec.Struct, frozen=True, kw_only=True):
+class PendingDecision(msgspec.Struct, frozen=True, kw_only=True):
     """A decision about a node that only an operator can make."""
 
     id: str
     node: str
-    # The possible answers: `now` and `no` with `TakeoverAsked`, and `off` with `FenceConfirmed`.
+    # The possible answers: `now` and `no` with `FailoverDecisionRequest`, and `off` with `ConfirmFencingRequest`.
     choices: tuple[str, ...] = msgspec.field(name="words")
     text: str  # What is waiting for the decision.
     boot_id: str = ""
     loss_number: int = msgspec.field(default=0, name="loss")
-    until: int = 0  # The wall-clock second at which it is decided automatically; 0 for never.
+    deadline_at: int = msgspec.field(
+        default=0, name="until"
+    )  # The wall-clock second at which it is decided automatically; 0 for never.
 
 
-class Loss(msgspec.Struct, frozen=True, kw_only=True):
+class NodeLoss(msgspec.Struct, frozen=True, kw_only=True):
     """The loss of a node, according to this node's log. Times are in wall-clock seconds, and 0 means not yet."""
 
     node: str
@@ -410,7 +414,7 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True):
     presumed_off_at: int = msgspec.field(
         default=0, name="lapsed_at"
     )  # Since this time the node counts as off without fencing.
-    back_at: int = 0  # When the node returned.
+    returned_at: int = msgspec.field(default=0, name="back_at")  # When the node returned.
 
 
 class WaitReason(msgspec.Struct, frozen=True, kw_only=True):
@@ -419,7 +423,9 @@ class WaitReason(msgspec.Struct, frozen=True, kw_only=True):
     code: str
     text: str  # A sentence that names `command`, if there is one.
     command: str = ""  # The command that ends the wait.
-    stops_all: bool = False  # No resource at all is started here meanwhile.
+    blocks_all_starts: bool = msgspec.field(
+        default=False, name="stops_all"
+    )  # No resource at all is started here meanwhile.
     said: Sentence | None = None  # `text` as a localized message.
 
 
@@ -460,19 +466,21 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     links: tuple[LinkState, ...] = ()
     fences: tuple[FenceRecord, ...] = ()
     # The warnings for the top of any status display (fencing disabled, no arbiter, forked configuration, ...),
-    # including the texts of `waiting`.
+    # including the texts of `wait_reasons`.
     banners: tuple[str, ...] = ()
     controller_state: str = ""  # Pacemaker's names: S_IDLE, S_TRANSITION_ENGINE, S_NOT_DC, ...
     configuration_synced: bool = False
     # The newest key epoch that the engine accepts; 0 if unknown, or if the key is not quorate's.
     key_epoch: int = 0
-    keys_behind: tuple[str, ...] = ()  # During a key rotation, the nodes that are not known to use that epoch.
-    waiting: tuple[WaitReason, ...] = ()
+    nodes_with_old_key: tuple[str, ...] = msgspec.field(
+        default=(), name="keys_behind"
+    )  # During a key rotation, the nodes that are not known to use that epoch.
+    wait_reasons: tuple[WaitReason, ...] = msgspec.field(default=(), name="waiting")
     arbiters: tuple[ArbiterState, ...] = ()
-    questions: tuple[OpenQuestion, ...] = ()
+    pending_decisions: tuple[PendingDecision, ...] = msgspec.field(default=(), name="questions")
     # `banners` as localized messages, in the same order; empty from a node that has none.
     banner_messages: tuple[Sentence, ...] = msgspec.field(default=(), name="sentences")
-    losses: tuple[Loss, ...] = ()  # The most recent losses, oldest first.
+    losses: tuple[NodeLoss, ...] = ()  # The most recent losses, oldest first.
     polled_services: tuple[str, ...] = msgspec.field(
         default=(), name="polled"
     )  # This node's services whose exit is detected only by their next monitor.
@@ -485,7 +493,7 @@ class StatusReply(msgspec.Struct, frozen=True, kw_only=True, tag="status-reply")
     is_update_committed: bool = msgspec.field(default=False, name="update_stands")
     # For each node that is or may be up, the leader keys that its programs (such as Patroni) hold in the key-value
     # store of a two-node cluster.
-    won: tuple[tuple[str, WonKeysReport], ...] = ()
+    leader_keys_by_node: tuple[tuple[str, WonKeysReport], ...] = msgspec.field(default=(), name="won")
     promises: tuple[NodePromise, ...] = ()  # Empty in a cluster without a watchdog or an arbiter.
     # The longest time without a renewal while this node was running services, since the process that feeds its watchdog
     # started.
@@ -502,12 +510,12 @@ class NetworkProblem(msgspec.Struct, frozen=True, kw_only=True):
     link: str = ""
 
 
-class TroublesReply(msgspec.Struct, frozen=True, kw_only=True, tag="troubles-reply"):
+class NetworkProblemsReply(msgspec.Struct, frozen=True, kw_only=True, tag="troubles-reply"):
     serial: int
     problems: tuple[NetworkProblem, ...] = msgspec.field(default=(), name="troubles")
 
 
-class Changed(msgspec.Struct, frozen=True, kw_only=True, tag="changed"):
+class ChangeNotification(msgspec.Struct, frozen=True, kw_only=True, tag="changed"):
     """The notification to a subscriber that something has changed."""
 
     version: tuple[int, int, int]
@@ -517,7 +525,7 @@ class Changed(msgspec.Struct, frozen=True, kw_only=True, tag="changed"):
     other_changes: int = msgspec.field(default=0, name="beside")
 
 
-Answer = Union[Reply, AttributeReply, StatusReply, TroublesReply, Changed, SettingsReply]
+Answer = Union[Reply, AttributeReply, StatusReply, NetworkProblemsReply, ChangeNotification, SettingsReply]
 
 _encoder = msgspec.msgpack.Encoder()
 _request_decoder: msgspec.msgpack.Decoder[Request] = msgspec.msgpack.Decoder(Request)

@@ -35,12 +35,12 @@ class RemoteHello(msgspec.Struct, frozen=True, kw_only=True, tag="here"):
     node: str
     boot_id: str
     # Identifies this run of `quorate remote`. A new run knows nothing of what the previous one was doing.
-    run: str
+    run_id: str = msgspec.field(name="run")
     release: str = ""
     is_new: bool = False  # No cluster node has served it yet.
 
 
-class SessionStart(enum.Enum):
+class SessionStartKind(enum.Enum):
     """Why a session begins."""
 
     START = "start"  # The cluster probes everything again, so earlier monitors are cancelled.
@@ -56,7 +56,7 @@ class Begin(msgspec.Struct, frozen=True, kw_only=True, tag="begin"):
     # A fencing token: the epoch of the host's replicated log, which is like a Raft term. A session with an older token
     # is refused.
     token: int
-    start_kind: SessionStart = msgspec.field(name="how")
+    start_kind: SessionStartKind = msgspec.field(name="how")
 
 
 class Ready(msgspec.Struct, frozen=True, kw_only=True, tag="ready"):
@@ -77,9 +77,9 @@ class Allowed(msgspec.Struct, frozen=True, kw_only=True, tag="allowed"):
     """
 
     token: int
-    keep: bool
-    take_over: bool
-    why: str = ""
+    may_keep_services: bool = msgspec.field(name="keep")
+    may_start_services: bool = msgspec.field(name="take_over")
+    reason: str = msgspec.field(default="", name="why")
 
 
 class Committed(msgspec.Struct, frozen=True, kw_only=True, tag="committed"):
@@ -137,7 +137,7 @@ class Answered(msgspec.Struct, frozen=True, kw_only=True, tag="answered"):
     answer: protocol.Answer
 
 
-class Leaving(msgspec.Struct, frozen=True, kw_only=True, tag="leaving"):
+class RemoteShutdownRequest(msgspec.Struct, frozen=True, kw_only=True, tag="leaving"):
     """`quorate remote` was asked to stop, so the cluster should move its resources away."""
 
 
@@ -150,7 +150,7 @@ class Poke(msgspec.Struct, frozen=True, kw_only=True, tag="poke"):
 
 
 ToRemote = Union[Begin, Allowed, Committed, Recorded, Secrets, Keys, Answered, End, Poke]
-FromRemote = Union[RemoteHello, Ready, CallerRefused, ActionOutcome, Question, Gone, Leaving, Poke]
+FromRemote = Union[RemoteHello, Ready, CallerRefused, ActionOutcome, Question, Gone, RemoteShutdownRequest, Poke]
 
 _encoder = msgspec.msgpack.Encoder()
 _to_remote_decoder: msgspec.msgpack.Decoder[ToRemote] = msgspec.msgpack.Decoder(ToRemote)

@@ -13,7 +13,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.model.sentences import Sentence
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 
 from . import RequestFields
 
@@ -30,13 +30,13 @@ class SettingsChange(RequestFields, frozen=True, kw_only=True, tag="settings-cha
 
     request: str  # An ID chosen by the client. Repeating the request with it does not repeat the change.
     # Its `epoch` is that of the settings that it was based on. The request is refused if others have been agreed since.
-    next: Agreed
+    next: AgreedSettings
     # Also accept a change that loses quorum at once, if that is safe. A change that could let two partitions run the
     # same services is still refused.
     force: bool = False
     # The node whose machine is to be replaced by another with the same name. `next` may then equal the current
     # settings.
-    replaces: str = ""
+    replaced_node: str = msgspec.field(default="", name="replaces")
 
 
 class NodeSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,7 +49,7 @@ class NodeSettings(msgspec.Struct, frozen=True, kw_only=True):
     )
     epoch: int = 0  # The epoch of the settings that it uses.
     # The settings in its quorate.toml, if they differ (`model.settings.agreed.differences` lists how).
-    file: Agreed | None = None
+    file_settings: AgreedSettings | None = msgspec.field(default=None, name="file")
 
 
 class SettingsReply(msgspec.Struct, frozen=True, kw_only=True, tag="settings-reply"):
@@ -61,6 +61,6 @@ class SettingsReply(msgspec.Struct, frozen=True, kw_only=True, tag="settings-rep
     # None if the nodes have not agreed yet, because some run earlier releases or their files differ; each then uses its
     # own file. After a change it holds the new settings with their epoch. While an earlier change is unfinished, their
     # field `former` holds the previous settings.
-    agreed: Agreed | None = None
+    agreed: AgreedSettings | None = None
     nodes: tuple[NodeSettings, ...] = ()
     said: Sentence | None = None  # `message` as a localized message, if it has one.

@@ -10,7 +10,7 @@ from typing import Literal
 
 import msgspec
 
-from quorate.model.update import Options, Turn
+from quorate.model.update import NodeUpdateTurn, UpdateOptions
 
 from . import RequestFields
 
@@ -25,7 +25,9 @@ class UpdateChange(RequestFields, frozen=True, kw_only=True, tag="update-change"
 
     request: str
     verb: Literal["plan", "begin", "resume", "abandon"]
-    run: str = ""  # The ID of a new run, or of the run that is meant; "" for the current one.
+    run_id: str = msgspec.field(
+        default="", name="run"
+    )  # The ID of a new run, or of the run that is meant; "" for the current one.
     requested_by: str = msgspec.field(default="", name="by")  # The real person behind the user, as with sudo.
-    turns: tuple[Turn, ...] = ()
-    options: Options = msgspec.field(default_factory=Options)
+    turns: tuple[NodeUpdateTurn, ...] = ()
+    options: UpdateOptions = msgspec.field(default_factory=UpdateOptions)

@@ -2,7 +2,7 @@
 
 The console cannot authenticate anyone itself. It forwards the credential that a browser or program has sent, called the
 `proof`: either the word `session` and a cookie, or the word `token` and a token. A request to the manager (quorate's
-main daemon) is wrapped in a `For`, together with that credential. Without a credential, the console acts on its own
+main daemon) is wrapped in a `ForwardedRequest`, together with that credential. Without a credential, the console acts on its own
 behalf, and may do only what `peer_requests/visitors/console_socket` lists.
 
 There are two kinds of links. A login link has a single-use `code`. The link in an alert lets the person on duty see
@@ -18,38 +18,38 @@ from typing import Final, Union
 import msgspec
 
 from quorate.model.decoding import decoded
-from quorate.model.state.console import Scope
+from quorate.model.state.console import TokenScope
 
 from . import protocol
 
-CODE_SECONDS: Final = 300  # How long a login link is valid.
+LOGIN_LINK_SECONDS: Final = 300  # How long a login link is valid.
 SESSION_SECONDS: Final = 12 * 3600
-SESSION: Final = "session"
-TOKEN: Final = "token"
+SESSION_PROOF_PREFIX: Final = "session"
+TOKEN_PROOF_PREFIX: Final = "token"
 
 
-class Judge(msgspec.Struct, frozen=True, kw_only=True, tag="judge"):
+class AuthenticateRequest(msgspec.Struct, frozen=True, kw_only=True, tag="judge"):
     """Identify the user to whom `proof` belongs. The data is an `AuthenticatedUser`."""
 
     serial: int = 0
     proof: str
 
 
-class CheckLink(msgspec.Struct, frozen=True, kw_only=True, tag="look"):
+class CheckLoginLinkRequest(msgspec.Struct, frozen=True, kw_only=True, tag="look"):
     """Check whether the login link with this code is valid, without using it up. There is no data."""
 
     serial: int = 0
     code: str
 
 
-class Enter(msgspec.Struct, frozen=True, kw_only=True, tag="enter"):
+class LogInRequest(msgspec.Struct, frozen=True, kw_only=True, tag="enter"):
     """Use the login link with this code to open a session. The data is a `NewSession`."""
 
     serial: int = 0
     code: str
 
 
-class OnDuty(msgspec.Struct, frozen=True, kw_only=True, tag="on-duty"):
+class AlertLinkRequest(msgspec.Struct, frozen=True, kw_only=True, tag="on-duty"):
     """Check whether this is the link of an alert. The data is a `model/state/console.Duty`, which says what the alert
     was about.
 
@@ -61,10 +61,10 @@ class OnDuty(msgspec.Struct, frozen=True, kw_only=True, tag="on-duty"):
     incident: str = ""
 
 
-class Guest(msgspec.Struct, frozen=True, kw_only=True, tag="guest"):
+class RateLimitKeyRequest(msgspec.Struct, frozen=True, kw_only=True, tag="guest"):
     """Identify the sender of a request to a public page, for rate limiting.
 
-    The sender is identified by a session, by the `code` of a login link, or by the `link` of an alert with its `mark`.
+    The sender is identified by a session, by the `code` of a login link, or by the `link` of an alert with its `link_signature`.
     The data is the rate-limit key, or "" if the sender is anonymous.
     """
 
@@ -72,17 +72,17 @@ class Guest(msgspec.Struct, frozen=True, kw_only=True, tag="guest"):
     proofs: tuple[str, ...] = ()
     code: str = ""
     link: str = ""
-    mark: str = ""  # A short signature of `link`.
+    link_signature: str = msgspec.field(default="", name="mark")  # A short signature of `link`.
 
 
-class Leave(msgspec.Struct, frozen=True, kw_only=True, tag="leave"):
+class LogOutRequest(msgspec.Struct, frozen=True, kw_only=True, tag="leave"):
     """End the session, including for anyone who has copied its cookie. There is no data."""
 
     serial: int = 0
     proof: str
 
 
-class For(msgspec.Struct, frozen=True, kw_only=True, tag="for"):
+class ForwardedRequest(msgspec.Struct, frozen=True, kw_only=True, tag="for"):
     """Forward a request to the manager on behalf of the user who sent `proof`. The reply is the manager's."""
 
     serial: int = 0
@@ -90,7 +90,16 @@ class For(msgspec.Struct, frozen=True, kw_only=True, tag="for"):
     request: protocol.Request
 
 
-Request = Union[protocol.Request, Judge, CheckLink, Enter, OnDuty, Guest, Leave, For]
+Request = Union[
+    protocol.Request,
+    AuthenticateRequest,
+    CheckLoginLinkRequest,
+    LogInRequest,
+    AlertLinkRequest,
+    RateLimitKeyRequest,
+    LogOutRequest,
+    ForwardedRequest,
+]
 
 
 class AuthenticatedUser(msgspec.Struct, frozen=True, kw_only=True):
@@ -98,30 +107,30 @@ class AuthenticatedUser(msgspec.Struct, frozen=True, kw_only=True):
 
     user: str
     groups: tuple[str, ...] = ()
-    scope: Scope = "read"  # "read", "operate" or "configure".
+    scope: TokenScope = "read"  # "read", "operate" or "configure".
     # Set for a session that was opened with the link of an alert: the only incident that it may see. Such a session
     # does not belong to a user.
     incident: str = ""
-    client: str = ""
+    rate_limit_key: str = msgspec.field(default="", name="client")
     is_restricted: bool = False  # ACLs limit what the user may do.
 
 
 class NewSession(msgspec.Struct, frozen=True, kw_only=True):
-    """A session that was opened with a link. The browser keeps `cookie` for `seconds`."""
+    """A session that was opened with a link. The browser keeps `cookie` for `lifetime_seconds`."""
 
     cookie: str
-    seconds: int
+    lifetime_seconds: int = msgspec.field(name="seconds")
 
 
-class Open(msgspec.Struct, frozen=True, kw_only=True):
+class CreateLoginLinkRequest(msgspec.Struct, frozen=True, kw_only=True):
     """Create a single-use login link. If `user` is "", it is for the requester."""
 
     user: str = ""
-    scope: Scope = "configure"
+    scope: TokenScope = "configure"
 
 
 class LoginLink(msgspec.Struct, frozen=True, kw_only=True):
-    """The answer to `Open`: a login link to the console."""
+    """The answer to `CreateLoginLinkRequest`: a login link to the console."""
 
     rc: int = 0
     problem: str = ""  # Why there is no link.

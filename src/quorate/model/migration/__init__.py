@@ -1,23 +1,23 @@
 """Convert the files of a Corosync and Pacemaker cluster into quorate's, and report every difference in behaviour. The
 package does no I/O.
 
-This module defines what all its parts report: a `Difference`, or `MigrationError`.
+This module defines what all its parts report: a `BehaviourDifference`, or `MigrationError`.
 """
 
 from __future__ import annotations
 
 import msgspec
 
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.words import SaidError, in_words
 
 
-class Difference(msgspec.Struct, frozen=True, kw_only=True):
+class BehaviourDifference(msgspec.Struct, frozen=True, kw_only=True):
     """Something that behaves differently in quorate than under Corosync and Pacemaker."""
 
-    # The setting or resource that is affected. `Said` is a localized message (from `say`) or plain text.
-    place: Said
-    consequence: Said = msgspec.field(name="what")  # The consequence, and the remedy if there is one.
+    # The setting or resource that is affected. `LocalizedText` is a localized message (from `say`) or plain text.
+    place: LocalizedText
+    consequence: LocalizedText = msgspec.field(name="what")  # The consequence, and the remedy if there is one.
 
     def __str__(self) -> str:
         return in_words(say("flaws.at", place=self.place, problem=self.consequence))

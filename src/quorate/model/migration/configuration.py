@@ -6,7 +6,7 @@ Until quorate has started on a node, the node counts as one that left the cluste
 cannot reach a node that still runs Pacemaker, and must not fence it for that. So startup fencing is paused together
 with resource management (`PAUSE_OPTIONS`).
 
-This module also reports what behaves differently in quorate. Each `Difference` has a localized message, which `say`
+This module also reports what behaves differently in quorate. Each `BehaviourDifference` has a localized message, which `say`
 builds from its code.
 """
 
@@ -17,7 +17,7 @@ from collections.abc import Iterator, Sequence
 from quorate.model.cib import Cib, apply, bundles
 from quorate.model.cib.acl import unsupported_xpaths
 from quorate.model.cib.document import Element
-from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, UNKNOWN_BOOT, possibly_active
+from quorate.model.cib.holdings import HOLDING_ATTRIBUTE, UNKNOWN_BOOT, possibly_active_resources
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.cib.options import options_at
 from quorate.model.cib.remotes import remote_and_guest_names
@@ -27,16 +27,16 @@ from quorate.model.fencing.advice import ineffective_devices
 from quorate.model.fencing.agents import format_agent_problem
 from quorate.model.fencing.devices import read_devices
 from quorate.model.node_names import ByNodeName
-from quorate.model.options import CLUSTER_BY_NAME
-from quorate.model.options.cluster import SILENTLY_IGNORED, no_effect_reason
+from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
+from quorate.model.options.cluster import SILENTLY_IGNORED_OPTIONS, no_effect_reason
 from quorate.model.patterns import lazy_pattern
 from quorate.model.promises import AUTO, FAILOVER_TIME
 from quorate.model.sentences import Sentence, say
 from quorate.model.time import ambiguous_month_warning
 
-from . import Difference
-from .members import Member
-from .old_defaults import NEW_LOCATIONS, move_operations
+from . import BehaviourDifference
+from .members import ImportedNode
+from .old_defaults import NEW_LOCATION_BY_OLD_DEFAULT, old_default_move_operations
 
 _GENERATED_OPTIONS = ("dc-version", "cluster-infrastructure", "have-watchdog")  # The cluster sets these options itself.
 PAUSE_OPTIONS = {"maintenance-mode": "true", "startup-fencing": "false"}  # In force until all nodes have joined.
@@ -44,10 +44,12 @@ _EXTERNAL_AGENT_OPTION = lazy_pattern(r"(?:^|\s)(?:-[A-Za-z0-9]*E|--external-age
 _OFFLINE_STATE = (("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down"))
 
 
-def build_first_cib(pacemaker_cib: Cib, members: Sequence[Member], *, cluster: str, version: str, engine: str) -> Cib:
+def build_first_cib(
+    pacemaker_cib: Cib, members: Sequence[ImportedNode], *, cluster: str, version: str, engine: str
+) -> Cib:
     """Return the cluster's first CIB, based on Pacemaker's. `pacemaker_cib` is not modified."""
     cib = pacemaker_cib.copy()
-    for operation in move_operations(cib):
+    for operation in old_default_move_operations(cib):
         apply(cib, operation)
     for name in ("have-quorum", "dc-uuid"):
         if name in cib.root.attrib:
@@ -71,7 +73,7 @@ def build_first_cib(pacemaker_cib: Cib, members: Sequence[Member], *, cluster: s
 
 def _set_options(cib: Cib, values: dict[str, str]) -> None:
     """Set cluster options to a single value each, removing them from all other sets and rules."""
-    names = {name for option in values for name in CLUSTER_BY_NAME[option].names}
+    names = {name for option in values for name in CLUSTER_OPTIONS_BY_NAME[option].names}
     for pair in list(cib.configuration.iterfind("crm_config/cluster_property_set/nvpair")):
         property_set = pair.getparent()
         if property_set is not None and pair.get("name") in names:
@@ -92,7 +94,7 @@ def _drop_automatic_failover_time(cib: Cib) -> None:
     cib.invalidate_caches()
 
 
-def _convert_nodes(cib: Cib, members: Sequence[Member]) -> None:
+def _convert_nodes(cib: Cib, members: Sequence[ImportedNode]) -> None:
     by_name = ByNodeName({entry.name: entry for entry in members})
     configured_names = set()
     for node in list(cib.configuration.iterfind("nodes/node")):
@@ -110,9 +112,9 @@ def _convert_nodes(cib: Cib, members: Sequence[Member]) -> None:
             nodes.append(nodes.makeelement("node", {"id": str(member.id), "uname": member.name}))
 
 
-def _convert_status(cib: Cib, members: Sequence[Member]) -> None:
+def _convert_status(cib: Cib, members: Sequence[ImportedNode]) -> None:
     """Keep only the resource history of the nodes on which something may run. Everything else will be discovered again."""
-    active_members = {member.name: member for member in members if possibly_active(cib, member.name)}
+    active_members = {member.name: member for member in members if possibly_active_resources(cib, member.name)}
     for child in list(cib.status):
         member = active_members.get(child.get("uname", "")) if child.tag == "node_state" else None
         if member is None:
@@ -127,45 +129,49 @@ def _convert_status(cib: Cib, members: Sequence[Member]) -> None:
             child.set(name, value)
 
 
-def configuration_differences(pacemaker_cib: Cib, members: Sequence[Member], now: int) -> Iterator[Difference]:
+def configuration_differences(
+    pacemaker_cib: Cib, members: Sequence[ImportedNode], now: int
+) -> Iterator[BehaviourDifference]:
     """Yield the parts of the configuration that have no effect in quorate, or are left out."""
     for name, problem in unsupported_resources(pacemaker_cib):
         # the resource is kept, but not run
-        yield Difference(place=name, consequence=say("migration.rests", problem=problem))
+        yield BehaviourDifference(place=name, consequence=say("migration.rests", problem=problem))
     for name, problem in dlm_resources(pacemaker_cib.configuration):
-        yield Difference(place=name, consequence=problem)
-    bundle_nodes = bundles.nodes_in(pacemaker_cib.configuration)
+        yield BehaviourDifference(place=name, consequence=problem)
+    bundle_nodes = bundles.all_guest_nodes(pacemaker_cib.configuration)
     for name in [name for name in remote_and_guest_names(pacemaker_cib.configuration) if name not in bundle_nodes]:
-        yield Difference(place=name, consequence=say("migration.remote-node"))
+        yield BehaviourDifference(place=name, consequence=say("migration.remote-node"))
     for bundle in [
         element for element in bundles.with_primitive(pacemaker_cib.configuration) if element.find("rkt") is None
     ]:
-        yield Difference(place=bundle.get("id", ""), consequence=say("migration.bundle"))
+        yield BehaviourDifference(place=bundle.get("id", ""), consequence=say("migration.bundle"))
     for name, problem in unsupported_xpaths(pacemaker_cib.configuration):
-        yield Difference(place=name, consequence=problem)
+        yield BehaviourDifference(place=name, consequence=problem)
     names = ByNodeName({member.name: member for member in members})
     for node in pacemaker_cib.configuration.iterfind("nodes/node"):
         name = node.get("uname", "")
         if name not in names and node.get("type") in (None, "normal", "member"):
-            yield Difference(place=say("migration.node", node=name), consequence=say("migration.node-left-out"))
+            yield BehaviourDifference(
+                place=say("migration.node", node=name), consequence=say("migration.node-left-out")
+            )
     for pair in pacemaker_cib.configuration.iterfind("crm_config/cluster_property_set/nvpair"):
         name, reason = pair.get("name", ""), no_effect_reason(pair.get("name", ""))
-        if (new_location := NEW_LOCATIONS.get(name.replace("_", "-"))) is not None:
-            yield Difference(
+        if (new_location := NEW_LOCATION_BY_OLD_DEFAULT.get(name.replace("_", "-"))) is not None:
+            yield BehaviourDifference(
                 place=name, consequence=say("migration.moved-default", section=new_location[0], name=new_location[1])
             )
-        elif reason and name not in SILENTLY_IGNORED:
-            yield Difference(place=name, consequence=say("migration.no-effect", why=reason))
+        elif reason and name not in SILENTLY_IGNORED_OPTIONS:
+            yield BehaviourDifference(place=name, consequence=say("migration.no-effect", why=reason))
     for primitive in pacemaker_cib.configuration.iterfind("resources//primitive"):
         if is_clustermon_with_agent(primitive):
-            yield Difference(place=primitive.get("id") or "", consequence=say("migration.calls-program"))
+            yield BehaviourDifference(place=primitive.get("id") or "", consequence=say("migration.calls-program"))
     for id, message in ambiguous_dates(pacemaker_cib.configuration):
-        yield Difference(place=id, consequence=message)
+        yield BehaviourDifference(place=id, consequence=message)
     options = options_at(pacemaker_cib, now)
     if options.have_watchdog:
-        yield Difference(place="have-watchdog", consequence=say("migration.sbd"))
+        yield BehaviourDifference(place="have-watchdog", consequence=say("migration.sbd"))
     for device, limitation in ineffective_devices(pacemaker_cib, read_devices(pacemaker_cib)):
-        yield Difference(place=device.id, consequence=format_agent_problem(device.agent, limitation))
+        yield BehaviourDifference(place=device.id, consequence=format_agent_problem(device.agent, limitation))
 
 
 def ambiguous_dates(element: Element) -> Iterator[tuple[str, Sentence]]:
@@ -192,6 +198,6 @@ def active_nodes_by_resource(cib: Cib) -> dict[str, set[str]]:
     for state in cib.status.iterchildren("node_state"):
         name = state.get("uname", "")
         if find_node_state(cib, name) is state:
-            for resource in possibly_active(cib, name):
+            for resource in possibly_active_resources(cib, name):
                 nodes.setdefault(resource, set()).add(name)
     return nodes

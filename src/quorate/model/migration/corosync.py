@@ -2,7 +2,7 @@
 
 This module converts the links, the timeouts and the quorum options, and suggests a replacement for a quorum device. The
 module `members` determines the nodes. A setting without a counterpart is reported by its key, except for the tuning of
-Corosync's own protocol, its logging and its cipher. Each `Difference` has a localized message, which `say` builds from
+Corosync's own protocol, its logging and its cipher. Each `BehaviourDifference` has a localized message, which `say` builds from
 its code.
 """
 
@@ -19,8 +19,8 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.corosync import Section
 from quorate.model.values import parse_digits
 
-from . import Difference, MigrationError, import_error
-from .members import KnownMembers, Member, members_of
+from . import BehaviourDifference, MigrationError, import_error
+from .members import ImportedNode, NodeLookup, read_nodes
 
 TOKEN_MS_DEFAULT, TOKEN_MS_MIN, TOKEN_MS_MAX = 1000, 200, 30_000
 PORT_DEFAULT = 5405
@@ -42,33 +42,33 @@ class ImportedSettings(msgspec.Struct, frozen=True, kw_only=True):
 
     text: str
     settings: Settings
-    members: tuple[Member, ...]
-    differences: tuple[Difference, ...]
+    members: tuple[ImportedNode, ...]
+    differences: tuple[BehaviourDifference, ...]
 
 
 class _QuorumConversion(msgspec.Struct, kw_only=True):
     """The converted quorum options."""
 
     lines: dict[str, str] = msgspec.field(default_factory=dict)  # The keys and values for the [quorum] table.
-    differences: list[Difference] = msgspec.field(default_factory=list)
+    differences: list[BehaviourDifference] = msgspec.field(default_factory=list)
     trailing_text: str = ""  # Text to append to the file.
 
 
-def convert(
+def convert_corosync_conf(
     root: Section,
-    known_members: KnownMembers,
+    known_members: NodeLookup,
     *,
     node: str,
     cluster: str,
-    target: str,
+    target_file: str,
     extra_keys: Mapping[str, str] | None = None,
 ) -> ImportedSettings:
     """Convert a corosync.conf into a quorate.toml. Raises MigrationError.
 
-    `root` is the parsed corosync.conf. `node` is the node that the file is for, and `target` is the file's name.
+    `root` is the parsed corosync.conf. `node` is the node that the file is for, and `target_file` is the file's name.
     `cluster` is the name to use if corosync.conf has none. `extra_keys` are further keys for the top of the file.
     """
-    members, differences = members_of(root, known_members)
+    members, differences = read_nodes(root, known_members)
     names = [member.name for member in members]
     if node not in names:
         code = "migration.no-such-node" if node else "migration.not-this-machine"
@@ -91,12 +91,17 @@ def convert(
         lines += [f"votes = {member.votes}"] if member.votes != 1 else []
     text = "\n".join([*lines, *links]) + "\n" + quorum.trailing_text
     try:
-        settings = Settings.parse(text, target)
+        settings = Settings.parse(text, target_file)
     except SettingsError as error:
         first_problem = error.problems[0]
         raise MigrationError(
             # the converted settings are not valid
-            say("migration.unfit", file=known_members.source, key=first_problem.key, problem=first_problem.advice)
+            say(
+                "migration.unfit",
+                file=known_members.source,
+                key=first_problem.key,
+                problem=first_problem.problem_and_remedy,
+            )
         ) from None
     return ImportedSettings(text=text, settings=settings, members=tuple(members), differences=tuple(differences))
 
@@ -105,19 +110,21 @@ def _toml_string(text: str) -> str:
     return json.dumps(text)  # A JSON string is also a valid TOML basic string.
 
 
-def _cluster_name(root: Section, cluster: str, differences: list[Difference]) -> str:
+def _cluster_name(root: Section, cluster: str, differences: list[BehaviourDifference]) -> str:
     original_name = root.merged_section("totem").values.get("cluster_name") or cluster or "cluster"
     name = _INVALID_NAME_CHARACTERS.sub("-", original_name).strip("-._")[:64].rstrip("-._") or "cluster"
     if name != original_name:
         differences.append(
-            Difference(
+            BehaviourDifference(
                 place="totem.cluster_name", consequence=say("migration.other-name", given=original_name, name=name)
             )
         )
     return name
 
 
-def _format_links(root: Section, members: Sequence[Member], differences: list[Difference]) -> Iterator[str]:
+def _format_links(
+    root: Section, members: Sequence[ImportedNode], differences: list[BehaviourDifference]
+) -> Iterator[str]:
     ports = {}
     for index, interface in enumerate(root.merged_section("totem").subsections("interface")):
         number = interface.values.get("linknumber", interface.values.get("ringnumber", str(index)))
@@ -126,7 +133,7 @@ def _format_links(root: Section, members: Sequence[Member], differences: list[Di
         nodes_without_address = tuple(member.name for member in members if ring not in member.addresses)
         if nodes_without_address:
             differences.append(
-                Difference(
+                BehaviourDifference(
                     place=say("migration.ring", ring=ring),
                     consequence=say("migration.ring-of-some", nodes=nodes_without_address),
                 )
@@ -139,24 +146,26 @@ def _format_links(root: Section, members: Sequence[Member], differences: list[Di
         yield f'\n[[links]]\nname = "ring{ring}"\nkind = "udp"\nport = {port}\naddresses = {{ {addresses} }}'
 
 
-def _token_ms(root: Section, node_count: int, source: str, differences: list[Difference]) -> int:
+def _token_ms(root: Section, node_count: int, source: str, differences: list[BehaviourDifference]) -> int:
     """Return the token timeout for quorate.toml. A configured value is kept, but Corosync's default is not."""
     totem = root.merged_section("totem").values
     token, coefficient = totem.get("token"), totem.get("token_coefficient", str(_COEFFICIENT_DEFAULT))
     if token is None:
         differences.append(
-            Difference(place="totem.token", consequence=say("migration.token-default", token_ms=TOKEN_MS_DEFAULT))
+            BehaviourDifference(
+                place="totem.token", consequence=say("migration.token-default", token_ms=TOKEN_MS_DEFAULT)
+            )
         )
         return TOKEN_MS_DEFAULT
     if not token.isdecimal() or not coefficient.isdecimal():
         raise import_error(source, say("migration.no-times"))  # token or token_coefficient is not a number
     effective_ms = parse_digits(token) + max(0, node_count - 2) * parse_digits(coefficient)
     token_ms = min(max(effective_ms, TOKEN_MS_MIN), TOKEN_MS_MAX)
-    differences.append(Difference(place="totem.token", consequence=say("migration.token", token_ms=token_ms)))
+    differences.append(BehaviourDifference(place="totem.token", consequence=say("migration.token", token_ms=token_ms)))
     return token_ms
 
 
-def _convert_quorum(root: Section, members: Sequence[Member]) -> _QuorumConversion:
+def _convert_quorum(root: Section, members: Sequence[ImportedNode]) -> _QuorumConversion:
     """Convert the quorum options as votequorum interprets them.
 
     If two options exclude each other, votequorum drops one or does not start (exec/votequorum.c,
@@ -168,7 +177,7 @@ def _convert_quorum(root: Section, members: Sequence[Member]) -> _QuorumConversi
         return section.values.get(key, "0") in ("1", "yes")
 
     def report(key: str, message: Sentence) -> None:
-        result.differences.append(Difference(place=f"quorum.{key}", consequence=message))
+        result.differences.append(BehaviourDifference(place=f"quorum.{key}", consequence=message))
 
     device = section.merged_section("device")
     has_device = bool(device.values or device.sections)
@@ -208,7 +217,7 @@ def _convert_quorum(root: Section, members: Sequence[Member]) -> _QuorumConversi
     return result
 
 
-def _tie_breaker_lines(configured_value: str, members: Sequence[Member]) -> dict[str, str]:
+def _tie_breaker_lines(configured_value: str, members: Sequence[ImportedNode]) -> dict[str, str]:
     if configured_value in ("", "lowest"):
         return {}
     by_id = {member.former_id: member.name for member in members}
@@ -229,7 +238,7 @@ def _device_message(device: Section, two_node: bool) -> Sentence:
 
 
 def _report_other_quorum_options(
-    section: Section, members: Sequence[Member], report: Callable[[str, Sentence], None]
+    section: Section, members: Sequence[ImportedNode], report: Callable[[str, Sentence], None]
 ) -> None:
     if section.values.get("provider") != "corosync_votequorum":
         report("provider", say("migration.no-provider"))
@@ -241,13 +250,13 @@ def _report_other_quorum_options(
             report(key, say("migration.no-downscale"))
 
 
-def _other_differences(root: Section, members: Sequence[Member]) -> Iterator[Difference]:
+def _other_differences(root: Section, members: Sequence[ImportedNode]) -> Iterator[BehaviourDifference]:
     totem = root.merged_section("totem").values
     is_encrypted = totem.get("secauth", "off") == "on" or totem.get("crypto_cipher", "none") != "none"
     if not is_encrypted and len(members) > 1:
-        yield Difference(place="totem.crypto_cipher", consequence=say("migration.no-encryption"))
+        yield BehaviourDifference(place="totem.crypto_cipher", consequence=say("migration.no-encryption"))
     transport = totem.get("transport", "knet" if root.subsections("nodelist") else "udp")
     if transport == "udp" and len(members) > 1:
-        yield Difference(place="totem.transport", consequence=say("migration.no-group"))
+        yield BehaviourDifference(place="totem.transport", consequence=say("migration.no-group"))
     if root.subsections("nozzle"):
-        yield Difference(place="nozzle", consequence=say("migration.no-nozzle"))
+        yield BehaviourDifference(place="nozzle", consequence=say("migration.no-nozzle"))

@@ -18,13 +18,13 @@ from quorate.model.settings import NODE_ID_MAX
 from quorate.model.settings.corosync import Section
 from quorate.model.values import parse_digits
 
-from . import Difference, MigrationError, import_error
+from . import BehaviourDifference, MigrationError, import_error
 
 RINGS_MAX = 8
 AUTOMATIC_ID_MIN = 1 << 24  # An ID that is derived from an address is never lower than this.
 
 
-class Member(msgspec.Struct, frozen=True, kw_only=True):
+class ImportedNode(msgspec.Struct, frozen=True, kw_only=True):
     """A node of the cluster that is imported."""
 
     name: str
@@ -34,11 +34,11 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
     addresses: Mapping[int, str]  # Its numeric address on each ring.
 
 
-class KnownMembers(msgspec.Struct, frozen=True, kw_only=True):
+class NodeLookup(msgspec.Struct, frozen=True, kw_only=True):
     """What is known about the nodes apart from corosync.conf."""
 
     names: Mapping[str, str]  # The names of the CIB's nodes, by ID.
-    resolve: Callable[[str], str]  # Returns the address of a host, or "" if it has none.
+    resolve_host: Callable[[str], str]  # Returns the address of a host, or "" if it has none.
     source: str  # The name of the file, for messages.
 
 
@@ -51,7 +51,7 @@ class _RawNode(msgspec.Struct, kw_only=True):
     hosts: dict[int, str] = msgspec.field(default_factory=dict)
 
 
-def members_of(root: Section, known_members: KnownMembers) -> tuple[list[Member], list[Difference]]:
+def read_nodes(root: Section, known_members: NodeLookup) -> tuple[list[ImportedNode], list[BehaviourDifference]]:
     """Return the nodes of a corosync.conf, sorted by ID, and the differences that concern them. Raises MigrationError."""
     raw_nodes = list(_nodes_from_nodelist(root)) or list(_nodes_from_interfaces(root, known_members))
     if not raw_nodes:
@@ -59,7 +59,7 @@ def members_of(root: Section, known_members: KnownMembers) -> tuple[list[Member]
     votes = root.merged_section("quorum").values.get("votes", "1")  # Older versions had the votes here.
     members = [_complete_node(raw, votes, known_members) for raw in raw_nodes]
     differences = [
-        Difference(
+        BehaviourDifference(
             place=say("migration.node", node=member.name),
             # the old ID is too large, so the node gets a new one
             consequence=say("migration.great-id", former=member.former_id, id=member.id),
@@ -84,7 +84,7 @@ def _nodes_from_nodelist(root: Section) -> Iterator[_RawNode]:
         )
 
 
-def _nodes_from_interfaces(root: Section, known_members: KnownMembers) -> Iterator[_RawNode]:
+def _nodes_from_interfaces(root: Section, known_members: NodeLookup) -> Iterator[_RawNode]:
     """Yield the nodes of a file without a node list.
 
     Corosync 1 lists the addresses in each interface. With multicast it lists none, and the nodes come from the CIB.
@@ -108,7 +108,7 @@ def _nodes_from_interfaces(root: Section, known_members: KnownMembers) -> Iterat
         yield _RawNode(name=name, id=id, hosts=hosts or {0: name})
 
 
-def _uncertain_addresses(root: Section, members: Sequence[Member]) -> Iterator[Difference]:
+def _uncertain_addresses(root: Section, members: Sequence[ImportedNode]) -> Iterator[BehaviourDifference]:
     """Report rings without addresses, and addresses that may not be those of the ring, because Corosync had discovered
     them itself.
     """
@@ -119,13 +119,13 @@ def _uncertain_addresses(root: Section, members: Sequence[Member]) -> Iterator[D
         addresses = {member.name: member.addresses[ring] for member in members if ring in member.addresses}
         if not addresses:
             message = say("migration.ring-lost", network=listed_addresses or (network,))
-            yield Difference(place=say("migration.ring", ring=ring), consequence=message)
+            yield BehaviourDifference(place=say("migration.ring", ring=ring), consequence=message)
         for name, address in addresses.items():
             if address not in listed_addresses if listed_addresses else not _may_be_in_network(address, network):
                 message = say(
                     "migration.other-network", node=name, address=address, network=listed_addresses or (network,)
                 )
-                yield Difference(place=say("migration.ring", ring=ring), consequence=message)
+                yield BehaviourDifference(place=say("migration.ring", ring=ring), consequence=message)
 
 
 def _may_be_in_network(address: str, network: str) -> bool:
@@ -168,7 +168,7 @@ def _host_of_id(id: str, candidates: list[str], *, exact: bool) -> str:
     return ""
 
 
-def _complete_node(raw_node: _RawNode, votes: str, known_members: KnownMembers) -> Member:
+def _complete_node(raw_node: _RawNode, votes: str, known_members: NodeLookup) -> ImportedNode:
     ids_by_name = {name: id for id, name in known_members.names.items()}
     host = next(iter(raw_node.hosts.values()), "")
     name = (
@@ -188,7 +188,7 @@ def _complete_node(raw_node: _RawNode, votes: str, known_members: KnownMembers) 
     addresses = {ring: _resolve_address(host, name, known_members) for ring, host in raw_node.hosts.items()}
     if not addresses:
         raise import_error(known_members.source, say("migration.no-address", node=name))
-    return Member(
+    return ImportedNode(
         name=name,
         id=parse_digits(former_id) & NODE_ID_MAX,
         former_id=former_id,
@@ -205,10 +205,10 @@ def _is_address(text: str) -> bool:
     return True
 
 
-def _resolve_address(host: str, name: str, known_members: KnownMembers) -> str:
+def _resolve_address(host: str, name: str, known_members: NodeLookup) -> str:
     if _is_address(host):
         return str(ipaddress.ip_address(host))
-    address = known_members.resolve(host)
+    address = known_members.resolve_host(host)
     if not address:
         raise import_error(known_members.source, say("migration.unknown-host", host=host, node=name))
     if ipaddress.ip_address(address).is_loopback:
@@ -216,7 +216,7 @@ def _resolve_address(host: str, name: str, known_members: KnownMembers) -> str:
     return address
 
 
-def _check_unique(members: list[Member], source: str) -> None:
+def _check_unique(members: list[ImportedNode], source: str) -> None:
     names: dict[str, str] = {}
     ids: dict[int, str] = {}
     address_owners: dict[str, str] = {}

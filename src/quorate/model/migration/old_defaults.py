@@ -15,7 +15,7 @@ from quorate.model.cib.nvpairs import cluster_options_location, defaults_locatio
 from quorate.model.cib.operations import Operation
 from quorate.model.cib.schema import schema_version
 
-NEW_LOCATIONS = {
+NEW_LOCATION_BY_OLD_DEFAULT = {
     "default-resource-stickiness": ("rsc_defaults", "resource-stickiness"),
     "is-managed-default": ("rsc_defaults", "is-managed"),
     "default-resource-failure-stickiness": ("rsc_defaults", "migration-threshold"),
@@ -34,7 +34,7 @@ def old_defaults(root: etree._Element) -> dict[str, dict[str, str]]:
         return {}
     defaults: dict[str, dict[str, str]] = {}
     for name, value in values_at(Cib(root), cluster_options_location()).items():
-        section, new_name = NEW_LOCATIONS.get(name.replace("_", "-"), ("", ""))
+        section, new_name = NEW_LOCATION_BY_OLD_DEFAULT.get(name.replace("_", "-"), ("", ""))
         # The old value was a score, which could stand for any number of failures.
         if new_name == "migration-threshold":
             value = "1" if value.upper() == "-INFINITY" else ""
@@ -56,7 +56,7 @@ def old_default_sets(root: etree._Element, section: str) -> list[etree._Element]
     return [element]
 
 
-def move_operations(cib: Cib) -> list[Operation]:
+def old_default_move_operations(cib: Cib) -> list[Operation]:
     """Return the operations that move the old defaults to their new sections, in the order in which they must be
     applied.
     """
@@ -69,7 +69,7 @@ def move_operations(cib: Cib) -> list[Operation]:
         for name, value in defaults[section].items()
     ]
     for pair in _cluster_option_pairs(cib.root):
-        if _normalized_name(pair) in NEW_LOCATIONS:
+        if _normalized_name(pair) in NEW_LOCATION_BY_OLD_DEFAULT:
             criteria = etree.Element("nvpair", id=pair.get("id") or "", name=pair.get("name") or "")
             operations.append(Operation(kind="delete", section="crm_config", xml=etree.tostring(criteria)))
     return operations
@@ -80,7 +80,7 @@ def _has_old_defaults(root: etree._Element) -> bool:
     return (
         schema is not None
         and schema < _FIRST_SCHEMA_WITHOUT_OLD_DEFAULTS
-        and any(_normalized_name(pair) in NEW_LOCATIONS for pair in _cluster_option_pairs(root))
+        and any(_normalized_name(pair) in NEW_LOCATION_BY_OLD_DEFAULT for pair in _cluster_option_pairs(root))
     )
 
 

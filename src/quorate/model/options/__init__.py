@@ -8,32 +8,32 @@ from __future__ import annotations
 
 from .cluster import CLUSTER_OPTIONS, no_effect_reason
 from .lookup import (
-    CLUSTER_BY_NAME,
-    FENCING_BY_NAME,
-    OPERATION_BY_NAME,
-    RESOURCE_BY_NAME,
+    CLUSTER_OPTIONS_BY_NAME,
+    FENCING_OPTIONS_BY_NAME,
+    OPERATION_OPTIONS_BY_NAME,
+    RESOURCE_OPTIONS_BY_NAME,
     check_cluster_option,
     check_cluster_options,
     check_resource_option,
     invalid_value_messages,
-    operation_value,
+    operation_option_value,
     option_value,
-    resource_value,
+    resource_option_value,
 )
 from .option import Option, ValueKind
-from .reading import DEFAULTS, ClusterOptions, ParsedOptions, read_options
+from .reading import DEFAULT_CLUSTER_OPTIONS, ClusterOptions, ParsedOptions, read_options
 from .resource import FENCING_OPTIONS, OPERATION_OPTIONS, PRIMITIVE_OPTIONS, RESOURCE_OPTIONS
 
 __all__ = [
-    "CLUSTER_BY_NAME",
+    "CLUSTER_OPTIONS_BY_NAME",
     "CLUSTER_OPTIONS",
-    "DEFAULTS",
-    "FENCING_BY_NAME",
+    "DEFAULT_CLUSTER_OPTIONS",
+    "FENCING_OPTIONS_BY_NAME",
     "FENCING_OPTIONS",
-    "OPERATION_BY_NAME",
+    "OPERATION_OPTIONS_BY_NAME",
     "OPERATION_OPTIONS",
     "PRIMITIVE_OPTIONS",
-    "RESOURCE_BY_NAME",
+    "RESOURCE_OPTIONS_BY_NAME",
     "RESOURCE_OPTIONS",
     "ClusterOptions",
     "Option",
@@ -44,8 +44,8 @@ __all__ = [
     "check_resource_option",
     "invalid_value_messages",
     "no_effect_reason",
-    "operation_value",
+    "operation_option_value",
     "option_value",
     "read_options",
-    "resource_value",
+    "resource_option_value",
 ]

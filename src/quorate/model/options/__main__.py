@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .cluster import CLUSTER_OPTIONS, WITHOUT_EFFECT
+from .cluster import CLUSTER_OPTIONS, NO_EFFECT_REASONS
 from .option import Option, ValueKind
 from .resource import FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
 
@@ -64,7 +64,7 @@ def reference_page() -> str:
             parts.append(_NO_EFFECT_INTRODUCTION)
             parts += [
                 f"| `{name}` | {explanation[0].upper()}{explanation[1:]}. |\n"
-                for name, explanation in WITHOUT_EFFECT.items()
+                for name, explanation in NO_EFFECT_REASONS.items()
             ]
     return "".join(parts)
 

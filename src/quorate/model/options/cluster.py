@@ -343,7 +343,7 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
 
 _OLD_SCHEMA_ONLY = "it counts only with a schema before pacemaker-3.0"
 
-WITHOUT_EFFECT: dict[str, str] = {
+NO_EFFECT_REASONS: dict[str, str] = {
     "cluster-ipc-limit": "messages are not counted; a client is disconnected when too many bytes wait for it",
     "default-action-timeout": f"{_OLD_SCHEMA_ONLY}; set timeout in op_defaults",
     "default-resource-stickiness": f"{_OLD_SCHEMA_ONLY}; set resource-stickiness in rsc_defaults",
@@ -360,7 +360,9 @@ WITHOUT_EFFECT: dict[str, str] = {
     "pe-warn-series-max": "all inputs of the scheduler are kept in one series; set pe-input-series-max",
     "stonith-max-attempts": "a fencing that is needed is never given up; the pause between attempts grows to a minute",
 }
-SILENTLY_IGNORED = frozenset({"last-lrm-refresh"})  # Tools set this option automatically, so it gets no warning.
+SILENTLY_IGNORED_OPTIONS = frozenset(
+    {"last-lrm-refresh"}
+)  # Tools set this option automatically, so it gets no warning.
 _ALIASES = {
     "fencing-max-attempts": "stonith-max-attempts",
     "fencing-reaction": "fence-reaction",
@@ -396,7 +398,7 @@ def no_effect_reason(name: str) -> str | None:
     """Return why this cluster option has no effect, or what to use instead. Return None if it has an effect or is
     unknown.
     """
-    return WITHOUT_EFFECT.get(_ALIASES.get(name, name))
+    return NO_EFFECT_REASONS.get(_ALIASES.get(name, name))
 
 
 def no_effect_options() -> tuple[Option, ...]:
@@ -410,7 +412,7 @@ def no_effect_options() -> tuple[Option, ...]:
             default=default,
             summary="No effect in quorate",
             deprecated=True,
-            description=f"{WITHOUT_EFFECT[name][0].upper()}{WITHOUT_EFFECT[name][1:]}.",
+            description=f"{NO_EFFECT_REASONS[name][0].upper()}{NO_EFFECT_REASONS[name][1:]}.",
         )
         for name, default in _PACEMAKER_DEFAULTS.items()
     )

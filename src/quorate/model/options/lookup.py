@@ -2,7 +2,7 @@
 configuration.
 
 Problems are returned as diagnostics or as localized messages. `say` builds such a message (a `Sentence`) from its code,
-and `Said` is such a message or plain text.
+and `LocalizedText` is such a message or plain text.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from lxml import etree
 
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import NO_LOCATION, Diagnostic, Location, Severity
-from quorate.model.rules import IdIndex, PairSets
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.rules import IdIndex, NvpairSets
+from quorate.model.sentences import LocalizedText, Sentence, say
 
-from .cluster import CLUSTER_OPTIONS, SILENTLY_IGNORED, no_effect_reason
+from .cluster import CLUSTER_OPTIONS, SILENTLY_IGNORED_OPTIONS, no_effect_reason
 from .option import Option, OptionError, OptionValue, ValueKind
 from .reading import BOOTSTRAP_SET_ID
 from .resource import FENCING_OPTIONS, OPERATION_OPTIONS, RESOURCE_OPTIONS
@@ -31,18 +31,18 @@ def _by_name(options: tuple[Option, ...]) -> dict[str, Option]:
     return {name: option for option in options for name in option.names}
 
 
-CLUSTER_BY_NAME = _by_name(CLUSTER_OPTIONS)
-RESOURCE_BY_NAME = _by_name(RESOURCE_OPTIONS)
-OPERATION_BY_NAME = _by_name(OPERATION_OPTIONS)
-FENCING_BY_NAME = _by_name(FENCING_OPTIONS)
+CLUSTER_OPTIONS_BY_NAME = _by_name(CLUSTER_OPTIONS)
+RESOURCE_OPTIONS_BY_NAME = _by_name(RESOURCE_OPTIONS)
+OPERATION_OPTIONS_BY_NAME = _by_name(OPERATION_OPTIONS)
+FENCING_OPTIONS_BY_NAME = _by_name(FENCING_OPTIONS)
 
 
 @functools.lru_cache(4096)
-def resource_value(name: str, text: str | None) -> OptionValue:
+def resource_option_value(name: str, text: str | None) -> OptionValue:
     """Return the typed value of a resource meta attribute, given any of its names. An invalid value is treated as in
     Pacemaker.
     """
-    option = RESOURCE_BY_NAME[name]
+    option = RESOURCE_OPTIONS_BY_NAME[name]
     if text is None or text.lower() == "default":
         return option.default_value
     try:
@@ -52,9 +52,9 @@ def resource_value(name: str, text: str | None) -> OptionValue:
 
 
 @functools.lru_cache(4096)
-def operation_value(name: str, text: str | None) -> OptionValue:
+def operation_option_value(name: str, text: str | None) -> OptionValue:
     """Return the typed value of an operation option, given any of its names."""
-    return option_value(OPERATION_BY_NAME[name], {} if text is None else {name: text})
+    return option_value(OPERATION_OPTIONS_BY_NAME[name], {} if text is None else {name: text})
 
 
 def option_value(option: Option, pairs: Mapping[str, str]) -> OptionValue:
@@ -74,20 +74,20 @@ def check_cluster_option(name: str, value: str, place: Location = NO_LOCATION) -
 
     An invalid value is an error. An unknown name, or an option that has no effect, is a warning.
     """
-    option = CLUSTER_BY_NAME.get(name)
+    option = CLUSTER_OPTIONS_BY_NAME.get(name)
     if option is None:
-        if name in SILENTLY_IGNORED:
+        if name in SILENTLY_IGNORED_OPTIONS:
             return None
         explanation = no_effect_reason(name)
         if explanation is not None:
             return Diagnostic(
                 code="option-without-effect",
-                what=say("values.without-effect", name=name, answer=explanation),
-                place=place,
+                problem=say("values.without-effect", name=name, answer=explanation),
+                location=place,
                 severity=Severity.WARNING,
                 exit_code=78,  # EX_CONFIG, here and below
             )
-        close_matches = difflib.get_close_matches(name, CLUSTER_BY_NAME, n=1, cutoff=0.75)
+        close_matches = difflib.get_close_matches(name, CLUSTER_OPTIONS_BY_NAME, n=1, cutoff=0.75)
         message = (
             say("values.perhaps", name=name, near=close_matches[0])
             if close_matches
@@ -95,8 +95,8 @@ def check_cluster_option(name: str, value: str, place: Location = NO_LOCATION) -
         )
         return Diagnostic(
             code="option-unknown",
-            what=message,
-            place=place,
+            problem=message,
+            location=place,
             remedy=say("values.correct-name"),
             severity=Severity.WARNING,
             exit_code=78,
@@ -108,23 +108,28 @@ def check_cluster_option(name: str, value: str, place: Location = NO_LOCATION) -
             say("values.correct-it") if option.default is None else say("values.default-holds", default=option.default)
         )
         return Diagnostic(
-            code="option-value", what=error.said, remedy=remedy, place=place, severity=Severity.ERROR, exit_code=78
+            code="option-value",
+            problem=error.said,
+            remedy=remedy,
+            location=place,
+            severity=Severity.ERROR,
+            exit_code=78,
         )
     return None
 
 
 def check_cluster_options(root: etree._Element) -> list[Diagnostic]:
     """Validate all cluster option pairs that are in effect, or that can take effect once their rule is satisfied."""
-    reports = []
+    diagnostics = []
     for pair in _effective_pairs(root):
         name, value = pair.get("name"), pair.get("value")
         if name is not None and value is not None and value != "#default":
             place = Location(element="nvpair", id=pair.get("id"), line=cast("int | None", pair.sourceline))
-            reports.append(check_cluster_option(name, value, place))
-    return [report for report in reports if report is not None]
+            diagnostics.append(check_cluster_option(name, value, place))
+    return [diagnostic for diagnostic in diagnostics if diagnostic is not None]
 
 
-def overruled_options(root: etree._Element) -> list[Diagnostic]:
+def overruled_option_warnings(root: etree._Element) -> list[Diagnostic]:
     """Return a warning for each cluster option that is set to different values under two of its names. The older name
     has no effect.
     """
@@ -132,25 +137,25 @@ def overruled_options(root: etree._Element) -> list[Diagnostic]:
     for property_set, _ in _sets_by_precedence(root):
         for pair in property_set.iter("nvpair"):
             pairs.setdefault(pair.get("name") or "", pair)
-    reports = []
+    diagnostics = []
     for name, pair in pairs.items():
-        option = CLUSTER_BY_NAME.get(name)
+        option = CLUSTER_OPTIONS_BY_NAME.get(name)
         effective_name = name if option is None else next(alias for alias in option.names if alias in pairs)
         value, effective_value = pair.get("value") or "", pairs[effective_name].get("value") or ""
         if option is not None and option_value(option, {name: value}) != option_value(option, {name: effective_value}):
             place = Location(element="nvpair", id=pair.get("id"), line=cast("int | None", pair.sourceline))
             message = say("values.overruled", name=name, value=value, winner=effective_name, counts=effective_value)
-            reports.append(
+            diagnostics.append(
                 Diagnostic(
                     code="option-overruled",
-                    what=message,
-                    place=place,
+                    problem=message,
+                    location=place,
                     remedy=say("values.set-one", name=name, winner=effective_name),
                     severity=Severity.WARNING,
                     exit_code=78,
                 )
             )
-    return reports
+    return diagnostics
 
 
 def _effective_pairs(root: etree._Element) -> Iterator[etree._Element]:
@@ -160,7 +165,7 @@ def _effective_pairs(root: etree._Element) -> Iterator[etree._Element]:
         names = set()
         for pair in property_set.iter("nvpair"):
             name = pair.get("name") or ""
-            option = CLUSTER_BY_NAME.get(name)
+            option = CLUSTER_OPTIONS_BY_NAME.get(name)
             key = name if option is None else option.name
             if key not in overridden_names:
                 names.add(key)
@@ -173,7 +178,7 @@ def _sets_by_precedence(root: etree._Element) -> Iterator[tuple[etree._Element, 
     property_sets = {
         element.get("id") or "": element for element in root.iterfind("configuration/crm_config/cluster_property_set")
     }
-    for _, _, set_id, rules, _ in PairSets(property_sets.values(), IdIndex(root).resolve, BOOTSTRAP_SET_ID).sets:
+    for _, _, set_id, rules, _ in NvpairSets(property_sets.values(), IdIndex(root).resolve, BOOTSTRAP_SET_ID).sets:
         if (property_set := property_sets.get(set_id)) is not None:
             yield property_set, bool(rules)
 
@@ -183,7 +188,7 @@ def check_resource_option(name: str, value: str, owner: str) -> Diagnostic | Non
 
     Such a value can stop services or leave them unmanaged.
     """
-    option = RESOURCE_BY_NAME.get(name)
+    option = RESOURCE_OPTIONS_BY_NAME.get(name)
     if option is None or option.kind not in (ValueKind.BOOLEAN, ValueKind.SELECT) or value.lower() == "default":
         return None
     try:
@@ -194,7 +199,7 @@ def check_resource_option(name: str, value: str, owner: str) -> Diagnostic | Non
         if fallback is not None:
             message = say("values.counts-as", owner=owner, problem=error.said, instead=fallback)
         return Diagnostic(
-            code="meta-value", what=message, place=Location(id=owner), severity=Severity.WARNING, exit_code=78
+            code="meta-value", problem=message, location=Location(id=owner), severity=Severity.WARNING, exit_code=78
         )
     return None
 
@@ -209,24 +214,26 @@ def misspelling_hint(name: str, known_names: Iterable[str]) -> Sentence | None:
     )
 
 
-def invalid_value_messages(root: etree._Element) -> list[Said]:
+def invalid_value_messages(root: etree._Element) -> list[LocalizedText]:
     """Return messages about invalid values of cluster options and meta attributes, with the values used instead, for
     status displays.
     """
     messages = [
-        _message_without_location(report) for report in check_cluster_options(root) if report.severity is Severity.ERROR
+        _message_without_location(diagnostic)
+        for diagnostic in check_cluster_options(root)
+        if diagnostic.severity is Severity.ERROR
     ]
     for pair in root.iterfind("configuration/resources//meta_attributes/nvpair"):
         attribute_set = pair.getparent()
         owner = attribute_set.getparent() if attribute_set is not None else None
         if owner is not None and owner.tag != "op":
-            report = check_resource_option(pair.get("name") or "", pair.get("value") or "", owner.get("id") or "")
-            messages += [_message_without_location(report)] if report is not None else []
+            diagnostic = check_resource_option(pair.get("name") or "", pair.get("value") or "", owner.get("id") or "")
+            messages += [_message_without_location(diagnostic)] if diagnostic is not None else []
     return messages
 
 
-def _message_without_location(report: Diagnostic) -> Said:
-    return msgspec.structs.replace(report, place=NO_LOCATION).said
+def _message_without_location(diagnostic: Diagnostic) -> LocalizedText:
+    return msgspec.structs.replace(diagnostic, location=NO_LOCATION).said
 
 
 # Truncated numbers. As in Pacemaker, only the leading digits are read: 1.000 and 1,000 count as 1, and 1.5s is one
@@ -236,7 +243,10 @@ def _message_without_location(report: Diagnostic) -> Said:
 _NUMBER = lazy_pattern(r"\s*+([+-]?\d++)(?:\.0{0,2})?+\s*+(.*\S|)\s*+")
 _TIME = lazy_pattern(r"\s*(\d+)[.,](?!0{0,2}(?:\D|$))\d++\s*+([a-z]*+)\s*+", re.IGNORECASE)
 _NUMERIC_KINDS = (ValueKind.INTEGER, ValueKind.SCORE, ValueKind.PERCENTAGE)
-_OPTIONS_BY_SET_TAG = {"cluster_property_set": CLUSTER_BY_NAME, "meta_attributes": RESOURCE_BY_NAME | OPERATION_BY_NAME}
+_OPTIONS_BY_SET_TAG = {
+    "cluster_property_set": CLUSTER_OPTIONS_BY_NAME,
+    "meta_attributes": RESOURCE_OPTIONS_BY_NAME | OPERATION_OPTIONS_BY_NAME,
+}
 _TIME_ATTRIBUTES = ("interval", "timeout", "start-delay")
 
 

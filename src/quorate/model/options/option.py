@@ -9,7 +9,7 @@ import msgspec
 
 from quorate.model.sentences import say
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import INFINITY, boolean, clamp, parse_integer
+from quorate.model.values import INFINITY, boolean, clamp_score, parse_integer
 from quorate.model.words import SaidError
 
 NO_MINIMUM = -(1 << 62)  # Use this as `minimum` if negative values are meaningful.
@@ -106,7 +106,7 @@ def _parse_score(option: Option, text: str) -> int:
     value = _INFINITIES.get(text, parse_integer(text))
     if value is None:
         raise OptionError(say("values.score", name=option.name, value=text))
-    return clamp(value)
+    return clamp_score(value)
 
 
 def _parse_time(option: Option, text: str) -> int | str:

@@ -17,8 +17,8 @@ from __future__ import annotations
 import msgspec
 from lxml import etree
 
-from quorate.model.rules import IdIndex, PairSets, RuleInput
-from quorate.model.sentences import Said
+from quorate.model.rules import IdIndex, NvpairSets, RuleInput
+from quorate.model.sentences import LocalizedText
 from quorate.model.zones import UTC, Zone
 
 from .cluster import CLUSTER_OPTIONS
@@ -77,7 +77,7 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
     pe_input_series_max: int
 
     @property
-    def policy(self) -> str:
+    def effective_no_quorum_policy(self) -> str:
         """Return the no-quorum policy as `core.quorum` names it. "fence" becomes "suicide", or "stop" if fencing is
         disabled.
         """
@@ -110,7 +110,9 @@ class InvalidOption(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     value: str
-    message: Said = msgspec.field(name="text")  # a message that names the option, its value, and what a valid value is
+    message: LocalizedText = msgspec.field(
+        name="text"
+    )  # a message that names the option, its value, and what a valid value is
     default: str | None  # the value that applies instead
 
 
@@ -123,15 +125,17 @@ class ParsedOptions(msgspec.Struct, frozen=True, kw_only=True):
     )  # the text of each option that is set to a valid value, by its name in the table
     invalid_options: tuple[InvalidOption, ...] = msgspec.field(default=(), name="doubts")
     has_rules: bool = False
-    next_change: int | None = None  # the wall-clock second from which a date rule may change the result
-    problems: tuple[Said, ...] = ()  # messages about rules that could not be understood
+    next_change_at: int | None = msgspec.field(
+        default=None, name="next_change"
+    )  # the wall-clock second from which a date rule may change the result
+    problems: tuple[LocalizedText, ...] = ()  # messages about rules that could not be understood
 
 
 def field_name(option: Option) -> str:
     return option.name.replace("-", "_") + ("_ms" if option.kind is ValueKind.TIME else "")
 
 
-DEFAULTS: ClusterOptions = msgspec.convert(
+DEFAULT_CLUSTER_OPTIONS: ClusterOptions = msgspec.convert(
     {field_name(option): option.default_value for option in CLUSTER_OPTIONS}, ClusterOptions
 )
 _OPTIONS_AND_FIELDS = {name: (option, field_name(option)) for option in CLUSTER_OPTIONS for name in option.names}
@@ -141,8 +145,8 @@ def read_options(root: etree._Element, now: int, zone: Zone = UTC) -> ParsedOpti
     """Read the cluster options of a `cib` element at wall-clock second `now`. Dates are interpreted in `zone`."""
     crm_config = root.find("configuration/crm_config")
     if crm_config is None:
-        return ParsedOptions(options=DEFAULTS, configured_texts={})
-    sets = PairSets(crm_config.iterchildren("cluster_property_set"), IdIndex(root).resolve, BOOTSTRAP_SET_ID)
+        return ParsedOptions(options=DEFAULT_CLUSTER_OPTIONS, configured_texts={})
+    sets = NvpairSets(crm_config.iterchildren("cluster_property_set"), IdIndex(root).resolve, BOOTSTRAP_SET_ID)
     pairs: dict[str, str] = {}
     rule_input = RuleInput(now=now, zone=zone)
     sets.apply(pairs, rule_input)
@@ -162,10 +166,12 @@ def read_options(root: etree._Element, now: int, zone: Zone = UTC) -> ParsedOpti
         except OptionError as error:
             invalid_options.append(InvalidOption(name=name, value=text, message=error.said, default=option.default))
     return ParsedOptions(
-        options=msgspec.structs.replace(DEFAULTS, **field_values) if field_values else DEFAULTS,
+        options=msgspec.structs.replace(DEFAULT_CLUSTER_OPTIONS, **field_values)
+        if field_values
+        else DEFAULT_CLUSTER_OPTIONS,
         configured_texts=valid_texts,
         invalid_options=tuple(invalid_options),
         has_rules=sets.has_rules,
-        next_change=rule_input.next_change,
+        next_change_at=rule_input.next_change,
         problems=tuple(rule_input.problems),
     )

@@ -14,8 +14,19 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 
-from .program import EDGE, OTHER, AnchorCheck, CharStep, End, Fork, PositionMark, Program, anchor_matches, char_kind
-from .syntax import Anchor, Parser, PatternError, Sequence, Subpattern
+from .program import (
+    NO_CHAR,
+    OTHER_CHAR,
+    AcceptState,
+    AnchorCheck,
+    BranchState,
+    CharStep,
+    PositionMark,
+    Program,
+    anchor_matches,
+    char_kind,
+)
+from .syntax import Anchor, PatternError, PatternParser, Sequence, Subpattern
 
 __all__ = ["Match", "Pattern", "PatternError", "compile_pattern"]
 
@@ -25,7 +36,7 @@ __all__ = ["Match", "Pattern", "PatternError", "compile_pattern"]
 
 CACHED_STATES_MAX = 50_000
 _PATTERNS_MAX = 32
-_REFERENCE = re.compile(r"%(\d)")
+_GROUP_REFERENCE = re.compile(r"%(\d)")
 
 CharSteps = tuple[CharStep, ...]
 
@@ -56,7 +67,7 @@ class Pattern:
         self._has_word_anchors = any(
             isinstance(state, AnchorCheck) and state.anchor not in "^$" for state in program.states
         )
-        self._start = _StateSet(frozenset((program.begin,)), EDGE)
+        self._start = _StateSet(frozenset((program.start_state,)), NO_CHAR)
         self._sets: dict[tuple[frozenset[int], int], _StateSet] = {}
         self._cached_states = 0
 
@@ -68,24 +79,24 @@ class Pattern:
             if next_set is None:
                 return Match(self, name)
             current = next_set
-        return Match(self, name) if self._cached_closure(current, EDGE) is None else None
+        return Match(self, name) if self._cached_closure(current, NO_CHAR) is None else None
 
     def _step(self, current: _StateSet, char: str) -> _StateSet | None:
         """Compute and cache the transition for a character. Return None if the pattern has matched before it."""
-        next_kind = char_kind(char) if self._has_word_anchors else OTHER
+        next_kind = char_kind(char) if self._has_word_anchors else OTHER_CHAR
         steps = self._cached_closure(current, next_kind)
         if steps is None:
             current.next[char] = None
             return None
         states = frozenset(
-            [self.program.begin, *(step.to for step in steps if step.chars.matches(char, self.any_case))]
+            [self.program.start_state, *(step.next_state for step in steps if step.chars.matches(char, self.any_case))]
         )
         next_set = self._sets.get((states, next_kind))
         if next_set is None:
             self._cached_states += len(states) + len(steps) + 1
             if self._cached_states > CACHED_STATES_MAX:
                 self._sets, self._cached_states = {}, 0
-                self._start = _StateSet(self._start.states, EDGE)
+                self._start = _StateSet(self._start.states, NO_CHAR)
                 current = _StateSet(
                     current.states, current.previous_kind
                 )  # the remaining old sets are freed when this search ends
@@ -109,14 +120,16 @@ class Pattern:
                 case CharStep():
                     steps.append(state)
                     continue
-                case End():
+                case AcceptState():
                     return None
-                case Fork():
-                    targets = state.to
+                case BranchState():
+                    targets = state.next_states
                 case AnchorCheck():
-                    targets = (state.to,) if anchor_matches(state.anchor, current.previous_kind, next_kind) else ()
+                    targets = (
+                        (state.next_state,) if anchor_matches(state.anchor, current.previous_kind, next_kind) else ()
+                    )
                 case PositionMark():
-                    targets = (state.to,)
+                    targets = (state.next_state,)
             for target in targets:
                 if target not in visited:
                     visited.add(target)
@@ -142,17 +155,17 @@ class Match:
 
     def expand(self, text: str) -> str:
         """Return the text with %0 to %9 replaced by the groups, as in the attribute names of a rule."""
-        return _REFERENCE.sub(lambda reference: self[int(reference[1])], text)
+        return _GROUP_REFERENCE.sub(lambda reference: self[int(reference[1])], text)
 
 
 @lru_cache(_PATTERNS_MAX)
 def compile_pattern(text: str, *, any_case: bool = False, at_start: bool = False) -> Pattern:
     """Compile a pattern. With `at_start`, it matches only at the start of a name. Raises PatternError."""
-    parser = Parser(text)
+    parser = PatternParser(text)
     tree = parser.parse()
     if at_start:
         tree = Sequence((Anchor("^"), Subpattern(tree, 0)))
-    return Pattern(text, Program(tree, parser.groups), any_case)
+    return Pattern(text, Program(tree, parser.group_count), any_case)
 
 
 # Extracting groups, which is needed only if a rule uses %1 to %9. The paths through the NFA are followed in parallel,
@@ -165,19 +178,24 @@ Spans = tuple[tuple[int, int], ...]
 # The start of the match, then the ends of the parts (negated, so that smaller is better), then the group boundaries.
 _Marks = tuple[int, ...]
 _Path = tuple[int, _Marks]  # a state number and the marks collected so far
-_OPEN = -1 << 30  # an unfinished part will be longer than one that has ended
+_UNFINISHED_PART_END = -1 << 30  # an unfinished part will be longer than one that has ended
 
 
 def match_spans(program: Program, name: str, any_case: bool) -> Spans:
     """Return the start and end of the whole match and of each group. A group that captured nothing has (0, 0)."""
-    ranked_marks = 1 + program.parts
+    ranked_mark_count = 1 + program.part_count
     paths: list[_Path] = []
     best_marks: _Marks = ()
     length = 0
     for position in range(len(name) + 1):
         if not best_marks:
-            paths.append((program.begin, (position, *([_OPEN] * program.parts), *([0] * (2 * program.groups)))))
-        paths.sort(key=lambda path: path[1][:ranked_marks])
+            paths.append(
+                (
+                    program.start_state,
+                    (position, *([_UNFINISHED_PART_END] * program.part_count), *([0] * (2 * program.group_count))),
+                )
+            )
+        paths.sort(key=lambda path: path[1][:ranked_mark_count])
         steps, final_marks = _follow_paths(
             program,
             paths,
@@ -189,7 +207,7 @@ def match_spans(program: Program, name: str, any_case: bool) -> Spans:
             best_marks, length = final_marks, position - final_marks[0]
         char = name[position : position + 1]
         paths = [
-            (step.to, marks)
+            (step.next_state, marks)
             for step, marks in steps
             if char and (not best_marks or marks[0] <= best_marks[0]) and step.chars.matches(char, any_case)
         ]
@@ -197,7 +215,7 @@ def match_spans(program: Program, name: str, any_case: bool) -> Spans:
             break
     if not best_marks:
         return ()
-    boundaries = best_marks[ranked_marks:]
+    boundaries = best_marks[ranked_mark_count:]
     return ((best_marks[0], best_marks[0] + length), *zip(boundaries[::2], boundaries[1::2], strict=True))
 
 
@@ -223,18 +241,18 @@ def _follow_paths(
             match state:
                 case CharStep():
                     steps.append((state, marks))
-                case End():
+                case AcceptState():
                     final_marks = marks
-                case Fork():
-                    stack += [(to, marks) for to in reversed(state.to)]
+                case BranchState():
+                    stack += [(to, marks) for to in reversed(state.next_states)]
                 case AnchorCheck():
                     if anchor_matches(state.anchor, previous_kind, next_kind):
-                        stack.append((state.to, marks))
+                        stack.append((state.next_state, marks))
                 case PositionMark():
                     index, value = (
                         (1 + state.number, -position)
                         if state.is_part_end
-                        else (1 + program.parts + state.number, position)
+                        else (1 + program.part_count + state.number, position)
                     )
-                    stack.append((state.to, (*marks[:index], value, *marks[index + 1 :])))
+                    stack.append((state.next_state, (*marks[:index], value, *marks[index + 1 :])))
     return steps, final_marks

@@ -17,7 +17,7 @@ import msgspec
 
 from quorate.model.sentences import say
 
-from .syntax import Alternatives, Anchor, Chars, Node, PatternError, Repeat, Sequence, Subpattern
+from .syntax import Alternatives, Anchor, CharSet, Node, PatternError, Repeat, Sequence, Subpattern
 
 STATES_MAX = 5_000
 PARTS_MAX = 32
@@ -25,17 +25,17 @@ GROUPS_MAX = 9  # %1 to %9
 
 
 class CharStep(msgspec.Struct, frozen=True):
-    """A state that consumes one character of `chars` and moves to the state `to`."""
+    """A state that consumes one character of `chars` and moves to the state `next_state`."""
 
-    chars: Chars
-    to: int
+    chars: CharSet
+    next_state: int = msgspec.field(name="to")
 
 
 class AnchorCheck(msgspec.Struct, frozen=True):
-    """A state that moves to the state `to` if the anchor matches at the current position."""
+    """A state that moves to the state `next_state` if the anchor matches at the current position."""
 
     anchor: str
-    to: int
+    next_state: int = msgspec.field(name="to")
 
 
 class PositionMark(msgspec.Struct, frozen=True):
@@ -45,22 +45,22 @@ class PositionMark(msgspec.Struct, frozen=True):
     is_part_end: bool = msgspec.field(
         name="part"
     )  # True for the end of a part of a sequence, False for a group boundary
-    to: int
+    next_state: int = msgspec.field(name="to")
 
 
-class Fork(msgspec.Struct):
+class BranchState(msgspec.Struct):
     """A state with several successors. The first is preferred."""
 
-    to: tuple[int, ...]
+    next_states: tuple[int, ...] = msgspec.field(name="to")
 
 
-class End(msgspec.Struct, frozen=True):
+class AcceptState(msgspec.Struct, frozen=True):
     """The accepting state."""
 
     pass
 
 
-State = Union[CharStep, AnchorCheck, PositionMark, Fork, End]
+State = Union[CharStep, AnchorCheck, PositionMark, BranchState, AcceptState]
 
 
 class Program:
@@ -68,92 +68,91 @@ class Program:
 
     def __init__(self, tree: Node, groups: int) -> None:
         self.states: list[State] = []
-        self.parts = 0  # the number of part ends that are recorded
-        self.groups = min(groups, GROUPS_MAX)
-        self._steps = 0
-        self.begin = self._build(tree, self._add(End()))
+        self.part_count = 0  # the number of part ends that are recorded
+        self.group_count = min(groups, GROUPS_MAX)
+        self._build_step_count = 0
+        self.start_state = self._build(tree, self._add(AcceptState()))
 
     def _add(self, state: State) -> int:
         self.states.append(state)
         return len(self.states) - 1
 
-    def _build(self, node: Node, to: int) -> int:
-        """Add the states for `node`, leading to the state `to`, and return the first of them."""
-        self._steps += 1
-        if self._steps > STATES_MAX:
+    def _build(self, node: Node, next_state: int) -> int:
+        """Add the states for `node`, leading to the state `next_state`, and return the first of them."""
+        self._build_step_count += 1
+        if self._build_step_count > STATES_MAX:
             raise PatternError(say("patterns.too-large", most=STATES_MAX))
         match node:
-            case Chars():
-                return self._add(CharStep(node, to))
+            case CharSet():
+                return self._add(CharStep(node, next_state))
             case Anchor():
-                return self._add(AnchorCheck(node.kind, to))
+                return self._add(AnchorCheck(node.kind, next_state))
             case Subpattern():
-                if not 0 < node.number <= self.groups:
-                    return self._build(node.body, to)
+                if not 0 < node.number <= self.group_count:
+                    return self._build(node.body, next_state)
                 boundary = 2 * (node.number - 1)
-                body_start = self._build(node.body, self._add(PositionMark(boundary + 1, False, to)))
+                body_start = self._build(node.body, self._add(PositionMark(boundary + 1, False, next_state)))
                 return self._add(PositionMark(boundary, False, body_start))
             case Sequence():
-                return self._build_sequence(node, to)
+                return self._build_sequence(node, next_state)
             case Alternatives():
-                return self._add(Fork(tuple([self._build(option, to) for option in node.options])))
+                return self._add(BranchState(tuple([self._build(option, next_state) for option in node.options])))
             case Repeat():
-                return self._build_repeat(node, to)
+                return self._build_repeat(node, next_state)
 
-    def _build_sequence(self, node: Sequence, to: int) -> int:
+    def _build_sequence(self, node: Sequence, next_state: int) -> int:
         ends: dict[int, int] = {}  # the mark number of each variable-length part, from left to right
-        if self.groups:
+        if self.group_count:
             for index, part in enumerate(node.parts[:-1]):
-                if not isinstance(part, (Chars, Anchor)) and self.parts < PARTS_MAX:
-                    ends[index] = self.parts
-                    self.parts += 1
+                if not isinstance(part, (CharSet, Anchor)) and self.part_count < PARTS_MAX:
+                    ends[index] = self.part_count
+                    self.part_count += 1
         for index in range(len(node.parts) - 1, -1, -1):
             if index in ends:
-                to = self._add(PositionMark(ends[index], True, to))
-            to = self._build(node.parts[index], to)
-        return to
+                next_state = self._add(PositionMark(ends[index], True, next_state))
+            next_state = self._build(node.parts[index], next_state)
+        return next_state
 
-    def _build_repeat(self, node: Repeat, to: int) -> int:
+    def _build_repeat(self, node: Repeat, next_state: int) -> int:
         min_count = node.min_count
         if node.max_count is None:
-            loop = Fork(())
+            loop = BranchState(())
             loop_state = self._add(loop)
             body = self._build(node.body, loop_state)
-            loop.to = (body, to)
-            to = body if min_count else loop_state
+            loop.next_states = (body, next_state)
+            next_state = body if min_count else loop_state
             min_count -= 1
         else:
-            exit_state = to
+            exit_state = next_state
             for _ in range(node.max_count - min_count):
-                to = self._add(Fork((self._build(node.body, to), exit_state)))
+                next_state = self._add(BranchState((self._build(node.body, next_state), exit_state)))
         for _ in range(min_count):
-            to = self._build(node.body, to)
-        return to
+            next_state = self._build(node.body, next_state)
+        return next_state
 
 
-EDGE, WORD, OTHER = 0, 1, 2  # kinds of neighbour of a position: none, a word character, another character
+NO_CHAR, WORD_CHAR, OTHER_CHAR = 0, 1, 2  # kinds of neighbour of a position: none, a word character, another character
 
 
 def char_kind(char: str) -> int:
-    """Return the kind of the character next to a position: `WORD`, `OTHER`, or `EDGE` if there is none (`char` is "").
-    """
+    """Return the kind of the character next to a position: `WORD_CHAR`, `OTHER_CHAR`, or `NO_CHAR` if there is none (`char` is "")."""
     if not char:
-        return EDGE
-    return WORD if char == "_" or (char.isascii() and char.isalnum()) else OTHER
+        return NO_CHAR
+    return WORD_CHAR if char == "_" or (char.isascii() and char.isalnum()) else OTHER_CHAR
 
 
 def anchor_matches(anchor: str, previous_kind: int, next_kind: int) -> bool:
     """Return whether an anchor matches between two characters of the given kinds (see `char_kind`)."""
     match anchor:
         case "^":
-            return previous_kind == EDGE
+            return previous_kind == NO_CHAR
         case "$":
-            return next_kind == EDGE
+            return next_kind == NO_CHAR
         case "<":
-            return previous_kind != WORD and next_kind == WORD
+            return previous_kind != WORD_CHAR and next_kind == WORD_CHAR
         case ">":
-            return previous_kind == WORD and next_kind != WORD
+            return previous_kind == WORD_CHAR and next_kind != WORD_CHAR
         case "b":
-            return (previous_kind == WORD) != (next_kind == WORD)
+            return (previous_kind == WORD_CHAR) != (next_kind == WORD_CHAR)
         case _:
-            return (previous_kind == WORD) == (next_kind == WORD)
+            return (previous_kind == WORD_CHAR) == (next_kind == WORD_CHAR)

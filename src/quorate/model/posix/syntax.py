@@ -49,14 +49,14 @@ class PatternError(SaidError):
     """
 
 
-class Chars(msgspec.Struct, frozen=True):
+class CharSet(msgspec.Struct, frozen=True):
     """A set of characters: those in `ranges` (inclusive), or all others if `negated` is set."""
 
     ranges: Ranges
     negated: bool = False
 
-    def matches(self, char: str, any_case: bool) -> bool:
-        forms = {char, char.lower(), char.upper()} if any_case else (char,)
+    def matches(self, char: str, ignore_case: bool) -> bool:
+        forms = {char, char.lower(), char.upper()} if ignore_case else (char,)
         return any(first <= form <= last for form in forms for first, last in self.ranges) != self.negated
 
 
@@ -91,7 +91,7 @@ class Repeat(msgspec.Struct, frozen=True):
     max_count: int | None = msgspec.field(name="most")
 
 
-Node = Union[Chars, Anchor, Subpattern, Sequence, Alternatives, Repeat]
+Node = Union[CharSet, Anchor, Subpattern, Sequence, Alternatives, Repeat]
 
 
 def _complement(ranges: Ranges) -> Ranges:
@@ -117,14 +117,14 @@ _ANCHORS = {"b": "b", "B": "B", "<": "<", ">": ">", "`": "^", "'": "$", "A": "^"
 _QUANTIFIERS: dict[str, tuple[int, int | None]] = {"*": (0, None), "+": (1, None), "?": (0, 1)}
 
 
-class Parser:
+class PatternParser:
     """A recursive-descent parser for one pattern. Call `parse` once."""
 
     def __init__(self, text: str) -> None:
         self._text = text
         self._position = 0
         self._depth = 0
-        self.groups = 0  # the capturing groups parsed so far
+        self.group_count = 0  # the capturing groups parsed so far
 
     def parse(self) -> Node:
         if len(self._text) > CHARACTERS_MAX:
@@ -163,13 +163,13 @@ class Parser:
 
     def _parse_repeats(self, atom: Node) -> Node:
         depth = 0
-        while (count := self._parse_quantifier()) is not None:
+        while (bounds := self._parse_quantifier()) is not None:
             depth += 1
             if isinstance(atom, Anchor):
                 raise self._error(say("patterns.anchor-repeated"), self._position - 1)
             if depth > DEPTH_MAX:
                 raise self._error(say("patterns.repeated-often", most=DEPTH_MAX))
-            atom = Repeat(atom, *count)
+            atom = Repeat(atom, *bounds)
         return atom
 
     def _parse_quantifier(self) -> tuple[int, int | None] | None:
@@ -205,7 +205,7 @@ class Parser:
             return self._parse_escape()
         if char in "^$":
             return Anchor(char)
-        return Chars((), negated=True) if char == "." else Chars(((char, char),))
+        return CharSet((), negated=True) if char == "." else CharSet(((char, char),))
 
     def _parse_group(self) -> Node:
         start, number = self._position - 1, 0
@@ -213,7 +213,7 @@ class Parser:
             if not self._accept(":"):
                 raise self._error(say("patterns.of-perl"), start)  # Perl's (?...) syntax
         else:
-            self.groups = number = self.groups + 1
+            self.group_count = number = self.group_count + 1
         self._depth += 1
         if self._depth > DEPTH_MAX:
             raise self._error(say("patterns.too-deep", most=DEPTH_MAX))
@@ -233,7 +233,7 @@ class Parser:
         self._position += 1
         if char in _ANCHORS:
             return Anchor(_ANCHORS[char])
-        return Chars(_SHORTHANDS.get(char, ((char, char),)))
+        return CharSet(_SHORTHANDS.get(char, ((char, char),)))
 
     def _parse_bracket(self) -> Node:
         start = self._position - 1
@@ -246,7 +246,7 @@ class Parser:
                 raise self._error(say("patterns.bracket-open"), start)
             ranges += self._parse_bracket_item()
         self._position += 1
-        return Chars(tuple(ranges), negated)
+        return CharSet(tuple(ranges), negated)
 
     def _parse_bracket_item(self) -> Ranges:
         """Parse a class, a range or a single character inside brackets."""

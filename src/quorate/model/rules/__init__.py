@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said, say
-from quorate.model.time import Duration, add_duration, parse_interval_ms, parse_moment, parse_zoned
+from quorate.model.sentences import LocalizedText, say
+from quorate.model.time import Duration, add_duration, parse_interval_ms, parse_moment, parse_moment_with_zone
 from quorate.model.values import INTEGER_MAX, parse_digits, parse_score
 from quorate.model.words import SaidError, error_message
 from quorate.model.zones import UTC, LocalTime, Zone, zone_of
@@ -45,10 +45,10 @@ class RuleInput(msgspec.Struct):
     operation: str | None = None
     operation_interval_ms: int = 0
     parameters: Mapping[str, str] = msgspec.field(default_factory=dict)
-    meta: Mapping[str, str] = msgspec.field(default_factory=dict)
-    match: Match | None = None  # the match of a resource pattern, for %0..%9 in attribute names
+    meta_attributes: Mapping[str, str] = msgspec.field(default_factory=dict)
+    pattern_match: Match | None = None  # the match of a resource pattern, for %0..%9 in attribute names
     next_change: int | None = None  # set by evaluation: when the result may next change
-    problems: list[Said] = msgspec.field(default_factory=list)
+    problems: list[LocalizedText] = msgspec.field(default_factory=list)
 
     def __post_init__(self) -> None:
         if self.zone is UTC:
@@ -152,8 +152,8 @@ def _evaluate_expression(condition: etree._Element, context: RuleInput) -> bool:
     if name is None or operation is None:
         context.problems.append(say("rules.incomplete", id=_condition_id(condition)))
         return False
-    if context.match is not None:
-        name = context.match.expand(name)
+    if context.pattern_match is not None:
+        name = context.pattern_match.expand(name)
     actual = context.node_attributes.get(name)
     if operation == "defined":
         return actual is not None
@@ -164,7 +164,7 @@ def _evaluate_expression(condition: etree._Element, context: RuleInput) -> bool:
     if expected is not None and source == "param":
         expected = context.parameters.get(expected)
     elif expected is not None and source == "meta":
-        expected = context.meta.get(expected)
+        expected = context.meta_attributes.get(expected)
     value_type = condition.get("type")
     if value_type is None:
         value_type = "string"
@@ -226,7 +226,7 @@ def date_limits(condition: etree._Element, now: int, zone: Zone = UTC) -> tuple[
     start, end = None, None
     start_zone = zone
     if start_text is not None:
-        start, start_zone = parse_zoned(start_text, now, zone)
+        start, start_zone = parse_moment_with_zone(start_text, now, zone)
     if end_text is not None:
         end = parse_moment(end_text, now, zone)
     duration = condition.find("duration")
@@ -245,7 +245,7 @@ def _is_date_satisfied(condition: etree._Element, context: RuleInput) -> bool:
         spec = condition.find("date_spec")
         if spec is None:
             raise SaidError(say("rules.no-spec"))
-        clock = now.clock if isinstance(now, LocalTime) else context.zone
+        clock = now.display_zone if isinstance(now, LocalTime) else context.zone
         is_satisfied, next_change = evaluate_spec(
             tuple((str(name), str(text)) for name, text in spec.attrib.items()), now, clock
         )
@@ -291,9 +291,9 @@ class _AllAttributesDefined(dict[str, str]):
         return "0"
 
 
-def rule_problems(element: etree._Element, now: int) -> list[Said]:
+def rule_problems(element: etree._Element, now: int) -> list[LocalizedText]:
     """Return the problems in the rules of an element, without duplicates."""
-    problems: list[Said] = []
+    problems: list[LocalizedText] = []
     for rule in element.iter("rule"):
         parent = rule.getparent()
         if parent is not None and parent.tag == "rule":
@@ -309,7 +309,7 @@ def rule_problems(element: etree._Element, now: int) -> list[Said]:
 # attributes, parameters, node attributes and utilization are all read this way. Source: Pacemaker Explained, "Rules".
 
 
-Resolve = Callable[["etree._Element"], "etree._Element | None"]
+IdRefResolver = Callable[["etree._Element"], "etree._Element | None"]
 
 
 class IdIndex:
@@ -336,12 +336,12 @@ class IdIndex:
         return element if reference is None else self.find(reference, str(element.tag))
 
 
-class PairSets:
+class NvpairSets:
     """The name-value sets of one kind under an element, parsed once and sorted by precedence."""
 
     __slots__ = ("sets", "has_rules")
 
-    def __init__(self, blocks: Iterable[etree._Element], resolve: Resolve, first_id: str | None = None) -> None:
+    def __init__(self, blocks: Iterable[etree._Element], resolve: IdRefResolver, first_id: str | None = None) -> None:
         """Parse and sort the sets. The set with the id `first_id` takes precedence over all others."""
         # Each entry is (0 for the set `first_id` and else 1, negated score, set ID, rules, pairs).
         self.sets: list[tuple[int, int, str, list[etree._Element], list[tuple[str, str]]]] = []
@@ -355,9 +355,9 @@ class PairSets:
                 if child.tag == "nvpair":
                     pairs += _read_nvpair(child, resolve)
                 elif child.tag == "rule":
-                    reference = resolve(child)
-                    if reference is not None:
-                        rules.append(reference)
+                    resolved_rule = resolve(child)
+                    if resolved_rule is not None:
+                        rules.append(resolved_rule)
                 elif child.tag == "attributes":
                     for grandchild in child:
                         pairs += _read_nvpair(grandchild, resolve)
@@ -388,7 +388,7 @@ class PairSets:
                 values.setdefault(name, value)
 
 
-def _read_nvpair(element: etree._Element, resolve: Resolve) -> list[tuple[str, str]]:
+def _read_nvpair(element: etree._Element, resolve: IdRefResolver) -> list[tuple[str, str]]:
     """Return the (name, value) of an nvpair as a list of one item, or an empty list if it sets nothing."""
     name = element.get("name")
     if element.get("id-ref") is not None:

@@ -31,7 +31,7 @@ from quorate.model.words import in_words
 
 from .options import BAUD_RATES as BAUD_RATES
 from .options import NODE_ID_MAX as NODE_ID_MAX
-from .options import OPTIONS as OPTIONS
+from .options import SETTINGS_KEYS as SETTINGS_KEYS
 from .options import TABLES as TABLES
 from .options import SettingsKey as SettingsKey
 from .options import SettingType as SettingType
@@ -81,7 +81,7 @@ class Settings(SharedSettings, frozen=True):
     console: ConsoleTable = msgspec.field(default_factory=ConsoleTable)
     store: StoreTable = msgspec.field(default_factory=StoreTable)
     # the findings of `quorate doctor` that the operator has accepted, with the reasons
-    accepted: Mapping[str, str] = msgspec.field(default_factory=dict)
+    accepted_findings: Mapping[str, str] = msgspec.field(name="accepted", default_factory=dict)
     source: str = ""  # the name of the file, for messages
 
     @staticmethod
@@ -178,12 +178,12 @@ class Advice(msgspec.Struct, frozen=True, kw_only=True):
     """A warning about the settings, with its remedy."""
 
     code: str
-    what: Sentence  # what is unwise
-    remedy: Sentence  # what to do about it; continues the sentence that `what` begins
-    lines: tuple[str, ...] = ()  # lines to write into the file, if that is all there is to do
+    problem: Sentence  # what is unwise
+    remedy: Sentence  # what to do about it; continues the sentence that `problem` begins
+    toml_lines: tuple[str, ...] = ()  # lines to write into the file, if that is all there is to do
 
     def __str__(self) -> str:
-        return in_words(with_remedy(self.what, self.remedy))
+        return in_words(with_remedy(self.problem, self.remedy))
 
 
 def _all_advice(settings: Settings) -> Iterator[Advice]:
@@ -193,22 +193,22 @@ def _all_advice(settings: Settings) -> Iterator[Advice]:
     yield from _quorum_advice(settings)
     yield from _timeout_advice(settings)
     if {*settings.store.nodes} - {node.name for node in settings.nodes}:  # a node was renamed or removed
-        yield Advice(code="store-nodes", what=say("store.unknown-nodes"), remedy=say("store.write-two-nodes"))
+        yield Advice(code="store-nodes", problem=say("store.unknown-nodes"), remedy=say("store.write-two-nodes"))
 
 
 def _node_advice(settings: Settings) -> Iterator[Advice]:
     if len(settings.nodes) == 1:
         yield Advice(
             code="one-node",
-            what=say("advice.one-node"),
+            problem=say("advice.one-node"),
             remedy=say("advice.add-nodes"),
         )
     elif len(settings.links) == 1:
         yield Advice(
             code="one-path",
-            what=say("advice.one-path"),
+            problem=say("advice.one-path"),
             remedy=say("advice.add-path"),
-            lines=_second_link_template(settings),
+            toml_lines=_second_link_template(settings),
         )
 
 
@@ -234,15 +234,15 @@ def _address_advice(settings: Settings) -> Iterator[Advice]:
             ):
                 yield Advice(
                     code="addresses-crossed",
-                    what=say("advice.addresses-crossed", node=node.name, first=first.name, second=second.name),
+                    problem=say("advice.addresses-crossed", node=node.name, first=first.name, second=second.name),
                     remedy=say("advice.swap-addresses", link=first.name, node=node.name),
                 )
                 break  # with two nodes, either may be the wrong one
 
 
-def _is_nearer(address: str, candidate: str, other: str) -> bool:
-    """Return whether `address` shares more leading bits with `candidate` than with `other`."""
-    parsed_address, first, second = map(ipaddress.ip_address, (address, candidate, other))
+def _is_nearer(address: str, near_address: str, far_address: str) -> bool:
+    """Return whether `address` shares more leading bits with `near_address` than with `far_address`."""
+    parsed_address, first, second = map(ipaddress.ip_address, (address, near_address, far_address))
     if not parsed_address.version == first.version == second.version:
         return False
     return int(parsed_address) ^ int(first) < int(parsed_address) ^ int(second)
@@ -262,27 +262,27 @@ def _quorum_advice(settings: Settings) -> Iterator[Advice]:
     if node_count == 2 and not quorum.two_node and not has_voting_arbiter and not quorum.auto_tie_breaker:
         yield Advice(
             code="no-majority-of-two",
-            what=say("advice.no-majority-of-two"),
+            problem=say("advice.no-majority-of-two"),
             remedy=say("advice.set-two-node"),
-            lines=("[quorum]", "two_node = true"),
+            toml_lines=("[quorum]", "two_node = true"),
         )
     if quorum.two_node and not quorum.wait_for_all:
         yield Advice(
             code="no-wait-for-all",
-            what=say("advice.no-wait-for-all"),
+            problem=say("advice.no-wait-for-all"),
             remedy=say("advice.leave-wait-for-all"),
         )
     total_votes = sum(node.votes for node in settings.nodes)
     if total_votes % 2 == 0 and node_count > 2 and not has_voting_arbiter and not quorum.auto_tie_breaker:
         yield Advice(
             code="even-votes",
-            what=say("advice.even-votes", votes=total_votes),
+            problem=say("advice.even-votes", votes=total_votes),
             remedy=say("advice.odd-votes"),
         )
     if quorum.last_man_standing and not quorum.wait_for_all:
         yield Advice(
             code="last-man-without-wait",
-            what=say("advice.last-man-without-wait"),
+            problem=say("advice.last-man-without-wait"),
             remedy=say("advice.set-wait-for-all"),
         )
 
@@ -292,7 +292,7 @@ def _timeout_advice(settings: Settings) -> Iterator[Advice]:
         enough_ms = max(10_000, 2 * settings.token_ms)
         yield Advice(
             code="grace-short",
-            what=say("advice.grace-short", grace_ms=settings.manager_grace_ms, token_ms=settings.token_ms),
+            problem=say("advice.grace-short", grace_ms=settings.manager_grace_ms, token_ms=settings.token_ms),
             remedy=say("advice.longer-grace", grace_ms=enough_ms),
-            lines=(f"manager_grace_ms = {enough_ms}",),
+            toml_lines=(f"manager_grace_ms = {enough_ms}",),
         )

@@ -1,6 +1,6 @@
 """The agreed settings: the cluster-wide settings, which are replicated to all nodes (docs/decisions/0162).
 
-`Agreed` is stored in the CIB as one line of JSON, in its own property set. Its initial value comes from quorate.toml,
+`AgreedSettings` is stored in the CIB as one line of JSON, in its own property set. Its initial value comes from quorate.toml,
 and afterwards that file is rewritten from it. Node-local settings (the node's name, paths, watchdog devices, users) are
 only in `Settings`.
 """
@@ -32,11 +32,11 @@ SETTINGS_PAIR_NAME = "quorate-settings"
 _COMMON_FIELDS = (*SHARED_KEY_NAMES, "nodes", "links", "quorum", "arbiters")  # fields that `Settings` also has
 
 
-class AgreedError(ValueError):
+class AgreedSettingsError(ValueError):
     """The text is not valid settings: it is corrupt, or comes from a newer release."""
 
 
-class Agreed(SharedSettings, frozen=True, omit_defaults=True):
+class AgreedSettings(SharedSettings, frozen=True, omit_defaults=True):
     """The settings that are the same on all nodes.
 
     The field order is also the order in the stored text and in messages. The inherited fields come last, because only
@@ -53,53 +53,53 @@ class Agreed(SharedSettings, frozen=True, omit_defaults=True):
     arbiters: tuple[Arbiter, ...] = ()
     watchdog_ms: int = 0  # 0: the nodes have no watchdog
     epoch: int = 0  # increases with each change; 0: read from a file and never agreed
-    identity: str = ""  # a random id that the cluster keeps for life
+    cluster_id: str = msgspec.field(default="", name="identity")  # a random id that the cluster keeps for life
     # The previous settings, while a change is in progress. Quorum then needs a majority under both, and the longer of
     # each timeout applies.
-    former: Agreed | None = None
+    previous_settings: AgreedSettings | None = msgspec.field(default=None, name="former")
     # nodes that were added but have not joined yet, so nothing has ever run on them
-    awaited: tuple[str, ...] = ()
+    awaited_nodes: tuple[str, ...] = msgspec.field(default=(), name="awaited")
 
     @classmethod
-    def from_settings(cls, settings: Settings) -> Agreed:
+    def from_settings(cls, settings: Settings) -> AgreedSettings:
         """Return the cluster-wide part of a node's settings."""
         watchdog_ms = settings.watchdog.timeout_ms if settings.watchdog.device else 0
         return cls(**{name: getattr(settings, name) for name in _COMMON_FIELDS}, watchdog_ms=watchdog_ms)
 
     @classmethod
-    def parse(cls, text: str) -> Agreed:
-        """Read the settings from their stored text. Raises AgreedError."""
+    def parse(cls, text: str) -> AgreedSettings:
+        """Read the settings from their stored text. Raises AgreedSettingsError."""
         try:
             return decode_json(text, cls)
         except msgspec.MsgspecError as error:
-            raise AgreedError(str(error)) from None
+            raise AgreedSettingsError(str(error)) from None
 
     @property
     def text(self) -> str:
         """Return the settings as one line of JSON. Equal settings give the same text."""
         return msgspec.json.encode(self, order="deterministic").decode()
 
-    def is_equivalent(self, other: Agreed) -> bool:
-        """Return whether the settings are equal, ignoring `epoch`, `identity`, `former` and `awaited`."""
-        return self.without_bookkeeping == other.without_bookkeeping
+    def is_equivalent(self, other: AgreedSettings) -> bool:
+        """Return whether the settings are equal, ignoring `epoch`, `cluster_id`, `previous_settings` and `awaited_nodes`."""
+        return self.without_change_state == other.without_change_state
 
     @property
-    def without_bookkeeping(self) -> Agreed:
-        """Return the settings without `epoch`, `identity`, `former` and `awaited`."""
-        return msgspec.structs.replace(self, epoch=0, identity="", former=None, awaited=())
+    def without_change_state(self) -> AgreedSettings:
+        """Return the settings without `epoch`, `cluster_id`, `previous_settings` and `awaited_nodes`."""
+        return msgspec.structs.replace(self, epoch=0, cluster_id="", previous_settings=None, awaited_nodes=())
 
-    def with_links_of(self, file: Agreed) -> Agreed:
+    def with_links_of(self, file_settings: AgreedSettings) -> AgreedSettings:
         """Return these settings with the links from a node's file, if those links reach every node.
 
         Links grant no permission to run resources or to fence, and the nodes of a cluster that was moved to another
         network must still find each other.
         """
         names = {node.name for node in self.nodes}
-        networks = [link for link in file.links if not isinstance(link, SerialLink)]
+        networks = [link for link in file_settings.links if not isinstance(link, SerialLink)]
         reaches_all_nodes = bool(networks) and all(names <= set(link.addresses) for link in networks)
-        return msgspec.structs.replace(self, links=file.links) if reaches_all_nodes else self
+        return msgspec.structs.replace(self, links=file_settings.links) if reaches_all_nodes else self
 
-    def with_times_of(self, former: Agreed) -> Agreed:
+    def with_longer_timeouts(self, former: AgreedSettings) -> AgreedSettings:
         """Return the settings that apply while some nodes may still use `former`.
 
         Each timeout is the longer of the two, and anything that either has disabled is disabled.
@@ -117,34 +117,38 @@ class Agreed(SharedSettings, frozen=True, omit_defaults=True):
         return next((node.name for node in self.nodes if node.id == node_id), None)
 
     @property
-    def names(self) -> tuple[str, ...]:
+    def node_names(self) -> tuple[str, ...]:
         return tuple(node.name for node in self.nodes)
 
-    def renames_since(self, former: Agreed) -> tuple[tuple[str, str], ...]:
+    def renames_since(self, former: AgreedSettings) -> tuple[tuple[str, str], ...]:
         """Return (old name, new name) for each node that was renamed. Nodes are matched by id."""
         names = {node.id: node.name for node in self.nodes}
         return tuple((node.name, names[node.id]) for node in former.nodes if names.get(node.id, node.name) != node.name)
 
-    def apply_to(self, local: Settings) -> Settings:
-        """Return a node's settings `local`, with the agreed values in place of those from its file."""
-        return msgspec.structs.replace(local, **{name: getattr(self, name) for name in _COMMON_FIELDS})
+    def apply_to(self, node_settings: Settings) -> Settings:
+        """Return a node's settings `node_settings`, with the agreed values in place of those from its file."""
+        return msgspec.structs.replace(node_settings, **{name: getattr(self, name) for name in _COMMON_FIELDS})
 
 
-def differences(agreed: Agreed, other: Agreed) -> tuple[Sentence, ...]:
-    """Return a short message for each difference in `other`, such as "node n3 is missing" or "token_ms is 2000 instead
+def describe_differences(agreed: AgreedSettings, other_settings: AgreedSettings) -> tuple[Sentence, ...]:
+    """Return a short message for each difference in `other_settings`, such as "node n3 is missing" or "token_ms is 2000 instead
     of 1000".
     """
     messages: list[Sentence] = []
     for kind, ours, theirs in (
-        ("node", {entry.name: entry for entry in agreed.nodes}, {entry.name: entry for entry in other.nodes}),
-        ("link", {entry.name: entry for entry in agreed.links}, {entry.name: entry for entry in other.links}),
-        ("arbiter", {entry.name: entry for entry in agreed.arbiters}, {entry.name: entry for entry in other.arbiters}),
+        ("node", {entry.name: entry for entry in agreed.nodes}, {entry.name: entry for entry in other_settings.nodes}),
+        ("link", {entry.name: entry for entry in agreed.links}, {entry.name: entry for entry in other_settings.links}),
+        (
+            "arbiter",
+            {entry.name: entry for entry in agreed.arbiters},
+            {entry.name: entry for entry in other_settings.arbiters},
+        ),
     ):
         messages += _row_differences(kind, ours, theirs)
     for name in (*SHARED_KEY_NAMES, "watchdog_ms"):
-        messages += _value_difference(name, getattr(agreed, name), getattr(other, name))
+        messages += _value_difference(name, getattr(agreed, name), getattr(other_settings, name))
     for name in agreed.quorum.__struct_fields__:
-        messages += _value_difference(name, getattr(agreed.quorum, name), getattr(other.quorum, name))
+        messages += _value_difference(name, getattr(agreed.quorum, name), getattr(other_settings.quorum, name))
     return tuple(messages)
 
 
@@ -173,26 +177,28 @@ def _format_value(value: object) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def agreed_settings(cib: Cib) -> Agreed | None:
-    """Return the agreed settings from the CIB, or None if nothing has been agreed yet. Raises AgreedError.
+def agreed_settings(cib: Cib) -> AgreedSettings | None:
+    """Return the agreed settings from the CIB, or None if nothing has been agreed yet. Raises AgreedSettingsError.
 
     The result is cached until the configuration changes.
     """
-    cached = cib.derived.get(SETTINGS_SET_ID)
+    cached = cib.derived_cache.get(SETTINGS_SET_ID)
     if cached is None or cached[0] != cib.configuration_changes:
         text = _stored_text(cib)
         previous_entry = cached[1] if cached is not None and isinstance(cached[1], _CacheEntry) else _CacheEntry("")
         entry = (
-            previous_entry if previous_entry.text == text else _CacheEntry(text, Agreed.parse(text) if text else None)
+            previous_entry
+            if previous_entry.text == text
+            else _CacheEntry(text, AgreedSettings.parse(text) if text else None)
         )
-        cached = cib.derived[SETTINGS_SET_ID] = (cib.configuration_changes, entry)
+        cached = cib.derived_cache[SETTINGS_SET_ID] = (cib.configuration_changes, entry)
     assert isinstance(cached[1], _CacheEntry)
     return cached[1].agreed
 
 
 class _CacheEntry(msgspec.Struct, frozen=True):
     text: str
-    agreed: Agreed | None = None
+    agreed: AgreedSettings | None = None
 
 
 def is_configured_node(cib: Cib, name: str) -> bool:
@@ -201,7 +207,9 @@ def is_configured_node(cib: Cib, name: str) -> bool:
     This is False for a member that was removed, or that was renamed and does not know it yet.
     """
     agreed = agreed_settings(cib)
-    return agreed is None or any(name in settings.names for settings in (agreed, agreed.former) if settings is not None)
+    return agreed is None or any(
+        name in settings.node_names for settings in (agreed, agreed.previous_settings) if settings is not None
+    )
 
 
 def _stored_text(cib: Cib) -> str:
@@ -224,22 +232,22 @@ class NewerFormatError(Exception):
     """The file was written by a newer release."""
 
 
-def pack_settings(agreed: Agreed) -> bytes:
+def pack_settings(agreed: AgreedSettings) -> bytes:
     text = agreed.text.encode() + b"\n"
     return f"quorate-settings {FILE_FORMAT_VERSION} sha256={hashlib.sha256(text).hexdigest()}\n".encode() + text
 
 
-def unpack_settings(data: bytes) -> Agreed | None:
+def unpack_settings(data: bytes) -> AgreedSettings | None:
     """Return the settings in the contents of the file, or None if it is corrupt. Raises NewerFormatError."""
-    head = _HEADER_PATTERN.match(data)
-    if head is None:
+    header = _HEADER_PATTERN.match(data)
+    if header is None:
         return None
-    if parse_digits(head[1].decode()) > FILE_FORMAT_VERSION:
+    if parse_digits(header[1].decode()) > FILE_FORMAT_VERSION:
         raise NewerFormatError
-    text = data[head.end() :]
-    if hashlib.sha256(text).hexdigest().encode() != head[2]:
+    text = data[header.end() :]
+    if hashlib.sha256(text).hexdigest().encode() != header[2]:
         return None
     try:
-        return Agreed.parse(text.decode())
-    except (AgreedError, UnicodeDecodeError):
+        return AgreedSettings.parse(text.decode())
+    except (AgreedSettingsError, UnicodeDecodeError):
         return None

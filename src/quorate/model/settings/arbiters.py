@@ -10,24 +10,24 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from typing import Any
 
-from quorate.model.arbiters import ARBITERS_MAX, NATURES, Arbiter, Nature, kinds_of, option_errors
-from quorate.model.files.problems import Path
-from quorate.model.sentences import Said, say
+from quorate.model.arbiters import ARBITERS_MAX, POWER_BY_KIND, Arbiter, Nature, kinds_with_power, option_errors
+from quorate.model.files.problems import KeyPath
+from quorate.model.sentences import LocalizedText, say
 
 
-class ArbiterRules(ABC):
+class ArbiterReaderMixin(ABC):
     """The mixin of `parser.SettingsReader` that reads `[[arbiters]]`. The members that it needs from that class are
     declared first.
     """
 
-    # The keys for which an error was reported. A `Path` is the location of a key in the TOML document, not a file name.
-    invalid_paths: set[Path]
+    # The keys for which an error was reported. A `KeyPath` is the location of a key in the TOML document, not a file name.
+    invalid_paths: set[KeyPath]
 
     @abstractmethod
-    def _add_error(self, path: Path, problem: Said, remedy: Said) -> None: ...
+    def _add_error(self, path: KeyPath, problem: LocalizedText, remedy: LocalizedText) -> None: ...
 
     @abstractmethod
-    def _read_table(self, table: str, path: Path, raw: dict[str, Any]) -> dict[str, Any]: ...
+    def _read_table(self, table: str, path: KeyPath, raw: dict[str, Any]) -> dict[str, Any]: ...
 
     def _read_arbiters(self, raw: dict[str, Any]) -> list[Arbiter]:
         rows = raw.get("arbiters", [])
@@ -42,15 +42,15 @@ class ArbiterRules(ABC):
             )
         arbiters: list[Arbiter] = []
         for number, row in enumerate(rows[:ARBITERS_MAX]):
-            path: Path = ("arbiters", number)
+            path: KeyPath = ("arbiters", number)
             values = self._read_table("arbiters", path, row)
-            if not values["name"] or values["kind"] not in NATURES:
+            if not values["name"] or values["kind"] not in POWER_BY_KIND:
                 continue
             options = self._read_options(path, values["options"] or {})
             arbiter = Arbiter(**{**values, "options": options})
             for name, problem, remedy in option_errors(arbiter.kind, options):
                 self._add_error((*path, "options", name), problem, remedy)
-            self._check_times(path, arbiter, row)
+            self._check_arbiter_values(path, arbiter, row)
             if any(other.name == arbiter.name for other in arbiters):
                 self._add_error(
                     (*path, "name"), say("mistakes.arbiter-twice", name=arbiter.name), say("mistakes.own-arbiter-name")
@@ -58,7 +58,7 @@ class ArbiterRules(ABC):
             arbiters.append(arbiter)
         return arbiters
 
-    def _read_options(self, path: Path, raw_options: dict[str, Any]) -> dict[str, str]:
+    def _read_options(self, path: KeyPath, raw_options: dict[str, Any]) -> dict[str, str]:
         """Return an arbiter's options as strings. Numbers and booleans are spelled as in TOML, and a list is joined
         with spaces.
         """
@@ -77,15 +77,15 @@ class ArbiterRules(ABC):
                 )
         return options
 
-    def _check_times(self, path: Path, arbiter: Arbiter, row: dict[str, Any]) -> None:
+    def _check_arbiter_values(self, path: KeyPath, arbiter: Arbiter, row: dict[str, Any]) -> None:
         """Report a lease that is too short to be renewed, voting keys on an arbiter without votes, and a `delay`
         arbiter whose alarm would come after the failover.
         """
         is_voting = arbiter.nature is Nature.VOTE
-        if arbiter.nature is not Nature.POSTPONE and arbiter.valid_ms <= arbiter.renewal_period_ms:
+        if arbiter.nature is not Nature.POSTPONE and arbiter.grant_validity_ms <= arbiter.renewal_period_ms:
             self._add_error(
                 (*path, "lease_ms"),
-                say("mistakes.lease-short", lease_ms=arbiter.lease_ms, counted_ms=arbiter.valid_ms),
+                say("mistakes.lease-short", lease_ms=arbiter.lease_ms, counted_ms=arbiter.grant_validity_ms),
                 say("mistakes.lease-longer", least_ms=arbiter.renewal_period_ms),
             )
         for key in ("votes", "hold"):
@@ -93,7 +93,7 @@ class ArbiterRules(ABC):
                 self._add_error(
                     (*path, key),
                     say("mistakes.grants-nothing", kind=arbiter.kind, key=key),
-                    say("mistakes.remove-it-these-vote", kinds=kinds_of(Nature.VOTE)),
+                    say("mistakes.remove-it-these-vote", kinds=kinds_with_power(Nature.VOTE)),
                 )
         if (
             arbiter.kind == "delay"
@@ -106,12 +106,12 @@ class ArbiterRules(ABC):
                 say("mistakes.alarm-earlier"),
             )
 
-    def _has_error_under(self, path: Path) -> bool:
+    def _has_error_under(self, path: KeyPath) -> bool:
         return any(invalid_path[: len(path)] == path for invalid_path in self.invalid_paths)
 
-    def _check_arbiters(self, arbiters: list[Arbiter], node_votes: int) -> None:
+    def _check_arbiter_votes(self, arbiters: list[Arbiter], node_votes: int) -> None:
         """Report an error if the arbiters together have at least as many votes as the nodes."""
-        total = sum(arbiter.weight for arbiter in arbiters)
+        total = sum(arbiter.quorum_votes for arbiter in arbiters)
         if total and node_votes and total >= node_votes:
             self._add_error(
                 ("arbiters",),
@@ -119,7 +119,7 @@ class ArbiterRules(ABC):
                 say("mistakes.fewer-votes"),
             )
 
-    def _check_quorum(self, quorum: dict[str, Any], names: list[str], arbiters: list[Arbiter]) -> None:
+    def _check_quorum(self, quorum: dict[str, Any], node_names: list[str], arbiters: list[Arbiter]) -> None:
         """Report keys of [quorum] that conflict with each other or with the arbiters."""
         voting_arbiters = tuple(arbiter.name for arbiter in arbiters if arbiter.nature is Nature.VOTE)
         if quorum["two_node"] and voting_arbiters:
@@ -141,7 +141,7 @@ class ArbiterRules(ABC):
                     say("mistakes.excluded-by-arbiter", key=key, arbiters=voting_arbiters),
                     say("mistakes.remove-one"),
                 )
-        if quorum["last_man_standing"] and len(names) < 3:
+        if quorum["last_man_standing"] and len(node_names) < 3:
             self._add_error(
                 ("quorum", "last_man_standing"),
                 say("mistakes.no-last-man-of-two"),
@@ -150,9 +150,11 @@ class ArbiterRules(ABC):
         tie_breakers = quorum["auto_tie_breaker_node"].split()
         if tie_breakers in (["lowest"], ["highest"]):
             return
-        path: Path = ("quorum", "auto_tie_breaker_node")
+        path: KeyPath = ("quorum", "auto_tie_breaker_node")
         if not tie_breakers:
             self._add_error(path, say("mistakes.empty"), say("mistakes.write-breakers"))
         for name in tie_breakers:
-            if name not in names:
-                self._add_error(path, say("mistakes.no-node", node=name), say("mistakes.use-one", names=tuple(names)))
+            if name not in node_names:
+                self._add_error(
+                    path, say("mistakes.no-node", node=name), say("mistakes.use-one", names=tuple(node_names))
+                )

@@ -1,10 +1,10 @@
 """The changes that commands make to the cluster-wide settings. Each public function takes the current settings
-(`Agreed`) and returns the next ones.
+(`AgreedSettings`) and returns the next ones.
 
 This module assigns node IDs and link numbers, words the errors for impossible changes, and applies side effects. For
 example, `two_node` is disabled when a third node or a voting arbiter (an external tie-breaker) is added.
 
-The functions edit the settings as plain TOML values (`Raw`). `validate_raw` then checks the result by the rules of
+The functions edit the settings as plain TOML values (`RawTable`). `validate_raw` then checks the result by the rules of
 quorate.toml. `peer_requests` checks whether the machines match the new settings, and `core` decides when they take
 effect.
 """
@@ -15,21 +15,23 @@ import difflib
 import itertools
 from collections.abc import Mapping, Sequence
 
-from quorate.model.arbiters import NATURES, Nature
+from quorate.model.arbiters import POWER_BY_KIND, Nature
 from quorate.model.sentences import Sentence, say
 
-from . import NAME_PATTERN, NODE_ID_MAX, OPTIONS, SettingsKey, SettingType
-from .agreed import Agreed
+from . import NAME_PATTERN, NODE_ID_MAX, SETTINGS_KEYS, SettingsKey, SettingType
+from .agreed import AgreedSettings
 from .options import SETTABLE_KEY_NAMES
-from .raw import ChangeError, Raw, to_raw, validate_raw
+from .raw import RawTable, SettingsChangeError, to_raw, validate_raw
 
 NETWORK_LINK_KINDS = ("udp", "multicast", "broadcast")
 _VOTES_PREFIX = "votes."
 
 
-def _unknown_name_error(name: str, known_names: Sequence[str], kind: str) -> ChangeError:
+def _unknown_name_error(name: str, known_names: Sequence[str], kind: str) -> SettingsChangeError:
     close_matches = difflib.get_close_matches(name, known_names, n=1, cutoff=0.6)
-    return ChangeError(say("changes.unknown", what=kind, name=name, there=_suggestion(close_matches, known_names)))
+    return SettingsChangeError(
+        say("changes.unknown", what=kind, name=name, there=_suggestion(close_matches, known_names))
+    )
 
 
 def _suggestion(close_matches: Sequence[str], known_names: Sequence[str]) -> Sentence:
@@ -39,24 +41,24 @@ def _suggestion(close_matches: Sequence[str], known_names: Sequence[str]) -> Sen
     return say("changes.there-are", names=tuple(known_names)) if known_names else say("changes.there-is-none")
 
 
-def _find_row(raw: Raw, table: str, name: str) -> Raw:
-    """Return the row of a table that has this name. Raises ChangeError if there is none."""
-    rows: list[Raw] = raw[table]
+def _find_row(raw: RawTable, table: str, name: str) -> RawTable:
+    """Return the row of a table that has this name. Raises SettingsChangeError if there is none."""
+    rows: list[RawTable] = raw[table]
     match = next((row for row in rows if row["name"] == name), None)
     if match is None:
         raise _unknown_name_error(name, [row["name"] for row in rows], table.removesuffix("s"))
     return match
 
 
-def _check_new_name(raw: Raw, table: str, name: str) -> None:
+def _check_new_name(raw: RawTable, table: str, name: str) -> None:
     if not NAME_PATTERN.fullmatch(name):
-        raise ChangeError(say("changes.no-name", name=name))
+        raise SettingsChangeError(say("changes.no-name", name=name))
     if any(row["name"] == name for row in raw[table]):
         kind = table.removesuffix("s")
-        raise ChangeError(say("changes.name-taken", what=kind, name=name))
+        raise SettingsChangeError(say("changes.name-taken", what=kind, name=name))
 
 
-def add_node(agreed: Agreed, name: str, addresses: Sequence[str], votes: int = 1) -> Agreed:
+def add_node(agreed: AgreedSettings, name: str, addresses: Sequence[str], votes: int = 1) -> AgreedSettings:
     """Return the settings with a new node. `addresses` has one address for each network link, in the order of the
     links.
     """
@@ -64,12 +66,12 @@ def add_node(agreed: Agreed, name: str, addresses: Sequence[str], votes: int = 1
     _check_new_name(raw, "nodes", name)
     needed_two_node = _needs_two_node(raw)
     _set_addresses(raw, name, addresses)
-    raw["nodes"].append({"name": name, "id": _next_id(raw), "votes": votes})
+    raw["nodes"].append({"name": name, "id": _next_node_id(raw), "votes": votes})
     _adjust_quorum(raw, needed_two_node)
     return validate_raw(agreed, raw)
 
 
-def set_node_addresses(agreed: Agreed, name: str, addresses: Sequence[str]) -> Agreed:
+def set_node_addresses(agreed: AgreedSettings, name: str, addresses: Sequence[str]) -> AgreedSettings:
     """Return the settings with new addresses for a node. `addresses` is as in `add_node`."""
     raw = to_raw(agreed)
     _find_row(raw, "nodes", name)
@@ -77,13 +79,13 @@ def set_node_addresses(agreed: Agreed, name: str, addresses: Sequence[str]) -> A
     return validate_raw(agreed, raw)
 
 
-def _set_addresses(raw: Raw, name: str, addresses: Sequence[str]) -> None:
+def _set_addresses(raw: RawTable, name: str, addresses: Sequence[str]) -> None:
     networks = [link for link in raw["links"] if link["kind"] in NETWORK_LINK_KINDS]
     if not networks:
-        raise ChangeError(say("changes.no-network", node=name))
+        raise SettingsChangeError(say("changes.no-network", node=name))
     if len(addresses) != len(networks):
         names = tuple(link["name"] for link in networks)
-        raise ChangeError(
+        raise SettingsChangeError(
             say("changes.addresses-needed", node=name, needed=len(networks), links=names, given=len(addresses))
         )
     for link, address in zip(networks, addresses, strict=True):
@@ -91,11 +93,13 @@ def _set_addresses(raw: Raw, name: str, addresses: Sequence[str]) -> None:
             (node for node, used_address in link["addresses"].items() if used_address == address and node != name), None
         )
         if owner is not None:
-            raise ChangeError(say("changes.address-taken", address=address, owner=owner, link=link["name"], node=name))
+            raise SettingsChangeError(
+                say("changes.address-taken", address=address, owner=owner, link=link["name"], node=name)
+            )
         link["addresses"][name] = address
 
 
-def _next_id(raw: Raw) -> int:
+def _next_node_id(raw: RawTable) -> int:
     """Return the id for a new node. While higher ids are available, it avoids ids of removed nodes, which may still be
     remembered somewhere.
     """
@@ -107,13 +111,13 @@ def _next_id(raw: Raw) -> int:
     )
 
 
-def remove_node(agreed: Agreed, name: str) -> Agreed:
+def remove_node(agreed: AgreedSettings, name: str) -> AgreedSettings:
     """Return the settings without a node, and without its serial links."""
     raw = to_raw(agreed)
     _find_row(raw, "nodes", name)
     needed_two_node = _needs_two_node(raw)
     if len(raw["nodes"]) == 1:
-        raise ChangeError(say("changes.last-node", node=name))
+        raise SettingsChangeError(say("changes.last-node", node=name))
     raw["nodes"] = [node for node in raw["nodes"] if node["name"] != name]
     raw["links"] = [link for link in raw["links"] if name not in link.get("devices", {})]
     for link in raw["links"]:
@@ -124,7 +128,7 @@ def remove_node(agreed: Agreed, name: str) -> Agreed:
     return validate_raw(agreed, raw)
 
 
-def rename_node(agreed: Agreed, old_name: str, new_name: str) -> Agreed:
+def rename_node(agreed: AgreedSettings, old_name: str, new_name: str) -> AgreedSettings:
     """Return the settings with a node renamed. The node keeps its id, by which it learns its new name."""
     raw = to_raw(agreed)
     row = _find_row(raw, "nodes", old_name)
@@ -141,34 +145,36 @@ def rename_node(agreed: Agreed, old_name: str, new_name: str) -> Agreed:
     return validate_raw(agreed, raw)
 
 
-def _needs_two_node(raw: Raw) -> bool:
+def _needs_two_node(raw: RawTable) -> bool:
     """Return whether there are exactly two nodes, and neither a voting arbiter nor a tie breaker."""
-    has_voting_arbiter = any(NATURES.get(arbiter["kind"]) is Nature.VOTE for arbiter in raw["arbiters"])
+    has_voting_arbiter = any(POWER_BY_KIND.get(arbiter["kind"]) is Nature.VOTE for arbiter in raw["arbiters"])
     return len(raw["nodes"]) == 2 and not has_voting_arbiter and not raw["quorum"]["auto_tie_breaker"]
 
 
-def _adjust_quorum(raw: Raw, needed_two_node: bool) -> None:
+def _adjust_quorum(raw: RawTable, needed_two_node_before: bool) -> None:
     """Adjust [quorum] to the nodes and arbiters after a change.
 
     Two nodes without an arbiter need `two_node`, so that one can continue once the other is fenced. More nodes, or two
-    with an arbiter, can form a majority. `needed_two_node` is the result of `_needs_two_node` before the change. As
+    with an arbiter, can form a majority. `needed_two_node_before` is the result of `_needs_two_node` before the change. As
     long as that result stays the same, a value that the operator has set is kept.
     """
     needs_two_node, quorum = _needs_two_node(raw), raw["quorum"]
     if len(raw["nodes"]) < 3:
         quorum["last_man_standing"] = False
-    if needs_two_node != needed_two_node and quorum["two_node"] != needs_two_node:
+    if needs_two_node != needed_two_node_before and quorum["two_node"] != needs_two_node:
         quorum["two_node"] = quorum["wait_for_all"] = needs_two_node
 
 
-def add_link(agreed: Agreed, name: str, endpoints: Mapping[str, str], values: Mapping[str, str]) -> Agreed:
+def add_link(
+    agreed: AgreedSettings, name: str, endpoints: Mapping[str, str], values: Mapping[str, str]
+) -> AgreedSettings:
     """Return the settings with a new link.
 
     `endpoints` has the address or device of each node. `values` has the link's other keys, as text.
     """
     raw = to_raw(agreed)
     _check_new_name(raw, "links", name)
-    link: Raw = {"name": name, "number": _next_number(raw), "kind": _link_kind(endpoints)}
+    link: RawTable = {"name": name, "number": _next_link_number(raw), "kind": _link_kind(endpoints)}
     raw["links"].append(link)
     _change_link(raw, link, endpoints, values)
     return validate_raw(agreed, raw)
@@ -178,7 +184,7 @@ def _link_kind(endpoints: Mapping[str, str]) -> str:
     return "serial" if endpoints and all(endpoint.startswith("/") for endpoint in endpoints.values()) else "udp"
 
 
-def _next_number(raw: Raw) -> int:
+def _next_link_number(raw: RawTable) -> int:
     """Return the number for a new link.
 
     Packets carry the link number, so a recently removed link's number is not reused while higher numbers are available.
@@ -192,16 +198,18 @@ def _next_number(raw: Raw) -> int:
     )
 
 
-def change_link(agreed: Agreed, name: str, endpoints: Mapping[str, str], values: Mapping[str, str]) -> Agreed:
+def change_link(
+    agreed: AgreedSettings, name: str, endpoints: Mapping[str, str], values: Mapping[str, str]
+) -> AgreedSettings:
     raw = to_raw(agreed)
     link = _find_row(raw, "links", name)
     if not endpoints and not values:
-        raise ChangeError(say("changes.say-what-of-link", link=name))  # the command names nothing to change
+        raise SettingsChangeError(say("changes.say-what-of-link", link=name))  # the command names nothing to change
     _change_link(raw, link, endpoints, values)
     return validate_raw(agreed, raw)
 
 
-def _change_link(raw: Raw, link: Raw, endpoints: Mapping[str, str], values: Mapping[str, str]) -> None:
+def _change_link(raw: RawTable, link: RawTable, endpoints: Mapping[str, str], values: Mapping[str, str]) -> None:
     for node in endpoints:
         _find_row(raw, "nodes", node)
     link |= {name: _parse_value("links", name, text) for name, text in values.items()}
@@ -209,20 +217,20 @@ def _change_link(raw: Raw, link: Raw, endpoints: Mapping[str, str], values: Mapp
     link[key] = {**link.get(key, {}), **endpoints}
 
 
-def remove_link(agreed: Agreed, name: str) -> Agreed:
+def remove_link(agreed: AgreedSettings, name: str) -> AgreedSettings:
     raw = to_raw(agreed)
     _find_row(raw, "links", name)
     raw["links"] = [link for link in raw["links"] if link["name"] != name]
     if not raw["links"] and len(raw["nodes"]) > 1:
-        raise ChangeError(say("changes.only-link", link=name))
+        raise SettingsChangeError(say("changes.only-link", link=name))
     return validate_raw(agreed, raw)
 
 
-def change_engine(agreed: Agreed, engine: str) -> Agreed:
+def change_engine(agreed: AgreedSettings, engine: str) -> AgreedSettings:
     return validate_raw(agreed, {**to_raw(agreed), "engine": engine})
 
 
-def set_options(agreed: Agreed, values: Mapping[str, str]) -> Agreed:
+def set_options(agreed: AgreedSettings, values: Mapping[str, str]) -> AgreedSettings:
     """Return the settings with `values` applied. They are given as text, for keys of `SETTABLE_KEY_NAMES`, keys of [quorum], or
     `votes.NODE`.
     """
@@ -235,13 +243,13 @@ def set_options(agreed: Agreed, values: Mapping[str, str]) -> Agreed:
         elif name in raw["quorum"]:
             raw["quorum"][name] = _parse_value("quorum", name, text)
         else:
-            raise ChangeError(_not_settable_message(name, raw))
+            raise SettingsChangeError(_not_settable_message(name, raw))
     if raw["quorum"]["two_node"] and "two_node" in values and "wait_for_all" not in values:
         raw["quorum"]["wait_for_all"] = True
     return validate_raw(agreed, raw)
 
 
-def _not_settable_message(name: str, raw: Raw) -> Sentence:
+def _not_settable_message(name: str, raw: RawTable) -> Sentence:
     how_to_change = {
         "engine": say("changes.by-engine"),
         "cluster": say("changes.for-life"),  # the cluster name can never change
@@ -252,36 +260,36 @@ def _not_settable_message(name: str, raw: Raw) -> Sentence:
     }
     if name in how_to_change:
         return say("changes.not-set-so", name=name, how=how_to_change[name])
-    if any(option.name == name and option.table in ("", "watchdog", "alerts", "console") for option in OPTIONS):
+    if any(option.name == name and option.table in ("", "watchdog", "alerts", "console") for option in SETTINGS_KEYS):
         return say("changes.of-machine", name=name)  # a node-local key
     known_names = [*SETTABLE_KEY_NAMES, *raw["quorum"], "votes.NODE"]
     close_matches = difflib.get_close_matches(name, known_names, n=1, cutoff=0.6)
     return say("changes.unknown", what="option", name=name, there=_suggestion(close_matches, known_names))
 
 
-def add_arbiter(agreed: Agreed, name: str, kind: str, values: Mapping[str, str]) -> Agreed:
+def add_arbiter(agreed: AgreedSettings, name: str, kind: str, values: Mapping[str, str]) -> AgreedSettings:
     """Return the settings with a new arbiter. A voting arbiter replaces `two_node`."""
     raw = to_raw(agreed)
     _check_new_name(raw, "arbiters", name)
     needed_two_node = _needs_two_node(raw)
-    row: Raw = {"name": name, "kind": kind, "options": {}}
+    row: RawTable = {"name": name, "kind": kind, "options": {}}
     raw["arbiters"].append(row)
     _change_arbiter(row, values)
     _adjust_quorum(raw, needed_two_node)
     return validate_raw(agreed, raw)
 
 
-def change_arbiter(agreed: Agreed, name: str, values: Mapping[str, str]) -> Agreed:
+def change_arbiter(agreed: AgreedSettings, name: str, values: Mapping[str, str]) -> AgreedSettings:
     raw = to_raw(agreed)
     row = _find_row(raw, "arbiters", name)
     if not values:
         # the command names nothing to change
-        raise ChangeError(say("changes.say-what-of-arbiter", arbiter=name))
+        raise SettingsChangeError(say("changes.say-what-of-arbiter", arbiter=name))
     _change_arbiter(row, values)
     return validate_raw(agreed, raw)
 
 
-def remove_arbiter(agreed: Agreed, name: str) -> Agreed:
+def remove_arbiter(agreed: AgreedSettings, name: str) -> AgreedSettings:
     """Return the settings without an arbiter. Two nodes that are left without a voting arbiter get `two_node` again."""
     raw = to_raw(agreed)
     _find_row(raw, "arbiters", name)
@@ -291,9 +299,9 @@ def remove_arbiter(agreed: Agreed, name: str) -> Agreed:
     return validate_raw(agreed, raw)
 
 
-def _change_arbiter(row: Raw, values: Mapping[str, str]) -> None:
+def _change_arbiter(row: RawTable, values: Mapping[str, str]) -> None:
     """Set keys of an arbiter's row. Any other key is set in its options, where an empty value removes it."""
-    row_keys = {option.name for option in OPTIONS if option.table == "arbiters"} - {"name", "kind", "options"}
+    row_keys = {option.name for option in SETTINGS_KEYS if option.table == "arbiters"} - {"name", "kind", "options"}
     for key, text in values.items():
         if key in row_keys:
             row[key] = _parse_value("arbiters", key, text)
@@ -305,18 +313,18 @@ def _change_arbiter(row: Raw, values: Mapping[str, str]) -> None:
 
 def _parse_value(table: str, name: str, text: str) -> object:
     """Convert text to the TOML value of a key. Text of the wrong type is returned unchanged, for validation to reject."""
-    option = next((key for key in OPTIONS if (key.table, key.name) == (table, name)), None)
+    option = next((key for key in SETTINGS_KEYS if (key.table, key.name) == (table, name)), None)
     if option is None:
-        known_names = [key.name for key in OPTIONS if key.table == table]
+        known_names = [key.name for key in SETTINGS_KEYS if key.table == table]
         raise _unknown_name_error(name, known_names, "key")
-    return _convert(option, text)
+    return _convert_to_key_type(option, text)
 
 
-def _convert(option: SettingsKey, text: str) -> object:
+def _convert_to_key_type(option: SettingsKey, text: str) -> object:
     match option.kind:
         case SettingType.NUMBER if text.removeprefix("-").isdecimal() and len(text) <= 20:
             return int(text)
-        case SettingType.SWITCH:
+        case SettingType.BOOLEAN:
             return {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}.get(
                 text.lower(), text
             )

@@ -23,8 +23,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 import msgspec
 
-from quorate.model.escaping import invisible_names
-from quorate.model.sentences import Said, Sentence, say, with_remedy
+from quorate.model.escaping import invisible_character_names
+from quorate.model.sentences import LocalizedText, Sentence, say, with_remedy
 from quorate.model.settings import SerialLink, Settings, UdpLink
 from quorate.model.words import SaidError, in_words
 
@@ -37,8 +37,8 @@ LINKS_MAX = 8  # the limit of knet
 _TOKEN_DEFAULT, _COEFFICIENT_DEFAULT = 3000, 650
 PORT_DEFAULT = 5405
 _SLOW_FACTOR = 3  # timeouts above this multiple of token_ms get a warning
-TIMES_COMMENT = "# Together token_ms"  # the start of the comment that quorate writes above the timeouts
-LINK_MODE = "link_mode: active"  # send each message over all links
+TIMEOUTS_COMMENT_PREFIX = "# Together token_ms"  # the start of the comment that quorate writes above the timeouts
+LINK_MODE_LINE = "link_mode: active"  # send each message over all links
 _RETRANSMITS_DEFAULT = 4  # before a token counts as lost
 _RETRANSMIT_MS_MIN = 30  # Corosync rejects a file with a lower value
 _POLL_MS = 200  # how often libknet polls its links
@@ -52,12 +52,12 @@ _LISTENING_FLAG = "00010000"  # __SO_ACCEPTCON of the kernel
 class ConfError(SaidError):
     """The text is not a valid corosync.conf. The message gives the line."""
 
-    def __init__(self, source: str, line: int, what: Sentence, remedy: Said) -> None:
-        self.place = say("flaws.line-of", element=source, line=line)
-        self.what = what
+    def __init__(self, source: str, line: int, description: Sentence, remedy: LocalizedText) -> None:
+        self.location = say("flaws.line-of", element=source, line=line)
+        self.description = description
         self.remedy = remedy
-        self.problem = with_remedy(what, remedy)
-        super().__init__(say("flaws.at", place=self.place, problem=self.problem))
+        self.problem_with_remedy = with_remedy(description, remedy)
+        super().__init__(say("flaws.at", place=self.location, problem=self.problem_with_remedy))
 
 
 class Section(msgspec.Struct):
@@ -87,17 +87,17 @@ class ConfProblem(msgspec.Struct, frozen=True, kw_only=True):
     """An error or a warning about a corosync.conf. `severity` is "error" or "warning"."""
 
     severity: str
-    place: Said
-    what: Sentence
-    remedy: Said
+    location: LocalizedText = msgspec.field(name="place")
+    description: Sentence = msgspec.field(name="what")
+    remedy: LocalizedText
 
     @property
-    def problem(self) -> Said:
-        return with_remedy(self.what, self.remedy)
+    def problem_with_remedy(self) -> LocalizedText:
+        return with_remedy(self.description, self.remedy)
 
     @property
     def said(self) -> Sentence:
-        return say("flaws.at", place=self.place, problem=self.problem)
+        return say("flaws.at", place=self.location, problem=self.problem_with_remedy)
 
     def __str__(self) -> str:
         return in_words(self.said)
@@ -109,7 +109,7 @@ def split_token_ms(token_ms: int) -> tuple[int, int]:
     return token, token_ms - token
 
 
-def rings(settings: Settings) -> dict[int, UdpLink]:
+def udp_links_by_number(settings: Settings) -> dict[int, UdpLink]:
     """Return the udp links by their numbers, which Corosync uses too. Raises SaidError if Corosync cannot support the
     links.
     """
@@ -129,7 +129,7 @@ def _serial_link_names(settings: Settings) -> tuple[str, ...]:
     return tuple(link.name for link in settings.links if isinstance(link, SerialLink))
 
 
-def _retransmits(token: int) -> int:
+def _retransmit_count(token: int) -> int:
     """Return how often Corosync may retransmit the token: its default, or fewer times if the token timeout is too short
     for that.
     """
@@ -145,9 +145,9 @@ def _retransmit_ms(token: int, retransmits: int) -> int:
 
 def format_timeout_lines(token_ms: int) -> list[str]:
     token, consensus = split_token_ms(token_ms)
-    retransmits = _retransmits(token)
+    retransmits = _retransmit_count(token)
     return [
-        f"    {TIMES_COMMENT} = {token_ms} of quorate: a peer is lost after both have passed.",
+        f"    {TIMEOUTS_COMMENT_PREFIX} = {token_ms} of quorate: a peer is lost after both have passed.",
         f"    token: {token}",
         "    token_coefficient: 0",
         *([f"    token_retransmits_before_loss_const: {retransmits}"] if retransmits != _RETRANSMITS_DEFAULT else []),
@@ -162,7 +162,7 @@ class PingTiming(msgspec.Struct, frozen=True):
     timeout_ms: int
 
     @property
-    def is_steady(self) -> bool:
+    def survives_lost_pong(self) -> bool:
         """Return whether the link stays up when a single pong is lost."""
         return self.timeout_ms >= 2 * self.interval_ms + _POLL_MS // 2
 
@@ -228,7 +228,7 @@ def _can_keep_pings(custom_pings: Mapping[str, str], token_ms: int, is_only_link
         pings = _ping_timing(custom_pings, split_token_ms(token_ms)[0])
     except ValueError:
         return False
-    return pings.is_steady and (is_only_link or pings.can_fail_over_within(token_ms))
+    return pings.survives_lost_pong and (is_only_link or pings.can_fail_over_within(token_ms))
 
 
 def format_nodelist_lines(settings: Settings, links: Mapping[int, UdpLink]) -> list[str]:
@@ -251,14 +251,14 @@ def needs_two_node(settings: Settings, root: Section | None = None) -> bool:
     `two_node` together with that.
     """
     has_device = root is not None and bool(root.merged_section("quorum").subsections("device"))
-    has_tie_breaker = settings.quorum.auto_tie_breaker or any(arbiter.weight for arbiter in settings.arbiters)
+    has_tie_breaker = settings.quorum.auto_tie_breaker or any(arbiter.quorum_votes for arbiter in settings.arbiters)
     has_two_equal_nodes = len(settings.nodes) == 2 and all(node.votes == 1 for node in settings.nodes)
     return settings.quorum.two_node or (has_two_equal_nodes and has_tie_breaker and not has_device)
 
 
 def format_conf(settings: Settings, log_file: str = "", key_file: str = "") -> str:
     """Return the text of corosync.conf for these settings. Raises SaidError if Corosync cannot support them."""
-    links = rings(settings)
+    links = udp_links_by_number(settings)
     if any(node.votes == 0 for node in settings.nodes) and settings.quorum.two_node:
         raise SaidError(say("conf.votes-of-two"))
     lines = [
@@ -267,7 +267,7 @@ def format_conf(settings: Settings, log_file: str = "", key_file: str = "") -> s
         "    version: 2",
         f"    cluster_name: {settings.cluster}",
         "    transport: knet",
-        f"    {LINK_MODE}",
+        f"    {LINK_MODE_LINE}",
         "    crypto_cipher: aes256",
         "    crypto_hash: sha256",
         *([f"    keyfile: {key_file}"] if key_file else []),
@@ -287,7 +287,7 @@ def format_conf(settings: Settings, log_file: str = "", key_file: str = "") -> s
     return "\n".join(lines)
 
 
-def parse(text: str, source: str) -> Section:
+def parse_conf(text: str, source: str) -> Section:
     """Parse a corosync.conf and return its root section. Raises ConfError."""
     text = _check_encoding(text, source)
     root = Section("")
@@ -334,31 +334,33 @@ def _check_encoding(text: str, source: str) -> str:
     return text_without_bom
 
 
-def check(text: str, settings: Settings, source: str = CONF_FILE_DEFAULT) -> list[ConfProblem]:
+def check_conf(text: str, settings: Settings, source: str = CONF_FILE_DEFAULT) -> list[ConfProblem]:
     """Return the errors and warnings about a corosync.conf for a node with these settings."""
     try:
-        root = parse(text, source)
+        root = parse_conf(text, source)
     except ConfError as error:
-        return [ConfProblem(severity="error", place=error.place, what=error.what, remedy=error.remedy)]
+        return [
+            ConfProblem(severity="error", location=error.location, description=error.description, remedy=error.remedy)
+        ]
     problems = [
         ConfProblem(
             severity="warning",
-            place=f"{source}:{line_number}",
-            what=say("conf.unseen", characters=names),  # the line has invisible characters
+            location=f"{source}:{line_number}",
+            description=say("conf.unseen", characters=names),  # the line has invisible characters
             remedy=say("conf.type-again"),
         )
         for line_number, line in enumerate(text.split("\n"), start=1)
-        if (names := invisible_names(line)) and line.strip()[:1] not in ("", "#", "\ufeff")
+        if (names := invisible_character_names(line)) and line.strip()[:1] not in ("", "#", "\ufeff")
     ]
-    for checker in (_check_totem, _check_times, _check_pings, _check_nodes, _check_links, _check_quorum):
+    for checker in (_check_totem, _check_timeouts, _check_pings, _check_nodes, _check_links, _check_quorum):
         problems += (
-            ConfProblem(severity=severity, place=f"{source}: {location}", what=problem, remedy=remedy)
+            ConfProblem(severity=severity, location=f"{source}: {location}", description=problem, remedy=remedy)
             for severity, location, problem, remedy in checker(root, settings)
         )
     return problems
 
 
-_Finding = tuple[str, str, Sentence, Said]  # severity, location, problem, remedy
+_Finding = tuple[str, str, Sentence, LocalizedText]  # severity, location, problem, remedy
 
 
 def _check_totem(root: Section, settings: Settings) -> Iterator[_Finding]:
@@ -385,7 +387,7 @@ def _check_totem(root: Section, settings: Settings) -> Iterator[_Finding]:
         yield "warning", "totem.crypto_hash", say("conf.weak-hash", hash=digest), say("conf.use-sha256")
 
 
-def effective_times(root: Section) -> tuple[int, int]:
+def effective_timeouts(root: Section) -> tuple[int, int]:
     """Return the (token, consensus) in milliseconds that Corosync will use, given its defaults and the number of nodes.
     Raises ValueError.
     """
@@ -397,17 +399,17 @@ def effective_times(root: Section) -> tuple[int, int]:
     return token, int(totem.get("consensus", token * 12 // 10))
 
 
-def retransmission(root: Section) -> tuple[int, int]:
+def token_retransmit_timing(root: Section) -> tuple[int, int]:
     """Return Corosync's token retransmit interval in milliseconds, and the number of retransmits. Raises ValueError."""
     totem = root.merged_section("totem").values
-    token, _ = effective_times(root)
+    token, _ = effective_timeouts(root)
     retransmits = int(totem.get("token_retransmits_before_loss_const", 0)) or _RETRANSMITS_DEFAULT
     return int(totem.get("token_retransmit", 0)) or _retransmit_ms(token, retransmits), retransmits
 
 
 def is_token_accepted(root: Section) -> bool:
     """Return whether Corosync can start with this token timeout. Raises ValueError."""
-    return retransmission(root)[0] >= _RETRANSMIT_MS_MIN
+    return token_retransmit_timing(root)[0] >= _RETRANSMIT_MS_MIN
 
 
 def has_outdated_pings(root: Section, links: Collection[int]) -> bool:
@@ -425,13 +427,13 @@ def interface_values(root: Section, number: int) -> dict[str, str]:
     return next((section.values for section in sections if section.values.get("linknumber", "0") == str(number)), {})
 
 
-def _check_times(root: Section, settings: Settings) -> Iterator[_Finding]:
+def _check_timeouts(root: Section, settings: Settings) -> Iterator[_Finding]:
     try:
-        token, consensus = effective_times(root)
+        token, consensus = effective_timeouts(root)
     except ValueError:
         yield "error", "totem", say("conf.no-times"), say("conf.correct-them")
         return
-    total_ms, (good_token, good_consensus) = token + consensus, split_token_ms(settings.token_ms)
+    total_ms, (expected_token, expected_consensus) = token + consensus, split_token_ms(settings.token_ms)
     if settings.token_ms <= total_ms <= _SLOW_FACTOR * settings.token_ms:
         return
     is_short = total_ms < settings.token_ms
@@ -442,26 +444,26 @@ def _check_times(root: Section, settings: Settings) -> Iterator[_Finding]:
         consensus=consensus,
         token_ms=settings.token_ms,
     )
-    remedy = say("conf.write-times", token=good_token, consensus=good_consensus)
+    remedy = say("conf.write-times", token=expected_token, consensus=expected_consensus)
     yield "error" if is_short else "warning", "totem.token", problem, remedy
 
 
 def _check_pings(root: Section, settings: Settings) -> Iterator[_Finding]:
     """Check the timeouts that libknet and Corosync use in addition to the token: retransmits and link pings."""
     try:
-        token, consensus = effective_times(root)
-        retransmit_ms, retransmits = retransmission(root)
+        token, consensus = effective_timeouts(root)
+        retransmit_ms, retransmits = token_retransmit_timing(root)
         links = [link for link in settings.links if isinstance(link, UdpLink)]
         link_pings = [(link, _ping_timing(interface_values(root, link.number), token)) for link in links]
     except ValueError:
-        return  # reported by `_check_times`, or by Corosync itself
+        return  # reported by `_check_timeouts`, or by Corosync itself
     if not is_token_accepted(root):
         problem = say("conf.token-refused", token=token, retransmit_ms=retransmit_ms, least=_RETRANSMIT_MS_MIN)
-        yield "error", "totem.token", problem, say("conf.write-retransmits", retransmits=_retransmits(token))
+        yield "error", "totem.token", problem, say("conf.write-retransmits", retransmits=_retransmit_count(token))
     defaults = _default_pings(len(links) == 1)
     remedy = say("conf.write-pings", interval=defaults["knet_ping_interval"], timeout=defaults["knet_ping_timeout"])
     for link, pings in link_pings:
-        if not pings.is_steady:
+        if not pings.survives_lost_pong:
             problem = say("conf.link-shaky", link=link.name, timeout_ms=pings.timeout_ms, interval_ms=pings.interval_ms)
             yield "warning", f"totem.interface {link.number}", problem, remedy
     slowest_failover_ms, total_ms = (
@@ -602,7 +604,7 @@ def _is_cmap_socket(fields: list[str]) -> bool:
     )
 
 
-def key_problem(size: int, mode: int, owner: int) -> Said:
+def key_file_problem(size: int, mode: int, owner: int) -> LocalizedText:
     """Return what is wrong with Corosync's key file, with the remedy, or "" if nothing is."""
     if mode & 0o077:
         return with_remedy(say("conf.key-open", mode=f"{mode & 0o7777:04o}"), say("conf.close-key"))
@@ -614,6 +616,6 @@ def key_problem(size: int, mode: int, owner: int) -> Said:
     return ""
 
 
-def key_file(text: str, source: str) -> str:
+def key_file_path(text: str, source: str) -> str:
     """Return the path of the key file that Corosync uses with this configuration. Raises ConfError."""
-    return parse(text, source).merged_section("totem").values.get("keyfile", KEY_FILE_DEFAULT)
+    return parse_conf(text, source).merged_section("totem").values.get("keyfile", KEY_FILE_DEFAULT)

@@ -25,9 +25,9 @@ _BAD_TOKEN_CODES = ("conf.token-short", "conf.token-refused")
 class ReloadPlan(msgspec.Struct, frozen=True):
     """The steps that bring a running Corosync to new settings."""
 
-    steps: tuple[str, ...]  # the texts to write and reload, in order
-    final: str  # the text that must be in place at the next start
-    problem: Sentence | None = None  # why the last step is not `final`
+    step_texts: tuple[str, ...]  # the texts to write and reload, in order
+    final_text: str  # the text that must be in place at the next start
+    problem: Sentence | None = None  # why the last step is not `final_text`
     is_required: bool = True  # the new settings require the change; False if it only improves the link timeouts
 
 
@@ -37,8 +37,8 @@ def plan_reloads(text: str, current: Settings, target: Settings) -> ReloadPlan:
     Raises ConfError if the text is invalid, and SaidError if Corosync cannot support the settings.
     """
     corosync_conf.format_conf(target)  # only to raise SaidError for unsupported settings
-    root = corosync_conf.parse(text, "corosync.conf")
-    errors = [problem for problem in corosync_conf.check(text, target) if problem.severity == "error"]
+    root = corosync_conf.parse_conf(text, "corosync.conf")
+    errors = [problem for problem in corosync_conf.check_conf(text, target) if problem.severity == "error"]
     relevant_values = [
         (
             settings.nodes,
@@ -52,19 +52,19 @@ def plan_reloads(text: str, current: Settings, target: Settings) -> ReloadPlan:
     if not errors and relevant_values[0] == relevant_values[1]:
         updated_text = update_pings(text, target)
         return ReloadPlan((updated_text,) if updated_text != text else (), updated_text, is_required=False)
-    links = corosync_conf.rings(target)
-    keeps_times = current.token_ms == target.token_ms and not any(
-        error.what.code in _BAD_TOKEN_CODES for error in errors
+    links = corosync_conf.udp_links_by_number(target)
+    keeps_timeouts = current.token_ms == target.token_ms and not any(
+        error.description.code in _BAD_TOKEN_CODES for error in errors
     )
-    moved_links = tuple(number for number, link in links.items() if _is_moved(root, number, link))
-    final = _rewrite(text, root, target, links, keeps_times)
+    moved_links = tuple(number for number, link in links.items() if _is_link_moved(root, number, link))
+    final_text = _rewrite_conf(text, root, target, links, keeps_timeouts)
     if not moved_links:
-        return ReloadPlan((final,), final)
+        return ReloadPlan((final_text,), final_text)
     unchanged_links = {number: link for number, link in links.items() if number not in moved_links}
     remaining_links = [number for number in unchanged_links if _addresses(root, number)]
     if remaining_links:
-        return ReloadPlan((_rewrite(text, root, target, unchanged_links, keeps_times), final), final)
-    return ReloadPlan((), final, say("conf.link-moved", links=tuple(links[number].name for number in moved_links)))
+        return ReloadPlan((_rewrite_conf(text, root, target, unchanged_links, keeps_timeouts), final_text), final_text)
+    return ReloadPlan((), final_text, say("conf.link-moved", links=tuple(links[number].name for number in moved_links)))
 
 
 def update_pings(text: str, settings: Settings) -> str:
@@ -73,14 +73,14 @@ def update_pings(text: str, settings: Settings) -> str:
     A user's values are kept. A file with errors is returned unchanged, so that it still matches the error messages.
     """
     try:
-        root = corosync_conf.parse(text, "corosync.conf")
-        links = corosync_conf.rings(settings)
+        root = corosync_conf.parse_conf(text, "corosync.conf")
+        links = corosync_conf.udp_links_by_number(settings)
         if not corosync_conf.has_outdated_pings(root, links):
             return text
-        updated_text = _rewrite(text, root, settings, links, keeps_times=corosync_conf.is_token_accepted(root))
+        updated_text = _rewrite_conf(text, root, settings, links, keeps_timeouts=corosync_conf.is_token_accepted(root))
     except ValueError:
         return text
-    has_errors = any(problem.severity == "error" for problem in corosync_conf.check(updated_text, settings))
+    has_errors = any(problem.severity == "error" for problem in corosync_conf.check_conf(updated_text, settings))
     return text if has_errors else updated_text
 
 
@@ -91,7 +91,7 @@ def _addresses(root: corosync_conf.Section, number: int) -> dict[str, str]:
     return {name: address for name, address in addresses.items() if address}
 
 
-def _is_moved(root: corosync_conf.Section, number: int, link: UdpLink) -> bool:
+def _is_link_moved(root: corosync_conf.Section, number: int, link: UdpLink) -> bool:
     """Return whether the link is in the file with a different port or address."""
     old_addresses = _addresses(root, number)
     if not old_addresses:
@@ -102,12 +102,12 @@ def _is_moved(root: corosync_conf.Section, number: int, link: UdpLink) -> bool:
     )
 
 
-def _rewrite(
-    text: str, root: corosync_conf.Section, settings: Settings, links: Mapping[int, UdpLink], keeps_times: bool
+def _rewrite_conf(
+    text: str, root: corosync_conf.Section, settings: Settings, links: Mapping[int, UdpLink], keeps_timeouts: bool
 ) -> str:
     """Return the file with its nodes, links and timeouts replaced."""
-    totem = [] if "link_mode" in root.merged_section("totem").values else [f"    {corosync_conf.LINK_MODE}"]
-    totem += [] if keeps_times else corosync_conf.format_timeout_lines(settings.token_ms)
+    totem = [] if "link_mode" in root.merged_section("totem").values else [f"    {corosync_conf.LINK_MODE_LINE}"]
+    totem += [] if keeps_timeouts else corosync_conf.format_timeout_lines(settings.token_ms)
     for number, link in links.items():
         totem += corosync_conf.format_interface_lines(
             number, link, settings.token_ms, corosync_conf.interface_values(root, number), len(links) == 1
@@ -115,16 +115,18 @@ def _rewrite(
     quorum = [f"    expected_votes: {sum(node.votes for node in settings.nodes)}"] if 0 not in links else []
     quorum += ["    two_node: 1"] if corosync_conf.needs_two_node(settings, root) else []
     quorum += [f"    wait_for_all: {int(settings.quorum.wait_for_all)}"]  # otherwise two_node enables it
-    omitted_keys = {("totem", key) for key in _TIMEOUT_KEYS if not keeps_times}
+    omitted_keys = {("totem", key) for key in _TIMEOUT_KEYS if not keeps_timeouts}
     omitted_keys |= {("quorum", key) for key in ("expected_votes", "two_node", "wait_for_all")}
     lines = list(_filter_lines(text, omitted_keys, {"totem": totem, "quorum": quorum}))
     return "\n".join([*lines, *corosync_conf.format_nodelist_lines(settings, links), ""])
 
 
-def _filter_lines(text: str, omitted_keys: Collection[tuple[str, str]], added: dict[str, list[str]]) -> Iterator[str]:
+def _filter_lines(
+    text: str, omitted_keys: Collection[tuple[str, str]], added_lines: dict[str, list[str]]
+) -> Iterator[str]:
     """Yield all lines except the node list, the interfaces and `omitted_keys`.
 
-    The lines in `added` are appended to the first section with the corresponding name.
+    The lines in `added_lines` are appended to the first section with the corresponding name.
     """
     path: list[str] = []
     skip_depth = 0  # the depth of the section that is being skipped; 0: none
@@ -140,11 +142,11 @@ def _filter_lines(text: str, omitted_keys: Collection[tuple[str, str]], added: d
                 path.pop()
                 continue
             if len(path) == 1:
-                yield from added.pop(path[0], [])
+                yield from added_lines.pop(path[0], [])
             path.pop()
         elif len(path) == 1 and (path[0], stripped.partition(":")[0].strip()) in omitted_keys:
             continue
-        elif stripped.startswith(corosync_conf.TIMES_COMMENT) and ("totem", "token") in omitted_keys:
+        elif stripped.startswith(corosync_conf.TIMEOUTS_COMMENT_PREFIX) and ("totem", "token") in omitted_keys:
             continue
         if not skip_depth:
             yield line

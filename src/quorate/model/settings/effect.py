@@ -11,10 +11,10 @@ from collections.abc import Collection, Iterator, Mapping
 import msgspec
 
 from quorate.model.masked_urls import mask_urls
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 
 from . import Link, SerialLink
-from .agreed import Agreed
+from .agreed import AgreedSettings
 from .options import SETTABLE_KEY_NAMES
 
 _LEASE_KINDS = frozenset({"lock", "witness"})  # the kinds of arbiter that grant their votes as a lease
@@ -24,89 +24,98 @@ class VoteCounts(msgspec.Struct, frozen=True, kw_only=True):
     """The vote counts of a cluster."""
 
     total: int
-    needed: int
-    may_fail: int  # how many nodes, whichever they are, may fail at once while the arbiters answer
+    needed_for_quorum: int
+    tolerated_failures: int  # how many nodes, whichever they are, may fail at once while the arbiters answer
 
 
-def count_votes(agreed: Agreed) -> VoteCounts:
+def count_votes(agreed: AgreedSettings) -> VoteCounts:
     node_votes = sorted((node.votes for node in agreed.nodes), reverse=True)
-    total = sum(node_votes) + sum(arbiter.weight for arbiter in agreed.arbiters)
+    total = sum(node_votes) + sum(arbiter.quorum_votes for arbiter in agreed.arbiters)
     needed = total // 2 + 1
-    may_fail = sum(total - sum(node_votes[: count + 1]) >= needed for count in range(len(node_votes) - 1))
-    return VoteCounts(total=total, needed=needed, may_fail=1 if agreed.quorum.two_node else may_fail)
+    tolerated_failures = sum(total - sum(node_votes[: count + 1]) >= needed for count in range(len(node_votes) - 1))
+    return VoteCounts(
+        total=total, needed_for_quorum=needed, tolerated_failures=1 if agreed.quorum.two_node else tolerated_failures
+    )
 
 
-def no_quorum_reason(agreed: Agreed, online: Collection[str]) -> Said:
-    """Return why the `online` nodes would have no quorum under these settings, or "" if they would have quorum."""
-    if agreed.quorum.two_node and online:
+def no_quorum_reason(agreed: AgreedSettings, online_nodes: Collection[str]) -> LocalizedText:
+    """Return why the `online_nodes` nodes would have no quorum under these settings, or "" if they would have quorum."""
+    if agreed.quorum.two_node and online_nodes:
         return ""
-    counts, arbiter_votes = count_votes(agreed), sum(arbiter.weight for arbiter in agreed.arbiters)
-    online_votes = sum(node.votes for node in agreed.nodes if node.name in online) + arbiter_votes
-    if online_votes >= counts.needed:
+    counts, arbiter_votes = count_votes(agreed), sum(arbiter.quorum_votes for arbiter in agreed.arbiters)
+    online_votes = sum(node.votes for node in agreed.nodes if node.name in online_nodes) + arbiter_votes
+    if online_votes >= counts.needed_for_quorum:
         return ""
-    return say("changes.quorum-lost", votes=online_votes, total=counts.total, needed=counts.needed)
+    return say("changes.quorum-lost", votes=online_votes, total=counts.total, needed=counts.needed_for_quorum)
 
 
-def describe_change(former: Agreed, agreed: Agreed) -> tuple[Sentence, ...]:
+def describe_change(old_settings: AgreedSettings, new_settings: AgreedSettings) -> tuple[Sentence, ...]:
     """Return messages that describe a change of the settings.
 
     They cover what was added, removed and changed, then the votes if they differ, and finally when the vote of a new
     arbiter becomes available.
     """
     return (
-        *_describe_differences(former, agreed),
-        *_describe_votes(former, agreed),
-        *_describe_pending_votes(former, agreed),
+        *_describe_differences(old_settings, new_settings),
+        *_describe_votes(old_settings, new_settings),
+        *_describe_pending_votes(old_settings, new_settings),
     )
 
 
-def _describe_pending_votes(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
+def _describe_pending_votes(old_settings: AgreedSettings, new_settings: AgreedSettings) -> Iterator[Sentence]:
     """Point out new arbiters that cannot vote yet. The reported vote counts include them, but a new lock service takes
     time to grant its vote.
     """
-    old_names = {arbiter.name for arbiter in former.arbiters}
+    old_names = {arbiter.name for arbiter in old_settings.arbiters}
     new_names = tuple(
-        arbiter.name for arbiter in agreed.arbiters if arbiter.kind in _LEASE_KINDS and arbiter.name not in old_names
+        arbiter.name
+        for arbiter in new_settings.arbiters
+        if arbiter.kind in _LEASE_KINDS and arbiter.name not in old_names
     )
     if new_names:
         yield say("changes.arbiter-fresh", arbiters=new_names)
 
 
-def _describe_differences(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
+def _describe_differences(old_settings: AgreedSettings, new_settings: AgreedSettings) -> Iterator[Sentence]:
     new_names = {
-        old.name: new.name for old in former.nodes for new in agreed.nodes if old.id == new.id and old.name != new.name
+        old.name: new.name
+        for old in old_settings.nodes
+        for new in new_settings.nodes
+        if old.id == new.id and old.name != new.name
     }
     yield from (say("changes.node-renamed", former=old, name=new) for old, new in new_names.items())
-    old_names, names = {node.name for node in former.nodes}, {node.name for node in agreed.nodes}
-    for node in agreed.nodes:
+    old_names, names = {node.name for node in old_settings.nodes}, {node.name for node in new_settings.nodes}
+    for node in new_settings.nodes:
         if node.name not in old_names and node.name not in new_names.values():
-            networks = (link for link in agreed.links if not isinstance(link, SerialLink))
+            networks = (link for link in new_settings.links if not isinstance(link, SerialLink))
             addresses = tuple(
                 say("changes.address-on", address=link.addresses[node.name], link=link.name) for link in networks
             )
             yield say("changes.node-added", node=node.name, id=node.id, places=addresses)
-    for node in former.nodes:
+    for node in old_settings.nodes:
         if node.name not in names and node.name not in new_names:
             yield say("changes.node-removed", node=node.name)
-    for old_node in former.nodes:
-        new_node = next((node for node in agreed.nodes if node.id == old_node.id), old_node)
+    for old_node in old_settings.nodes:
+        new_node = next((node for node in new_settings.nodes if node.id == old_node.id), old_node)
         if new_node.votes != old_node.votes:
             yield say("changes.node-votes", node=new_node.name, former=old_node.votes, votes=new_node.votes)
-    yield from _describe_links(former, agreed, new_names)
-    yield from _describe_arbiters(former, agreed)
+    yield from _describe_links(old_settings, new_settings, new_names)
+    yield from _describe_arbiters(old_settings, new_settings)
     for name in (*SETTABLE_KEY_NAMES, "engine"):
-        old, new = getattr(former, name), getattr(agreed, name)
+        old, new = getattr(old_settings, name), getattr(new_settings, name)
         if old != new:
             yield say("changes.value", name=name, former=_format_value(old), value=_format_value(new))
-    for name in agreed.quorum.__struct_fields__:
-        old, new = getattr(former.quorum, name), getattr(agreed.quorum, name)
+    for name in new_settings.quorum.__struct_fields__:
+        old, new = getattr(old_settings.quorum, name), getattr(new_settings.quorum, name)
         if old != new:
             yield say("changes.value", name=name, former=_format_value(old), value=_format_value(new))
 
 
-def _describe_links(former: Agreed, agreed: Agreed, new_names: Mapping[str, str]) -> Iterator[Sentence]:
+def _describe_links(
+    old_settings: AgreedSettings, new_settings: AgreedSettings, new_names: Mapping[str, str]
+) -> Iterator[Sentence]:
     """Describe the changes to the links, which are matched by number."""
-    old_links, new_links = ({link.number: link for link in settings.links} for settings in (former, agreed))
+    old_links, new_links = ({link.number: link for link in settings.links} for settings in (old_settings, new_settings))
     for number, link in new_links.items():
         if number not in old_links:
             yield say("changes.link-added", link=link.name, kind=link.kind, ends=_format_endpoints(link))
@@ -143,9 +152,9 @@ def _format_endpoints(link: Link) -> tuple[str, ...]:
     return tuple(f"{node} {end}" for node, end in _endpoints(link).items())
 
 
-def _describe_arbiters(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
+def _describe_arbiters(old_settings: AgreedSettings, new_settings: AgreedSettings) -> Iterator[Sentence]:
     old_arbiters, new_arbiters = (
-        {arbiter.name: arbiter for arbiter in settings.arbiters} for settings in (former, agreed)
+        {arbiter.name: arbiter for arbiter in settings.arbiters} for settings in (old_settings, new_settings)
     )
     for name, arbiter in new_arbiters.items():
         if name not in old_arbiters:
@@ -162,36 +171,40 @@ def _describe_arbiters(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
     yield from (say("changes.arbiter-removed", arbiter=name) for name in old_arbiters if name not in new_arbiters)
 
 
-def _describe_votes(former: Agreed, agreed: Agreed) -> Iterator[Sentence]:
-    old_counts, new_counts = count_votes(former), count_votes(agreed)
-    if old_counts == new_counts and former.quorum == agreed.quorum:
+def _describe_votes(old_settings: AgreedSettings, new_settings: AgreedSettings) -> Iterator[Sentence]:
+    old_counts, new_counts = count_votes(old_settings), count_votes(new_settings)
+    if old_counts == new_counts and old_settings.quorum == new_settings.quorum:
         return
-    tolerance = _describe_tolerance(agreed, new_counts)
-    if old_counts.total == new_counts.total and old_counts.needed == new_counts.needed:
-        yield say("changes.votes", total=new_counts.total, needed=new_counts.needed, who=tolerance)
+    tolerance = _describe_fault_tolerance(new_settings, new_counts)
+    if old_counts.total == new_counts.total and old_counts.needed_for_quorum == new_counts.needed_for_quorum:
+        yield say("changes.votes", total=new_counts.total, needed=new_counts.needed_for_quorum, who=tolerance)
         return
     yield say(
         "changes.votes-before",
         total=new_counts.total,
-        needed=new_counts.needed,
-        before=old_counts.needed,
+        needed=new_counts.needed_for_quorum,
+        before=old_counts.needed_for_quorum,
         of=old_counts.total,
         who=tolerance,
     )
 
 
-def _describe_tolerance(agreed: Agreed, counts: VoteCounts) -> Sentence:
+def _describe_fault_tolerance(agreed: AgreedSettings, counts: VoteCounts) -> Sentence:
     if len(agreed.nodes) == 1:
         return say("changes.no-other")
     if agreed.quorum.two_node:
         return say("changes.either-may-fail")
-    if not counts.may_fail:
-        expendable_nodes = tuple(node.name for node in agreed.nodes if counts.total - node.votes >= counts.needed)
+    if not counts.tolerated_failures:
+        expendable_nodes = tuple(
+            node.name for node in agreed.nodes if counts.total - node.votes >= counts.needed_for_quorum
+        )
         return (
             say("changes.these-may-fail", nodes=expendable_nodes) if expendable_nodes else say("changes.none-may-fail")
         )
     return (
-        say("changes.several-may-fail", count=counts.may_fail) if counts.may_fail > 1 else say("changes.one-may-fail")
+        say("changes.several-may-fail", count=counts.tolerated_failures)
+        if counts.tolerated_failures > 1
+        else say("changes.one-may-fail")
     )
 
 

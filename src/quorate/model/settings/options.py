@@ -14,7 +14,7 @@ import msgspec
 from quorate.model.arbiters import (
     DRIFT_PPM_DEFAULT,
     LEASE_MS_DEFAULT,
-    NATURES,
+    POWER_BY_KIND,
     TIMEOUT_MS_DEFAULT,
     Nature,
     format_kinds,
@@ -35,11 +35,11 @@ class SettingType(enum.Enum):
     NAME = "name"  # letters, digits, "_", "-", "."
     PATH = "absolute path"
     NUMBER = "whole number"
-    SWITCH = "true or false"
+    BOOLEAN = "true or false"
     TEXT_LIST = "list of texts"
-    BY_NODE = "table node = text"
-    BY_NAME = "table name = value"
-    REASONS = 'table finding = "reason"'
+    TEXT_BY_NODE = "table node = text"
+    VALUE_BY_NAME = "table name = value"
+    REASON_BY_FINDING = 'table finding = "reason"'
 
 
 class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
@@ -54,8 +54,10 @@ class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
     shared: bool = False  # a top-level key that is the same on all nodes
     minimum: int | None = None
     maximum: int | None = None
-    values: tuple[Any, ...] = ()  # empty: any value is allowed
-    default_text: str = ""  # for a default that depends on other values
+    allowed_values: tuple[Any, ...] = msgspec.field(default=(), name="values")  # empty: any value is allowed
+    default_description: str = msgspec.field(
+        default="", name="default_text"
+    )  # for a default that depends on other values
 
 
 def _declare_shared_key(name: str) -> SettingsKey:
@@ -63,17 +65,17 @@ def _declare_shared_key(name: str) -> SettingsKey:
     return SettingsKey(
         table="",
         name=name,
-        kind={int: SettingType.NUMBER, bool: SettingType.SWITCH, str: SettingType.TEXT}[type(default)],
+        kind={int: SettingType.NUMBER, bool: SettingType.BOOLEAN, str: SettingType.TEXT}[type(default)],
         default=default,
         minimum=key.minimum,
         maximum=key.maximum,
-        values=key.values,
+        allowed_values=key.values,
         shared=True,
         description=key.text,
     )
 
 
-OPTIONS: tuple[SettingsKey, ...] = (
+SETTINGS_KEYS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="",
         name="cluster",
@@ -101,7 +103,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="engine",
         kind=SettingType.TEXT,
         default="heartbeat",
-        values=ENGINES,
+        allowed_values=ENGINES,
         shared=True,
         description="The program that sends heartbeats and messages between the nodes: `heartbeat` is part of "
         "quorate, `corosync` is Corosync 3 "
@@ -177,21 +179,21 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="quorum",
         name="two_node",
-        kind=SettingType.SWITCH,
+        kind=SettingType.BOOLEAN,
         default=False,
         description="For exactly two nodes: each node may continue alone after it has fenced the other one.",
     ),
     SettingsKey(
         table="quorum",
         name="wait_for_all",
-        kind=SettingType.SWITCH,
-        default_text="true with two_node, else false",
+        kind=SettingType.BOOLEAN,
+        default_description="true with two_node, else false",
         description="After each start of its cluster software, a node has no quorum until it has seen all nodes at the same time.",
     ),
     SettingsKey(
         table="quorum",
         name="last_man_standing",
-        kind=SettingType.SWITCH,
+        kind=SettingType.BOOLEAN,
         default=False,
         description="Nodes that stay away no longer count for quorum, so the remaining nodes keep a majority. The "
         "remaining nodes agree on each "
@@ -209,7 +211,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="quorum",
         name="auto_tie_breaker",
-        kind=SettingType.SWITCH,
+        kind=SettingType.BOOLEAN,
         default=False,
         description="If the cluster splits into two equal halves, the half with the tie-breaking node has quorum. You "
         "cannot use it with two_node "
@@ -256,7 +258,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="kind",
         kind=SettingType.TEXT,
         required=True,
-        values=tuple(NATURES),
+        allowed_values=tuple(POWER_BY_KIND),
         description=f"{format_kinds(Nature.VOTE, '`')} have votes. {format_kinds(Nature.VETO, '`')} can object. "
         f"{format_kinds(Nature.POSTPONE, '`')} postpone a takeover.",
     ),
@@ -304,7 +306,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="arbiters",
         name="hold",
-        kind=SettingType.SWITCH,
+        kind=SettingType.BOOLEAN,
         default=False,
         description="Only for kinds that vote. `true`: the node that runs the services always holds the grant. "
         "`false` (`smart` in the status): a "
@@ -324,7 +326,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="arbiters",
         name="options",
-        kind=SettingType.BY_NAME,
+        kind=SettingType.VALUE_BY_NAME,
         description="The keys that this kind has, see below. Write them as a table `[arbiters.options]`, or in braces.",
     ),
     SettingsKey(
@@ -332,7 +334,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="user",
         kind=SettingType.TEXT,
         default="",
-        default_text="hacluster if this user exists, else nobody",
+        default_description="hacluster if this user exists, else nobody",
         description="Alert agents run as this user when the manager runs as root.",
     ),
     SettingsKey(
@@ -348,7 +350,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="answer_url",
         kind=SettingType.TEXT,
         default="",
-        default_text="from answer_listen",
+        default_description="from answer_listen",
         description="First part of the link in an alert: the address under which people reach this node's receiver, "
         "for example through a proxy.",
     ),
@@ -380,7 +382,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="names",
         kind=SettingType.TEXT_LIST,
         default=None,
-        default_text="only those that the node knows itself",
+        default_description="only those that the node knows itself",
         description='More names and addresses under which people reach this node\'s console, such as `["db1.example.org"]`. '
         "Links begin with the first one. Requests for other names are refused.",
     ),
@@ -389,7 +391,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="certificate",
         kind=SettingType.TEXT,
         default="",
-        default_text="one that the cluster makes and renews",
+        default_description="one that the cluster makes and renews",
         description="Your own TLS certificate for the console (PEM, with its chain). A renewed file is used at once.",
     ),
     SettingsKey(
@@ -413,7 +415,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="nodes",
         kind=SettingType.TEXT_LIST,
         default=None,
-        default_text="no store",
+        default_description="no store",
         description='The two nodes that keep the store for `quorate claim NAME`, such as `["n1", "n2"]`. Write the same on both. A change '
         "takes effect at once.",
     ),
@@ -429,16 +431,16 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="store",
         name="allow",
-        kind=SettingType.BY_NAME,
+        kind=SettingType.VALUE_BY_NAME,
         default=None,
-        default_text='`{postgres = "/service/"}`',
+        default_description='`{postgres = "/service/"}`',
         description="Who may use the store at `listen`: users of this node, and how the names of their keys begin. "
         "root may use all these keys.",
     ),
     SettingsKey(
         table="doctor",
         name="accepted",
-        kind=SettingType.REASONS,
+        kind=SettingType.REASON_BY_FINDING,
         description='Findings of `quorate doctor` that you accept, each with your reason: `one-path = "there is only one cable"`.',
     ),
     SettingsKey(
@@ -454,7 +456,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.NUMBER,
         minimum=1,
         maximum=NODE_ID_MAX,
-        default_text="the low 31 bits of the node's IPv4 address on the first udp link",
+        default_description="the low 31 bits of the node's IPv4 address on the first udp link",
         description="The node's number, unique in the cluster. Never change it.",
     ),
     SettingsKey(
@@ -478,7 +480,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="kind",
         kind=SettingType.TEXT,
         required=True,
-        values=("udp", "multicast", "broadcast", "serial"),
+        allowed_values=("udp", "multicast", "broadcast", "serial"),
         description="`udp`: one packet to each node over a network. `multicast`, `broadcast`: one packet to all "
         "nodes. `serial`: a null-modem "
         "cable between two nodes.",
@@ -488,7 +490,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="number",
         kind=SettingType.NUMBER,
         default=None,
-        default_text="its place in the file, from 0",
+        default_description="its place in the file, from 0",
         minimum=0,
         maximum=255,
         description="The link's number in packets. It must stay the same while the link exists. The commands that "
@@ -506,7 +508,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
     SettingsKey(
         table="links",
         name="addresses",
-        kind=SettingType.BY_NODE,
+        kind=SettingType.TEXT_BY_NODE,
         description="For all kinds except serial: each node's own IP address on this link (all IPv4 or all IPv6; no host names).",
     ),
     SettingsKey(
@@ -539,13 +541,13 @@ OPTIONS: tuple[SettingsKey, ...] = (
         name="baud",
         kind=SettingType.NUMBER,
         default=115_200,
-        values=BAUD_RATES,
+        allowed_values=BAUD_RATES,
         description="For serial: speed of the line in baud.",
     ),
     SettingsKey(
         table="links",
         name="devices",
-        kind=SettingType.BY_NODE,
+        kind=SettingType.TEXT_BY_NODE,
         description="For serial: the device on each of the two nodes that the cable connects.",
     ),
 )
@@ -553,6 +555,6 @@ OPTIONS: tuple[SettingsKey, ...] = (
 TABLES = ("quorum", "nodes", "links", "watchdog", "alerts", "console", "store", "arbiters", "doctor")
 
 # The top-level keys that are the same on all nodes.
-SHARED_KEY_NAMES = tuple(option.name for option in OPTIONS if option.shared)
+SHARED_KEY_NAMES = tuple(option.name for option in SETTINGS_KEYS if option.shared)
 # The shared keys that `quorate set` can change. The cluster name is permanent, and the engine has its own command.
 SETTABLE_KEY_NAMES = tuple(name for name in SHARED_KEY_NAMES if name not in ("cluster", "engine"))

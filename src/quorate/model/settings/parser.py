@@ -2,7 +2,7 @@
 
 The entry point is `Settings.parse`. After an error, parsing continues with a placeholder value.
 
-A `Path` is the location of a key in the TOML document, such as ("nodes", 0, "id"). A `Mistake` is one error. `say`
+A `KeyPath` is the location of a key in the TOML document, such as ("nodes", 0, "id"). A `Mistake` is one error. `say`
 creates a localized message from a code in `model/words/english/mistakes.py`, and prints nothing.
 """
 
@@ -16,13 +16,13 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from quorate.model.files.problems import Mistake, Path, SettingsError, format_key_path, key_line_numbers, line_of
+from quorate.model.files.problems import KeyPath, Mistake, SettingsError, format_key_path, key_line_numbers, line_of
 from quorate.model.files.toml import TomlSyntaxError, values_of
 from quorate.model.node_names import NAME_PATTERN
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 
-from .arbiters import ArbiterRules
-from .options import NODE_ID_MAX, OPTIONS, TABLES, TOKEN_MS_MIN, SettingsKey, SettingType
+from .arbiters import ArbiterReaderMixin
+from .options import NODE_ID_MAX, SETTINGS_KEYS, TABLES, TOKEN_MS_MIN, SettingsKey, SettingType
 from .parts import (
     LINKS_MAX,
     NODES_MAX,
@@ -69,18 +69,18 @@ def _quorum_of(table: dict[str, Any]) -> Quorum:
     )
 
 
-class SettingsReader(ArbiterRules):
+class SettingsReader(ArbiterReaderMixin):
     """The parser for one file. It collects errors so that all of them are reported together."""
 
     def __init__(self, text: str, source: str) -> None:
         self.text = text
         self.source = source
         self.errors: list[Mistake] = []
-        self.invalid_paths: set[Path] = set()
+        self.invalid_paths: set[KeyPath] = set()
         self.key_lines = key_line_numbers(text)
 
-    def settings(self, make: Callable[..., SettingsT]) -> SettingsT:
-        """Parse and validate the whole file, and return the result of calling `make` with all values as keyword
+    def settings(self, build_settings: Callable[..., SettingsT]) -> SettingsT:
+        """Parse and validate the whole file, and return the result of calling `build_settings` with all values as keyword
         arguments.
         """
         raw = self._load()
@@ -99,18 +99,20 @@ class SettingsReader(ArbiterRules):
         link_rows = self._read_rows("links", raw)
         nodes = [self._read_table("nodes", ("nodes", number), row) for number, row in enumerate(node_rows)]
         links = [self._read_table("links", ("links", number), row) for number, row in enumerate(link_rows)]
-        names = [str(node["name"]) for node in nodes if node["name"]]
-        self._check_names(top_level, names)
+        node_names = [str(node["name"]) for node in nodes if node["name"]]
+        self._check_node_list(top_level, node_names)
         store = read_store_table(self._read_table("store", ("store",), self._subtable(raw, "store")), self._add_error)
-        built_links = [self._read_link(number, link, link_rows[number], names) for number, link in enumerate(links)]
+        built_links = [
+            self._read_link(number, link, link_rows[number], node_names) for number, link in enumerate(links)
+        ]
         valid_links = [
             msgspec.structs.replace(link, number=number)
             for link, number in zip(built_links, self._assign_link_numbers(links), strict=True)
             if link is not None
         ]
         self._check_links(valid_links)
-        self._check_engine(top_level["engine"], links)
-        self._check_paths_between(names, valid_links, len(valid_links) == len(link_rows))
+        self._check_engine_supports_links(top_level["engine"], links)
+        self._check_connectivity(node_names, valid_links, len(valid_links) == len(link_rows))
         built_nodes = self._read_nodes(nodes, valid_links)
         if quorum["two_node"] and len(node_rows) != 2:
             self._add_error(
@@ -121,14 +123,14 @@ class SettingsReader(ArbiterRules):
         if built_nodes and sum(node.votes for node in built_nodes) == 0:
             self._add_error(("nodes",), say("mistakes.no-votes"), say("mistakes.give-votes"))
         arbiters = self._read_arbiters(raw)
-        self._check_quorum(quorum, names, arbiters)
-        self._check_arbiters(arbiters, sum(node.votes for node in built_nodes))
-        self._check_token(top_level["token_min_ms"], top_level["token_ms"])
-        self._check_absolute(("watchdog", "device"), watchdog["device"], say("mistakes.write-watchdog"))
-        self._check_absolute(("log_file",), top_level["log_file"], say("mistakes.begin-or-empty"))
+        self._check_quorum(quorum, node_names, arbiters)
+        self._check_arbiter_votes(arbiters, sum(node.votes for node in built_nodes))
+        self._check_token_bounds(top_level["token_min_ms"], top_level["token_ms"])
+        self._check_absolute_path(("watchdog", "device"), watchdog["device"], say("mistakes.write-watchdog"))
+        self._check_absolute_path(("log_file",), top_level["log_file"], say("mistakes.begin-or-empty"))
         if self.errors:
             raise SettingsError(sorted(self.errors, key=lambda error: error.line or 1_000_000))
-        return make(
+        return build_settings(
             **{**top_level, "self_fence_command": tuple(top_level["self_fence_command"])},
             quorum=_quorum_of(quorum),
             nodes=tuple(sorted(built_nodes, key=lambda node: node.id)),
@@ -142,11 +144,11 @@ class SettingsReader(ArbiterRules):
             source=self.source,
         )
 
-    def _check_absolute(self, key: Path, path: object, remedy: Sentence) -> None:
-        if path and not str(path).startswith("/"):
-            self._add_error(key, say("mistakes.no-path", value=repr(path)), remedy)
+    def _check_absolute_path(self, key_path: KeyPath, file_path: object, remedy: Sentence) -> None:
+        if file_path and not str(file_path).startswith("/"):
+            self._add_error(key_path, say("mistakes.no-path", value=repr(file_path)), remedy)
 
-    def _check_token(self, token_min_ms: object, token_ms: object) -> None:
+    def _check_token_bounds(self, token_min_ms: object, token_ms: object) -> None:
         if not isinstance(token_min_ms, int) or not isinstance(token_ms, int):
             return  # already reported
         if token_min_ms and not TOKEN_MS_MIN <= token_min_ms <= token_ms:
@@ -190,11 +192,11 @@ class SettingsReader(ArbiterRules):
         return value
 
     def _check_unknown_keys(self, raw: dict[str, Any]) -> None:
-        known_keys = [option.name for option in OPTIONS if not option.table] + list(TABLES)
+        known_keys = [option.name for option in SETTINGS_KEYS if not option.table] + list(TABLES)
         self._check_keys_in((), raw, known_keys)
         for name in TABLES:
             value = raw.get(name)
-            keys = [option.name for option in OPTIONS if option.table == name]
+            keys = [option.name for option in SETTINGS_KEYS if option.table == name]
             if isinstance(value, dict):
                 self._check_keys_in((name,), value, keys)
             elif isinstance(value, list):
@@ -202,17 +204,17 @@ class SettingsReader(ArbiterRules):
                     if isinstance(row, dict):
                         self._check_keys_in((name, number), row, keys)
 
-    def _check_keys_in(self, path: Path, table: dict[str, Any], known_keys: Sequence[str]) -> None:
+    def _check_keys_in(self, path: KeyPath, table: dict[str, Any], known_keys: Sequence[str]) -> None:
         for key in table:
             if key in known_keys:
                 continue
             close_matches = difflib.get_close_matches(key, known_keys, n=1, cutoff=0.6)
-            tables = {option.table for option in OPTIONS if option.name == key}
-            home_tables = [table or "the top" for table in ("", *TABLES) if table in tables]
-            if home_tables:
-                at_top = home_tables[0] == "the top"
+            tables = {option.table for option in SETTINGS_KEYS if option.name == key}
+            tables_with_key = [table or "the top" for table in ("", *TABLES) if table in tables]
+            if tables_with_key:
+                at_top = tables_with_key[0] == "the top"
                 # the key belongs at the top level, or in another table
-                remedy = say("mistakes.of-top") if at_top else say("mistakes.of-table", table=home_tables[0])
+                remedy = say("mistakes.of-top") if at_top else say("mistakes.of-table", table=tables_with_key[0])
             elif close_matches:
                 remedy = say("mistakes.did-you-mean", name=close_matches[0])
             else:
@@ -221,15 +223,15 @@ class SettingsReader(ArbiterRules):
 
     # -- values --
 
-    def _read_table(self, table: str, path: Path, raw: dict[str, Any]) -> dict[str, Any]:
+    def _read_table(self, table: str, path: KeyPath, raw: dict[str, Any]) -> dict[str, Any]:
         return {
             option.name: self._read_value(option, (*path, option.name), raw.get(option.name))
-            for option in OPTIONS
+            for option in SETTINGS_KEYS
             if option.table == table
         }
 
-    def _read_value(self, option: SettingsKey, path: Path, value: Any) -> Any:
-        fallback = _fallback(option)
+    def _read_value(self, option: SettingsKey, path: KeyPath, value: Any) -> Any:
+        fallback = _fallback_value(option)
         if value is None:
             if option.required:
                 self._add_error(
@@ -240,11 +242,11 @@ class SettingsReader(ArbiterRules):
         if type_error:
             self._add_error(path, type_error, _REMEDIES[option.kind])
             return fallback
-        if option.values and value not in option.values:
+        if option.allowed_values and value not in option.allowed_values:
             close_matches = difflib.get_close_matches(
-                str(value), [str(allowed) for allowed in option.values], n=1, cutoff=0.6
+                str(value), [str(allowed) for allowed in option.allowed_values], n=1, cutoff=0.6
             )
-            allowed_values = tuple(str(allowed) for allowed in option.values)
+            allowed_values = tuple(str(allowed) for allowed in option.allowed_values)
             remedy = (
                 say("mistakes.use-or-mean", names=allowed_values, name=close_matches[0])
                 if close_matches
@@ -260,27 +262,27 @@ class SettingsReader(ArbiterRules):
             return fallback
         return value
 
-    def _check_names(self, top_level: dict[str, Any], names: list[str]) -> None:
+    def _check_node_list(self, top_level: dict[str, Any], node_names: list[str]) -> None:
         first_index: dict[str, int] = {}
-        for number, name in enumerate(names):
+        for number, name in enumerate(node_names):
             if name in first_index:
                 self._add_error(
                     ("nodes", number, "name"), say("mistakes.name-twice", name=name), say("mistakes.own-name")
                 )
             first_index.setdefault(name, number)
         node = top_level["node"]
-        if node and names and node not in names:
-            close_matches = difflib.get_close_matches(node, names, n=1, cutoff=0.6)
+        if node and node_names and node not in node_names:
+            close_matches = difflib.get_close_matches(node, node_names, n=1, cutoff=0.6)
             hint = (
                 say("mistakes.did-you-mean", name=close_matches[0])
                 if close_matches
-                else say("mistakes.add-node-or-use", names=tuple(names))
+                else say("mistakes.add-node-or-use", names=tuple(node_names))
             )
             self._add_error(("node",), say("mistakes.not-in-nodes", node=node), hint)
 
     # -- links --
 
-    def _check_engine(self, engine: str, links: list[dict[str, Any]]) -> None:
+    def _check_engine_supports_links(self, engine: str, links: list[dict[str, Any]]) -> None:
         for number, link in enumerate(links):
             if engine == "corosync" and link["kind"] in ("multicast", "broadcast"):
                 self._add_error(
@@ -290,8 +292,10 @@ class SettingsReader(ArbiterRules):
                     say("mistakes.write-udp"),
                 )
 
-    def _read_link(self, number: int, link: dict[str, Any], raw: dict[str, Any], names: list[str]) -> Link | None:
-        path: Path = ("links", number)
+    def _read_link(
+        self, link_index: int, link: dict[str, Any], raw: dict[str, Any], node_names: list[str]
+    ) -> Link | None:
+        path: KeyPath = ("links", link_index)
         kind = link["kind"]
         if kind not in _LINK_KEYS:
             return None
@@ -305,14 +309,14 @@ class SettingsReader(ArbiterRules):
                     say("mistakes.remove-or-change-kind"),
                 )
         if kind == "serial":
-            return self._read_serial_link(path, link, raw, names)
+            return self._read_serial_link(path, link, raw, node_names)
         errors_before = len(self.errors)
-        version = self._check_addresses(path, link["addresses"], raw, names)
+        ip_version = self._check_addresses(path, link["addresses"], raw, node_names)
         if kind == "multicast":
-            self._check_group(path, link["group"], version)
+            self._check_multicast_group(path, link["group"], ip_version)
         elif kind == "broadcast":
-            self._check_broadcast(path, link["broadcast"], version)
-        if version is None or len(self.errors) > errors_before:
+            self._check_broadcast(path, link["broadcast"], ip_version)
+        if ip_version is None or len(self.errors) > errors_before:
             return None
         name, port = link["name"], link["port"]
         addresses = {node: _canonical_address(address) for node, address in link["addresses"].items()}
@@ -331,15 +335,15 @@ class SettingsReader(ArbiterRules):
         free_numbers = (number for number in itertools.count() if number not in explicit_numbers)
         return [next(free_numbers) if link["number"] is None else link["number"] for link in links]
 
-    def _check_addresses(self, path: Path, addresses: Any, raw: dict[str, Any], names: list[str]) -> int | None:
+    def _check_addresses(self, path: KeyPath, addresses: Any, raw: dict[str, Any], node_names: list[str]) -> int | None:
         """Validate the addresses of a link. Return the IP version that they all share, or None if there is none."""
         key_path = (*path, "addresses")
         if addresses is None:
             if "addresses" not in raw:
                 self._add_error(key_path, say("mistakes.missing"), say("mistakes.write-addresses"))
             return None
-        self._check_node_names(key_path, addresses, names)
-        nodes_without_address = [name for name in names if name not in addresses]
+        self._check_node_names(key_path, addresses, node_names)
+        nodes_without_address = [name for name in node_names if name not in addresses]
         if nodes_without_address:
             self._add_error(
                 key_path,
@@ -365,7 +369,7 @@ class SettingsReader(ArbiterRules):
         return min(versions) if len(versions) == 1 else None
 
     def _parse_node_address(
-        self, key_path: Path, node: str, text: str
+        self, key_path: KeyPath, node: str, text: str
     ) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
         try:
             address = ipaddress.ip_address(text)
@@ -375,7 +379,9 @@ class SettingsReader(ArbiterRules):
         if address.is_unspecified or address.is_multicast or text == "255.255.255.255":
             self._add_error(
                 # not the address of a single host
-                key_path, say("mistakes.not-of-one", address=text, node=node), say("mistakes.nodes-own-address")
+                key_path,
+                say("mistakes.not-of-one", address=text, node=node),
+                say("mistakes.nodes-own-address"),
             )
         elif address.version == 6 and address.is_link_local:
             self._add_error(
@@ -385,9 +391,9 @@ class SettingsReader(ArbiterRules):
             )
         return address
 
-    def _check_group(self, path: Path, text: str | None, version: int | None) -> None:
+    def _check_multicast_group(self, path: KeyPath, text: str | None, ip_version: int | None) -> None:
         key_path = (*path, "group")
-        example = "239.192.7.1" if version != 6 else "ff05::7:1"
+        example = "239.192.7.1" if ip_version != 6 else "ff05::7:1"
         if text is None:
             if key_path not in self.invalid_paths:
                 self._add_error(key_path, say("mistakes.missing"), say("mistakes.write-group", example=example))
@@ -405,19 +411,21 @@ class SettingsReader(ArbiterRules):
                 say("mistakes.no-multicast", address=text),
                 say("mistakes.use-multicast"),
             )
-        elif version is not None and group.version != version:
-            problem = say("mistakes.other-version", address=text, version=group.version, others=version)
+        elif ip_version is not None and group.version != ip_version:
+            problem = say("mistakes.other-version", address=text, version=group.version, others=ip_version)
             self._add_error(key_path, problem, say("mistakes.use-group", example=example))
         elif group.version == 6 and (int(group) >> 112) & 0xF == 1:
             # scope 1 is interface-local
             self._add_error(key_path, say("mistakes.scope-one", address=text), say("mistakes.use-scope"))
 
-    def _check_broadcast(self, path: Path, text: str, version: int | None) -> None:
+    def _check_broadcast(self, path: KeyPath, text: str, ip_version: int | None) -> None:
         key_path = (*path, "broadcast")
-        if version == 6:
+        if ip_version == 6:
             self._add_error(
                 # IPv6 has no broadcast
-                (*path, "addresses"), say("mistakes.no-broadcast-of-six"), say("mistakes.use-kind-multicast")
+                (*path, "addresses"),
+                say("mistakes.no-broadcast-of-six"),
+                say("mistakes.use-kind-multicast"),
             )
         try:
             address = ipaddress.IPv4Address(text)
@@ -428,7 +436,7 @@ class SettingsReader(ArbiterRules):
             self._add_error(key_path, say("mistakes.no-broadcast", address=text), say("mistakes.write-broadcast"))
 
     def _read_serial_link(
-        self, path: Path, link: dict[str, Any], raw: dict[str, Any], names: list[str]
+        self, path: KeyPath, link: dict[str, Any], raw: dict[str, Any], node_names: list[str]
     ) -> SerialLink | None:
         errors_before = len(self.errors)
         key_path = (*path, "devices")
@@ -437,7 +445,7 @@ class SettingsReader(ArbiterRules):
             if "devices" not in raw:
                 self._add_error(key_path, say("mistakes.missing"), say("mistakes.write-devices"))
             return None
-        self._check_node_names(key_path, devices, names)
+        self._check_node_names(key_path, devices, node_names)
         if len(devices) != 2:
             self._add_error(
                 key_path,
@@ -453,10 +461,10 @@ class SettingsReader(ArbiterRules):
             return None
         return SerialLink(name=link["name"], baud=link["baud"], devices=dict(devices))
 
-    def _check_node_names(self, key_path: Path, by_node: Mapping[str, str], names: list[str]) -> None:
+    def _check_node_names(self, key_path: KeyPath, by_node: Mapping[str, str], node_names: list[str]) -> None:
         for node in by_node:
-            if node not in names:
-                close_matches = difflib.get_close_matches(node, names, n=1, cutoff=0.6)
+            if node not in node_names:
+                close_matches = difflib.get_close_matches(node, node_names, n=1, cutoff=0.6)
                 self._add_error(
                     key_path,
                     say("mistakes.no-node", node=node),
@@ -529,17 +537,17 @@ class SettingsReader(ArbiterRules):
                 )
             sockets[endpoint] = link.name
 
-    def _check_paths_between(self, names: list[str], links: list[Link], all_links_valid: bool) -> None:
+    def _check_connectivity(self, node_names: list[str], links: list[Link], all_links_valid: bool) -> None:
         """Check that every pair of nodes is connected. Any valid network link connects all nodes."""
         if not all_links_valid or not links or any(not isinstance(link, SerialLink) for link in links):
             return
         connected_pairs = {frozenset(link.devices) for link in links if isinstance(link, SerialLink)}
-        for number, name in enumerate(names):
-            for other in names[number + 1 :]:
-                if frozenset((name, other)) not in connected_pairs:
+        for number, name in enumerate(node_names):
+            for other_name in node_names[number + 1 :]:
+                if frozenset((name, other_name)) not in connected_pairs:
                     self._add_error(
                         ("links",),
-                        say("mistakes.no-path-between", one=name, other=other),
+                        say("mistakes.no-path-between", one=name, other=other_name),
                         say("mistakes.add-link-between"),
                     )
 
@@ -575,7 +583,7 @@ class SettingsReader(ArbiterRules):
             nodes.append(ConfiguredNode(name=name, id=node_id, votes=row["votes"]))
         return nodes
 
-    def _add_error(self, path: Path, problem: Said, remedy: Said) -> None:
+    def _add_error(self, path: KeyPath, problem: LocalizedText, remedy: LocalizedText) -> None:
         self.invalid_paths.add(path)
         self.errors.append(
             Mistake(
@@ -592,7 +600,7 @@ def _has_one_row(rows: Any) -> bool:
     return isinstance(rows, list) and len(rows) == 1
 
 
-def _fallback(option: SettingsKey) -> Any:
+def _fallback_value(option: SettingsKey) -> Any:
     """Return the value to continue with if a key is missing or invalid, so that the rest can still be checked."""
     if option.required:
         return ""
@@ -604,11 +612,11 @@ _REMEDIES: Mapping[SettingType, Sentence] = {
     SettingType.NAME: say("mistakes.write-name"),
     SettingType.PATH: say("mistakes.write-path"),
     SettingType.NUMBER: say("mistakes.write-number"),
-    SettingType.SWITCH: say("mistakes.write-switch"),
+    SettingType.BOOLEAN: say("mistakes.write-switch"),
     SettingType.TEXT_LIST: say("mistakes.write-words"),
-    SettingType.BY_NODE: say("mistakes.write-by-node"),
-    SettingType.BY_NAME: say("mistakes.write-by-name"),
-    SettingType.REASONS: say("mistakes.write-reasons"),
+    SettingType.TEXT_BY_NODE: say("mistakes.write-by-node"),
+    SettingType.VALUE_BY_NAME: say("mistakes.write-by-name"),
+    SettingType.REASON_BY_FINDING: say("mistakes.write-reasons"),
 }
 
 
@@ -630,17 +638,17 @@ def _check_type(kind: SettingType, value: Any) -> tuple[bool, str]:
             return isinstance(value, str) and value.startswith("/"), "mistakes.no-path"
         case SettingType.NUMBER:
             return isinstance(value, int) and not isinstance(value, bool), "mistakes.no-number"
-        case SettingType.SWITCH:
+        case SettingType.BOOLEAN:
             return isinstance(value, bool), "mistakes.no-switch"
         case SettingType.TEXT_LIST:
             return isinstance(value, list) and all(isinstance(item, str) for item in value), "mistakes.no-words"
-        case SettingType.BY_NAME:
+        case SettingType.VALUE_BY_NAME:
             return isinstance(value, dict), "mistakes.not-by-name"
-        case SettingType.BY_NODE:
+        case SettingType.TEXT_BY_NODE:
             return isinstance(value, dict) and all(
                 isinstance(text, str) for text in value.values()
             ), "mistakes.not-by-node"
-        case SettingType.REASONS:
+        case SettingType.REASON_BY_FINDING:
             is_valid = isinstance(value, dict) and all(
                 isinstance(text, str) and text.strip() for text in value.values()
             )

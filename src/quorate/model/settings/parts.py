@@ -11,7 +11,7 @@ from typing import Any, ClassVar
 import msgspec
 
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 
 NODES_MAX = 32
 LINKS_MAX = 8
@@ -114,7 +114,9 @@ class WatchdogSettings(msgspec.Struct, frozen=True, kw_only=True):
 # (docs/store.md).
 
 
-AddError = Callable[[tuple[str | int, ...], Said, Said], None]  # reports an error: key path, problem, remedy
+ErrorReporter = Callable[
+    [tuple[str | int, ...], LocalizedText, LocalizedText], None
+]  # reports an error: key path, problem, remedy
 
 
 _URL = lazy_pattern(r"https?://[^\s?#]+")
@@ -139,7 +141,7 @@ class AlertsTable(msgspec.Struct, frozen=True, kw_only=True):
         return f"{scheme}://{f'[{address}]' if ':' in address else address}:{port}"
 
 
-def read_alerts_table(table: Mapping[str, Any], add_error: AddError) -> AlertsTable:
+def read_alerts_table(table: Mapping[str, Any], add_error: ErrorReporter) -> AlertsTable:
     """Build [alerts] from the table's values, and report errors through `add_error`."""
     listen = None
     if table["answer_listen"]:
@@ -194,11 +196,13 @@ class ConsoleTable(msgspec.Struct, frozen=True, kw_only=True):
     names: tuple[str, ...] = ()  # the host names at which users reach the node
     certificate: str = ""
     certificate_key: str = ""
-    metrics: tuple[str, int] | None = None  # the address and port for Prometheus, or None
+    metrics_listen: tuple[str, int] | None = msgspec.field(
+        default=None, name="metrics"
+    )  # the address and port for Prometheus, or None
 
     @property
     def is_enabled(self) -> bool:
-        return self.listen is not None or self.metrics is not None
+        return self.listen is not None or self.metrics_listen is not None
 
     @property
     def is_plain_http(self) -> bool:
@@ -208,7 +212,7 @@ class ConsoleTable(msgspec.Struct, frozen=True, kw_only=True):
         return self.listen is None or (not self.certificate and ipaddress.ip_address(self.listen[0]).is_loopback)
 
 
-def read_console_table(table: Mapping[str, Any], add_error: AddError) -> ConsoleTable:
+def read_console_table(table: Mapping[str, Any], add_error: ErrorReporter) -> ConsoleTable:
     """Build [console] from the table's values, and report errors through `add_error`."""
     for name in ("certificate", "certificate_key"):
         if table[name] and not str(table[name]).startswith("/"):
@@ -230,14 +234,14 @@ def read_console_table(table: Mapping[str, Any], add_error: AddError) -> Console
         )
     return ConsoleTable(
         listen=_console_address(table, "listen", add_error),
-        metrics=_console_address(table, "metrics_listen", add_error),
+        metrics_listen=_console_address(table, "metrics_listen", add_error),
         names=names,
         certificate=table["certificate"],
         certificate_key=table["certificate_key"],
     )
 
 
-def _console_address(table: Mapping[str, Any], name: str, add_error: AddError) -> tuple[str, int] | None:
+def _console_address(table: Mapping[str, Any], name: str, add_error: ErrorReporter) -> tuple[str, int] | None:
     text = str(table[name])
     if not text:
         return None
@@ -261,7 +265,7 @@ def _is_host(name: str) -> bool:
 
 
 ETCD_PORT = 2379
-PATRONI_ALLOW = {"postgres": "/service/"}  # the user and key prefix that Patroni and its packages use
+PATRONI_KEY_PREFIXES = {"postgres": "/service/"}  # the user and key prefix that Patroni and its packages use
 
 
 class StoreTable(msgspec.Struct, frozen=True, kw_only=True):
@@ -270,10 +274,10 @@ class StoreTable(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...] = ()  # two nodes, or none if there is no store
     listen: tuple[str, int] | None = None  # the address and port for etcd clients such as Patroni, or None
     # for each local user, the prefix of the keys that the user may access
-    allow: Mapping[str, str] = msgspec.field(default_factory=lambda: dict(PATRONI_ALLOW))
+    key_prefixes: Mapping[str, str] = msgspec.field(name="allow", default_factory=lambda: dict(PATRONI_KEY_PREFIXES))
 
 
-def read_store_table(table: Mapping[str, Any], add_error: AddError) -> StoreTable:
+def read_store_table(table: Mapping[str, Any], add_error: ErrorReporter) -> StoreTable:
     """Build [store] from the table's values.
 
     An unknown node name is only a warning, not an error, because a node that was renamed must still start.
@@ -282,8 +286,8 @@ def read_store_table(table: Mapping[str, Any], add_error: AddError) -> StoreTabl
     if nodes and (len(nodes) != 2 or len({*nodes}) != 2):
         add_error(("store", "nodes"), say("store.two-nodes"), say("store.write-two-nodes"))
         return StoreTable()
-    allow = PATRONI_ALLOW if table["allow"] is None else dict(table["allow"])
-    for user, prefix in allow.items():
+    key_prefixes = PATRONI_KEY_PREFIXES if table["allow"] is None else dict(table["allow"])
+    for user, prefix in key_prefixes.items():
         if (
             not isinstance(prefix, str)
             or not prefix.startswith("/")
@@ -296,10 +300,10 @@ def read_store_table(table: Mapping[str, Any], add_error: AddError) -> StoreTabl
                 say("store.write-prefix"),
             )
             return StoreTable(nodes=nodes)
-    return StoreTable(nodes=nodes, listen=_store_address(str(table["listen"]), add_error), allow=allow)
+    return StoreTable(nodes=nodes, listen=_store_address(str(table["listen"]), add_error), key_prefixes=key_prefixes)
 
 
-def _store_address(text: str, add_error: AddError) -> tuple[str, int] | None:
+def _store_address(text: str, add_error: ErrorReporter) -> tuple[str, int] | None:
     """Return the address and port on which the store listens. It must be loopback, where the kernel can identify the
     client.
     """

@@ -14,26 +14,26 @@ import msgspec
 
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.values import parse_digits
 from quorate.model.words import SaidError, error_message
 
 from . import Link, Mistake, Settings, SettingsError
-from .agreed import Agreed
+from .agreed import AgreedSettings
 from .options import SHARED_KEY_NAMES
 from .parser import SettingsReader
 
-Raw = dict[str, Any]
-_WATCHDOG = "/dev/watchdog"  # Only the timeout is cluster-wide, not the device.
+RawTable = dict[str, Any]
+_PLACEHOLDER_WATCHDOG_DEVICE = "/dev/watchdog"  # Only the timeout is cluster-wide, not the device.
 _ROW_KEY = lazy_pattern(r"(nodes|links|arbiters)\[(\d+)\](?:\.(.*))?")
 
 
-class ChangeError(SaidError):
+class SettingsChangeError(SaidError):
     """The change to the settings is not possible. The message has one line for each reason."""
 
 
-def to_raw(agreed: Agreed) -> Raw:
+def to_raw(agreed: AgreedSettings) -> RawTable:
     """Return the settings as plain values, including defaults. The caller may modify the result."""
     return {
         **{name: getattr(agreed, name) for name in SHARED_KEY_NAMES},
@@ -44,12 +44,12 @@ def to_raw(agreed: Agreed) -> Raw:
     }
 
 
-def _raw_link(link: Link) -> Raw:
+def _raw_link(link: Link) -> RawTable:
     row = {"name": link.name, "kind": link.kind, "number": link.number, **msgspec.structs.asdict(link)}
     return {key: dict(value) if key in ("addresses", "devices") else value for key, value in row.items()}
 
 
-def _raw_arbiter(arbiter: Arbiter) -> Raw:
+def _raw_arbiter(arbiter: Arbiter) -> RawTable:
     row = {**msgspec.structs.asdict(arbiter), "options": dict(arbiter.options)}
     return row if arbiter.nature is Nature.VOTE else {key: row[key] for key in row if key not in ("votes", "hold")}
 
@@ -57,49 +57,56 @@ def _raw_arbiter(arbiter: Arbiter) -> Raw:
 class _RawReader(SettingsReader):
     """A settings parser that takes plain values instead of TOML text."""
 
-    def __init__(self, raw: Raw) -> None:
+    def __init__(self, raw: RawTable) -> None:
         super().__init__("", "")
         self._raw = raw
 
-    def _load(self) -> Raw:
+    def _load(self) -> RawTable:
         return self._raw
 
 
-def validate_raw(agreed: Agreed, raw: Raw) -> Agreed:
+def validate_raw(agreed: AgreedSettings, raw: RawTable) -> AgreedSettings:
     """Validate `raw` and return the new settings, with addresses in canonical form. `agreed` holds the current
-    settings. Raises ChangeError with all errors.
+    settings. Raises SettingsChangeError with all errors.
     """
     values = {**raw, "node": raw["nodes"][0]["name"]}
     if agreed.watchdog_ms:
-        values["watchdog"] = {"device": _WATCHDOG, "timeout_ms": agreed.watchdog_ms}
+        values["watchdog"] = {"device": _PLACEHOLDER_WATCHDOG_DEVICE, "timeout_ms": agreed.watchdog_ms}
     try:
         settings = _RawReader(values).settings(Settings)
         if settings.engine == "corosync":
             corosync_conf.format_conf(settings)
     except SettingsError as error:
-        raise ChangeError(
+        raise SettingsChangeError(
             say("changes.lines", sentences=tuple(_error_message(problem, raw) for problem in error.problems))
         ) from None
     except ValueError as error:
-        raise ChangeError(error_message(error)) from None
+        raise SettingsChangeError(error_message(error)) from None
     return _with_change_state(agreed, settings)
 
 
-def _with_change_state(agreed: Agreed, settings: Settings) -> Agreed:
+def _with_change_state(agreed: AgreedSettings, settings: Settings) -> AgreedSettings:
     """Return the cluster-wide part of `settings`. The fields `epoch`, `identity` and `former` track changes and are in
     no file, so they are taken from `agreed`.
     """
     return msgspec.structs.replace(
-        Agreed.from_settings(settings), epoch=agreed.epoch, identity=agreed.identity, former=agreed.former
+        AgreedSettings.from_settings(settings),
+        epoch=agreed.epoch,
+        cluster_id=agreed.cluster_id,
+        previous_settings=agreed.previous_settings,
     )
 
 
-def _error_message(problem: Mistake, raw: Raw) -> Said:
+def _error_message(problem: Mistake, raw: RawTable) -> LocalizedText:
     prefix = " ".join(_error_prefixes(problem.key, raw))
-    return say("changes.mistake", where=prefix, problem=problem.advice) if prefix else problem.advice
+    return (
+        say("changes.mistake", where=prefix, problem=problem.problem_and_remedy)
+        if prefix
+        else problem.problem_and_remedy
+    )
 
 
-def _error_prefixes(key: str, raw: Raw) -> Iterator[str]:
+def _error_prefixes(key: str, raw: RawTable) -> Iterator[str]:
     """Yield prefixes for an error, such as `link net0:` or `token_ms:`. Yield none if the message already names the
     setting.
     """

@@ -19,50 +19,50 @@ from quorate.model.files.toml import quote_toml_string, values_of
 from quorate.model.patterns import lazy_pattern
 
 from . import Settings, SettingsError
-from .agreed import Agreed
-from .options import OPTIONS, SHARED_KEY_NAMES
-from .raw import Raw, to_raw
+from .agreed import AgreedSettings
+from .options import SETTINGS_KEYS, SHARED_KEY_NAMES
+from .raw import RawTable, to_raw
 
 if TYPE_CHECKING:
     from tomlkit import TOMLDocument
 
 _HEADER = lazy_pattern(r"\s*\[(\[?)\s*([A-Za-z0-9_.-]+)\s*\]\]?\s*(?:#.*)?")
-_DEFAULTS = {(option.table, option.name): option.default for option in OPTIONS}
+_DEFAULTS = {(option.table, option.name): option.default for option in SETTINGS_KEYS}
 _ROW_ID_KEYS = {"nodes": "id", "links": "number", "arbiters": "name"}  # the key that identifies a row of each table
 
 
-def update_text(text: str, agreed: Agreed) -> str:
+def update_settings_text(text: str, agreed: AgreedSettings) -> str:
     """Return the text of quorate.toml, updated to the agreed settings. Raises SettingsError if `text` is not a valid
     configuration.
     """
     current = Settings.parse(text, "")
-    if Agreed.from_settings(current).is_equivalent(agreed) and current.node == _own_name(current, agreed):
+    if AgreedSettings.from_settings(current).is_equivalent(agreed) and current.node == _own_name(current, agreed):
         return text
-    for is_explicit in (False, True):
-        edited_text = _edit_in_place(text, current, agreed, is_explicit)
-        if _is_correct(edited_text, current, agreed):
+    for writes_all_ids in (False, True):
+        edited_text = _edit_in_place(text, current, agreed, writes_all_ids)
+        if _parses_as_expected(edited_text, current, agreed):
             return edited_text
     return _regenerate(text, current, agreed)
 
 
-def format_shared_part(agreed: Agreed) -> str:
+def format_shared_part(agreed: AgreedSettings) -> str:
     """Return the part of quorate.toml that is the same on all nodes."""
     raw = to_raw(agreed)
     blocks = [_Block("", False, "")]
     _set_table(blocks, "", {name: raw[name] for name in SHARED_KEY_NAMES})
     _set_table(blocks, "quorum", raw["quorum"])
-    is_explicit = any(link.number != index for index, link in enumerate(agreed.links))
-    rows = "".join(_format_row(name, row, is_explicit) for name in _ROW_ID_KEYS for row in raw[name])
+    writes_all_ids = any(link.number != index for index, link in enumerate(agreed.links))
+    rows = "".join(_format_row(name, row, writes_all_ids) for name in _ROW_ID_KEYS for row in raw[name])
     tables = "".join(block.text for block in blocks) if len(blocks) > 1 else f"{blocks[0].text}\n"
     return f"{tables}{rows}".rstrip("\n") + "\n"
 
 
-def _own_name(current: Settings, agreed: Agreed) -> str:
+def _own_name(current: Settings, agreed: AgreedSettings) -> str:
     """Return this node's name in the agreed settings, found by its id. A removed node keeps its name."""
     return agreed.name_of(current.node_id) or current.node
 
 
-def _is_correct(text: str, current: Settings, agreed: Agreed) -> bool:
+def _parses_as_expected(text: str, current: Settings, agreed: AgreedSettings) -> bool:
     """Return whether `text` parses to the agreed settings plus the node-local ones of `current`."""
     try:
         parsed = Settings.parse(text, "")
@@ -71,7 +71,7 @@ def _is_correct(text: str, current: Settings, agreed: Agreed) -> bool:
     expected_settings = msgspec.structs.replace(
         agreed.apply_to(current), node=_own_name(current, agreed), watchdog=parsed.watchdog
     )
-    return parsed == expected_settings and Agreed.from_settings(parsed).watchdog_ms in (agreed.watchdog_ms, 0)
+    return parsed == expected_settings and AgreedSettings.from_settings(parsed).watchdog_ms in (agreed.watchdog_ms, 0)
 
 
 class _Block(msgspec.Struct):
@@ -120,12 +120,12 @@ def _trailing_comments(text: str) -> str:
     return "".join(rest) if any(line.strip() for line in rest) else ""
 
 
-def _edit_in_place(text: str, current: Settings, agreed: Agreed, is_explicit: bool) -> str:
+def _edit_in_place(text: str, current: Settings, agreed: AgreedSettings, writes_all_ids: bool) -> str:
     """Return the text with the agreed values filled in.
 
-    If `is_explicit` is set, node ids and link numbers are written out even where the file leaves them implicit.
+    If `writes_all_ids` is set, node ids and link numbers are written out even where the file leaves them implicit.
     """
-    new_raw, old_raw = to_raw(agreed), to_raw(Agreed.from_settings(current))
+    new_raw, old_raw = to_raw(agreed), to_raw(AgreedSettings.from_settings(current))
     blocks = _split_blocks(text)
     tables = {
         "": {**{name: new_raw[name] for name in SHARED_KEY_NAMES}, "node": _own_name(current, agreed)},
@@ -137,43 +137,51 @@ def _edit_in_place(text: str, current: Settings, agreed: Agreed, is_explicit: bo
     raw = values_of(text)
     for name, key in _ROW_ID_KEYS.items():
         order = [row[key] for row in _rows_in_file_order(name, raw, old_raw)]
-        _set_rows(blocks, name, order, {row[key]: row for row in new_raw[name]}, key, is_explicit)
+        _set_rows(blocks, name, order, {row[key]: row for row in new_raw[name]}, key, writes_all_ids)
     return "".join(block.text for block in blocks).rstrip("\n") + "\n"
 
 
-def _rows_in_file_order(name: str, raw: Raw, old_raw: Raw) -> Sequence[Raw]:
+def _rows_in_file_order(table_name: str, raw: RawTable, old_raw: RawTable) -> Sequence[RawTable]:
     """Return the rows of a table in file order. The parser sorts nodes, but keeps the order of links and arbiters."""
-    if name != "nodes":
-        return list(old_raw[name])
-    by_name = {row["name"]: row for row in old_raw[name]}
-    return [by_name[row["name"]] for row in raw[name]]
+    if table_name != "nodes":
+        return list(old_raw[table_name])
+    by_name = {row["name"]: row for row in old_raw[table_name]}
+    return [by_name[row["name"]] for row in raw[table_name]]
 
 
-def _set_table(blocks: list[_Block], name: str, values: Raw) -> None:
-    block = next((candidate for candidate in blocks if candidate.name == name), None)
+def _set_table(blocks: list[_Block], table_name: str, values: RawTable) -> None:
+    block = next((candidate for candidate in blocks if candidate.name == table_name), None)
     if block is None:
-        non_default = {key: value for key, value in values.items() if value != _default(name, key, values)}
+        non_default = {key: value for key, value in values.items() if value != _default_value(table_name, key, values)}
         if non_default:
             text = "".join(f"{key} = {_format_value(value)}\n" for key, value in non_default.items())
-            blocks.insert(1, _Block(name, False, f"{_separator(blocks[0].text)}[{name}]\n{text}\n"))
+            blocks.insert(1, _Block(table_name, False, f"{_separator(blocks[0].text)}[{table_name}]\n{text}\n"))
         return
-    _set_values(block, lambda document: document if not name else document[name], name, values)
+    _set_values(block, lambda document: document if not table_name else document[table_name], table_name, values)
 
 
 def _set_rows(
-    blocks: list[_Block], name: str, order: Sequence[Any], rows: dict[Any, Raw], key: str, is_explicit: bool
+    blocks: list[_Block],
+    table_name: str,
+    order: Sequence[Any],
+    rows: dict[Any, RawTable],
+    id_key: str,
+    writes_all_ids: bool,
 ) -> None:
     """Change, remove and add the rows of a table. `order` has the keys of the existing rows, in file order."""
-    for block in [candidate for candidate in blocks if candidate.name == name]:
+    for block in [candidate for candidate in blocks if candidate.name == table_name]:
         row = rows.pop(order[block.row_index], None)
         if row is None:
             block.text = _trailing_comments(block.text)
             continue
-        optional_keys = () if is_explicit else ("id", "number")
-        _set_values(block, lambda document: document[name][0], name, row, optional_keys)
-    last = max((index for index, block in enumerate(blocks) if block.name == name), default=len(blocks) - 1)
+        optional_keys = () if writes_all_ids else ("id", "number")
+        _set_values(block, lambda document: document[table_name][0], table_name, row, optional_keys)
+    last = max((index for index, block in enumerate(blocks) if block.name == table_name), default=len(blocks) - 1)
     for row in reversed(rows.values()):
-        blocks.insert(last + 1, _Block(name, True, _separator(blocks[last].text) + _format_row(name, row, is_explicit)))
+        blocks.insert(
+            last + 1,
+            _Block(table_name, True, _separator(blocks[last].text) + _format_row(table_name, row, writes_all_ids)),
+        )
 
 
 def _separator(text: str) -> str:
@@ -184,8 +192,8 @@ def _separator(text: str) -> str:
 def _set_values(
     block: _Block,
     select_table: Callable[[TOMLDocument], Any],
-    name: str,
-    values: Raw,
+    table_name: str,
+    values: RawTable,
     optional_keys: Sequence[str] = (),
 ) -> None:
     """Set values in a block, touching only those that differ. Keys in `optional_keys` are not added if they are absent."""
@@ -198,14 +206,14 @@ def _set_values(
         current = table.get(key)
         current_value = current.unwrap() if hasattr(current, "unwrap") else current
         if current_value == value or (
-            current_value is None and (key in optional_keys or value == _default(name, key, values))
+            current_value is None and (key in optional_keys or value == _default_value(table_name, key, values))
         ):
             continue
         if isinstance(value, dict) and _as_texts(current_value) == value:
             continue
         table[key] = tomlkit.value(_format_value(value))
         is_changed = True
-    for key in [existing for existing in table if name in _ROW_ID_KEYS and existing not in values]:
+    for key in [existing for existing in table if table_name in _ROW_ID_KEYS and existing not in values]:
         del table[key]  # the key belongs to the row's previous kind
         is_changed = True
     if is_changed:
@@ -227,7 +235,7 @@ def _as_texts(options: Any) -> Any:  # noqa: ANN401 - whatever stood in the file
     return {key: to_text(value) for key, value in options.items()}
 
 
-def _default(table: str, key: str, values: Raw) -> Any:  # noqa: ANN401 - of any option
+def _default_value(table: str, key: str, values: RawTable) -> Any:  # noqa: ANN401 - of any option
     if (table, key) == ("quorum", "wait_for_all"):
         return values["two_node"]
     if (table, key) == ("arbiters", "options"):
@@ -235,15 +243,17 @@ def _default(table: str, key: str, values: Raw) -> Any:  # noqa: ANN401 - of any
     return _DEFAULTS.get((table, key))
 
 
-def _format_row(name: str, row: Raw, is_explicit: bool) -> str:
+def _format_row(table_name: str, row: RawTable, writes_all_ids: bool) -> str:
     """Return the text of a new row as `quorate init` writes it. A node always gets its id."""
     written_values = {
         key: value
         for key, value in row.items()
-        if key == "id" or (key == "number" and is_explicit) or (key != "number" and value != _default(name, key, row))
+        if key == "id"
+        or (key == "number" and writes_all_ids)
+        or (key != "number" and value != _default_value(table_name, key, row))
     }
     return "".join(
-        [f"[[{name}]]\n", *(f"{key} = {_format_value(value)}\n" for key, value in written_values.items()), "\n"]
+        [f"[[{table_name}]]\n", *(f"{key} = {_format_value(value)}\n" for key, value in written_values.items()), "\n"]
     )
 
 
@@ -263,7 +273,7 @@ def _format_key(name: str) -> str:
     return name if name.replace("-", "").replace("_", "").isalnum() and name.isascii() else quote_toml_string(name)
 
 
-def _regenerate(text: str, current: Settings, agreed: Agreed) -> str:
+def _regenerate(text: str, current: Settings, agreed: AgreedSettings) -> str:
     """Return a newly generated file with the updated values, without the comments and layout of the old one."""
     import tomlkit
 

@@ -28,21 +28,21 @@ REVOCATIONS_RESOURCE: Final = "quorate:closed"
 AUTHORITY_PARAMETER: Final = "authority"  # the certificate authority's certificate and key, PEM
 SESSION_KEY_PARAMETER: Final = "sessions"  # the key that signs sessions, hexadecimal
 REGISTRY_FILE, CERTIFICATE_FILE, AUTHORITY_FILE = "book", "tls.pem", "authority.pem"  # file names in RUN_DIR/console
-TOKEN_NAME: Final = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9_-]{0,62}")
+TOKEN_NAME_PATTERN: Final = lazy_pattern(r"[A-Za-z0-9][A-Za-z0-9_-]{0,62}")
 DAY: Final = 86_400
 # the purpose (see `model.signed`) with which the links in alerts are signed
 DUTY: Final = "duty"
 
-Scope = Literal["read", "operate", "configure"]
-Kind = TypeVar("Kind", bound=msgspec.Struct)
+TokenScope = Literal["read", "operate", "configure"]
+StructT = TypeVar("Kind", bound=msgspec.Struct)
 
 
-class Token(msgspec.Struct, frozen=True, kw_only=True):
+class ApiToken(msgspec.Struct, frozen=True, kw_only=True):
     """A token for the console's API, without its secret. Times are wall-clock seconds."""
 
     name: str
     user: str
-    scope: Scope
+    scope: TokenScope
     sha256: str
     created_at: int
     expires_at: int = msgspec.field(name="ends_at")
@@ -56,13 +56,13 @@ class Token(msgspec.Struct, frozen=True, kw_only=True):
 class SessionRevocation(msgspec.Struct, frozen=True, kw_only=True):
     """A revocation of all sessions of `user`.
 
-    `at` increases with each revocation. Each session stores the value that was current when it started, and becomes
+    `revoked_at` increases with each revocation. Each session stores the value that was current when it started, and becomes
     invalid when that value changes. Sessions from earlier releases store no such value. They are invalid if they
-    started at or before `at`, read as wall-clock seconds.
+    started at or before `revoked_at`, read as wall-clock seconds.
     """
 
     user: str
-    at: int
+    revoked_at: int = msgspec.field(name="at")
 
     def to_secret(self, version: int) -> Secret:
         """Return this record as a secret. It is named by a digest, because user names may contain characters that file
@@ -88,14 +88,14 @@ class Book(msgspec.Struct, frozen=True, kw_only=True):
 
     key: str = ""
     url: str = ""  # the URL at which others reach this node's console; "" if they cannot
-    tokens: tuple[Token, ...] = ()
+    tokens: tuple[ApiToken, ...] = ()
     revocations: dict[str, int] = msgspec.field(
         default={}, name="closed"
-    )  # `SessionRevocation.at` for each user whose sessions were revoked.
+    )  # `SessionRevocation.revoked_at` for each user whose sessions were revoked.
 
 
-def tokens_of(secrets: Iterable[Secret]) -> tuple[Token, ...]:
-    tokens = (_decode_secret(secret, Token) for secret in secrets if secret.resource == TOKENS_RESOURCE)
+def tokens_of(secrets: Iterable[Secret]) -> tuple[ApiToken, ...]:
+    tokens = (_decode_secret(secret, ApiToken) for secret in secrets if secret.resource == TOKENS_RESOURCE)
     return tuple(token for token in tokens if token is not None)
 
 
@@ -115,12 +115,12 @@ def build_registry(secrets: Iterable[Secret]) -> Book:
     return Book(
         key=next(keys, ""),
         tokens=tokens_of(all_secrets),
-        revocations={revocation.user: revocation.at for revocation in revocations if revocation is not None},
+        revocations={revocation.user: revocation.revoked_at for revocation in revocations if revocation is not None},
     )
 
 
-def _decode_secret(secret: Secret, kind: type[Kind]) -> Kind | None:
+def _decode_secret(secret: Secret, struct_type: type[StructT]) -> StructT | None:
     try:
-        return None if secret.value is None else decode_json(secret.value, kind)
+        return None if secret.value is None else decode_json(secret.value, struct_type)
     except msgspec.MsgspecError:
         return None

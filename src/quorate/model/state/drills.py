@@ -30,11 +30,11 @@ class ReadinessProblem(msgspec.Struct, frozen=True, kw_only=True):
     said: Sentence  # the localized description
 
 
-class ServiceCheck(msgspec.Struct, frozen=True, kw_only=True):
-    """The last readiness check of the primitive `service`. It ran on `nodes` at the time `at` (wall-clock seconds)."""
+class ServiceReadinessCheck(msgspec.Struct, frozen=True, kw_only=True):
+    """The last readiness check of the primitive `service`. It ran on `nodes` at the time `checked_at` (wall-clock seconds)."""
 
     service: str
-    at: int
+    checked_at: int = msgspec.field(name="at")
     nodes: tuple[str, ...]
     problems: tuple[ReadinessProblem, ...] = msgspec.field(default=(), name="lacks")
 
@@ -57,11 +57,11 @@ class Drill(msgspec.Struct, frozen=True, kw_only=True):
     service: str
     at: int
     user: str = msgspec.field(name="by")  # The user who ran it.
-    is_hard: bool  # the drill cut the power of the active node
-    version: str  # "admin_epoch.epoch.num_updates"
+    cuts_power: bool = msgspec.field(name="is_hard")  # the drill cut the power of the active node
+    cib_version: str = msgspec.field(name="version")  # "admin_epoch.epoch.num_updates"
     steps: tuple[DrillStep, ...] = ()
     outcome: str = ""  # "done", or why it ended early
-    client: str = ""  # what the client probed to measure the outage
+    probe_target: str = msgspec.field(default="", name="client")  # what the client probed to measure the outage
 
     @property
     def is_done(self) -> bool:
@@ -69,7 +69,7 @@ class Drill(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DrillRecord(msgspec.Struct, frozen=True, kw_only=True):
-    checks: tuple[ServiceCheck, ...] = ()
+    checks: tuple[ServiceReadinessCheck, ...] = ()
     drills: tuple[Drill, ...] = ()
 
     def with_updates(self, updates: DrillRecord) -> DrillRecord:
@@ -89,7 +89,7 @@ class DrillRecord(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-class KeepDrills(msgspec.Struct, frozen=True, kw_only=True, tag="keep-drills"):
+class StoreDrillRecordRequest(msgspec.Struct, frozen=True, kw_only=True, tag="keep-drills"):
     """A peer RPC request that makes each node merge `updates` into its file. The reply is True."""
 
     updates: DrillRecord = msgspec.field(name="news")
@@ -98,7 +98,7 @@ class KeepDrills(msgspec.Struct, frozen=True, kw_only=True, tag="keep-drills"):
 _decoder = msgspec.json.Decoder(DrillRecord)
 
 
-def _newest(entries: Iterable[ServiceCheck | Drill], limit: int) -> tuple[ServiceCheck | Drill, ...]:
+def _newest(entries: Iterable[ServiceReadinessCheck | Drill], limit: int) -> tuple[ServiceReadinessCheck | Drill, ...]:
     return tuple(entries)[-limit:]
 
 
@@ -109,7 +109,7 @@ def encode_record(record: DrillRecord) -> bytes:
     return data
 
 
-def parse(data: bytes) -> DrillRecord | None:
+def parse_record(data: bytes) -> DrillRecord | None:
     """Return the record in the contents of the file, or None if they are invalid."""
     try:
         return decoded(_decoder, data)

@@ -23,12 +23,12 @@ class ActionStats(msgspec.Struct, frozen=True, kw_only=True):
 
     runs: int = 0  # the number of successful runs
     longest_ms: int = 0  # the longest successful run
-    at: int = 0  # wall-clock seconds
+    longest_at: int = msgspec.field(default=0, name="at")  # wall-clock seconds
     timeouts: int = msgspec.field(default=0, name="cut_off")  # the number of runs that timed out
     longest_timeout_ms: int = msgspec.field(default=0, name="cut_off_ms")  # the longest timeout that was exceeded
 
 
-Durations = Mapping[str, ActionStats]
+DurationsByAction = Mapping[str, ActionStats]
 """The statistics by `action_key`."""
 
 _decoder = msgspec.json.Decoder(dict[str, ActionStats])
@@ -43,13 +43,13 @@ def action_key(resource: str, operation: str, interval_ms: int = 0) -> str:
     return f"{resource.partition(':')[0]} {operation} {interval_ms}"
 
 
-def encode_durations(durations: Durations) -> bytes:
+def encode_durations(durations: DurationsByAction) -> bytes:
     """Return the contents of the file. If there are too many entries, the most recent are kept."""
-    recent_entries = sorted(durations.items(), key=lambda item: item[1].at)[-ENTRIES_MAX:]
+    recent_entries = sorted(durations.items(), key=lambda item: item[1].longest_at)[-ENTRIES_MAX:]
     return msgspec.json.encode(dict(sorted(recent_entries))) + b"\n"
 
 
-def parse(data: bytes) -> dict[str, ActionStats]:
+def parse_durations(data: bytes) -> dict[str, ActionStats]:
     """Return the durations in the contents of the file, or an empty dict if they are invalid."""
     try:
         return decoded(_decoder, data)
@@ -57,9 +57,9 @@ def parse(data: bytes) -> dict[str, ActionStats]:
         return {}
 
 
-def with_run(stats: ActionStats, duration_ms: int, at: int) -> ActionStats:
-    if duration_ms >= stats.longest_ms or at - stats.at > LONGEST_EXPIRY_S:
-        return msgspec.structs.replace(stats, runs=stats.runs + 1, longest_ms=duration_ms, at=at)
+def with_run(stats: ActionStats, duration_ms: int, ran_at: int) -> ActionStats:
+    if duration_ms >= stats.longest_ms or ran_at - stats.longest_at > LONGEST_EXPIRY_S:
+        return msgspec.structs.replace(stats, runs=stats.runs + 1, longest_ms=duration_ms, longest_at=ran_at)
     return msgspec.structs.replace(stats, runs=stats.runs + 1)
 
 
@@ -69,7 +69,7 @@ def with_timeout(stats: ActionStats, timeout_ms: int) -> ActionStats:
     )
 
 
-def merge_durations(first: Durations, second: Durations) -> dict[str, ActionStats]:
+def merge_durations(first: DurationsByAction, second: DurationsByAction) -> dict[str, ActionStats]:
     """Return the combined durations of two nodes."""
     combined = dict(first)
     for name, stats in second.items():
@@ -78,7 +78,7 @@ def merge_durations(first: Durations, second: Durations) -> dict[str, ActionStat
         combined[name] = ActionStats(
             runs=previous_stats.runs + stats.runs,
             longest_ms=longest.longest_ms,
-            at=longest.at,
+            longest_at=longest.longest_at,
             timeouts=previous_stats.timeouts + stats.timeouts,
             longest_timeout_ms=max(previous_stats.longest_timeout_ms, stats.longest_timeout_ms),
         )

@@ -28,7 +28,7 @@ class FencingAttempts(msgspec.Struct, frozen=True, kw_only=True):
     device: str = ""  # the device of the last success
     took_s: int = 0  # the duration of the last success
     failed_at: int = 0
-    reason: str = ""
+    failure_reason: str = msgspec.field(default="", name="reason")
 
 
 _decoder = msgspec.json.Decoder(dict[str, FencingAttempts])
@@ -40,7 +40,7 @@ def encode_record(record: Mapping[str, FencingAttempts]) -> bytes:
     return msgspec.json.format(msgspec.json.encode(dict(sorted(newest)))) + b"\n"
 
 
-def parse(data: bytes) -> dict[str, FencingAttempts] | None:
+def parse_record(data: bytes) -> dict[str, FencingAttempts] | None:
     """Return the record in the contents of the file, or None if they are invalid."""
     try:
         return decoded(_decoder, data)
@@ -64,7 +64,7 @@ def merge_attempts(
         device=last_success.device,
         took_s=last_success.took_s,
         failed_at=last_failure.failed_at,
-        reason=last_failure.reason,
+        failure_reason=last_failure.failure_reason,
     )
     return {**record, target: merged_attempts}
 

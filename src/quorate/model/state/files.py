@@ -25,9 +25,9 @@ RECORD_BYTES_MAX = 256 * 1024 * 1024
 NO_POSITION = Position(0, 0)
 _DIGEST_BYTES = 16
 _RECORD_HEADER = struct.Struct(">IQQ")  # data length, lineage, index
-_HEADER = struct.Struct(">8sQQQ")  # magic, generation, position that the journal follows
+_JOURNAL_HEADER = struct.Struct(">8sQQQ")  # magic, generation, position that the journal follows
 _MAGIC = b"quorate1"
-HEADER_BYTES = _HEADER.size + _DIGEST_BYTES
+JOURNAL_HEADER_BYTES = _JOURNAL_HEADER.size + _DIGEST_BYTES
 _RECORD_HEADER_BYTES = _RECORD_HEADER.size + _DIGEST_BYTES
 GENERATION_NAME = lazy_pattern(r"cib-(\d+)\.xml")
 JOURNAL_NAME = lazy_pattern(r"journal-(\d+)")
@@ -43,47 +43,47 @@ _PROMISE = lazy_pattern(
 )
 
 
-class Generation(msgspec.Struct, frozen=True, kw_only=True):
+class CibGeneration(msgspec.Struct, frozen=True, kw_only=True):
     """The contents of `cib-N.xml`: a snapshot of the CIB, with its log position and the promised epoch."""
 
     number: int
-    promised: int
+    promised_epoch: int
     position: Position
     xml: bytes
 
 
-class Promise(msgspec.Struct, frozen=True, kw_only=True):
+class EpochPromise(msgspec.Struct, frozen=True, kw_only=True):
     """The contents of the `promise` file."""
 
-    promised: int = 0
+    promised_epoch: int = 0
     lineage: int = 0  # the lineage that the stored state belongs to
     generation: int = 0  # the current generation when this was written
     journal_bytes: int = 0  # the length of the journal when this was written
-    dirty: bool = False  # the stored state has changes that were never committed
+    is_dirty: bool = False  # the stored state has changes that were never committed
     # Set if the stored state is a fork: a saved configuration that diverged from the cluster's.
-    forked: str = ""
+    fork_name: str = ""
 
 
 class JournalContents(msgspec.Struct, frozen=True, kw_only=True):
     """The valid part of a journal file."""
 
-    base: Position  # The position that the journal follows.
+    base_position: Position  # The position that the journal follows.
     records: tuple[tuple[Position, bytes], ...]
     valid_bytes: int
     file_bytes: int
-    damaged: bool  # invalid data follows, and an interrupted write does not explain it
+    is_damaged: bool  # invalid data follows, and an interrupted write does not explain it
 
 
-def encode_generation(number: int, promised: int, position: Position, xml: bytes) -> bytes:
+def encode_generation(number: int, promised_epoch: int, position: Position, xml: bytes) -> bytes:
     """Return the contents of `cib-N.xml`: the XML, followed by a comment with the metadata and a checksum."""
     body = xml if xml.endswith(b"\n") else xml + b"\n"
-    fields = f"generation={number} promised={promised} lineage={position.lineage} index={position.index}"
+    fields = f"generation={number} promised={promised_epoch} lineage={position.lineage} index={position.index}"
     fields += f" bytes={len(xml)}"
     digest = hashlib.sha256(xml + fields.encode()).hexdigest()
     return body + f"<!-- quorate-state {fields} sha256={digest} -->\n".encode()
 
 
-def decode_generation(number: int, data: bytes) -> Generation | None:
+def decode_generation(number: int, data: bytes) -> CibGeneration | None:
     """Decode the contents of the file of generation `number`. Return None if they are corrupt."""
     start = data.rfind(b"<!-- quorate-state ")
     match = _TRAILER.fullmatch(data, start) if start >= 0 else None
@@ -93,70 +93,76 @@ def decode_generation(number: int, data: bytes) -> Generation | None:
     position = Position(int(match[3]), int(match[4]))
     if int(match[1]) != number or encode_generation(number, int(match[2]), position, xml) != data:
         return None
-    return Generation(number=number, promised=int(match[2]), position=position, xml=xml)
+    return CibGeneration(number=number, promised_epoch=int(match[2]), position=position, xml=xml)
 
 
-def encode_promise(promise: Promise) -> bytes:
-    fields = f"promised={promise.promised} lineage={promise.lineage}"
+def encode_promise(promise: EpochPromise) -> bytes:
+    fields = f"promised={promise.promised_epoch} lineage={promise.lineage}"
     fields += f" generation={promise.generation} journal={promise.journal_bytes}"
-    if promise.dirty or promise.forked:
-        fields += f" dirty={int(promise.dirty)} forked={promise.forked.encode().hex()}"
+    if promise.is_dirty or promise.fork_name:
+        fields += f" dirty={int(promise.is_dirty)} forked={promise.fork_name.encode().hex()}"
     return f"{fields} sha256={hashlib.sha256(fields.encode()).hexdigest()}\n".encode()
 
 
-def parse_promise(data: bytes) -> Promise | None:
+def parse_promise(data: bytes) -> EpochPromise | None:
     match = _PROMISE.fullmatch(data)
     if match is None:
         return None
-    promise = Promise(
-        promised=int(match[1]),
+    promise = EpochPromise(
+        promised_epoch=int(match[1]),
         lineage=int(match[2]),
         generation=int(match[3]),
         journal_bytes=int(match[4]),
-        dirty=match[5] == b"1",
-        forked=bytes.fromhex((match[6] or b"").decode()).decode(errors="replace"),
+        is_dirty=match[5] == b"1",
+        fork_name=bytes.fromhex((match[6] or b"").decode()).decode(errors="replace"),
     )
     return promise if encode_promise(promise) == data else None
 
 
 def _digest(generation: int, *parts: bytes) -> bytes:
-    state = hashlib.blake2b(generation.to_bytes(8, "big"), digest_size=_DIGEST_BYTES)
+    hasher = hashlib.blake2b(generation.to_bytes(8, "big"), digest_size=_DIGEST_BYTES)
     for part in parts:
-        state.update(part)
-    return state.digest()
+        hasher.update(part)
+    return hasher.digest()
 
 
 def journal_header(generation: int, position: Position) -> bytes:
-    header = _HEADER.pack(_MAGIC, generation, position.lineage, position.index)
+    header = _JOURNAL_HEADER.pack(_MAGIC, generation, position.lineage, position.index)
     return header + _digest(generation, header)
 
 
 def encode_record(generation: int, position: Position, data: bytes) -> bytes:
-    head = _RECORD_HEADER.pack(len(data), position.lineage, position.index)
-    return head + _digest(generation, head, data) + data
+    header = _RECORD_HEADER.pack(len(data), position.lineage, position.index)
+    return header + _digest(generation, header, data) + data
 
 
 def parse_journal(generation: int, data: bytes) -> JournalContents:
     size = len(data)
-    if size < HEADER_BYTES or data[_HEADER.size : HEADER_BYTES] != _digest(generation, data[: _HEADER.size]):
+    if size < JOURNAL_HEADER_BYTES or data[_JOURNAL_HEADER.size : JOURNAL_HEADER_BYTES] != _digest(
+        generation, data[: _JOURNAL_HEADER.size]
+    ):
         # The header is written with the file in one atomic rename, so a bad header means corruption.
-        return JournalContents(base=NO_POSITION, records=(), valid_bytes=0, file_bytes=size, damaged=True)
-    _, _, lineage, index = _HEADER.unpack_from(data)
+        return JournalContents(base_position=NO_POSITION, records=(), valid_bytes=0, file_bytes=size, is_damaged=True)
+    _, _, lineage, index = _JOURNAL_HEADER.unpack_from(data)
     records: list[tuple[Position, bytes]] = []
-    offset, is_damaged = HEADER_BYTES, False
+    offset, is_damaged = JOURNAL_HEADER_BYTES, False
     while offset < size:
         end = offset + _RECORD_HEADER_BYTES
         if end > size:
             break
-        head = data[offset : offset + _RECORD_HEADER.size]
-        length, record_lineage, record_index = _RECORD_HEADER.unpack(head)
+        header = data[offset : offset + _RECORD_HEADER.size]
+        length, record_lineage, record_index = _RECORD_HEADER.unpack(header)
         record = data[end : end + length]
-        if length > RECORD_BYTES_MAX or _digest(generation, head, record) != data[offset + _RECORD_HEADER.size : end]:
+        if length > RECORD_BYTES_MAX or _digest(generation, header, record) != data[offset + _RECORD_HEADER.size : end]:
             # An interrupted write extends to the end of the file, where the file system may have left zeros.
             is_damaged = end + length < size and any(data[offset:])
             break
         records.append((Position(record_lineage, record_index), record))
         offset = end + length
     return JournalContents(
-        base=Position(lineage, index), records=tuple(records), valid_bytes=offset, file_bytes=size, damaged=is_damaged
+        base_position=Position(lineage, index),
+        records=tuple(records),
+        valid_bytes=offset,
+        file_bytes=size,
+        is_damaged=is_damaged,
     )

@@ -35,7 +35,7 @@ from quorate.model.untrusted import decode_json
 # lineages with changes are kept, and nothing is known about older ones.
 
 LINEAGES_MAX = 64
-_COMMENT = lazy_pattern(rb"<!-- quorate-lineages((?: \d{1,20}:[0-9a-f]{16}:\d{1,20})+) -->\s*")
+_LINEAGES_COMMENT = lazy_pattern(rb"<!-- quorate-lineages((?: \d{1,20}:[0-9a-f]{16}:\d{1,20})+) -->\s*")
 
 
 class LineageProgress(msgspec.Struct, frozen=True, array_like=True):
@@ -49,15 +49,15 @@ class LineageProgress(msgspec.Struct, frozen=True, array_like=True):
 Lineages = tuple[LineageProgress, ...]
 
 
-def with_change(lineages: Lineages, position: Position, request: str) -> Lineages:
-    """Return the lineages after the change with the ID `request`, which led to `position`."""
+def with_change(lineages: Lineages, position: Position, request_id: str) -> Lineages:
+    """Return the lineages after the change with the ID `request_id`, which led to `position`."""
     if lineages and lineages[-1].lineage == position.lineage:
         return (*lineages[:-1], LineageProgress(position.lineage, lineages[-1].first_change_digest, position.index))
-    digest = hashlib.blake2b(request.encode(), digest_size=8).hexdigest()
+    digest = hashlib.blake2b(request_id.encode(), digest_size=8).hexdigest()
     return (*lineages, LineageProgress(position.lineage, digest, position.index))[-LINEAGES_MAX:]
 
 
-def includes(whole: Lineages, part: Lineages) -> bool | None:
+def contains_all_changes(whole: Lineages, part: Lineages) -> bool | None:
     """Return whether `whole` contains all changes of `part`, or None if that is unknown."""
     if not whole or not part:
         return None
@@ -105,7 +105,7 @@ def format_lineages_comment(lineages: Lineages) -> bytes:
 def parse_lineages_comment(document: bytes) -> Lineages:
     """Return the lineages from the comment in a stored configuration, or () if an earlier release wrote it."""
     start = document.rfind(b"<!-- quorate-lineages")
-    match = _COMMENT.fullmatch(document, start) if start >= 0 else None
+    match = _LINEAGES_COMMENT.fullmatch(document, start) if start >= 0 else None
     if match is None:
         return ()
     parts = (entry.split(":") for entry in match[1].decode().split())
@@ -116,10 +116,10 @@ DIRECTORY = "history"  # in the state directory
 FORKS_DIRECTORY = "forks"  # the directory next to the state's generation files
 FILE_NAME = lazy_pattern(r"changes-(\d{8})")
 FORK_NAME = lazy_pattern(r"(?:fork|odd)-[A-Za-z0-9._-]{1,100}")
-NOTE_SUFFIX = ".lost"  # the suffix of the file that holds a fork's `LossNote`
+LOSS_NOTE_SUFFIX = ".lost"  # the suffix of the file that holds a fork's `LostChangesNote`
 # a transient node attribute: the names of the node's forks that nobody has reviewed
 LOST_FORKS_ATTRIBUTE = "#configuration-lost"
-LOST_REPORTED_MAX = 5  # the most forks that the attribute names
+REPORTED_FORKS_MAX = 5  # the most forks that the attribute names
 RECORD_BYTES_MAX = 256 * 1024 * 1024
 _FRAME_MARKER = b"\xffQH1"
 _FRAME_HEADER = struct.Struct(">4sI8s")  # marker, payload length, payload digest
@@ -136,7 +136,7 @@ class HistorySnapshot(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
     # another node or was found at start-up.
     change: bytes = b""
     # If this configuration replaced the node's own: the name of the fork in which the replaced one was saved.
-    fork: str = ""
+    fork_name: str = msgspec.field(default="", name="fork")
 
 
 class HistoryStep(msgspec.Struct, frozen=True, kw_only=True, tag="step"):
@@ -146,29 +146,29 @@ class HistoryStep(msgspec.Struct, frozen=True, kw_only=True, tag="step"):
     change: bytes
 
 
-class Unreadable(msgspec.Struct, frozen=True):
+class UnreadableRecord(msgspec.Struct, frozen=True):
     """A placeholder for a record that cannot be read. `reason` is worded as the end of a sentence."""
 
     reason: Sentence
 
 
-Record = Union[HistorySnapshot, HistoryStep]
+HistoryRecord = Union[HistorySnapshot, HistoryStep]
 
 _encoder = msgspec.msgpack.Encoder()
-_decoder: msgspec.msgpack.Decoder[Record] = msgspec.msgpack.Decoder(Record)
+_decoder: msgspec.msgpack.Decoder[HistoryRecord] = msgspec.msgpack.Decoder(HistoryRecord)
 
 
-def encode_frame(record: Record) -> bytes:
+def encode_frame(record: HistoryRecord) -> bytes:
     data = zlib.compress(_encoder.encode(record), 6)
     return _FRAME_HEADER.pack(_FRAME_MARKER, len(data), _digest(data)) + data
 
 
-def read_records(data: bytes) -> Iterator[Record | Unreadable]:
+def read_records(data: bytes) -> Iterator[HistoryRecord | UnreadableRecord]:
     """Yield the records of one file in order. An incomplete frame that a power failure left at the end is ignored."""
     return (record for record, _ in records_with_offsets(data))
 
 
-def records_with_offsets(data: bytes) -> Iterator[tuple[Record | Unreadable, int]]:
+def records_with_offsets(data: bytes) -> Iterator[tuple[HistoryRecord | UnreadableRecord, int]]:
     """Yield the records like `read_records`, each with the offset that follows it."""
     offset = 0
     while 0 <= offset < len(data):
@@ -176,7 +176,7 @@ def records_with_offsets(data: bytes) -> Iterator[tuple[Record | Unreadable, int
         if payload is None:
             next_offset = _next_frame(data, offset + 1)
             if next_offset >= 0 or offset == 0:
-                yield Unreadable(say("history.damaged")), next_offset
+                yield UnreadableRecord(say("history.damaged")), next_offset
             offset = next_offset
             continue
         offset += _FRAME_HEADER.size + len(payload)
@@ -199,58 +199,58 @@ def _next_frame(data: bytes, start: int) -> int:
     return offset
 
 
-def _decode_record(payload: bytes) -> Record | Unreadable:
+def _decode_record(payload: bytes) -> HistoryRecord | UnreadableRecord:
     decompressor = zlib.decompressobj()
     try:
         text = decompressor.decompress(payload, RECORD_BYTES_MAX)
         return decoded(_decoder, text)
     except zlib.error:
-        return Unreadable(say("history.damaged"))
+        return UnreadableRecord(say("history.damaged"))
     except msgspec.MsgspecError:  # the checksum is valid, so it was written this way
-        return Unreadable(say("history.later-release"))
+        return UnreadableRecord(say("history.later-release"))
 
 
 def _digest(data: bytes) -> bytes:
     return hashlib.blake2b(data, digest_size=8).digest()
 
 
-class LossNote(msgspec.Struct, frozen=True, kw_only=True):
+class LostChangesNote(msgspec.Struct, frozen=True, kw_only=True):
     """A note that is stored next to a fork if the fork has changes that the cluster lacks."""
 
-    at: int  # when the node's configuration was replaced, in wall-clock seconds
-    base: Position | None = None  # the last position that both had
+    replaced_at: int = msgspec.field(name="at")  # when the node's configuration was replaced, in wall-clock seconds
+    common_position: Position | None = msgspec.field(default=None, name="base")  # the last position that both had
     reviewed_by: str = msgspec.field(default="", name="seen_by")  # the user who reviewed the fork
 
 
-class TakeFork(msgspec.Struct, frozen=True, kw_only=True, tag="take-fork"):
-    """A peer RPC request for the fork `name`, which `reviewer` is reviewing. The reply is `Fork` or None."""
+class FetchForkRequest(msgspec.Struct, frozen=True, kw_only=True, tag="take-fork"):
+    """A peer RPC request for the fork `name`, which `reviewer` is reviewing. The reply is `ForkContents` or None."""
 
     name: str
     reviewer: str = msgspec.field(name="by")
 
 
-class Fork(msgspec.Struct, frozen=True, kw_only=True):
+class ForkContents(msgspec.Struct, frozen=True, kw_only=True):
     """The configuration of a partition whose changes were discarded."""
 
     document: bytes  # the configuration that the node had
     base: bytes = b""  # the common ancestor of both partitions, if it is known
 
 
-_fork_decoder: msgspec.msgpack.Decoder[Fork | None] = msgspec.msgpack.Decoder(Fork | None)
+_fork_decoder: msgspec.msgpack.Decoder[ForkContents | None] = msgspec.msgpack.Decoder(ForkContents | None)
 
 
-def decode_fork(data: bytes) -> Fork | None:
-    """Decode a node's reply to `TakeFork`. Raises msgspec.MsgspecError."""
+def decode_fork(data: bytes) -> ForkContents | None:
+    """Decode a node's reply to `FetchForkRequest`. Raises msgspec.MsgspecError."""
     return decoded(_fork_decoder, data)
 
 
-def encode_note(note: LossNote) -> bytes:
+def encode_note(note: LostChangesNote) -> bytes:
     return msgspec.json.encode(note) + b"\n"
 
 
-def parse_note(data: bytes) -> LossNote:
+def parse_note(data: bytes) -> LostChangesNote:
     """Parse a note. An unreadable note counts as not reviewed."""
     try:
-        return decode_json(data, LossNote)
+        return decode_json(data, LostChangesNote)
     except msgspec.MsgspecError:
-        return LossNote(at=0)
+        return LostChangesNote(replaced_at=0)

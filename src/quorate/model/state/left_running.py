@@ -15,7 +15,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_attribute
 
 ATTRIBUTE = "#left-running"
-CODE = "services.left-running"
+MESSAGE_CODE = "services.left-running"
 RESOURCES_MAX = 20
 PROCESSES_MAX = 5  # per resource
 _NAME_CHARACTERS_MAX = 48
@@ -30,12 +30,14 @@ def format_attribute(processes: Mapping[str, Sequence[str]]) -> str | None:
 def status_messages(node: str, value: str | None) -> list[Sentence]:
     """Return a message for each resource in a node's attribute, or none if this release cannot read the value."""
     processes = _truncate(decode_attribute(value, dict[str, list[str]]) or {})
-    return [say(CODE, resource=resource, node=node, processes=tuple(names)) for resource, names in processes.items()]
+    return [
+        say(MESSAGE_CODE, resource=resource, node=node, processes=tuple(names)) for resource, names in processes.items()
+    ]
 
 
-def select_messages(banners: Iterable[Sentence]) -> list[Sentence]:
+def select_messages(messages: Iterable[Sentence]) -> list[Sentence]:
     """Return the status messages that report processes left running."""
-    return [message for message in banners if message.code == CODE]
+    return [message for message in messages if message.code == MESSAGE_CODE]
 
 
 def _truncate(processes: Mapping[str, Sequence[str]]) -> dict[str, list[str]]:

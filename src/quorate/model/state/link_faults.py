@@ -11,10 +11,10 @@ from quorate.model.untrusted import decode_attribute
 
 ATTRIBUTE = "#link-faults"
 SMALL_MTU = "small-mtu"  # the node has measured a limit on the path to the peer
-LARGE_LOST = "large-lost"  # the peer's large heartbeats do not reach the node
-NOT_OPEN = "not-open"  # the node cannot open its end of the link
+LARGE_PACKETS_LOST = "large-lost"  # the peer's large heartbeats do not reach the node
+LINK_NOT_OPEN = "not-open"  # the node cannot open its end of the link
 # the same codes as in the diagnoses of the engine (the heartbeat layer)
-CODES = (SMALL_MTU, LARGE_LOST, NOT_OPEN)
+FAULT_CODES = (SMALL_MTU, LARGE_PACKETS_LOST, LINK_NOT_OPEN)
 PATHS_SHOWN_MAX = 6
 FAULTS_MAX = 1_000  # per node; more than it has paths to its peers
 _PACKET_BYTES_MAX = 1 << 20
@@ -32,37 +32,37 @@ class KnownLinkFault(msgspec.Struct, frozen=True, array_like=True, order=True):
 
 
 def fault_from_diagnosis(code: str, link: str, peer: str, fields: Mapping[str, str]) -> KnownLinkFault:
-    """Return the fault that a diagnosis of the heartbeat engine describes. `code` is one of `CODES`."""
+    """Return the fault that a diagnosis of the heartbeat engine describes. `code` is one of `FAULT_CODES`."""
     return KnownLinkFault(code, link, peer, int(fields.get("limit", "0")), fields.get("cause", ""))
 
 
-def encode(faults: Iterable[KnownLinkFault]) -> str | None:
+def encode_faults(faults: Iterable[KnownLinkFault]) -> str | None:
     """Return the value of the attribute, or None if there is no fault."""
     sorted_faults = sorted(faults)
     return msgspec.json.encode(sorted_faults).decode() if sorted_faults else None
 
 
-def decode(value: str | None) -> tuple[KnownLinkFault, ...]:
+def decode_faults(value: str | None) -> tuple[KnownLinkFault, ...]:
     """Return the faults in a value of the attribute. A malformed value, such as one set by hand, gives none."""
     faults = decode_attribute(value, tuple[KnownLinkFault, ...]) or ()
     return tuple(fault for fault in faults[:FAULTS_MAX] if 0 <= fault.limit_bytes <= _PACKET_BYTES_MAX)
 
 
-def format_mtu_faults(faults: Mapping[str, Iterable[KnownLinkFault]], of_node: str = "") -> Iterator[Sentence]:
+def format_mtu_faults(faults: Mapping[str, Iterable[KnownLinkFault]], only_node: str = "") -> Iterator[Sentence]:
     """Describe the paths that lose large packets, link by link.
 
-    `faults` is keyed by the node that detected them. If `of_node` is given, only the paths from and to that node are
+    `faults` is keyed by the node that detected them. If `only_node` is given, only the paths from and to that node are
     described.
     """
     # By link, then by sender and receiver. 0 means that the sender does not adapt its packet size.
     limits: dict[str, dict[tuple[str, str], int]] = {}
     for node, node_faults in faults.items():
         for fault in node_faults:
-            if of_node not in ("", node, fault.peer):
+            if only_node not in ("", node, fault.peer):
                 continue
             if fault.code == SMALL_MTU:
                 limits.setdefault(fault.link, {})[node, fault.peer] = fault.limit_bytes
-            elif fault.code == LARGE_LOST:
+            elif fault.code == LARGE_PACKETS_LOST:
                 limits.setdefault(fault.link, {}).setdefault((fault.peer, node), 0)
     for link, paths in sorted(limits.items()):
         if measured_paths := {path: limit for path, limit in paths.items() if limit}:
@@ -77,7 +77,7 @@ def format_faults(faults: Mapping[str, tuple[KnownLinkFault, ...]]) -> Iterator[
     """Describe all faults for the status. `faults` is keyed by the node that detected them."""
     for node, node_faults in sorted(faults.items()):
         for fault in node_faults:
-            if fault.code == NOT_OPEN:
+            if fault.code == LINK_NOT_OPEN:
                 yield say("manager.link-not-open", node=node, link=fault.link, cause=fault.cause)
     yield from format_mtu_faults(faults)
 

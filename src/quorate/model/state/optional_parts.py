@@ -8,7 +8,7 @@ from typing import Literal, get_args
 from quorate.model.sentences import Sentence, say
 
 OptionalPart = Literal["updates", "usage", "recording", "events", "alerts"]
-PARTS: tuple[OptionalPart, ...] = get_args(OptionalPart)
+OPTIONAL_PARTS: tuple[OptionalPart, ...] = get_args(OptionalPart)
 ATTRIBUTE = "#disabled-parts"
 LOG_CODE = "part-disabled"  # the code in the log; its fields are `part` and `error`
 ERROR_CHARACTERS_MAX = 200
@@ -21,15 +21,15 @@ _EFFECTS: dict[OptionalPart, Sentence] = {
 }
 
 
-def encode(parts: Iterable[str]) -> str | None:
+def encode_parts(parts: Iterable[str]) -> str | None:
     """Return the value of the attribute, or None if no part is disabled."""
     return " ".join(sorted(parts)) or None
 
 
-def decode(value: str | None) -> tuple[OptionalPart, ...]:
+def decode_parts(value: str | None) -> tuple[OptionalPart, ...]:
     """Return the parts that a value of the attribute names. Other words are ignored."""
     names = (value or "").split()
-    return tuple(part for part in PARTS if part in names)
+    return tuple(part for part in OPTIONAL_PARTS if part in names)
 
 
 def format_parts(node: str, parts: Iterable[OptionalPart]) -> Iterator[Sentence]:

@@ -36,7 +36,7 @@ class RecordingHeader(msgspec.Struct, frozen=True, kw_only=True):
     cluster: str
     node: str
     boot_id: str
-    at: int  # the value of CLOCK_BOOTTIME
+    boottime_ns: int = msgspec.field(name="at")  # the value of CLOCK_BOOTTIME
     wall_ns: int  # the same moment in ns since 1970
     checkpoint: bytes  # the manager's state at that moment (`core/recording/checkpoint`)
 
@@ -50,12 +50,12 @@ _decoder = msgspec.msgpack.Decoder(RecordingHeader)
 
 
 class FrameEncoder:
-    """Encodes the frames of one file, in the order in which they are written. Call `begin` first."""
+    """Encodes the frames of one file, in the order in which they are written. Call `encode_header` first."""
 
     def __init__(self) -> None:
         self._compressor = zlib.compressobj(_COMPRESSION_LEVEL)
 
-    def begin(self, header: RecordingHeader) -> bytes:
+    def encode_header(self, header: RecordingHeader) -> bytes:
         return b"%s%d\n" % (_MAGIC, FORMAT) + self.encode_frame(_encoder.encode(header))
 
     def encode_frame(self, data: bytes) -> bytes:
@@ -68,13 +68,13 @@ def decode_recording(data: bytes) -> tuple[RecordingHeader, Iterator[bytes]]:
 
     Raises RecordingError. The iterator can raise it too, and the frames before that point are valid.
     """
-    title, _, rest = data[:64].partition(b"\n")
-    if not title.startswith(_MAGIC):
+    first_line, _, rest = data[:64].partition(b"\n")
+    if not first_line.startswith(_MAGIC):
         raise RecordingError(say("recordings.no-recording"))
-    if title not in [b"%s%d" % (_MAGIC, number) for number in READABLE_FORMATS]:
-        number = title.removeprefix(_MAGIC).decode("ascii", "replace")
+    if first_line not in [b"%s%d" % (_MAGIC, number) for number in READABLE_FORMATS]:
+        number = first_line.removeprefix(_MAGIC).decode("ascii", "replace")
         raise RecordingError(say("recordings.other-format", number=number, known=FORMAT))
-    frames = _frames(memoryview(data)[len(title) + 1 :])
+    frames = _frames(memoryview(data)[len(first_line) + 1 :])
     try:
         return decoded(_decoder, next(frames)), frames
     except StopIteration:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 RUN_DIRECTORY_FULL = "#run-directory-full"  # its value is the directory
-LOW_BYTES = 16 * 1024 * 1024  # with less in /run, systemd refuses to reload its units
-LOW_INODES = 100
+FREE_BYTES_MIN = 16 * 1024 * 1024  # with less in /run, systemd refuses to reload its units
+FREE_INODES_MIN = 100
 
 
 def is_nearly_full(free_bytes: int, total_bytes: int, free_inodes: int, total_inodes: int) -> bool:
@@ -13,4 +13,4 @@ def is_nearly_full(free_bytes: int, total_bytes: int, free_inodes: int, total_in
     A small one, as in a container, counts as nearly full only in its last tenth. A total of 0 means that there is no
     limit.
     """
-    return free_bytes < min(LOW_BYTES, total_bytes // 10) or free_inodes < min(LOW_INODES, total_inodes // 10)
+    return free_bytes < min(FREE_BYTES_MIN, total_bytes // 10) or free_inodes < min(FREE_INODES_MIN, total_inodes // 10)

@@ -31,7 +31,7 @@ class NodeUsage(msgspec.Struct, frozen=True, kw_only=True):
 
     node: str
     total_mib: int
-    others_mib: int  # the memory used by everything except the services
+    non_service_mib: int = msgspec.field(name="others_mib")  # the memory used by everything except the services
     cpus: int = 1
     services: tuple[ServiceUsage, ...] = ()
 
@@ -44,16 +44,20 @@ def format_usage(usage: NodeUsage) -> str:
     entries = (
         f"{service.name}={service.memory_mib}/{service.peak_mib}/{service.cpu_percent}" for service in largest_services
     )
-    return " ".join((f"{usage.total_mib}/{usage.others_mib}/{usage.cpus}", *entries))
+    return " ".join((f"{usage.total_mib}/{usage.non_service_mib}/{usage.cpus}", *entries))
 
 
 def parse_usage(node: str, text: str) -> NodeUsage | None:
     """Return the usage in a value of the attribute, or None if this release cannot parse it."""
-    first, *rest = text.split() or [""]
-    if (totals := _parse_triple(first)) is None:
+    totals_text, *service_entries = text.split() or [""]
+    if (totals := _parse_triple(totals_text)) is None:
         return None
     return NodeUsage(
-        node=node, total_mib=totals[0], others_mib=totals[1], cpus=totals[2], services=tuple(_parse_services(rest))
+        node=node,
+        total_mib=totals[0],
+        non_service_mib=totals[1],
+        cpus=totals[2],
+        services=tuple(_parse_services(service_entries)),
     )
 
 

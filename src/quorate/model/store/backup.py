@@ -12,7 +12,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.untrusted import decode_json
 
 from .entries import BYTES_MAX, KEYS_MAX, KeyValue
@@ -25,7 +25,7 @@ FILE_BYTES_MAX = 16 * BYTES_MAX
 class BackupError(ValueError):
     """The file is not a valid backup. `said` is the localized reason."""
 
-    def __init__(self, said: Said) -> None:
+    def __init__(self, said: LocalizedText) -> None:
         super().__init__(str(said))
         self.said = said
 
@@ -33,7 +33,7 @@ class BackupError(ValueError):
 class _BackupFile(msgspec.Struct, kw_only=True):
     format: str
     node: str = ""
-    taken: str = ""
+    taken_at: str = msgspec.field(default="", name="taken")
     revision: int = 0
     values: dict[str, str] = {}
     binary: dict[str, str] = {}
@@ -44,9 +44,9 @@ def persistent_values(rows: Mapping[bytes, KeyValue]) -> dict[bytes, bytes]:
     return {key: row.value for key, row in sorted(rows.items()) if not row.lease}
 
 
-def encode(values: Mapping[bytes, bytes], *, node: str, taken: str, revision: int) -> bytes:
-    """Return the contents of a backup file with these values. `taken` is the time of the backup, for human readers."""
-    file = _BackupFile(format=FORMAT, node=node, taken=taken, revision=revision, values={}, binary={})
+def encode_backup(values: Mapping[bytes, bytes], *, node: str, taken_at: str, revision: int) -> bytes:
+    """Return the contents of a backup file with these values. `taken_at` is the time of the backup, for human readers."""
+    file = _BackupFile(format=FORMAT, node=node, taken_at=taken_at, revision=revision, values={}, binary={})
     for key, value in values.items():
         try:
             file.values[key.decode()] = value.decode()
@@ -55,7 +55,7 @@ def encode(values: Mapping[bytes, bytes], *, node: str, taken: str, revision: in
     return msgspec.json.format(msgspec.json.encode(file), indent=1) + b"\n"
 
 
-def decode(data: bytes) -> dict[bytes, bytes]:
+def decode_backup(data: bytes) -> dict[bytes, bytes]:
     """Return the values in a backup. Raises BackupError."""
     try:
         file = decode_json(data, _BackupFile)

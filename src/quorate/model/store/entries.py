@@ -4,7 +4,7 @@ The terms are etcd's. A key has the revisions of its creation and of its last ch
 of `compare` is true, and `otherwise` if not. A *boot* is one run of a node's machine, identified by its boot id.
 
 Both nodes apply the same entries in the same order. This format is also the on-disk format, so any change must increase
-`RULES`.
+`ENTRY_FORMAT_VERSION`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import msgspec
 
 from quorate.model.decoding import decoded
 
-RULES = 1  # the newest entry format that this release supports
+ENTRY_FORMAT_VERSION = 1  # the newest entry format that this release supports
 # A request must fit into one message of the engine (the cluster's messaging layer).
 REQUEST_BYTES_MAX = 60 * 1024
 KEYS_MAX, LEASES_MAX = 10_000, 1_000
@@ -34,22 +34,22 @@ class Lease(msgspec.Struct, frozen=True, array_like=True):
     number: int
     ttl_ms: int
     node: str
-    boot: str
+    boot_id: str = msgspec.field(name="boot")
 
 
 class KeyValue(msgspec.Struct, frozen=True, array_like=True):
     """The value and metadata of a key."""
 
     value: bytes
-    created: int
-    changed: int  # the revision of its last change
+    create_revision: int = msgspec.field(name="created")
+    mod_revision: int = msgspec.field(name="changed")  # the revision of its last change
     version: int  # counts the changes since its creation
     lease: int = 0
     # The key has a lease, and was created by a transaction that required it to be absent (as a leader key is).
     is_won: bool = False
 
 
-class Event(msgspec.Struct, frozen=True, array_like=True):
+class KeyEvent(msgspec.Struct, frozen=True, array_like=True):
     """A change of a key. `row` is None if the key was deleted."""
 
     revision: int
@@ -86,7 +86,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, tag="txn"):
     otherwise: tuple[Union[Put, Delete, Transaction], ...] = ()
 
 
-Step = Union[Put, Delete, Transaction]
+TransactionStep = Union[Put, Delete, Transaction]
 
 
 def is_too_complex(transaction: Transaction) -> bool:
@@ -111,13 +111,13 @@ class TransactionEntry(msgspec.Struct, frozen=True, array_like=True, tag="change
 class LeasesEnded(msgspec.Struct, frozen=True, array_like=True, tag="ended"):
     """An entry that ends leases and deletes their keys.
 
-    It ends the leases in `numbers`. If `node` and `boot` are set, that boot is known to be powered off, and all its
+    It ends the leases in `numbers`. If `node` and `boot_id` are set, that boot is known to be powered off, and all its
     leases end.
     """
 
     numbers: tuple[int, ...] = ()
     node: str = ""
-    boot: str = ""
+    boot_id: str = msgspec.field(default="", name="boot")
 
 
 class RestorePart(msgspec.Struct, frozen=True, array_like=True, tag="refill"):
@@ -126,28 +126,28 @@ class RestorePart(msgspec.Struct, frozen=True, array_like=True, tag="refill"):
     With the last part, the values of all parts replace the keys without a lease, in a single revision.
     """
 
-    restore: int  # a random id; the parts of any other restore are dropped
+    restore_id: int = msgspec.field(name="restore")  # a random id; the parts of any other restore are dropped
     rows: tuple[tuple[bytes, bytes], ...]
     index: int = msgspec.field(name="place")  # the index of the part, from 0; none may be missing
     is_last: bool
 
 
-Entry = Union[TransactionEntry, LeasesEnded, RestorePart]
+StoreEntry = Union[TransactionEntry, LeasesEnded, RestorePart]
 
 _encoder = msgspec.msgpack.Encoder()
-_decoder: msgspec.msgpack.Decoder[Entry] = msgspec.msgpack.Decoder(Entry)
+_decoder: msgspec.msgpack.Decoder[StoreEntry] = msgspec.msgpack.Decoder(StoreEntry)
 
 
-def encode(value: Entry | Image | Record) -> bytes:
+def encode(value: StoreEntry | StoreSnapshot | JournalRecord) -> bytes:
     return _encoder.encode(value)
 
 
-def decode(data: bytes) -> Entry:
+def decode_entry(data: bytes) -> StoreEntry:
     """Decode an entry of the log. Raises msgspec.MsgspecError."""
     return decoded(_decoder, data)
 
 
-def is_within(key: bytes, start: bytes, end: bytes) -> bool:
+def is_key_in_range(key: bytes, start: bytes, end: bytes) -> bool:
     """Return whether a key is in the range of a query or a `Delete`."""
     return key == start if not end else key >= start and (end == b"\0" or key < end)
 
@@ -164,12 +164,12 @@ class ReplicaSet(msgspec.Struct, frozen=True, array_like=True):
     disks: tuple[str, ...] = ()  # sorted; empty on a disk that has never had the store's values
 
 
-class Image(msgspec.Struct, frozen=True, kw_only=True):
+class StoreSnapshot(msgspec.Struct, frozen=True, kw_only=True):
     """A snapshot of the whole store, as one disk has it."""
 
-    cluster: int = 0  # a random id that both disks share
+    store_id: int = msgspec.field(default=0, name="cluster")  # a random id that both disks share
     replica_set: ReplicaSet = msgspec.field(default=ReplicaSet(), name="crew")
-    count: int = 0  # the number of entries applied to `rows` and `leases`
+    applied_count: int = msgspec.field(default=0, name="count")  # the number of entries applied to `rows` and `leases`
     digest: int = 0  # covers all entries up to the end of `tail`
     revision: int = 1
     rows: dict[bytes, KeyValue] = {}
@@ -178,24 +178,24 @@ class Image(msgspec.Struct, frozen=True, kw_only=True):
     loss_accepted_generation: int = msgspec.field(
         default=0, name="accepted"
     )  # the generation in which an operator last accepted a loss of data
-    restore: int = 0  # the id of the restore in progress
-    parts: int = 0  # how many of its parts have arrived
+    restore_id: int = msgspec.field(default=0, name="restore")  # the id of the restore in progress
+    restore_part_count: int = msgspec.field(default=0, name="parts")  # how many of its parts have arrived
     restored_values: dict[bytes, bytes] = msgspec.field(default={}, name="coming")  # the values in those parts
 
 
-class UnbrokenMark(msgspec.Struct, frozen=True, kw_only=True):
+class ContinuityMarker(msgspec.Struct, frozen=True, kw_only=True):
     """A marker that, in this boot, this node has had the whole state and a replica set of both disks.
 
     Such a node is called *unbroken*: it knows that the other node has not continued without it. The marker is in the
     run directory, so that a reboot removes it. It is valid only for this boot and generation.
     """
 
-    boot: str
+    boot_id: str = msgspec.field(name="boot")
     generation: int
     # the boot of the other node that this node last synchronized with
     peer_boot: str = msgspec.field(default="", name="met")
-    is_gone: bool = False  # that boot has since withdrawn, or is off
-    is_off: bool = False  # that boot is known to be powered off or reset
+    is_peer_gone: bool = msgspec.field(default=False, name="is_gone")  # that boot has since withdrawn, or is off
+    is_peer_off: bool = msgspec.field(default=False, name="is_off")  # that boot is known to be powered off or reset
 
 
 class EntryRecord(msgspec.Struct, frozen=True, array_like=True, tag="entry"):
@@ -211,34 +211,34 @@ class ReplicaSetRecord(msgspec.Struct, frozen=True, array_like=True, tag="crew")
     replica_set: ReplicaSet = msgspec.field(name="crew")
 
 
-Record = EntryRecord | ReplicaSetRecord
+JournalRecord = EntryRecord | ReplicaSetRecord
 
-_image_decoder = msgspec.msgpack.Decoder(Image)
-_record_decoder: msgspec.msgpack.Decoder[Record] = msgspec.msgpack.Decoder(Record)
+_snapshot_decoder = msgspec.msgpack.Decoder(StoreSnapshot)
+_record_decoder: msgspec.msgpack.Decoder[JournalRecord] = msgspec.msgpack.Decoder(JournalRecord)
 
 
-def decode_image(data: bytes) -> Image:
+def decode_snapshot(data: bytes) -> StoreSnapshot:
     """Decode a snapshot. Raises msgspec.MsgspecError."""
-    return decoded(_image_decoder, data)
+    return decoded(_snapshot_decoder, data)
 
 
-def decode_record(data: bytes) -> Record:
+def decode_record(data: bytes) -> JournalRecord:
     """Decode a record of the journal. Raises msgspec.MsgspecError."""
     return decoded(_record_decoder, data)
 
 
-def replay_journal(image: Image, records: Iterable[Record]) -> Image:
+def replay_journal(snapshot: StoreSnapshot, records: Iterable[JournalRecord]) -> StoreSnapshot:
     """Return the snapshot with the journal's records appended. Raises ValueError if an entry is missing."""
-    tail, replica_set, digest = list(image.tail), image.replica_set, image.digest
+    tail, replica_set, digest = list(snapshot.tail), snapshot.replica_set, snapshot.digest
     for record in records:
         if isinstance(record, ReplicaSetRecord):
             replica_set = record.replica_set
             continue
-        if record.number != image.count + len(tail) + 1:
-            raise ValueError(f"entry {record.number} follows {image.count + len(tail)}")
+        if record.number != snapshot.applied_count + len(tail) + 1:
+            raise ValueError(f"entry {record.number} follows {snapshot.applied_count + len(tail)}")
         tail.append(record.entry)
         digest = extend_digest(digest, record.entry)
-    return msgspec.structs.replace(image, tail=tuple(tail), replica_set=replica_set, digest=digest)
+    return msgspec.structs.replace(snapshot, tail=tuple(tail), replica_set=replica_set, digest=digest)
 
 
 def extend_digest(digest: int, entry: bytes) -> int:

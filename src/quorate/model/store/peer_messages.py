@@ -21,7 +21,7 @@ from quorate.model.decoding import decoded
 from .entries import ReplicaSet
 
 View = tuple[int, ...]
-PIECE_BYTES = 48 * 1024
+SNAPSHOT_CHUNK_BYTES = 48 * 1024
 
 
 class StoreHello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
@@ -29,22 +29,22 @@ class StoreHello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
 
     view: View
     node: str
-    boot: str
-    disk: str  # the identity of the node's disk
-    cluster: int  # the random id of the store, which both disks share
+    boot_id: str = msgspec.field(name="boot")
+    disk_id: str = msgspec.field(name="disk")  # the identity of the node's disk
+    store_id: int = msgspec.field(name="cluster")  # the random id of the store, which both disks share
     replica_set: ReplicaSet = msgspec.field(name="crew")
-    length: int
+    log_length: int = msgspec.field(name="length")
     digest: int  # covers all entries of its log
     is_unbroken: bool  # in this boot, the node has had the whole state and a replica set of both disks
     presumed_off_boot: str = msgspec.field(
         default="", name="held_for_off"
     )  # a boot of the other node that this node considers to be powered off
     is_withdrawn: bool = msgspec.field(default=False, name="is_aside")  # the node's files are unusable
-    rules: int = 1  # the newest entry format that the node supports
+    entry_format_version: int = msgspec.field(default=1, name="rules")  # the newest entry format that the node supports
     new_store_id: int = msgspec.field(default=0, name="fresh")  # a random number, used if a new store is created
 
 
-class ImagePiece(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
+class SnapshotChunk(msgspec.Struct, frozen=True, kw_only=True, tag="piece"):
     """A chunk of the source's snapshot, sent to the joiner."""
 
     view: View
@@ -66,7 +66,7 @@ class AdoptReplicaSet(msgspec.Struct, frozen=True, kw_only=True, tag="take"):
     replica_set: ReplicaSet = msgspec.field(name="crew")
 
 
-class Proposed(msgspec.Struct, frozen=True, kw_only=True, tag="entry"):
+class EntryProposal(msgspec.Struct, frozen=True, kw_only=True, tag="entry"):
     """A proposed log entry. `number` is assigned by the sender."""
 
     view: View
@@ -75,10 +75,10 @@ class Proposed(msgspec.Struct, frozen=True, kw_only=True, tag="entry"):
 
 
 class EntriesAck(msgspec.Struct, frozen=True, kw_only=True, tag="up-to"):
-    """The sender acknowledges that it has `length` entries on disk."""
+    """The sender acknowledges that it has `log_length` entries on disk."""
 
     view: View
-    length: int
+    log_length: int = msgspec.field(name="length")
 
 
 class Withdrawal(msgspec.Struct, frozen=True, kw_only=True, tag="aside"):
@@ -106,18 +106,26 @@ class ClaimReleased(msgspec.Struct, frozen=True, kw_only=True, tag="released"):
     node: str
 
 
-Message = Union[
-    StoreHello, ImagePiece, JoinerReady, AdoptReplicaSet, Proposed, EntriesAck, Withdrawal, ReleaseClaim, ClaimReleased
+StorePeerMessage = Union[
+    StoreHello,
+    SnapshotChunk,
+    JoinerReady,
+    AdoptReplicaSet,
+    EntryProposal,
+    EntriesAck,
+    Withdrawal,
+    ReleaseClaim,
+    ClaimReleased,
 ]
 
 _encoder = msgspec.msgpack.Encoder()
-_decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)
+_decoder: msgspec.msgpack.Decoder[StorePeerMessage] = msgspec.msgpack.Decoder(StorePeerMessage)
 
 
-def encode(message: Message) -> bytes:
+def encode(message: StorePeerMessage) -> bytes:
     return _encoder.encode(message)
 
 
-def decode(data: bytes) -> Message:
+def decode(data: bytes) -> StorePeerMessage:
     """Decode a message from the other node. Raises msgspec.MsgspecError."""
     return decoded(_decoder, data)

@@ -22,7 +22,7 @@ from quorate.model.decoding import decoded
 from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_bounded
 
-from .entries import Delete, Event, KeyValue, Put, RestorePart, Transaction
+from .entries import Delete, KeyEvent, KeyValue, Put, RestorePart, Transaction
 from .won import DISABLED
 
 SOCKET_NAME = "store.sock"
@@ -35,35 +35,37 @@ INTERNAL_PREFIX = b"quorate/"  # the prefix of the store's own keys, which all h
 FRAME_BYTES_MAX = 8 * 1024 * 1024  # a reply may contain the whole store
 
 
-class Do(msgspec.Struct, frozen=True, tag="do"):
+class TransactionRequest(msgspec.Struct, frozen=True, tag="do"):
     """A request to run a transaction."""
 
     transaction: Transaction = msgspec.field(name="do")
 
 
-class Read(msgspec.Struct, frozen=True, tag="read"):
+class ReadRequest(msgspec.Struct, frozen=True, tag="read"):
     """A request to read a key or a range of keys."""
 
     key: bytes
     end: bytes = b""
-    is_fresh: bool = True  # the result must include every change acknowledged to any client before the request
+    is_linearizable: bool = msgspec.field(
+        default=True, name="is_fresh"
+    )  # the result must include every change acknowledged to any client before the request
 
 
-class Grant(msgspec.Struct, frozen=True, tag="grant"):
+class GrantLeaseRequest(msgspec.Struct, frozen=True, tag="grant"):
     """A request for a new lease."""
 
     ttl_ms: int
 
 
-class Renew(msgspec.Struct, frozen=True, tag="renew"):
+class RenewLeaseRequest(msgspec.Struct, frozen=True, tag="renew"):
     lease: int
 
 
-class Revoke(msgspec.Struct, frozen=True, tag="revoke"):
+class RevokeLeaseRequest(msgspec.Struct, frozen=True, tag="revoke"):
     lease: int
 
 
-class Claim(msgspec.Struct, frozen=True, tag="claim"):
+class ClaimRequest(msgspec.Struct, frozen=True, tag="claim"):
     """A request to claim a name for this node."""
 
     name: str
@@ -71,57 +73,67 @@ class Claim(msgspec.Struct, frozen=True, tag="claim"):
     holder: str = ""  # distinguishes holders on this node, which exclude each other
 
 
-class Release(msgspec.Struct, frozen=True, tag="release"):
+class ReleaseClaimRequest(msgspec.Struct, frozen=True, tag="release"):
     """A request to release a claim. If `holder` is None, it applies to any holder on this node."""
 
     name: str
     holder: str | None = None
 
 
-class Claims(msgspec.Struct, frozen=True, tag="claims"):
+class ListClaimsRequest(msgspec.Struct, frozen=True, tag="claims"):
     """A request to list all claims that are held, or only the one with this name."""
 
     name: str = ""
 
 
-class Restore(msgspec.Struct, frozen=True, tag="restore"):
+class RestoreRequest(msgspec.Struct, frozen=True, tag="restore"):
     """A request with one part of a backup. The last part applies all of them atomically."""
 
     part: RestorePart
 
 
-class AskState(msgspec.Struct, frozen=True, tag="look"):
+class StoreStateRequest(msgspec.Struct, frozen=True, tag="look"):
     """A request for the `StoreState`."""
 
 
-class Accept(msgspec.Struct, frozen=True, tag="accept-loss"):
+class AcceptLossRequest(msgspec.Struct, frozen=True, tag="accept-loss"):
     """An operator's decision to use this disk's values. `node` is the other node, whose newer values may be lost."""
 
     node: str
 
 
-class Watch(msgspec.Struct, frozen=True, tag="watch"):
-    """A request to watch these keys from the revision `since`, or from now if it is 0.
+class WatchRequest(msgspec.Struct, frozen=True, tag="watch"):
+    """A request to watch these keys from the revision `start_revision`, or from now if it is 0.
 
-    The replies are `Watching`, any number of `WatchEvents`, and finally `WatchEnded`, all with the same number.
+    The replies are `WatchStarted`, any number of `WatchEvents`, and finally `WatchEnded`, all with the same number.
     """
 
     key: bytes
     end: bytes = b""
-    since: int = 0
+    start_revision: int = msgspec.field(default=0, name="since")
 
 
-class Unwatch(msgspec.Struct, frozen=True, tag="unwatch"):
+class CancelWatchRequest(msgspec.Struct, frozen=True, tag="unwatch"):
     """A request to end the watch whose request had this number. There is no reply."""
 
     number: int
 
 
-class Part(msgspec.Struct, frozen=True, tag="part"):
+class LeaveStoreRequest(msgspec.Struct, frozen=True, tag="part"):
     """A request that this node leave the store but stay in the cluster. The other node continues without it."""
 
 
-Request = Union[Do, Read, Grant, Renew, Revoke, Claim, Release, Claims, Restore]
+StoreRequest = Union[
+    TransactionRequest,
+    ReadRequest,
+    GrantLeaseRequest,
+    RenewLeaseRequest,
+    RevokeLeaseRequest,
+    ClaimRequest,
+    ReleaseClaimRequest,
+    ListClaimsRequest,
+    RestoreRequest,
+]
 
 
 class TransactionDone(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
@@ -134,50 +146,52 @@ class TransactionDone(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
 
 
 class ReadResult(msgspec.Struct, frozen=True, kw_only=True, tag="found"):
-    """The reply to `Read`."""
+    """The reply to `ReadRequest`."""
 
     revision: int
     rows: tuple[tuple[bytes, KeyValue], ...]
 
 
-class Refused(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):
+class RefusedReply(msgspec.Struct, frozen=True, kw_only=True, tag="refused"):
     """The reply that a request was refused. Nothing was changed.
 
     `code` is "no-lease", "full", "too-large", "other-restore", or a code from the table `store` in `model.words`.
-    `about` is the node or name for that message.
+    `subject` is the node or name for that message.
     """
 
     code: str
-    about: str = ""
+    subject: str = msgspec.field(default="", name="about")
 
 
-class Granted(msgspec.Struct, frozen=True, tag="granted"):
+class LeaseReply(msgspec.Struct, frozen=True, tag="granted"):
     """The reply about a lease, with its number and TTL. `ttl_ms` is -1 if the lease does not exist or has ended."""
 
     lease: int
     ttl_ms: int
 
 
-class Claimed(msgspec.Struct, frozen=True, tag="claimed"):
+class ClaimStatus(msgspec.Struct, frozen=True, tag="claimed"):
     """The reply about a claim."""
 
     name: str
     node: str  # the node that has the claim; "" if none
-    is_mine: bool  # in a `ClaimList`: the claim is held by this boot of this node
+    is_held_by_requester: bool = msgspec.field(
+        name="is_mine"
+    )  # in a `ClaimList`: the claim is held by this boot of this node
 
 
 class ClaimList(msgspec.Struct, frozen=True, tag="held"):
-    """The reply to `Claims`."""
+    """The reply to `ListClaimsRequest`."""
 
-    claims: tuple[Claimed, ...]
+    claims: tuple[ClaimStatus, ...]
 
 
-class Unavailable(msgspec.Struct, frozen=True, tag="unavailable"):
-    """The reply that a request cannot be served now. The store's process may fill in `about` and `because`."""
+class UnavailableReply(msgspec.Struct, frozen=True, tag="unavailable"):
+    """The reply that a request cannot be served now. The store's process may fill in `subject` and `because`."""
 
     code: str  # the reason: a code from the table `store` in `model.words`
     may_take_effect: bool = msgspec.field(default=False, name="may_count")  # the change may still take effect
-    about: str = ""
+    subject: str = msgspec.field(default="", name="about")
     because: Sentence | None = None  # what the manager is waiting for
 
 
@@ -202,51 +216,53 @@ class StoreState(msgspec.Struct, frozen=True, kw_only=True, tag="looks"):
     because: Sentence | None = None  # what the manager is waiting for
 
 
-class Watching(msgspec.Struct, frozen=True, tag="watching"):
+class WatchStarted(msgspec.Struct, frozen=True, tag="watching"):
     """The reply that the watch has started."""
 
 
 class WatchEvents(msgspec.Struct, frozen=True, tag="seen"):
     """Changes to watched keys."""
 
-    events: tuple[Event, ...]
+    events: tuple[KeyEvent, ...]
 
 
 class WatchEnded(msgspec.Struct, frozen=True, tag="ended"):
     """The watch has ended and may have missed changes, so the client must read everything again."""
 
-    oldest: int  # the first revision from which a watch can start
+    oldest_revision: int = msgspec.field(name="oldest")  # the first revision from which a watch can start
 
 
-Reply = Union[TransactionDone, ReadResult, Refused, Granted, Claimed, ClaimList, Unavailable]
+StoreReply = Union[TransactionDone, ReadResult, RefusedReply, LeaseReply, ClaimStatus, ClaimList, UnavailableReply]
 
 
 class NumberedRequest(msgspec.Struct, frozen=True, array_like=True):
     """A request, with the number that its reply will carry."""
 
     number: int
-    request: Union[Request, AskState, Accept, Part, Watch, Unwatch]
+    request: Union[
+        StoreRequest, StoreStateRequest, AcceptLossRequest, LeaveStoreRequest, WatchRequest, CancelWatchRequest
+    ]
     uid: int | None = None  # the user on whose behalf the etcd gateway asks; ignored on `store.sock`
 
 
-class Answered(msgspec.Struct, frozen=True, array_like=True):
-    """A reply, with the number of its request. `cluster`, `generation` and `revision` describe the store at the time of
+class NumberedReply(msgspec.Struct, frozen=True, array_like=True):
+    """A reply, with the number of its request. `store_id`, `generation` and `revision` describe the store at the time of
     the reply.
     """
 
     number: int
-    answer: Union[Reply, StoreState, Watching, WatchEvents, WatchEnded]
-    cluster: int = 0  # the random id of the store
+    reply: Union[StoreReply, StoreState, WatchStarted, WatchEvents, WatchEnded] = msgspec.field(name="answer")
+    store_id: int = msgspec.field(default=0, name="cluster")  # the random id of the store
     generation: int = 0
     revision: int = 0
 
 
 _encoder = msgspec.msgpack.Encoder()
 _request_decoder = msgspec.msgpack.Decoder(NumberedRequest)
-_answer_decoder = msgspec.msgpack.Decoder(Answered)
+_reply_decoder = msgspec.msgpack.Decoder(NumberedReply)
 
 
-def encode(value: NumberedRequest | Answered) -> bytes:
+def encode(value: NumberedRequest | NumberedReply) -> bytes:
     return _encoder.encode(value)
 
 
@@ -255,9 +271,9 @@ def decode_request(data: bytes) -> NumberedRequest:
     return decode_bounded(_request_decoder, data)
 
 
-def decode_answer(data: bytes) -> Answered:
+def decode_reply(data: bytes) -> NumberedReply:
     """Decode the store's reply. Raises msgspec.MsgspecError."""
-    return decoded(_answer_decoder, data)
+    return decoded(_reply_decoder, data)
 
 
 # Access control: find the keys that a request touches, so that a program can be restricted to its own.
@@ -273,9 +289,9 @@ def is_within_prefix(request: object, prefix: bytes) -> bool:
 
 def _ranges(request: object) -> Iterator[tuple[bytes, bytes]]:
     match request:
-        case Do():
+        case TransactionRequest():
             yield from _ranges(request.transaction)
-        case Read() | Watch() | Delete():
+        case ReadRequest() | WatchRequest() | Delete():
             yield request.key, request.end
         case Put():
             yield request.key, b""
@@ -297,19 +313,19 @@ def prefix_end(prefix: bytes) -> bytes:
     return stripped[:-1] + bytes((stripped[-1] + 1,)) if stripped else b"\0"
 
 
-def is_disabled(answer: Unavailable) -> bool:
+def is_disabled(reply: UnavailableReply) -> bool:
     """Return whether the reply comes from a store that is disabled after an internal error.
 
     Such a store usually replies with the code `DISABLED`. To the process that guards a claim it replies "leaving"
     instead, so `because` is checked too.
     """
-    return answer.code == DISABLED or (answer.because is not None and answer.because.code == f"store.{DISABLED}")
+    return reply.code == DISABLED or (reply.because is not None and reply.because.code == f"store.{DISABLED}")
 
 
-def unavailable_message(answer: Unavailable) -> Sentence:
+def unavailable_message(reply: UnavailableReply) -> Sentence:
     """Return the message that explains why the store cannot serve a request now."""
-    reason = say(f"store.{DISABLED if is_disabled(answer) else answer.code}", node=answer.about)
+    reason = say(f"store.{DISABLED if is_disabled(reply) else reply.code}", node=reply.subject)
     # the other node is not known to be powered off
-    if answer.because is not None and answer.code == "not-off":
-        reason = say("store.not-off-because", node=answer.about, because=answer.because)
-    return say("store.may-count", why=reason) if answer.may_take_effect else reason
+    if reply.because is not None and reply.code == "not-off":
+        reason = say("store.not-off-because", node=reply.subject, because=reply.because)
+    return say("store.may-count", why=reason) if reply.may_take_effect else reason

@@ -13,7 +13,7 @@ from __future__ import annotations
 import msgspec
 
 ATTRIBUTE = "#store"
-CAUSE_ATTRIBUTE = "#store-fault"  # the error that has disabled the store; it counts only while `why` is `DISABLED`
+FAULT_ATTRIBUTE = "#store-fault"  # the error that has disabled the store; it counts only while `why` is `DISABLED`
 DISABLED = "disabled"
 COUNT_MAX = 1000
 _NAME_CHARACTERS_MAX = 255
@@ -34,14 +34,16 @@ PERSISTENT_REASONS = (
 class WonKeysReport(msgspec.Struct, frozen=True):
     """The report of a node's store to the managers."""
 
-    keys: int = 0  # the number of keys that programs have won
+    won_keys: int = msgspec.field(default=0, name="keys")  # the number of keys that programs have won
     claims: int = 0  # 1 if there are any claims; their number says nothing about their importance
-    why: str = ""  # Why the store accepts no changes, if that is one of `PERSISTENT_REASONS`.
-    other: str = ""  # the other node of the store
+    closed_reason: str = msgspec.field(
+        default="", name="why"
+    )  # Why the store accepts no changes, if that is one of `PERSISTENT_REASONS`.
+    other_node: str = msgspec.field(default="", name="other")  # the other node of the store
 
 
-def format_attribute(won: WonKeysReport) -> str:
-    return f"{won.keys},{won.claims},{won.why},{won.other}"
+def format_attribute(report: WonKeysReport) -> str:
+    return f"{report.won_keys},{report.claims},{report.closed_reason},{report.other_node}"
 
 
 def parse_attribute(text: str | None) -> WonKeysReport:

@@ -23,21 +23,21 @@ from functools import cache
 from typing import Any
 
 from quorate.model.escaping import escape_one_line
-from quorate.model.sentences import Said, Sentence
+from quorate.model.sentences import LocalizedText, Sentence
 
 LANGUAGES = ("english", "chinese")
 _REMEDY_SEPARATOR = "\n"
 _PROBLEM_SUFFIX, _REMEDY_SUFFIX = "/problem", "/remedy"  # suffixes of a message code that select only that part
 
 
-def in_words(message: Said, language: str = LANGUAGES[0]) -> str:
+def in_words(message: LocalizedText, language: str = LANGUAGES[0]) -> str:
     """Return the text of a message in a language. A plain string is returned unchanged."""
     if isinstance(message, str):
         return message
     return _Formatter(language).vformat(_template(message.code, language), (), message.fields)
 
 
-def problem_and_remedy(message: Said) -> tuple[Said, Said]:
+def problem_and_remedy(message: LocalizedText) -> tuple[LocalizedText, LocalizedText]:
     """Split a message into the problem and the remedy. The remedy is "" if the template has no line break."""
     if isinstance(message, str) or _REMEDY_SEPARATOR not in _whole_template(message.code, LANGUAGES[0]):
         return message, ""
@@ -60,12 +60,12 @@ def _whole_template(code: str, language: str) -> str:
 
 
 @cache
-def table(language: str, part: str) -> Mapping[str, str]:
-    templates: Mapping[str, str] = importlib.import_module(f"{__name__}.{language}.{part}").SENTENCES
+def table(language: str, component: str) -> Mapping[str, str]:
+    templates: Mapping[str, str] = importlib.import_module(f"{__name__}.{language}.{component}").SENTENCES
     return templates
 
 
-def can_localize(message: Said, language: str) -> bool:
+def can_localize(message: LocalizedText, language: str) -> bool:
     """Return whether the message can be formatted in this language.
 
     The message and each nested message must have a template, and all the fields that the template uses. A message from
@@ -75,22 +75,22 @@ def can_localize(message: Said, language: str) -> bool:
         return True
     component, _, name = message.code.removesuffix(_PROBLEM_SUFFIX).removesuffix(_REMEDY_SUFFIX).partition(".")
     template = table(language, component).get(name) if _has_table(language, component) else None
-    if template is None or not fields_of(template) <= message.fields.keys():
+    if template is None or not template_fields(template) <= message.fields.keys():
         return False
     fields = (item for field in message.fields.values() for item in (field if isinstance(field, tuple) else (field,)))
     return all(can_localize(item, language) for item in fields if isinstance(item, Sentence))
 
 
 @cache
-def _has_table(language: str, part: str) -> bool:
+def _has_table(language: str, component: str) -> bool:
     try:
-        table(language, part)
+        table(language, component)
     except ImportError:
         return False
     return True
 
 
-def message_or_fallback(message: object, text: str) -> Said:
+def message_or_fallback(message: object, text: str) -> LocalizedText:
     """Return the message, or the fallback `text` if this release cannot format it because another release or a user
     wrote it.
     """
@@ -108,7 +108,7 @@ def message_or_fallback(message: object, text: str) -> Said:
 readable = message_or_fallback
 
 
-def fields_of(template: str) -> set[str]:
+def template_fields(template: str) -> set[str]:
     return {field for _, field, _, _ in string.Formatter().parse(template) if field}
 
 
@@ -138,7 +138,7 @@ class _Formatter(string.Formatter):
 class SaidError(ValueError):
     """An error with a localized message, which is in `said`. `str` formats it in English on demand."""
 
-    def __init__(self, message: Said) -> None:
+    def __init__(self, message: LocalizedText) -> None:
         super().__init__(message)
         self.said = message
 
@@ -146,9 +146,9 @@ class SaidError(ValueError):
         return in_words(self.said)
 
 
-def error_message(error: BaseException) -> Said:
+def error_message(error: BaseException) -> LocalizedText:
     """Return the localized message of an error, or its plain text if it has none, as with errors from Python or a
     library.
     """
-    message: Said | None = getattr(error, "said", None)
+    message: LocalizedText | None = getattr(error, "said", None)
     return str(error) if message is None else message

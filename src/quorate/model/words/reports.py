@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from quorate.model.escaping import escape_one_line
-from quorate.model.sentences import Said
+from quorate.model.sentences import LocalizedText
 from quorate.model.words import in_words
 from quorate.model.words.english.reports import SENTENCES
 
 
-def format_report(code: str, fields: Mapping[str, Said], *, with_unused_fields: bool = True) -> str:
+def format_report(code: str, fields: Mapping[str, LocalizedText], *, with_unused_fields: bool = True) -> str:
     """Return the text of a report.
 
     An empty field counts as absent when a template is chosen, unless no template fits otherwise. If

@@ -37,7 +37,7 @@ from quorate.model.values import is_true
 from quorate.model.words import in_words
 from quorate.tools.masks import SecretMasker
 
-from .judge import Authenticator, Refused
+from .judge import Authenticator, ConsoleRequestRefused
 
 # Scope checks. A console user may ask the manager only for what the scope of their session or token permits. The
 # manager enforces ACLs in addition. The scope `read` may only query the status. The scope `operate` may do what the
@@ -49,7 +49,7 @@ from .judge import Authenticator, Refused
 _FOLLOW_UP_REQUESTS: Final = (protocol.Fate, protocol.WaitIdle)  # These only ask about requests that were already made.
 _OPERATE_ATTRIBUTES: Final = ("standby", "maintenance")
 # The answers that may be given through the signed link in an alert: fail over now, or do not fail over.
-ANSWERS_BY_LINK: Final = ("now", "no")
+ALERT_LINK_DECISIONS: Final = ("now", "no")
 OPERATE_XPATHS: Final = (
     "//nodes/node/instance_attributes/nvpair[@name='standby']",
     "//nodes/node/instance_attributes/nvpair[@name='maintenance']",
@@ -62,7 +62,7 @@ OPERATE_XPATHS: Final = (
 _ACL_USER = "visitor"  # the made-up user as which a patch is checked against `OPERATE_XPATHS`
 
 
-def _scope_violation(principal: AuthenticatedUser, node: str, request: protocol.Request) -> str:
+def _scope_violation(principal: AuthenticatedUser, alert_node: str, request: protocol.Request) -> str:
     """Return why the user's scope does not permit a request, or "" if it does.
 
     If the session comes from the link in an alert, `alert_node` is the only node whose failover it may decide.
@@ -75,7 +75,11 @@ def _scope_violation(principal: AuthenticatedUser, node: str, request: protocol.
     if isinstance(request, _FOLLOW_UP_REQUESTS):
         return ""
     if principal.incident:  # the session comes from an alert's link, and is limited to one incident
-        if isinstance(request, protocol.TakeoverAsked) and request.node == node and request.decision in ANSWERS_BY_LINK:
+        if (
+            isinstance(request, protocol.FailoverDecisionRequest)
+            and request.node == alert_node
+            and request.decision in ALERT_LINK_DECISIONS
+        ):
             return ""
         return f"This link shows the incident {principal.incident} and nothing else"
     if isinstance(request, protocol.StatusQuery):
@@ -139,19 +143,19 @@ def _install_operate_acls(cib: Cib) -> None:
     etree.SubElement(acl_options, "nvpair", id="visitor-enable-acl", name="enable-acl", value="true")
 
 
-CLIENT = "console"
+CLIENT_NAME = "console"
 CONSOLE_USER = "root"  # The user as which the console itself reads.
 REQUEST_BYTES_MAX = 16 * 2**20  # Twice the largest body that the console accepts from a user.
 CONNECTIONS_MAX = CONSOLE_BACKEND.limits[CONNECTIONS].others
 REQUESTS_MAX = 32  # Per user and request type.
-ALL_REQUESTS_MAX = 2_048  # Per connection.
+CONNECTION_REQUESTS_MAX = 2_048  # Per connection.
 # The total size of the requests in flight is limited, but a small request is always accepted.
 SMALL_REQUEST_BYTES, IN_FLIGHT_BYTES_MAX = 64 * 1024, 128 * 2**20
 LARGE_REPLIES_MAX = 8  # Replies with a CIB that the console has not read yet.
-ANSWER_SECONDS = 330.0
+MANAGER_TIMEOUT_SECONDS = 330.0
 RC_BUSY, RC_DISCONNECTED, RC_INTERNAL, RC_NO_SUCH = 11, 102, 70, ExitCode.NOSUCH.value
 ENABLE_ACL_XPATH = "/cib/configuration/crm_config//nvpair[@id-ref or @name='enable-acl']"
-BUSY = say("entry.busy")
+BUSY_MESSAGE = say("entry.busy")
 
 
 class ConsoleSocket:
@@ -160,8 +164,8 @@ class ConsoleSocket:
     `report_error` is called for internal errors.
     """
 
-    def __init__(self, authenticator: Authenticator, manager: Path, report_error: Callable[[str], None]) -> None:
-        self._authenticator, self._manager, self._report_error = authenticator, manager, report_error
+    def __init__(self, authenticator: Authenticator, manager_socket: Path, report_error: Callable[[str], None]) -> None:
+        self._authenticator, self._manager_socket, self._report_error = authenticator, manager_socket, report_error
         self._connection_count = 0
         self._in_flight_bytes = 0  # The total size of the requests in flight.
         self._in_flight: Counter[tuple[str, type]] = Counter()
@@ -174,9 +178,11 @@ class ConsoleSocket:
         try:
             while self._connection_count <= CONNECTIONS_MAX:
                 request, size = await self._read_request(reader)
-                if len(tasks) >= ALL_REQUESTS_MAX:
+                if len(tasks) >= CONNECTION_REQUESTS_MAX:
                     self._in_flight_bytes -= size
-                    await _send(writer, _reply(request, RC_BUSY, in_words(BUSY), {"code": "busy", "said": BUSY}))
+                    await _send(
+                        writer, _reply(request, RC_BUSY, in_words(BUSY_MESSAGE), {"code": "busy", "said": BUSY_MESSAGE})
+                    )
                     continue
                 tasks.add(task := asyncio.create_task(self._serve(request, writer)))
                 task.add_done_callback(partial(self._on_request_done, tasks, size))
@@ -210,7 +216,7 @@ class ConsoleSocket:
     async def _serve(self, request: visits.Request, writer: asyncio.StreamWriter) -> None:
         try:
             await self._dispatch(request, writer)
-        except Refused as refusal:
+        except ConsoleRequestRefused as refusal:
             await _send(writer, _reply(request, refusal.rc, str(refusal), {"code": refusal.code, "said": refusal.said}))
         except (OSError, TimeoutError, asyncio.IncompleteReadError) as error:
             reason = getattr(error, "strerror", None) or "no answer"
@@ -227,17 +233,17 @@ class ConsoleSocket:
             )
         finally:
             # The manager's connection has ended, so the console must reconnect.
-            if isinstance(request, protocol.Subscribe):
+            if isinstance(request, protocol.SubscribeRequest):
                 writer.close()
 
     @contextlib.contextmanager
     def _request_slot(self, user: str, request: protocol.Request) -> Iterator[None]:
-        """Count a request as in flight for a user while the block runs. Raises Refused if the user has too many of its
+        """Count a request as in flight for a user while the block runs. Raises ConsoleRequestRefused if the user has too many of its
         type.
         """
         key = user, type(request)
         if self._in_flight[key] >= REQUESTS_MAX:
-            raise Refused("busy", BUSY, RC_BUSY)
+            raise ConsoleRequestRefused("busy", BUSY_MESSAGE, RC_BUSY)
         self._in_flight[key] += 1
         try:
             yield
@@ -247,34 +253,34 @@ class ConsoleSocket:
 
     async def _dispatch(self, request: visits.Request, writer: asyncio.StreamWriter) -> None:
         if not CONSOLE_BACKEND.allows(Role.SERVICE, request):
-            raise Refused("not-signed-in", "This request requires a signed-in user")
+            raise ConsoleRequestRefused("not-signed-in", "This request requires a signed-in user")
         match request:
-            case visits.For():  # a request to the manager on behalf of a user
+            case visits.ForwardedRequest():  # a request to the manager on behalf of a user
                 await self._serve_user_request(request, writer)
-            case visits.Judge():  # identify the user to whom a credential belongs
+            case visits.AuthenticateRequest():  # identify the user to whom a credential belongs
                 await _send(writer, _reply(request, data=await self._identify(request.proof)))
-            case visits.CheckLink():
-                self._authenticator.check_code(request.code)
+            case visits.CheckLoginLinkRequest():
+                self._authenticator.check_login_code(request.code)
                 await _send(writer, _reply(request))
-            case visits.Enter():  # log in with the code of a login link
+            case visits.LogInRequest():  # log in with the code of a login link
                 await _send(writer, _reply(request, data=self._authenticator.log_in(request.code)))
-            case visits.OnDuty(incident=""):  # verify the link in an alert
+            case visits.AlertLinkRequest(incident=""):  # verify the link in an alert
                 await _send(writer, _reply(request, data=self._authenticator.verify_alert_link(request.link)))
-            case visits.OnDuty():  # start a session from the link in an alert
+            case visits.AlertLinkRequest():  # start a session from the link in an alert
                 await _send(
                     writer,
                     _reply(request, data=self._authenticator.start_alert_session(request.link, request.incident)),
                 )
-            case visits.Guest():  # identify the sender of a request to a public page
+            case visits.RateLimitKeyRequest():  # identify the sender of a request to a public page
                 await _send(writer, _reply(request, data=self._authenticator.rate_limit_key(request)))
-            case visits.Leave():  # log out
+            case visits.LogOutRequest():  # log out
                 self._authenticator.log_out(request.proof)
                 await _send(writer, _reply(request))
             case _:
                 await self._serve_console_request(request, writer)
 
-    async def _identify(self, proof: str) -> AuthenticatedUser:
-        principal = await self._authenticator.authenticate(proof)
+    async def _identify(self, credential: str) -> AuthenticatedUser:
+        principal = await self._authenticator.authenticate(credential)
         if not principal.user or principal.user in acl.UNRESTRICTED_USERS:
             return principal
         return msgspec.structs.replace(principal, is_restricted=await self._may_have_acls())
@@ -288,7 +294,7 @@ class ConsoleSocket:
         """
         try:
             query = protocol.CibQuery(
-                serial=1, xpath=ENABLE_ACL_XPATH, no_children=True, user=CONSOLE_USER, client=CLIENT
+                serial=1, xpath=ENABLE_ACL_XPATH, no_children=True, user=CONSOLE_USER, client=CLIENT_NAME
             )
             answer = protocol.decode_answer(await self._ask_manager(query))
         except (OSError, TimeoutError, asyncio.IncompleteReadError):
@@ -299,49 +305,53 @@ class ConsoleSocket:
             pair.get("id-ref") or is_true(pair.get("value")) for pair in parse_fragment(answer.data).iter("nvpair")
         )
 
-    async def _serve_user_request(self, envelope: visits.For, writer: asyncio.StreamWriter) -> None:
+    async def _serve_user_request(self, envelope: visits.ForwardedRequest, writer: asyncio.StreamWriter) -> None:
         principal = await self._authenticator.authenticate(envelope.proof)
         with self._request_slot(principal.user or principal.incident, envelope.request):
             await self._authorize_and_forward(principal, envelope, writer)
 
     async def _authorize_and_forward(
-        self, principal: AuthenticatedUser, envelope: visits.For, writer: asyncio.StreamWriter
+        self, principal: AuthenticatedUser, envelope: visits.ForwardedRequest, writer: asyncio.StreamWriter
     ) -> None:
         request = envelope.request
-        if problem := _scope_violation(principal, self._authenticator.answerable_node(envelope.proof), request):
-            raise Refused("scope", problem)
+        if problem := _scope_violation(principal, self._authenticator.alert_session_node(envelope.proof), request):
+            raise ConsoleRequestRefused("scope", problem)
         if isinstance(request, protocol.CibChange) and principal.scope != "configure":
             await self._require_operate_scope(request.xml or b"")
-        if isinstance(request, protocol.TakeoverAsked):
+        if isinstance(request, protocol.FailoverDecisionRequest):
             request = msgspec.structs.replace(
                 request, decided_by=f"the link of {principal.incident}" if principal.incident else ""
             )
         user_request = msgspec.structs.replace(
-            request, user=principal.user or CONSOLE_USER, groups=principal.groups, client=CLIENT, serial=envelope.serial
+            request,
+            user=principal.user or CONSOLE_USER,
+            groups=principal.groups,
+            client=CLIENT_NAME,
+            serial=envelope.serial,
         )
         await self._forward(user_request, writer)
 
     async def _require_operate_scope(self, patch: bytes) -> None:
-        """Check that a patch stays within the scope `operate`. Raises Refused."""
+        """Check that a patch stays within the scope `operate`. Raises ConsoleRequestRefused."""
         answer = protocol.decode_answer(
-            await self._ask_manager(protocol.CibQuery(serial=1, user=CONSOLE_USER, client=CLIENT))
+            await self._ask_manager(protocol.CibQuery(serial=1, user=CONSOLE_USER, client=CLIENT_NAME))
         )
         if not isinstance(answer, protocol.Reply) or answer.rc or not isinstance(answer.data, bytes):
-            raise Refused("disconnect", "The manager did not return the configuration", RC_DISCONNECTED)
+            raise ConsoleRequestRefused("disconnect", "The manager did not return the configuration", RC_DISCONNECTED)
         rc, problem = await asyncio.to_thread(_check_operate_patch, answer.data, patch, clock.wall())
         if rc:
-            raise Refused("scope", problem, rc)
+            raise ConsoleRequestRefused("scope", problem, rc)
 
     async def _serve_console_request(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
         """Serve a request that the console makes for itself rather than for a user."""
-        request = msgspec.structs.replace(request, user=CONSOLE_USER, groups=(), client=CLIENT)
+        request = msgspec.structs.replace(request, user=CONSOLE_USER, groups=(), client=CLIENT_NAME)
         if isinstance(request, protocol.StatusQuery) and request.cib:
             async with self._large_reply_slots:
                 answer = protocol.decode_answer(await self._ask_manager(request))
                 if isinstance(answer, protocol.StatusReply) and answer.cib is not None:
                     answer = msgspec.structs.replace(answer, cib=await self._without_secrets(answer.cib))
                 await _send(writer, answer)
-        elif isinstance(request, protocol.Subscribe):
+        elif isinstance(request, protocol.SubscribeRequest):
             await self._relay_subscription(request, writer)
         else:
             await self._forward(request, writer)
@@ -360,12 +370,12 @@ class ConsoleSocket:
         """Send a request to the manager and return its undecoded answer. Raises OSError, TimeoutError or
         IncompleteReadError.
         """
-        async with asyncio.timeout(ANSWER_SECONDS):
-            return await manager_client.ask_raw(self._manager, request)
+        async with asyncio.timeout(MANAGER_TIMEOUT_SECONDS):
+            return await manager_client.ask_raw(self._manager_socket, request)
 
     async def _relay_subscription(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
         """Relay the manager's notifications until the manager exits."""
-        async with manager_client.answers_to(self._manager, request) as reader:
+        async with manager_client.answers_to(self._manager_socket, request) as reader:
             while True:
                 writer.write(frames.frame(await frames.read(reader, protocol.FRAME_BYTES_MAX)))
                 await writer.drain()

@@ -28,9 +28,16 @@ from quorate.host.web.access import token_hash
 from quorate.model import signed
 from quorate.model.decoding import decoded
 from quorate.model.ids import SECOND
-from quorate.model.messages.visits import SESSION, SESSION_SECONDS, TOKEN, AuthenticatedUser, Guest, NewSession
-from quorate.model.sentences import Said, say
-from quorate.model.state.console import DUTY, REGISTRY_FILE, Book, Duty, Scope
+from quorate.model.messages.visits import (
+    SESSION_PROOF_PREFIX,
+    SESSION_SECONDS,
+    TOKEN_PROOF_PREFIX,
+    AuthenticatedUser,
+    NewSession,
+    RateLimitKeyRequest,
+)
+from quorate.model.sentences import LocalizedText, say
+from quorate.model.state.console import DUTY, REGISTRY_FILE, Book, Duty, TokenScope
 from quorate.model.words import in_words
 
 from . import sessions
@@ -43,33 +50,35 @@ from .sessions import LoginCodes, RevokedSessions, Session
 
 
 LOOKUP_INTERVAL_NS = 2 * SECOND  # The directory service is asked at most this often per user.
-FALLBACK_NS = 3600 * SECOND  # How long cached groups are used while the directory service does not answer.
-DIRECTORY_SECONDS = 5.0
-CACHED_USER_SECONDS = 0.5  # The shorter timeout for a user who is in the cache.
+CACHE_FALLBACK_NS = 3600 * SECOND  # How long cached groups are used while the directory service does not answer.
+LOOKUP_TIMEOUT_SECONDS = 5.0
+CACHED_USER_TIMEOUT_SECONDS = 0.5  # The shorter timeout for a user who is in the cache.
 _CACHE_MAX = 1_000
 T = TypeVar("T")
 # Separate, so that a hung lookup blocks nothing else.
 _LOOKUP_POOL = ThreadPoolExecutor(max_workers=4, thread_name_prefix="directory")
 
 
-async def run_lookup(find: Callable[..., T], *args: object) -> T:
+async def run_lookup(lookup: Callable[..., T], *args: object) -> T:
     """Call a function that queries the directory service, in a dedicated thread pool.
 
     However many callers wait for it, they do not block the other work of the peer RPC service.
     """
-    return await asyncio.get_running_loop().run_in_executor(_LOOKUP_POOL, find, *args)
+    return await asyncio.get_running_loop().run_in_executor(_LOOKUP_POOL, lookup, *args)
 
 
 class _CacheEntry(msgspec.Struct):
     groups: tuple[str, ...]
-    at: int
+    cached_at: int = msgspec.field(name="at")
 
 
-class Accounts:
+class UserGroupCache:
     """A cache of the users' groups. `find` works like `host/accounts.groups_of`, and is called in a thread."""
 
-    def __init__(self, find: Callable[[str], tuple[str, ...]] = groups_of, now: Callable[[], int] = clock.now) -> None:
-        self._find, self._now = find, now
+    def __init__(
+        self, lookup_groups: Callable[[str], tuple[str, ...]] = groups_of, now: Callable[[], int] = clock.now
+    ) -> None:
+        self._lookup_groups, self._now = lookup_groups, now
         self._cache: dict[str, _CacheEntry] = {}
         self._lookups: dict[str, asyncio.Future[tuple[str, ...]]] = {}
 
@@ -81,20 +90,22 @@ class Accounts:
         if user == "root" or user.isdecimal():
             return ()
         cached = self._cache.get(user)
-        if cached is not None and self._now() - cached.at < LOOKUP_INTERVAL_NS:
+        if cached is not None and self._now() - cached.cached_at < LOOKUP_INTERVAL_NS:
             return cached.groups
         lookup = self._lookups.get(user)
         if lookup is None:
-            lookup = self._lookups[user] = asyncio.get_running_loop().run_in_executor(_LOOKUP_POOL, self._find, user)
+            lookup = self._lookups[user] = asyncio.get_running_loop().run_in_executor(
+                _LOOKUP_POOL, self._lookup_groups, user
+            )
             lookup.add_done_callback(lambda future: self._on_lookup_done(user, future))
         try:
             return await asyncio.wait_for(
-                asyncio.shield(lookup), DIRECTORY_SECONDS if cached is None else CACHED_USER_SECONDS
+                asyncio.shield(lookup), LOOKUP_TIMEOUT_SECONDS if cached is None else CACHED_USER_TIMEOUT_SECONDS
             )
         except NoSuchUser:
             raise
         except (DirectoryUnavailable, TimeoutError):
-            if cached is not None and self._now() - cached.at < FALLBACK_NS:
+            if cached is not None and self._now() - cached.cached_at < CACHE_FALLBACK_NS:
                 return cached.groups
             raise DirectoryUnavailable from None
 
@@ -118,10 +129,10 @@ _REGISTRY_DECODER = msgspec.json.Decoder(Book)
 RC_PERMISSION, RC_UNAVAILABLE = 4, 102
 
 
-class Refused(Exception):
+class ConsoleRequestRefused(Exception):
     """A refused request. `said` is one sentence for the user, and `code` is the error code in the console's API."""
 
-    def __init__(self, code: str, said: Said, rc: int = RC_PERMISSION) -> None:
+    def __init__(self, code: str, said: LocalizedText, rc: int = RC_PERMISSION) -> None:
         super().__init__(in_words(said))
         self.code, self.said, self.rc = code, said, rc
 
@@ -136,25 +147,29 @@ class Authenticator:
         self,
         paths: Places,
         *,
-        is_plain: bool,
+        is_plain_http: bool,
         now: Callable[[], int] = clock.wall,
-        accounts: Accounts | None = None,
+        accounts: UserGroupCache | None = None,
         report_error: Callable[[str], None] = lambda text: None,
     ) -> None:
-        self._paths, self._is_plain, self.now = paths, is_plain, now
-        self._accounts = accounts or Accounts()
-        self._codes = LoginCodes()
-        self._revoked = RevokedSessions(now(), paths.state / REVOKED_SESSIONS_FILE, report_error)
+        self._paths, self._is_plain_http, self.now = paths, is_plain_http, now
+        self._accounts = accounts or UserGroupCache()
+        self._login_codes = LoginCodes()
+        self._revoked_sessions = RevokedSessions(now(), paths.state_dir / REVOKED_SESSIONS_FILE, report_error)
         self._registry_version = (0, 0)
         self._registry = Book()
-        self._key = ""
+        self._session_key = ""
 
-    async def authenticate(self, proof: str) -> AuthenticatedUser:
-        """Identify a user from a token or a session. Raises Refused."""
+    async def authenticate(self, credential: str) -> AuthenticatedUser:
+        """Identify a user from a token or a session. Raises ConsoleRequestRefused."""
         if not self.registry().key:
-            raise Refused("no-keys", say("entry.no-keys"), RC_UNAVAILABLE)
-        kind, _, credential = proof.partition(" ")
-        return await (self._authenticate_token(credential) if kind == TOKEN else self._authenticate_session(proof))
+            raise ConsoleRequestRefused("no-keys", say("entry.no-keys"), RC_UNAVAILABLE)
+        kind, _, token_text = credential.partition(" ")
+        return await (
+            self._authenticate_token(token_text)
+            if kind == TOKEN_PROOF_PREFIX
+            else self._authenticate_session(credential)
+        )
 
     async def _authenticate_token(self, token_text: str) -> AuthenticatedUser:
         digest = token_hash(token_text)
@@ -163,42 +178,47 @@ class Authenticator:
             None,
         )
         if token is None:
-            raise Refused("unknown-token", "This token is not known here, or it was revoked.")
+            raise ConsoleRequestRefused("unknown-token", "This token is not known here, or it was revoked.")
         if token.expires_at <= self.now():
-            raise Refused("old-token", f"The token {token.name} has expired. Create another one.")
+            raise ConsoleRequestRefused("old-token", f"The token {token.name} has expired. Create another one.")
         groups = await self._groups_of(token.user)
-        return AuthenticatedUser(user=token.user, groups=groups, scope=token.scope, client=f"token {token.name}")
+        return AuthenticatedUser(
+            user=token.user, groups=groups, scope=token.scope, rate_limit_key=f"token {token.name}"
+        )
 
-    async def _authenticate_session(self, proof: str) -> AuthenticatedUser:
-        session = self._session(proof)
+    async def _authenticate_session(self, credential: str) -> AuthenticatedUser:
+        session = self._decode_session(credential)
         if session is None:
-            raise Refused("not-signed-in", say("entry.no-session"))
+            raise ConsoleRequestRefused("not-signed-in", say("entry.no-session"))
         if not self._is_valid(session):
-            raise Refused("session-ended", say("entry.session-ended"))
+            raise ConsoleRequestRefused("session-ended", say("entry.session-ended"))
         groups = await self._groups_of(session.user) if session.user else ()
         client = f"session {session.id}"
         return AuthenticatedUser(
-            user=session.user, groups=groups, scope=session.scope, incident=session.incident, client=client
+            user=session.user, groups=groups, scope=session.scope, incident=session.incident, rate_limit_key=client
         )
 
-    def answerable_node(self, proof: str) -> str:
-        """If the session comes from an alert's link, return the node whose failover it may decide. Otherwise return "".
-        """
-        session = self._session(proof)
+    def alert_session_node(self, credential: str) -> str:
+        """If the session comes from an alert's link, return the node whose failover it may decide. Otherwise return ""."""
+        session = self._decode_session(credential)
         return session.node if session is not None and session.incident else ""
 
     async def _groups_of(self, user: str) -> tuple[str, ...]:
         try:
             return await self._accounts.groups_of(user)
         except NoSuchUser:
-            raise Refused("no-user", say("entry.no-user", user=user)) from None
+            raise ConsoleRequestRefused("no-user", say("entry.no-user", user=user)) from None
         except DirectoryUnavailable:
-            raise Refused("no-groups", say("entry.no-groups", user=user), RC_UNAVAILABLE) from None
+            raise ConsoleRequestRefused("no-groups", say("entry.no-groups", user=user), RC_UNAVAILABLE) from None
 
-    def _session(self, proof: str) -> Session | None:
+    def _decode_session(self, credential: str) -> Session | None:
         socket_id = self._socket_id()
-        kind, _, cookie = proof.partition(" ")
-        return None if socket_id is None or kind != SESSION else sessions.read_session(cookie, self.key, socket_id)
+        kind, _, cookie = credential.partition(" ")
+        return (
+            None
+            if socket_id is None or kind != SESSION_PROOF_PREFIX
+            else sessions.read_session(cookie, self.session_key, socket_id)
+        )
 
     def _is_valid(self, session: Session) -> bool:
         """Return whether a session has neither expired nor been revoked.
@@ -207,72 +227,76 @@ class Authenticator:
         session stores this time when it begins, and is revoked once the registry holds another. A session from an
         earlier quorate release does not store it, and is valid only if it began after that time.
         """
-        closed_at = self.registry().revocations.get(session.user, 0)
-        is_current = closed_at < session.began_at if session.closed_at is None else closed_at == session.closed_at
-        return is_current and self.now() < session.ends_at and session.id not in self._revoked
+        revoked_at = self.registry().revocations.get(session.user, 0)
+        is_current = (
+            revoked_at < session.began_at
+            if session.last_revocation_at is None
+            else revoked_at == session.last_revocation_at
+        )
+        return is_current and self.now() < session.ends_at and session.id not in self._revoked_sessions
 
-    def rate_limit_key(self, request: Guest) -> str:
+    def rate_limit_key(self, request: RateLimitKeyRequest) -> str:
         """Return the rate-limit key of a client with a valid session, login code or alert link, or "" for an anonymous
         client.
         """
         key = self.registry().key
-        for proof in request.proofs:
-            if (session := self._session(proof)) is not None and self._is_valid(session):
+        for credential in request.proofs:
+            if (session := self._decode_session(credential)) is not None and self._is_valid(session):
                 return f"session {session.id}"
-        if request.code and self._codes.peek(request.code, self.now()) is not None:
+        if request.code and self._login_codes.peek(request.code, self.now()) is not None:
             return f"link {token_hash(request.code)}"
         # a mark is a short signature of the link
-        has_valid_mark = secrets.compare_digest(mark(request.link, key).encode(), request.mark.encode())
+        has_valid_mark = secrets.compare_digest(mark(request.link, key).encode(), request.link_signature.encode())
         is_authentic = bool(key and request.link) and (
             has_valid_mark or signed.verify_and_decode(request.link, Duty, key, DUTY) is not None
         )
         return f"link {token_hash(request.link)}" if is_authentic else ""
 
-    def create_login_code(self, user: str, scope: Scope, requester: str) -> str:
+    def create_login_code(self, user: str, scope: TokenScope, requester: str) -> str:
         """Return the code of a new login link for `user`."""
         self.registry()
-        return self._codes.create(user, scope, self.now(), requester)
+        return self._login_codes.create(user, scope, self.now(), requester)
 
-    def check_code(self, code: str) -> None:
-        """Check the code of a login link without consuming it. Raises Refused if it is not valid."""
+    def check_login_code(self, code: str) -> None:
+        """Check the code of a login link without consuming it. Raises ConsoleRequestRefused if it is not valid."""
         self.registry()
-        if len(code) > CODE_CHARACTERS_MAX or self._codes.peek(code, self.now()) is None:
+        if len(code) > CODE_CHARACTERS_MAX or self._login_codes.peek(code, self.now()) is None:
             raise self._invalid_code_error(code)
 
     def log_in(self, code: str) -> NewSession:
-        """Consume the code of a login link, and start a session. Raises Refused."""
-        self.check_code(code)
-        invitation = self._codes.consume(code, self.now())
-        assert invitation is not None
+        """Consume the code of a login link, and start a session. Raises ConsoleRequestRefused."""
+        self.check_login_code(code)
+        grant = self._login_codes.consume(code, self.now())
+        assert grant is not None
         now = self.now()
         # The session must begin after the last revocation, even if the user logs in again within the same second.
-        began_at = max(now, self.registry().revocations.get(invitation.user, 0) + 1)
+        began_at = max(now, self.registry().revocations.get(grant.user, 0) + 1)
         return self._start_session(
             Session(
                 id=secrets.token_hex(16),
-                user=invitation.user,
-                scope=invitation.scope,
+                user=grant.user,
+                scope=grant.scope,
                 began_at=began_at,
                 ends_at=now + SESSION_SECONDS,
             )
         )
 
-    def _invalid_code_error(self, code: str) -> Refused:
-        if self._codes.is_used(code):
-            return Refused("used-link", say("entry.used-link"))
-        return Refused("old-link", say("entry.void-link"))
+    def _invalid_code_error(self, code: str) -> ConsoleRequestRefused:
+        if self._login_codes.is_used(code):
+            return ConsoleRequestRefused("used-link", say("entry.used-link"))
+        return ConsoleRequestRefused("old-link", say("entry.void-link"))
 
     def verify_alert_link(self, link: str) -> Duty:
-        """Verify the signed link of an alert, and return what the alert was about. Raises Refused."""
+        """Verify the signed link of an alert, and return what the alert was about. Raises ConsoleRequestRefused."""
         alert_link = signed.verify_and_decode(link, Duty, self.registry().key, DUTY)
         if alert_link is None:
-            raise Refused("forged-link", say("entry.forged-link"))
+            raise ConsoleRequestRefused("forged-link", say("entry.forged-link"))
         if alert_link.until <= self.now():
-            raise Refused("old-link", say("entry.old-link"))
+            raise ConsoleRequestRefused("old-link", say("entry.old-link"))
         return alert_link
 
     def start_alert_session(self, link: str, incident: str) -> NewSession:
-        """Start a session that may see only one incident, for the holder of an alert link. Raises Refused."""
+        """Start a session that may see only one incident, for the holder of an alert link. Raises ConsoleRequestRefused."""
         alert_link = self.verify_alert_link(link)
         return self._start_session(
             Session(
@@ -286,19 +310,20 @@ class Authenticator:
             )
         )
 
-    def log_out(self, proof: str) -> None:
+    def log_out(self, credential: str) -> None:
         """Revoke the session that the credential contains."""
-        session = self._session(proof)
+        session = self._decode_session(credential)
         if session is not None and self._is_valid(session):
-            self._revoked.add(session.id, session.ends_at, self.now())
+            self._revoked_sessions.add(session.id, session.ends_at, self.now())
 
     def _start_session(self, session: Session) -> NewSession:
         socket_id = self._socket_id()
         if socket_id is None:
-            raise Refused("no-socket", say("entry.no-socket"), RC_UNAVAILABLE)
-        session = msgspec.structs.replace(session, closed_at=self.registry().revocations.get(session.user, 0))
+            raise ConsoleRequestRefused("no-socket", say("entry.no-socket"), RC_UNAVAILABLE)
+        session = msgspec.structs.replace(session, last_revocation_at=self.registry().revocations.get(session.user, 0))
         return NewSession(
-            cookie=sessions.sign_session(session, self.key, socket_id), seconds=session.ends_at - self.now()
+            cookie=sessions.sign_session(session, self.session_key, socket_id),
+            lifetime_seconds=session.ends_at - self.now(),
         )
 
     def _socket_id(self) -> str | None:
@@ -306,20 +331,20 @@ class Authenticator:
 
         Without TLS, sessions are bound to that socket. With TLS they are not, and the result is "".
         """
-        return (read_socket_id(self._paths.run) or None) if self._is_plain else ""
+        return (read_socket_id(self._paths.run) or None) if self._is_plain_http else ""
 
     @property
-    def key(self) -> str:
+    def session_key(self) -> str:
         """The key with which this node signs sessions. Raises OSError."""
-        if not self._key:
-            self._key = sessions.load_or_create_key(self._paths.state)
-        return self._key
+        if not self._session_key:
+            self._session_key = sessions.load_or_create_key(self._paths.state_dir)
+        return self._session_key
 
     def registry(self) -> Book:
         """Return the console's current registry of keys, tokens and revocations. If it cannot be read, an empty one
         admits nobody.
         """
-        path = self._paths.console / REGISTRY_FILE
+        path = self._paths.console_dir / REGISTRY_FILE
         try:
             info = os.stat(path)
             if (version := (info.st_ino, info.st_mtime_ns)) != self._registry_version:
@@ -330,7 +355,7 @@ class Authenticator:
                     for user, at in previous_registry.revocations.items()
                     if at == self._registry.revocations.get(user)
                 }:
-                    self._codes.revoke_for_user(user)  # Invalidates the login links that were issued earlier.
+                    self._login_codes.revoke_for_user(user)  # Invalidates the login links that were issued earlier.
         except (OSError, msgspec.MsgspecError):
             self._registry, self._registry_version = Book(), (0, 0)
         return self._registry

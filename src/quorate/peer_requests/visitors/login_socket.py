@@ -25,7 +25,7 @@ from quorate.host.sockets.credentials import CLIENT_GROUP, group_id, is_in_group
 from quorate.host.web.names import console_names, console_url
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, LOGIN
-from quorate.model.messages.visits import LoginLink, Open
+from quorate.model.messages.visits import CreateLoginLinkRequest, LoginLink
 from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE_FILE
 from quorate.model.untrusted import decode_json
@@ -33,7 +33,7 @@ from quorate.model.untrusted import decode_json
 from .judge import Authenticator, run_lookup
 
 REQUEST_BYTES_MAX = 4096
-REQUEST_SECONDS = 10.0
+REQUEST_TIMEOUT_SECONDS = 10.0
 RC_PERMISSION, RC_UNAVAILABLE = 4, 69
 
 
@@ -52,8 +52,8 @@ class LoginSocket:
             if evicted_writer is not writer:
                 if evicted_writer is not None:
                     evicted_writer.transport.abort()
-                async with asyncio.timeout(REQUEST_SECONDS):
-                    request = decode_json(await read(reader, REQUEST_BYTES_MAX), Open)
+                async with asyncio.timeout(REQUEST_TIMEOUT_SECONDS):
+                    request = decode_json(await read(reader, REQUEST_BYTES_MAX), CreateLoginLinkRequest)
                 answer = msgspec.json.encode(await self._answer(request, connection))
                 writer.write(frame(answer))
                 await writer.drain()
@@ -64,7 +64,7 @@ class LoginSocket:
             with contextlib.suppress(OSError):
                 writer.close()
 
-    async def _answer(self, request: Open, connection: socket.socket) -> LoginLink:
+    async def _answer(self, request: CreateLoginLinkRequest, connection: socket.socket) -> LoginLink:
         _, uid, gid = peer_of(connection)
         is_trusted = is_root(uid)
         is_member = not is_trusted and is_in_group(connection, gid, await run_lookup(group_id, CLIENT_GROUP))
@@ -82,10 +82,10 @@ class LoginSocket:
                 rc=RC_UNAVAILABLE, problem="the cluster has not given this console its keys yet; try again in a moment"
             )
         try:
-            base, fingerprint, authority = self._url_and_fingerprints()
+            base_url, fingerprint, authority = self._url_and_fingerprints()
         except (OSError, ValueError) as error:
             return LoginLink(rc=RC_UNAVAILABLE, problem=f"the console is not listening yet: {error}")
-        url = f"{base}/enter?code={self._authenticator.create_login_code(user, request.scope, caller)}"
+        url = f"{base_url}/enter?code={self._authenticator.create_login_code(user, request.scope, caller)}"
         return LoginLink(url=url, user=user, fingerprint=fingerprint, authority=authority)
 
     def _url_and_fingerprints(self) -> tuple[str, str, str]:
@@ -97,12 +97,16 @@ class LoginSocket:
             raise ValueError("listen is not set under [console] in quorate.toml")
         if not read_socket_id(self._paths.run):
             raise ValueError("it is being started; try again in a moment")
-        base = console_url(self._settings, console_names(self._settings)[0])
+        base_url = console_url(self._settings, console_names(self._settings)[0])
         if self._settings.console.is_plain_http:
-            return base, "", ""
-        authority = self._paths.console / AUTHORITY_FILE
+            return base_url, "", ""
+        authority = self._paths.console_dir / AUTHORITY_FILE
         authority_fingerprint = fingerprint(authority.read_text()) if authority.exists() else ""
-        return base, fingerprint(Path(self._paths.console / CERTIFICATE_FILE).read_text()), authority_fingerprint
+        return (
+            base_url,
+            fingerprint(Path(self._paths.console_dir / CERTIFICATE_FILE).read_text()),
+            authority_fingerprint,
+        )
 
 
 def fingerprint(certificate: str) -> str:

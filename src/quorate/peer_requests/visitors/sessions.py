@@ -19,10 +19,10 @@ import msgspec
 
 from quorate.base import atomic_file
 from quorate.host.web.access import token_hash
-from quorate.model.messages.visits import CODE_SECONDS
+from quorate.model.messages.visits import LOGIN_LINK_SECONDS
 from quorate.model.signed import sign
 from quorate.model.signed import verify_and_decode as read_signed
-from quorate.model.state.console import Scope
+from quorate.model.state.console import TokenScope
 from quorate.model.values import parse_digits
 
 KEY_FILE = "console-key"  # In the state directory.
@@ -38,15 +38,15 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
 
     id: str
     user: str
-    scope: Scope
+    scope: TokenScope
     began_at: int
     ends_at: int
     incident: str = ""
     node: str = ""
-    closed_at: int | None = (
+    last_revocation_at: int | None = (
         # When all sessions of the user were last revoked, as of the start of this session; 0 if never. None in a
         # session from an earlier quorate release.
-        None
+        msgspec.field(default=None, name="closed_at")
     )
 
 
@@ -62,9 +62,9 @@ def read_session(text: str, key: str, socket_id: str) -> Session | None:
     return read_signed(text, Session, key, f"session {socket_id}")
 
 
-def load_or_create_key(state: Path) -> str:
+def load_or_create_key(state_directory: Path) -> str:
     """Return this node's session key, creating it if it is missing or incomplete. Raises OSError."""
-    path = state / KEY_FILE
+    path = state_directory / KEY_FILE
     try:
         stored_key = path.read_text("ascii", "replace").strip()
     except FileNotFoundError:
@@ -105,16 +105,16 @@ class RevokedSessions:
         except OSError as error:
             report_error(f"{path}: {error.strerror}")
 
-    def __contains__(self, session: str) -> bool:
-        return session in self._expiry_by_id
+    def __contains__(self, session_id: str) -> bool:
+        return session_id in self._expiry_by_id
 
-    def add(self, session: str, ends_at: int, now: int) -> None:
+    def add(self, revoked_id: str, ends_at: int, now: int) -> None:
         if len(self._expiry_by_id) > 2 * self._count_after_pruning + _PRUNE_SLACK_ENTRIES:
             self._expiry_by_id = {session_id: until for session_id, until in self._expiry_by_id.items() if until > now}
             self._count_after_pruning = len(self._expiry_by_id)
-        self._expiry_by_id[session] = ends_at
+        self._expiry_by_id[revoked_id] = ends_at
         try:
-            self._write({session: ends_at})
+            self._write({revoked_id: ends_at})
         except OSError as error:
             self._report_error(
                 f"sessions that were logged out of the console may become valid again after its next restart: {error.strerror}"
@@ -143,12 +143,12 @@ class RevokedSessions:
 CODES_MAX = 64  # Per requester.
 
 
-class Invitation(msgspec.Struct, frozen=True, kw_only=True):
+class LoginGrant(msgspec.Struct, frozen=True, kw_only=True):
     """What a login link grants. `user` may log in with it, and `requester` is the user who requested it."""
 
     user: str
-    scope: Scope
-    until: int
+    scope: TokenScope
+    expires_at: int
     requester: str
 
 
@@ -158,46 +158,46 @@ class LoginCodes:
     """
 
     def __init__(self) -> None:
-        self._unused: dict[str, Invitation] = {}
-        self._used: dict[str, Invitation] = {}
+        self._unused: dict[str, LoginGrant] = {}
+        self._used: dict[str, LoginGrant] = {}
 
-    def create(self, user: str, scope: Scope, now: int, requester: str) -> str:
+    def create(self, user: str, scope: TokenScope, now: int, requester: str) -> str:
         """Create the code for a login link. If `requester` already has `CODES_MAX` codes, their oldest one becomes
         invalid.
         """
         self._drop_expired(now)
         _evict_oldest(self._unused, requester)
         code = secrets.token_urlsafe(24)
-        self._unused[token_hash(code)] = Invitation(
-            user=user, scope=scope, until=now + CODE_SECONDS, requester=requester
+        self._unused[token_hash(code)] = LoginGrant(
+            user=user, scope=scope, expires_at=now + LOGIN_LINK_SECONDS, requester=requester
         )
         return code
 
-    def peek(self, code: str, now: int) -> Invitation | None:
+    def peek(self, code: str, now: int) -> LoginGrant | None:
         self._drop_expired(now)
         return self._unused.get(token_hash(code))
 
     def is_used(self, code: str) -> bool:
         return token_hash(code) in self._used
 
-    def consume(self, code: str, now: int) -> Invitation | None:
-        invitation = self.peek(code, now)
-        if invitation is not None:
+    def consume(self, code: str, now: int) -> LoginGrant | None:
+        grant = self.peek(code, now)
+        if grant is not None:
             del self._unused[token_hash(code)]
-            _evict_oldest(self._used, invitation.requester)
-            self._used[token_hash(code)] = invitation
-        return invitation
+            _evict_oldest(self._used, grant.requester)
+            self._used[token_hash(code)] = grant
+        return grant
 
     def revoke_for_user(self, user: str) -> None:
         """Invalidate all unused codes for `user`."""
-        self._unused = {digest: invitation for digest, invitation in self._unused.items() if invitation.user != user}
+        self._unused = {digest: grant for digest, grant in self._unused.items() if grant.user != user}
 
     def _drop_expired(self, now: int) -> None:
-        self._unused = {digest: invitation for digest, invitation in self._unused.items() if invitation.until > now}
-        self._used = {digest: invitation for digest, invitation in self._used.items() if invitation.until > now}
+        self._unused = {digest: grant for digest, grant in self._unused.items() if grant.expires_at > now}
+        self._used = {digest: grant for digest, grant in self._used.items() if grant.expires_at > now}
 
 
-def _evict_oldest(codes: dict[str, Invitation], requester: str) -> None:
-    digests = [digest for digest, invitation in codes.items() if invitation.requester == requester]
+def _evict_oldest(codes: dict[str, LoginGrant], requester: str) -> None:
+    digests = [digest for digest, grant in codes.items() if grant.requester == requester]
     for digest in digests[: len(digests) - CODES_MAX + 1]:
         del codes[digest]

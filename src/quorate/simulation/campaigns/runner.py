@@ -22,7 +22,7 @@ SEEDS_PER_CHUNK = 4  # How many seeds a process takes at once.
 PatchFactory = Callable[[], list[Any]]
 
 
-class Bug(msgspec.Struct, frozen=True, kw_only=True):
+class ScenarioMutant(msgspec.Struct, frozen=True, kw_only=True):
     """A mutant: a bug that is patched in on purpose."""
 
     description: str = msgspec.field(name="text")  # What the bug does.
@@ -31,15 +31,15 @@ class Bug(msgspec.Struct, frozen=True, kw_only=True):
     pieces: tuple[str, ...] = ()  # The optional parts that the simulated configuration needs to expose it.
 
 
-def register(
-    bugs: dict[str, Bug], description: str, acts: str = "", pieces: str = ""
+def register_mutant(
+    bugs: dict[str, ScenarioMutant], description: str, acts: str = "", pieces: str = ""
 ) -> Callable[[PatchFactory], PatchFactory]:
     """Return a decorator that adds a mutant to `bugs` under the name of its function. `acts` and `pieces` are
     space-separated names.
     """
 
     def add(make_patches: PatchFactory) -> PatchFactory:
-        bugs[make_patches.__name__.replace("_", "-")] = Bug(
+        bugs[make_patches.__name__.replace("_", "-")] = ScenarioMutant(
             description=description, make_patches=make_patches, acts=tuple(acts.split()), pieces=tuple(pieces.split())
         )
         return make_patches
@@ -47,27 +47,27 @@ def register(
     return add
 
 
-class Outcome(Protocol):
+class SeedResult(Protocol):
     """The result of one seed. `violation` is "" if no invariant was violated."""
 
     seed: int
     violation: str
 
 
-class ScenarioOutcome(Outcome, Protocol):
+class ScenarioOutcome(SeedResult, Protocol):
     """The result of one seed of a scenario campaign."""
 
     virtual_s: float  # the simulated time, in seconds
     digest: int  # a checksum of the run's trace
-    acts: Counter[str]  # how often each scenario ran
+    scenario_counts: Counter[str]  # how often each scenario ran
     trace: tuple[str, ...]
 
 
-OutcomeT = TypeVar("OutcomeT", bound=Outcome)
+OutcomeT = TypeVar("OutcomeT", bound=SeedResult)
 
 
 @contextlib.contextmanager
-def bug_applied(bug: Bug | None) -> Iterator[None]:
+def bug_applied(bug: ScenarioMutant | None) -> Iterator[None]:
     """Apply the mutant's patches, if there is a mutant, while the block runs."""
     with contextlib.ExitStack() as patches:
         for patch in bug.make_patches() if bug is not None else ():
@@ -87,13 +87,13 @@ def run_seeds(
 
 
 def find_first_failure(
-    run_seed: Callable[..., OutcomeT], bug: Bug, seeds: Sequence[int], jobs: int = 1
+    run_seed: Callable[..., OutcomeT], bug: ScenarioMutant, seeds: Sequence[int], jobs: int = 1
 ) -> OutcomeT | None:
     """Return the outcome of the first seed that has a violation with the mutant and none without it.
 
     `run_seed` takes a seed, `kinds` (the names of the scenarios to draw from) and `bug`.
     """
-    for outcome in run_seeds(functools.partial(run_seed, kinds=bug.acts, bug=bug), seeds, jobs):
+    for outcome in run_seeds(functools.partial(run_seed, kinds=bug.acts, description=bug), seeds, jobs):
         if outcome.violation and not run_seed(outcome.seed, kinds=bug.acts).violation:
             return outcome
     return None
@@ -102,7 +102,7 @@ def find_first_failure(
 def run_campaign(
     options: argparse.Namespace,
     kinds: tuple[str, ...],
-    bugs: Mapping[str, Bug],
+    bugs: Mapping[str, ScenarioMutant],
     run_seed: Callable[..., OutcomeT],
     print_outcomes: Callable[[Iterable[OutcomeT], int, str], int],
 ) -> int:
@@ -115,7 +115,7 @@ def run_campaign(
     if options.mutants:
         return run_mutants(bugs, seeds, lambda bug: find_first_failure(run_seed, bug, seeds, options.jobs))
     bug = bugs.get(options.mutant)
-    run = functools.partial(run_seed, kinds=kinds or (bug.acts if bug is not None else ()), bug=bug)
+    run = functools.partial(run_seed, kinds=kinds or (bug.acts if bug is not None else ()), description=bug)
     results = run_seeds(run, seeds, options.jobs) if options.replay is None else [run(options.replay)]
     return print_outcomes(results, options.trace, replay_options(options))
 
@@ -125,7 +125,7 @@ def combine_digest(digest: int, seed: int, seed_digest: int) -> int:
     return digest ^ ((seed_digest * 2_654_435_761 + seed) & 0xFFFFFFFF)
 
 
-class Totals:
+class CampaignTotals:
     """The totals over the seeds of a scenario campaign. `violations` counts the violations by code."""
 
     def __init__(self) -> None:
@@ -141,7 +141,7 @@ class Totals:
         """
         self.seeds += 1
         self.virtual_s += outcome.virtual_s
-        self.acts.update(outcome.acts)
+        self.acts.update(outcome.scenario_counts)
         self.digest = combine_digest(self.digest, outcome.seed, outcome.digest)
         if not outcome.violation:
             return False
@@ -203,7 +203,11 @@ def parse_options(
     return options, kinds
 
 
-def run_mutants(bugs: Mapping[str, Bug], seeds: Sequence[int], find_failure: Callable[[Bug], Outcome | None]) -> int:
+def run_mutants(
+    bugs: Mapping[str, ScenarioMutant],
+    seeds: Sequence[int],
+    find_failure: Callable[[ScenarioMutant], SeedResult | None],
+) -> int:
     """Try each mutant in turn, and return exit code 1 if any escapes.
 
     `find_failure` returns the outcome of the first seed that exposes a mutant, or None.

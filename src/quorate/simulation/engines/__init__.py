@@ -15,26 +15,26 @@ from typing import Protocol
 from quorate.core.manager import ManagerConfiguration
 from quorate.simulation.ground_truth import SimulatedMachine
 from quorate.simulation.network import Network
-from quorate.simulation.node import SimulatedNode, Surroundings
+from quorate.simulation.node import NodeEnvironment, SimulatedNode
 from quorate.simulation.world import World
 
 
-class Engine(Protocol):
+class ClusterEngines(Protocol):
     """The engines of all nodes of one cluster."""
 
     def node(
-        self, machine: SimulatedMachine, environment: Surroundings, settings: ManagerConfiguration
+        self, machine: SimulatedMachine, environment: NodeEnvironment, settings: ManagerConfiguration
     ) -> SimulatedNode:
         """Create a node with this engine, and attach it to the network."""
 
-    def wires_changed(self) -> None:
+    def on_network_changed(self) -> None:
         """React to links that were cut or restored."""
 
 
-MakeEngine = Callable[[World, Network, ManagerConfiguration], Engine]
+EnginesFactory = Callable[[World, Network, ManagerConfiguration], ClusterEngines]
 """The class of an engine. It gets the settings of the first node."""
 
 
-def no_packets(link: str, source: int, datagram: object) -> None:
+def reject_packet(link: str, source: int, datagram: object) -> None:
     """Fail if a packet arrives. Engines that send no packets attach this receiver to the network."""
     raise AssertionError("this engine sends no packets")

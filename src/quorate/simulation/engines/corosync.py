@@ -29,20 +29,20 @@ from quorate.simulation.network import Network
 from quorate.simulation.world import World
 
 _LATE_QUORUM_NS = 300 * MILLISECOND  # The longest delay of a late quorum callback.
-_REFUSAL_CHANCE = 0.1
+_MULTICAST_REFUSAL_PROBABILITY = 0.1
 _QUEUE_MAX = 50
 _TOKEN_LOSS_THRESHOLD = 0.1  # With this much loss on every link, the token is occasionally lost.
 # Multiplied by the loss rate, this is the chance of a lost token at each poll of the network.
-_REFORM_FACTOR = 0.02
+_TOKEN_LOSS_FACTOR = 0.02
 
 
-class Host(Protocol):
+class CorosyncHost(Protocol):
     """A node as its Corosync sees it: whether Corosync gets CPU time, and the engine that is its client."""
 
     @property
     def id(self) -> int: ...
     @property
-    def corosync_runs(self) -> bool: ...
+    def is_corosync_running(self) -> bool: ...
     @property
     def engine_run(self) -> int:
         """A number that differs for each run of the engine process, or 0 while there is none."""
@@ -60,13 +60,15 @@ class _Entry(msgspec.Struct, frozen=True):
     kind: str
     sender: int = 0
     data: bytes = b""
-    joined: tuple[int, ...] = ()  # For "sync": the nodes whose client has joined the process group.
+    joined_nodes: tuple[int, ...] = msgspec.field(
+        default=(), name="joined"
+    )  # For "sync": the nodes whose client has joined the process group.
 
 
 class _RingLog(msgspec.Struct):
     """A ring, and the total order of what was sent in it."""
 
-    id: interface.Ring
+    id: interface.RingId
     members: tuple[int, ...]
     entries: list[_Entry] = msgspec.field(default_factory=list)
     is_synced: bool = False
@@ -89,7 +91,7 @@ class _Daemon:
         # The nodes that were in every ring with this one since the last synchronization.
         self.transitional_members: tuple[int, ...] = ()
         self.queue: deque[_Entry] = deque()
-        self.client = 0  # The number of the client's open CPG handle, or 0 for none.
+        self.client_handle = 0  # The number of the client's open CPG handle, or 0 for none.
         self.has_client_joined = False
         self.has_seen_all = False  # It has been in a ring with all nodes.
 
@@ -104,27 +106,27 @@ class SimulatedCorosync:
         self._two_node = two_node  # Like votequorum's option: one node is quorate once it has seen the other.
         self._is_vetoing = False  # A quorum device withholds its vote, so no ring is quorate.
         self._vetoing_since = 0
-        self._random = world.stream("corosync")
-        self._nodes: dict[int, Host] = {}
+        self._random = world.random_stream("corosync")
+        self._nodes: dict[int, CorosyncHost] = {}
         self._daemons: dict[int, _Daemon] = {}
         # A connected component that should become a ring -> since when.
         self._pending_rings: dict[tuple[int, ...], int] = {}
-        self._departed: tuple[int, ...] = ()  # The nodes whose Corosync has exited cleanly.
-        world.after(token_ns // 20, self._scan)
+        self._departed_nodes: tuple[int, ...] = ()  # The nodes whose Corosync has exited cleanly.
+        world.after(token_ns // 20, self._poll_network)
 
-    def add(self, node: Host) -> None:
+    def add(self, node: CorosyncHost) -> None:
         self._nodes[node.id] = node
         self._daemons[node.id] = _Daemon(node.id)
 
     def on_started(self, node: int) -> None:
         self._daemons[node].forget()
-        self._departed = tuple(other for other in self._departed if other != node)
+        self._departed_nodes = tuple(other for other in self._departed_nodes if other != node)
         self._form_ring((node,))
 
     def on_exited(self, node: int, orderly: bool) -> None:
         self._daemons[node].forget()
         if orderly:
-            self._departed += (node,)
+            self._departed_nodes += (node,)
 
     def on_client_attached(self, node: int) -> None:
         """Send the current quorum state to an engine that has connected to a running Corosync."""
@@ -135,24 +137,24 @@ class SimulatedCorosync:
     def on_client_exited(self, node: int) -> None:
         """Handle the exit of the engine process, which Corosync notices because its sockets close."""
         daemon = self._daemons[node]
-        if daemon.ring is not None and daemon.client:
+        if daemon.ring is not None and daemon.client_handle:
             self.leave(node)
 
     def join(self, node: int, client: int) -> None:
         daemon = self._daemons[node]
-        daemon.client, daemon.has_client_joined = client, False
+        daemon.client_handle, daemon.has_client_joined = client, False
         self._enqueue(daemon, _Entry("join", node))
 
     def leave(self, node: int) -> None:
         daemon = self._daemons[node]
-        daemon.client, daemon.has_client_joined = 0, False
+        daemon.client_handle, daemon.has_client_joined = 0, False
         daemon.queue = deque(entry for entry in daemon.queue if entry.kind not in ("join", "data"))
         self._enqueue(daemon, _Entry("leave", node))
 
     def multicast(self, node: int, data: bytes) -> bool:
         daemon = self._daemons[node]
         is_busy = daemon.ring is None or not daemon.ring.is_synced or len(daemon.queue) >= _QUEUE_MAX
-        if is_busy or self._random.random() < _REFUSAL_CHANCE:
+        if is_busy or self._random.random() < _MULTICAST_REFUSAL_PROBABILITY:
             return False
         self._enqueue(daemon, _Entry("data", node, data))
         return True
@@ -175,16 +177,20 @@ class SimulatedCorosync:
 
     def _append(self, ring: _RingLog, entry: _Entry) -> None:
         ring.entries.append(entry)
-        upto = len(ring.entries)
+        end_position = len(ring.entries)
         for member in ring.members:
             delay = self._random.randint(50_000, MILLISECOND)
-            self.world.after(delay, lambda d=self._daemons[member]: self._deliver_up_to(d, ring, upto))  # type: ignore[misc]
+            self.world.after(delay, lambda d=self._daemons[member]: self._deliver_up_to(d, ring, end_position))  # type: ignore[misc]
 
     def _is_running(self, node: int) -> bool:
-        return self._nodes[node].corosync_runs
+        return self._nodes[node].is_corosync_running
 
-    def _deliver_up_to(self, daemon: _Daemon, ring: _RingLog, upto: int) -> None:
-        while daemon.ring is ring and daemon.position < min(upto, len(ring.entries)) and self._is_running(daemon.node):
+    def _deliver_up_to(self, daemon: _Daemon, ring: _RingLog, end_position: int) -> None:
+        while (
+            daemon.ring is ring
+            and daemon.position < min(end_position, len(ring.entries))
+            and self._is_running(daemon.node)
+        ):
             entry = ring.entries[daemon.position]
             daemon.position += 1
             self._deliver(daemon, ring, entry)
@@ -194,15 +200,15 @@ class SimulatedCorosync:
         match entry.kind:
             case "data":
                 if sender in daemon.group_members:
-                    self._notify_client(daemon, interface.Received(node=sender, data=entry.data))
+                    self._notify_client(daemon, interface.GroupMessageReceived(node=sender, data=entry.data))
             case "join":
                 if sender == daemon.node:
                     daemon.has_client_joined = True
                 is_rejoin = sender in daemon.group_members
                 daemon.group_members = tuple(sorted({*daemon.group_members, sender}))
-                left = (sender,) if is_rejoin else ()
+                left_nodes = (sender,) if is_rejoin else ()
                 self._notify_client(
-                    daemon, interface.MembersChanged(members=daemon.group_members, left=left, joined=(sender,))
+                    daemon, interface.MembersChanged(members=daemon.group_members, left=left_nodes, joined=(sender,))
                 )
                 if sender == daemon.node:
                     self._notify_client(daemon, interface.TotemChanged(ring=ring.id, nodes=ring.members))
@@ -214,14 +220,14 @@ class SimulatedCorosync:
                             daemon, interface.MembersChanged(members=daemon.group_members, left=(sender,))
                         )
             case _:
-                self._deliver_sync(daemon, ring, entry.joined)
+                self._deliver_sync(daemon, ring, entry.joined_nodes)
 
     def _deliver_sync(self, daemon: _Daemon, ring: _RingLog, joined: tuple[int, ...]) -> None:
         """Deliver the group's membership changes step by step, and then the new ring."""
-        left = tuple(node for node in daemon.group_members if node not in daemon.transitional_members)
-        if left:
-            daemon.group_members = tuple(node for node in daemon.group_members if node not in left)
-            self._notify_client(daemon, interface.MembersChanged(members=daemon.group_members, left=left))
+        left_nodes = tuple(node for node in daemon.group_members if node not in daemon.transitional_members)
+        if left_nodes:
+            daemon.group_members = tuple(node for node in daemon.group_members if node not in left_nodes)
+            self._notify_client(daemon, interface.MembersChanged(members=daemon.group_members, left=left_nodes))
         new_members = [node for node in joined if node not in daemon.group_members]
         self._random.shuffle(new_members)
         for node in new_members:
@@ -231,13 +237,13 @@ class SimulatedCorosync:
         self._notify_client(daemon, interface.TotemChanged(ring=ring.id, nodes=ring.members))
 
     def _notify_client(self, daemon: _Daemon, event: interface.Event) -> None:
-        if daemon.client and daemon.has_client_joined:
-            self._nodes[daemon.node].on_group_event(event, daemon.client)
+        if daemon.client_handle and daemon.has_client_joined:
+            self._nodes[daemon.node].on_group_event(event, daemon.client_handle)
 
-    def _scan(self) -> None:
+    def _poll_network(self) -> None:
         """Compute the connected components, and form a ring from each that has been stable for long enough."""
-        self.world.after(self.token_ns // 20, self._scan)
-        components = self._components()
+        self.world.after(self.token_ns // 20, self._poll_network)
+        components = self._connected_components()
         pending: dict[tuple[int, ...], int] = {}
         for component in components:
             rings = {self._daemons[node].ring.id: self._daemons[node].ring for node in component}  # type: ignore[union-attr]
@@ -246,13 +252,15 @@ class SimulatedCorosync:
                 for node in component:
                     self._deliver_up_to(self._daemons[node], ring, len(ring.entries))  # Catch up after a short freeze.
                     self._send(self._daemons[node])
-                if self._loses_the_token() and len(component) > 1:
+                if self._draw_token_loss() and len(component) > 1:
                     self._form_ring(component)
                 continue
             since = self._pending_rings.get(component, self.world.now)
-            missing_nodes = {m for r in rings.values() if r is not None for m in r.members} - {
+            missing_nodes = {
+                member for old_ring in rings.values() if old_ring is not None for member in old_ring.members
+            } - {
                 *component,
-                *self._departed,
+                *self._departed_nodes,
             }
             delay = self.token_ns if missing_nodes else self.token_ns // 4
             if self.world.now - since >= delay:
@@ -262,9 +270,9 @@ class SimulatedCorosync:
                 self._maybe_form_singletons(component)
         self._pending_rings = pending
 
-    def _loses_the_token(self) -> bool:
+    def _draw_token_loss(self) -> bool:
         loss = min(conditions.loss for conditions in self.network.conditions.values())
-        return loss >= _TOKEN_LOSS_THRESHOLD and self._random.random() < loss * _REFORM_FACTOR
+        return loss >= _TOKEN_LOSS_THRESHOLD and self._random.random() < loss * _TOKEN_LOSS_FACTOR
 
     def _maybe_form_singletons(self, component: tuple[int, ...]) -> None:
         """Sometimes give a node a ring of its own first, if all other members have left its ring, as after a freeze."""
@@ -276,7 +284,7 @@ class SimulatedCorosync:
                 if self._random.random() < 0.3:
                     self._form_ring((node,))
 
-    def _components(self) -> list[tuple[int, ...]]:
+    def _connected_components(self) -> list[tuple[int, ...]]:
         components: list[list[int]] = []
         for node in sorted(self._nodes):
             if not self._is_running(node) or self._daemons[node].ring is None:
@@ -295,7 +303,7 @@ class SimulatedCorosync:
     def _form_ring(self, members: tuple[int, ...]) -> None:
         daemons = [self._daemons[node] for node in members]
         sequence = max(daemon.highest_sequence for daemon in daemons) + 4
-        ring = _RingLog(interface.Ring(sequence, members[0]), members)
+        ring = _RingLog(interface.RingId(sequence, members[0]), members)
         self.world.note("corosync", f"RING {sequence}.{members[0]} {members}")
         old_rings: list[_RingLog] = []
         for daemon in daemons:
@@ -320,10 +328,10 @@ class SimulatedCorosync:
         own_positions = [index + 1 for index, entry in enumerate(old_ring.entries) if entry.sender in nodes]
         # If an earlier entry is missing, a node may not deliver even its own entries.
         delivers_own = self._random.random() < 0.5
-        upto = max([highest_position, *own_positions[-1:]]) if delivers_own else highest_position
-        upto = self._random.randint(upto, len(old_ring.entries)) if delivers_own else upto
+        end_position = max([highest_position, *own_positions[-1:]]) if delivers_own else highest_position
+        end_position = self._random.randint(end_position, len(old_ring.entries)) if delivers_own else end_position
         for daemon in daemons:
-            self._deliver_up_to(daemon, old_ring, upto)
+            self._deliver_up_to(daemon, old_ring, end_position)
             daemon.transitional_members = tuple(
                 node for node in nodes if node in (daemon.transitional_members or nodes)
             )
@@ -338,7 +346,7 @@ class SimulatedCorosync:
             return
         ring.is_synced = True
         joined = tuple(daemon.node for daemon in daemons if daemon.node in daemon.group_members)
-        self._append(ring, _Entry("sync", joined=joined))
+        self._append(ring, _Entry("sync", joined_nodes=joined))
         for daemon in daemons:
             if daemon.queue:
                 self._send(daemon)
@@ -364,10 +372,10 @@ class SimulatedCorosync:
         quorate = 2 * len(ring.members) > len(self._nodes) or (self._two_node and daemon.has_seen_all)
         event = interface.QuorumChanged(ring=ring.id, nodes=ring.members, quorate=quorate and not self._is_vetoing)
         node = self._nodes[daemon.node]
-        run = node.engine_run
+        engine_run = node.engine_run
 
         def arrive() -> None:
-            if run and node.engine_run == run and daemon.ring is ring:
+            if engine_run and node.engine_run == engine_run and daemon.ring is ring:
                 node.on_quorum_event(event)
 
         self.world.after(daemon.last_quorum_event_at - self.world.now, arrive)

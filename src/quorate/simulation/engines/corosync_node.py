@@ -23,30 +23,30 @@ from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NodeId
 from quorate.simulation.ground_truth import SimulatedMachine, SimulatedProcess
 from quorate.simulation.network import Network
-from quorate.simulation.node import SimulatedNode, Surroundings
+from quorate.simulation.node import NodeEnvironment, SimulatedNode
 from quorate.simulation.world import World
 
-from . import no_packets
+from . import reject_packet
 from .corosync import SimulatedCorosync
 
 _CONNECT_RETRY_NS = 50 * MILLISECOND  # How often the engine tries to connect to Corosync.
 _CALL_INTERVAL_NS = 500 * MILLISECOND  # How often the engine calls Corosync and waits for the answer.
-_RESTART_NS = 300 * MILLISECOND
+_RESTART_DELAY_NS = 300 * MILLISECOND
 
 
 class CorosyncEngines(SimulatedCorosync):
     """The Corosync model as the engine of a simulated cluster."""
 
     def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
-        super().__init__(world, network, (settings.file or settings).token_ms * MILLISECOND, settings.two_node)
+        super().__init__(world, network, (settings.file_settings or settings).token_ms * MILLISECOND, settings.two_node)
 
     def node(
-        self, machine: SimulatedMachine, environment: Surroundings, settings: ManagerConfiguration
+        self, machine: SimulatedMachine, environment: NodeEnvironment, settings: ManagerConfiguration
     ) -> SimulatedNode:
-        self.network.attach(machine.id, no_packets)
+        self.network.attach(machine.id, reject_packet)
         return CorosyncSimulatedNode(machine, environment, settings, self)
 
-    def wires_changed(self) -> None:
+    def on_network_changed(self) -> None:
         """Do nothing, because the model polls the network itself."""
 
 
@@ -56,7 +56,7 @@ class CorosyncSimulatedNode(SimulatedNode):
     def __init__(
         self,
         machine: SimulatedMachine,
-        environment: Surroundings,
+        environment: NodeEnvironment,
         manager: ManagerConfiguration,
         corosync: SimulatedCorosync,
     ) -> None:
@@ -67,8 +67,8 @@ class CorosyncSimulatedNode(SimulatedNode):
         self._token_ms = corosync.token_ns // MILLISECOND
         self._client_handle = 0  # The number of the current CPG handle. Events for an older handle are dropped.
         self._is_connected = False
-        self._stopped_at = 0
-        self._join_request: group.Join | None = None
+        self._engine_stopped_at = 0
+        self._join_request: group.JoinRequest | None = None
         self._last_engine_boot = 0  # The last boot in which an engine has run.
         corosync.add(self)
 
@@ -77,22 +77,22 @@ class CorosyncSimulatedNode(SimulatedNode):
         return {"corosync": self.corosync_process, **super().processes}
 
     @property
-    def corosync_runs(self) -> bool:
-        return self.corosync_process.alive and self.corosync_process.stopped_until <= self.environment.world.now
+    def is_corosync_running(self) -> bool:
+        return self.corosync_process.is_alive and self.corosync_process.stopped_until <= self.environment.world.now
 
     @property
     def accepts_heartbeats(self) -> bool:
-        return self.corosync_process.alive
+        return self.corosync_process.is_alive
 
     @property
     def engine_run(self) -> int:
-        return self.engine_process.run if self.engine_process.alive and self._is_connected else 0
+        return self.engine_process.run_id if self.engine_process.is_alive and self._is_connected else 0
 
     def on_group_event(self, event: interface.Event, client: int) -> None:
         def arrive() -> None:
             if self._client_handle == client:
                 self._feed_engine(event)
-                self._feed_engine(interface.Drained())
+                self._feed_engine(interface.GroupStreamDrained())
 
         self._run_in_process(self.engine_process, arrive)
 
@@ -101,7 +101,7 @@ class CorosyncSimulatedNode(SimulatedNode):
 
     def _start_software(self) -> None:
         super()._start_software()
-        self._start_corosync(self.machine.boot)
+        self._start_corosync(self.machine.boot_count)
 
     def _on_engine_power_lost(self) -> None:
         self.group = None
@@ -110,45 +110,47 @@ class CorosyncSimulatedNode(SimulatedNode):
 
     def kill_corosync(self) -> None:
         """Kill Corosync with SIGKILL. The engine finds its handles dead, and the supervisor restarts Corosync."""
-        if not self.corosync_process.alive:
+        if not self.corosync_process.is_alive:
             return
         self._terminate_process(self.corosync_process)
         self._corosync.on_exited(self.id, orderly=False)
         self.environment.refuse_heartbeats(self.name)
-        run = self.engine_process.run
+        run = self.engine_process.run_id
         self._run_in_process(
-            self.engine_process, lambda: self._lose_corosync() if self.engine_process.run == run else None
+            self.engine_process, lambda: self._on_corosync_lost() if self.engine_process.run_id == run else None
         )
-        boot = self.machine.boot
-        self.environment.world.after(_RESTART_NS, lambda: self._start_corosync(boot))
+        boot = self.machine.boot_count
+        self.environment.world.after(_RESTART_DELAY_NS, lambda: self._start_corosync(boot))
 
-    def stop_process(self, which: str, duration: int, is_killable: bool = True) -> None:
+    def stop_process(self, process_name: str, duration: int, is_killable: bool = True) -> None:
         if self.engine_process.stopped_until <= self.environment.world.now:
-            self._stopped_at = self.environment.world.now
-        super().stop_process(which, duration, is_killable)
-        if which == "corosync" and self.corosync_process.alive:
-            next_call_ns = min(duration, self.environment.between(0, _CALL_INTERVAL_NS))
-            run = self.corosync_process.run
+            self._engine_stopped_at = self.environment.world.now
+        super().stop_process(process_name, duration, is_killable)
+        if process_name == "corosync" and self.corosync_process.is_alive:
+            next_call_ns = min(duration, self.environment.random_between(0, _CALL_INTERVAL_NS))
+            run = self.corosync_process.run_id
             self.environment.world.after(next_call_ns, lambda: self._wait_for_corosync(run))
 
     def _wait_for_corosync(self, run: int) -> None:
         """Block the engine in a call to Corosync for as long as Corosync is stopped."""
         corosync = self.corosync_process
-        if corosync.run == run and not self.corosync_runs and self.engine_process.alive:
+        if corosync.run_id == run and not self.is_corosync_running and self.engine_process.is_alive:
             now = self.environment.world.now
             if corosync.stopped_until > now >= self.engine_process.stopped_until:
-                self._stopped_at = now
+                self._engine_stopped_at = now
                 super().stop_process("engine", corosync.stopped_until - now)
 
     def _wake(self, process: SimulatedProcess, run: int) -> None:
         if (
             process is self.engine_process
-            and process.run == run
+            and process.run_id == run
             and process.stopped_until <= self.environment.world.now
         ):
-            stalled_ns = self.environment.world.now - self._stopped_at if process.stopped_until else 0
+            stalled_ns = self.environment.world.now - self._engine_stopped_at if process.stopped_until else 0
             if stalled_ns > self._token_ms * MILLISECOND // 2:
-                process.backlog.insert(0, lambda: self._feed_engine(interface.Paused(gap_ms=stalled_ns // MILLISECOND)))
+                process.backlog.insert(
+                    0, lambda: self._feed_engine(interface.ProcessPaused(gap_ms=stalled_ns // MILLISECOND))
+                )
         super()._wake(process, run)
 
     def _terminate_process(self, process: SimulatedProcess) -> None:
@@ -157,18 +159,18 @@ class CorosyncSimulatedNode(SimulatedNode):
             self.group = None
             self._is_connected = False
             self._client_handle += 1
-            if self.corosync_process.alive:
+            if self.corosync_process.is_alive:
                 self._corosync.on_client_exited(self.id)
             # The node has left the cluster, or its supervisor has given up on the manager.
-            if self.departed or self.gave_up:
-                run = self.corosync_process.run
+            if self.has_departed or self.has_given_up:
+                run = self.corosync_process.run_id
                 self.environment.world.after(
-                    self.environment.between(20, 500) * MILLISECOND, lambda: self._leave_ring(run)
+                    self.environment.random_between(20, 500) * MILLISECOND, lambda: self._leave_ring(run)
                 )
 
     def _leave_ring(self, run: int) -> None:
         """Shut Corosync down cleanly, after its last client has exited."""
-        if self.corosync_process.run == run:
+        if self.corosync_process.run_id == run:
             self._terminate_process(self.corosync_process)
             self._corosync.on_exited(self.id, orderly=True)
 
@@ -176,28 +178,28 @@ class CorosyncSimulatedNode(SimulatedNode):
         process = self.corosync_process
         if (
             self.machine.is_on
-            and self.machine.boot == boot
-            and not process.alive
-            and not (self.departed or self.gave_up)
+            and self.machine.boot_count == boot
+            and not process.is_alive
+            and not (self.has_departed or self.has_given_up)
         ):
-            process.run += 1
-            process.alive = True
+            process.run_id += 1
+            process.is_alive = True
             self._corosync.on_started(self.id)
 
     def _start_engine(self) -> None:
-        self._incarnations += 1
+        self._incarnation_count += 1
         super()._start_engine()
         # An engine that restarts within one boot must number above its previous run, so it starts from the wall clock.
-        first_number = self.wall if self._last_engine_boot == self.machine.boot else 0
-        self._last_engine_boot = self.machine.boot
+        first_number = self.wall_time if self._last_engine_boot == self.machine.boot_count else 0
+        self._last_engine_boot = self.machine.boot_count
         self.group = CorosyncGroup(NodeId(self.id), self._token_ms, first_number)
-        self._connect_to_corosync(self.engine_process.run)
+        self._connect_to_corosync(self.engine_process.run_id)
 
     def _connect_to_corosync(self, run: int) -> None:
         process = self.engine_process
-        if process.run != run or not process.alive or self._is_connected:
+        if process.run_id != run or not process.is_alive or self._is_connected:
             return
-        if self.corosync_runs:
+        if self.is_corosync_running:
             self._is_connected = True
             self._corosync.on_client_attached(self.id)
             self._feed_engine(interface.CorosyncFound())
@@ -206,12 +208,12 @@ class CorosyncSimulatedNode(SimulatedNode):
             _CONNECT_RETRY_NS, lambda: self._run_in_process(process, lambda: self._connect_to_corosync(run))
         )
 
-    def _lose_corosync(self) -> None:
+    def _on_corosync_lost(self) -> None:
         if self._is_connected:
             self._is_connected = False
             self._client_handle += 1
             self._feed_engine(interface.CorosyncLost(cause="Corosync is gone"))
-            self._connect_to_corosync(self.engine_process.run)
+            self._connect_to_corosync(self.engine_process.run_id)
 
     def _send_to_engine(self, event: engine_ev.Event) -> None:
         corosync_event = _translate_event(event)
@@ -228,15 +230,15 @@ class CorosyncSimulatedNode(SimulatedNode):
         world = self.environment.world
         process = self.engine_process
         match effect:
-            case interface.Multicast(data=data):
+            case interface.SendMulticast(data=data):
                 self._multicast(data, events)
             case interface.ToManager(event=event):
                 decoded_event = group.decode_event(group.encode(event))
-                run = process.run
-                world.after(50_000, lambda: self._deliver_to_manager(decoded_event) if process.run == run else None)
+                run = process.run_id
+                world.after(50_000, lambda: self._deliver_to_manager(decoded_event) if process.run_id == run else None)
             case interface.SetTimer(name=name, at=at):
                 process.timers[name] = at
-                run = process.run
+                run = process.run_id
                 world.after(max(0, at - world.now), lambda: self._on_engine_timer(name, at, run))
             case interface.CancelTimer(name=name):
                 process.timers.pop(name, None)
@@ -245,7 +247,7 @@ class CorosyncSimulatedNode(SimulatedNode):
                 self._corosync.join(self.id, self._client_handle)
             case interface.LeaveGroup():
                 self._client_handle += 1
-                if self.corosync_process.alive:
+                if self.corosync_process.is_alive:
                     self._corosync.leave(self.id)
             case interface.EngineReport(code=code, fields=fields):
                 self.environment.world.note(self.name, code + " " + " ".join(f"{key}={value}" for key, value in fields))
@@ -255,25 +257,25 @@ class CorosyncSimulatedNode(SimulatedNode):
         the real manager's socket code does.
         """
         self.on_engine_event(event)
-        if isinstance(event, group.EngineGone) and self._join_request is not None:
+        if isinstance(event, group.EngineDied) and self._join_request is not None:
             self._send_to_engine(engine_ev.ManagerRequest(request=self._join_request))
 
     def _execute_effect(self, effect: fx.Effect) -> None:
         if isinstance(effect, fx.ToEngine):
-            if isinstance(effect.request, group.Join):
+            if isinstance(effect.request, group.JoinRequest):
                 self._join_request = effect.request
-            elif isinstance(effect.request, group.Leave):
+            elif isinstance(effect.request, group.LeaveRequest):
                 self._join_request = None
         super()._execute_effect(effect)
 
     def _multicast(self, data: bytes, events: deque[interface.Event]) -> None:
         """Multicast through Corosync. The call is accepted or refused, or blocks until a stopped Corosync resumes."""
-        if not self._is_connected or not self.corosync_process.alive:
+        if not self._is_connected or not self.corosync_process.is_alive:
             return  # The handle is dead, and the engine will be notified of that.
-        if self.corosync_runs:
-            events.append(interface.Sent(accepted=self._corosync.multicast(self.id, data)))
+        if self.is_corosync_running:
+            events.append(interface.MulticastResult(accepted=self._corosync.multicast(self.id, data)))
             return
-        self._wait_for_corosync(self.corosync_process.run)
+        self._wait_for_corosync(self.corosync_process.run_id)
         retry_events: deque[interface.Event] = deque()
 
         def retry() -> None:
@@ -291,8 +293,8 @@ def _translate_event(event: engine_ev.Event) -> interface.Event | None:
             return interface.ManagerRequest(request=request)
         case engine_ev.ManagerGone(cause=cause):
             return interface.ManagerGone(cause=cause)
-        case engine_ev.ManagerBack():
-            return interface.ManagerBack()
+        case engine_ev.ManagerRevived():
+            return interface.ManagerRevived()
         case engine_ev.TimerFired(name=name):
             return interface.TimerFired(name=name)
         case _:

@@ -22,13 +22,13 @@ from quorate.model.ids import NodeId
 from quorate.model.promises import Renewals
 from quorate.simulation.ground_truth import SimulatedMachine, SimulatedProcess
 from quorate.simulation.network import Network
-from quorate.simulation.node import SimulatedNode, Surroundings
+from quorate.simulation.node import NodeEnvironment, SimulatedNode
 from quorate.simulation.world import World
 
 HEADER_BYTES = 24
 
 
-class ReducedBeatConfiguration(EngineConfiguration, frozen=True):
+class ReducedHeartbeatConfiguration(EngineConfiguration, frozen=True):
     """An engine configuration that sends four heartbeats per token timeout instead of ten. Heartbeats are a third of
     the cost of a simulated run.
 
@@ -78,12 +78,12 @@ class HeartbeatEngines:
         self._sequence = 0
 
     def node(
-        self, machine: SimulatedMachine, environment: Surroundings, settings: ManagerConfiguration
+        self, machine: SimulatedMachine, environment: NodeEnvironment, settings: ManagerConfiguration
     ) -> SimulatedNode:
-        assert settings.file is not None
+        assert settings.file_settings is not None
         peers = tuple((NodeId(number), name) for name, number, _ in settings.nodes if name != machine.name)
-        configuration = ReducedBeatConfiguration(
-            agreed=settings.file,
+        configuration = ReducedHeartbeatConfiguration(
+            agreed=settings.file_settings,
             node=NodeId(machine.id),
             nodes=tuple(NodeConfiguration(id=NodeId(number), name=name) for name, number, _ in settings.nodes),
             links=tuple(
@@ -95,7 +95,7 @@ class HeartbeatEngines:
         self._network.attach(machine.id, self._make_receiver(node))
         return node
 
-    def wires_changed(self) -> None:
+    def on_network_changed(self) -> None:
         """Do nothing, because the engines notice changes through their packets."""
 
     def send(self, sender: HeartbeatNode, effect: engine_fx.SendPacket) -> None:
@@ -105,18 +105,18 @@ class HeartbeatEngines:
             self._network.send(effect.link, sender.machine.id, peer, datagram)
 
     def _make_receiver(self, node: HeartbeatNode) -> Callable[[str, int, Datagram], None]:
-        windows: dict[tuple[int, str], tuple[int, ReplayWindow]] = {}
+        replay_windows: dict[tuple[int, str], tuple[int, ReplayWindow]] = {}
 
         def receive(link: str, source: int, datagram: Datagram) -> None:
-            if not node.engine_process.alive:
+            if not node.engine_process.is_alive:
                 return
             incarnation, sequence = datagram.incarnation, datagram.sequence
-            known_incarnation, window = windows.get((source, link), (0, None))
+            known_incarnation, window = replay_windows.get((source, link), (0, None))
             if incarnation < known_incarnation:
                 return
             if window is None or incarnation > known_incarnation:
                 window = ReplayWindow()
-                windows[source, link] = (incarnation, window)
+                replay_windows[source, link] = (incarnation, window)
             if window.is_replay(sequence):
                 return
             window.accept(sequence)
@@ -139,7 +139,7 @@ class HeartbeatNode(SimulatedNode):
     def __init__(
         self,
         machine: SimulatedMachine,
-        environment: Surroundings,
+        environment: NodeEnvironment,
         manager: ManagerConfiguration,
         engines: HeartbeatEngines,
         engine: EngineConfiguration,
@@ -159,12 +159,12 @@ class HeartbeatNode(SimulatedNode):
         return self._last_renewals
 
     def _start_engine(self) -> None:
-        self._incarnations += 1
+        self._incarnation_count += 1
         super()._start_engine()
-        agreed = self.machine.disk.settings or self._engine_configuration.agreed
-        self.engine = HeartbeatEngine(msgspec.structs.replace(self._engine_configuration, agreed=agreed))
-        self.engine_incarnation = self.machine.id << 64 | self.machine.boot << 32 | self._incarnations
-        started = engine_ev.Started(incarnation=self.engine_incarnation, counter_floor=self.machine.disk.counter)
+        agreed_settings = self.machine.disk.settings or self._engine_configuration.agreed
+        self.engine = HeartbeatEngine(msgspec.structs.replace(self._engine_configuration, agreed=agreed_settings))
+        self.engine_incarnation = self.machine.id << 64 | self.machine.boot_count << 32 | self._incarnation_count
+        started = engine_ev.Started(incarnation=self.engine_incarnation, counter_floor=self.machine.disk.view_counter)
         self._send_to_engine(started)
 
     def _on_engine_power_lost(self) -> None:
@@ -177,11 +177,11 @@ class HeartbeatNode(SimulatedNode):
             self.engine = None
 
     def _send_to_engine(self, event: engine_ev.Event) -> None:
-        def run() -> None:
+        def handle_event() -> None:
             if self.engine is not None:
                 self._execute_engine_effects(self.engine.handle(event, self.now))
 
-        self._run_in_process(self.engine_process, run)
+        self._run_in_process(self.engine_process, handle_event)
 
     def receive(self, event: engine_ev.PacketReceived) -> None:
         """Accept an authenticated packet from the network."""
@@ -198,7 +198,7 @@ class HeartbeatNode(SimulatedNode):
                     self._engines.send(self, effect)
                 case engine_fx.SetTimer():
                     process.timers[effect.name] = effect.at
-                    run = process.run
+                    run = process.run_id
                     world.after(
                         max(0, effect.at - self.now),
                         lambda name=effect.name, at=effect.at, run=run: self._on_engine_timer(name, at, run),  # type: ignore[misc]
@@ -206,10 +206,10 @@ class HeartbeatNode(SimulatedNode):
                 case engine_fx.CancelTimer():
                     process.timers.pop(effect.name, None)
                 case engine_fx.ToManager():
-                    event, run = effect.event, self.manager_process.run
+                    event, run = effect.event, self.manager_process.run_id
                     world.after(50_000, lambda event=event, run=run: self._deliver_to_manager(event, run))  # type: ignore[misc]
-                case engine_fx.StoreCounter():
-                    self.machine.disk.counter = max(self.machine.disk.counter, effect.value)
+                case engine_fx.StoreViewCounter():
+                    self.machine.disk.view_counter = max(self.machine.disk.view_counter, effect.value)
                 case engine_fx.EngineReport():
                     pass
 
@@ -219,8 +219,10 @@ class HeartbeatNode(SimulatedNode):
         Events for an earlier manager process are dropped. If the engine reports that it has lost its state, the manager
         rejoins.
         """
-        if self.manager_process.run != run:
+        if self.manager_process.run_id != run:
             return
         self.on_engine_event(event)
-        if isinstance(event, group.EngineGone):
-            self._send_to_engine(engine_ev.ManagerRequest(request=group.Join(incarnation=self._manager_incarnation)))
+        if isinstance(event, group.EngineDied):
+            self._send_to_engine(
+                engine_ev.ManagerRequest(request=group.JoinRequest(incarnation=self._manager_incarnation))
+            )

@@ -33,18 +33,18 @@ import msgspec
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NodeId, ViewId
 from quorate.model.promises import Renewals
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
 
-LATENCY_NS = (50_000, 600_000)  # The latency from a node into the total order, and from there to each node.
-VIEW_AGREEMENT_NS = (60 * MILLISECOND, 400 * MILLISECOND)  # The time to agree on a view with an additional node.
+LATENCY_RANGE_NS = (50_000, 600_000)  # The latency from a node into the total order, and from there to each node.
+VIEW_AGREEMENT_RANGE_NS = (60 * MILLISECOND, 400 * MILLISECOND)  # The time to agree on a view with an additional node.
 # A view cannot form while a member is stalled but has not timed out yet. This is how often it is tried again.
 STALLED_POLL_NS = 100 * MILLISECOND
 WINDOW_BYTES = 4096  # The flow-control window on a slow link.
 
 
-class Host(Protocol):
+class EngineHost(Protocol):
     """A node as the group layer sees it."""
 
     @property
@@ -75,11 +75,11 @@ class _Ring(msgspec.Struct):
 class _EngineState:
     """The state of one node's engine."""
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: EngineHost) -> None:
         self.host = host
-        self.counter = 0  # The counter of the newest view that it has seen.
+        self.view_counter = 0  # The counter of the newest view that it has seen.
         self.down_since: int | None = 0  # Since when it has been stopped or stalled, or None while it runs.
-        self.agreed: Agreed | None = None
+        self.agreed_settings: AgreedSettings | None = None
         self.is_running = False
         self.reset()
 
@@ -87,49 +87,49 @@ class _EngineState:
         self.ring: _Ring | None = None
         self.position = 0  # The number of the ring's entries that this node has delivered.
         # The minor number of the view, which counts the joins and leaves of managers within one ring.
-        self.minor = 0
-        self.managers: dict[int, int] = {}  # Node -> manager run, as of this node's position in the order.
+        self.view_minor = 0
+        self.manager_runs: dict[int, int] = {}  # Node -> manager run, as of this node's position in the order.
         self.queue: deque[_Entry] = deque()
         self.manager_run = 0  # The run of the manager that wants to be a member, or 0 for none.
         # The nodes whose heartbeats may renew this node's lease, as in `OrderedDelivery`. Never iterated.
-        self.renewers: set[int] = set()
+        self.renewing_peers: set[int] = set()
         self.is_send_scheduled = self.is_delivery_scheduled = False
 
 
-class Views:
+class ViewModel:
     """The engines of all nodes. The simulation reports events with `on_started`, `on_exited`, `on_stalled`,
-    `on_resumed` and `wires_changed`.
+    `on_resumed` and `on_network_changed`.
     """
 
     def __init__(self, world: World, network: Network, token_ns: int) -> None:
         self.world = world
         self.network = network
         self.token_ns = token_ns
-        self._rng: random.Random = world.stream("views")
+        self._rng: random.Random = world.random_stream("views")
         self._engines: dict[int, _EngineState] = {}
         self._congested_until = -1
 
-    def add(self, host: Host) -> None:
+    def add(self, host: EngineHost) -> None:
         self._engines[host.id] = _EngineState(host)
 
-    def on_started(self, node: int, agreed: Agreed | None = None) -> None:
+    def on_started(self, node: int, agreed: AgreedSettings | None = None) -> None:
         """Record that an engine has started. `agreed` are the settings that it finds on its disk."""
         engine = self._engines[node]
         engine.reset()
-        engine.agreed = agreed
+        engine.agreed_settings = agreed
         engine.is_running, engine.down_since = True, None
-        self._update_views_after(self._random_delay(VIEW_AGREEMENT_NS))
+        self._update_views_after(self._random_delay(VIEW_AGREEMENT_RANGE_NS))
 
     def on_exited(self, node: int, *, is_clean: bool = False) -> None:
         engine = self._engines[node]
         if engine.is_running:
-            delay = self._random_delay(VIEW_AGREEMENT_NS) if is_clean else self.token_ns
+            delay = self._random_delay(VIEW_AGREEMENT_RANGE_NS) if is_clean else self.token_ns
             ring = engine.ring
             engine.is_running, engine.down_since = False, self.world.now + delay - self.token_ns
             engine.reset()
-            for other in ring.nodes if is_clean and ring is not None else ():
-                if other != node and self._can_hear(other, other) and not self._is_silent(node, other):
-                    self._report_links_down(self._engines[other], node, "the peer said good-bye")
+            for peer in ring.nodes if is_clean and ring is not None else ():
+                if peer != node and self._can_hear(peer, peer) and not self._is_unreachable(node, peer):
+                    self._report_links_down(self._engines[peer], node, "the peer said good-bye")
             self._update_views_after(delay)
 
     def on_stalled(self, node: int) -> None:
@@ -142,37 +142,37 @@ class Views:
         engine = self._engines[node]
         if engine.is_running:
             engine.down_since = None
-            self._resume()
-            self._update_views_after(self._random_delay(VIEW_AGREEMENT_NS))
+            self._resume_traffic()
+            self._update_views_after(self._random_delay(VIEW_AGREEMENT_RANGE_NS))
 
-    def wires_changed(self) -> None:
-        self._resume()
-        self._update_views_after(self._random_delay(VIEW_AGREEMENT_NS))
+    def on_network_changed(self) -> None:
+        self._resume_traffic()
+        self._update_views_after(self._random_delay(VIEW_AGREEMENT_RANGE_NS))
         self._update_views_after(self.token_ns + MILLISECOND)
 
     def on_request(self, node: int, request: group.EngineRequest) -> None:
         engine = self._engines[node]
         match request:
-            case group.Submit():
+            case group.SubmitRequest():
                 if engine.manager_run:
                     self._enqueue(engine, _Entry("data", node, engine.manager_run, request.token, request.payload))
                 else:
                     engine.host.on_engine_event(group.SubmissionLost(token=request.token, cause="left"))
-            case group.Join():
+            case group.JoinRequest():
                 engine.manager_run = request.incarnation
-                if any(other.agreed != engine.agreed for other in self._engines.values()):
+                if any(peer_engine.agreed_settings != engine.agreed_settings for peer_engine in self._engines.values()):
                     self._update_views_after(
-                        self._random_delay(VIEW_AGREEMENT_NS)
+                        self._random_delay(VIEW_AGREEMENT_RANGE_NS)
                     )  # It can now receive newer settings.
                 self._enqueue(engine, _Entry("join", node, request.incarnation))
-            case group.Leave():
+            case group.LeaveRequest():
                 self.on_manager_gone(node)
-            case group.Reconfigure(agreed=agreed):
-                engine.agreed = agreed
+            case group.ReconfigureRequest(settings=agreed):
+                engine.agreed_settings = agreed
                 self.network.set_known_peers(node, (member.id for member in agreed.nodes))
-                self.wires_changed()
-                engine.host.on_engine_event(group.Reconfigured(epoch=agreed.epoch, problem=""))
-            case group.StatusAsked():
+                self.on_network_changed()
+                engine.host.on_engine_event(group.ReconfigureReply(epoch=agreed.epoch, problem=""))
+            case group.EngineStatusRequest():
                 pass
 
     def on_manager_gone(self, node: int) -> None:
@@ -204,17 +204,19 @@ class Views:
         ring = engine.ring
         if ring is None or engine.down_since is not None:
             return None
-        is_member = engine.manager_run != 0 and engine.managers.get(node) == engine.manager_run
+        is_member = engine.manager_run != 0 and engine.manager_runs.get(node) == engine.manager_run
         if is_member:
-            engine.renewers = set(ring.nodes)
+            engine.renewing_peers = set(ring.nodes)
         candidate_peers = (
-            peer for peer in ring.nodes if peer != node and peer in engine.renewers and self._engines[peer].ring is ring
+            peer
+            for peer in ring.nodes
+            if peer != node and peer in engine.renewing_peers and self._engines[peer].ring is ring
         )
         peers = tuple(
             (peer, now) for peer in candidate_peers if self._can_hear(node, peer) and self._can_hear(peer, node)
         )
         return Renewals(
-            view=ViewId(ring.id.counter, ring.id.coordinator, engine.minor),
+            view=ViewId(ring.id.counter, ring.id.coordinator, engine.view_minor),
             peers=peers,
             manager_at=now if is_member else 0,
         )
@@ -226,14 +228,14 @@ class Views:
             engine.ring is not None and engine.position < len(engine.ring.entries)
         )
 
-    def _random_delay(self, span: tuple[int, int]) -> int:
-        return self._rng.randint(*span)
+    def _random_delay(self, range_ns: tuple[int, int]) -> int:
+        return self._rng.randint(*range_ns)
 
     def _enqueue(self, engine: _EngineState, entry: _Entry) -> None:
         engine.queue.append(entry)
         if not engine.is_send_scheduled:
             engine.is_send_scheduled = True
-            self.world.after(self._random_delay(LATENCY_NS), lambda: self._send_queued(engine))
+            self.world.after(self._random_delay(LATENCY_RANGE_NS), lambda: self._send_queued(engine))
 
     def _send_queued(self, engine: _EngineState) -> None:
         """Append a node's queued entries to the order, if the coordinator can hear the node."""
@@ -249,7 +251,7 @@ class Views:
     def _schedule_delivery(self, engine: _EngineState) -> None:
         if not engine.is_delivery_scheduled:
             engine.is_delivery_scheduled = True
-            self.world.after(self._random_delay(LATENCY_NS), lambda: self._deliver_pending(engine))
+            self.world.after(self._random_delay(LATENCY_RANGE_NS), lambda: self._deliver_pending(engine))
 
     def _deliver_pending(self, engine: _EngineState) -> None:
         engine.is_delivery_scheduled = False
@@ -257,20 +259,20 @@ class Views:
         if ring is not None and self._can_hear(engine.host.id, ring.id.coordinator):
             self._deliver(engine, ring, len(ring.entries))
 
-    def _deliver(self, engine: _EngineState, ring: _Ring, end: int) -> None:
-        while engine.ring is ring and engine.position < end:
+    def _deliver(self, engine: _EngineState, ring: _Ring, end_position: int) -> None:
+        while engine.ring is ring and engine.position < end_position:
             entry = ring.entries[engine.position]
             engine.position += 1
             self._deliver_entry(engine, ring, entry)
 
     def _deliver_entry(self, engine: _EngineState, ring: _Ring, entry: _Entry) -> None:
-        own_id, managers = engine.host.id, engine.managers
+        own_id, managers = engine.host.id, engine.manager_runs
         if entry.kind == "data":
             if managers.get(entry.sender) == entry.manager_run and managers.get(own_id) == engine.manager_run != 0:
                 token = entry.token if entry.sender == own_id else None
-                view = ViewId(ring.id.counter, ring.id.coordinator, engine.minor)
+                view = ViewId(ring.id.counter, ring.id.coordinator, engine.view_minor)
                 engine.host.on_engine_event(
-                    group.Delivered(view=view, sender=NodeId(entry.sender), payload=entry.payload, token=token)
+                    group.MessageDelivered(view=view, sender=NodeId(entry.sender), payload=entry.payload, token=token)
                 )
             return
         previous_managers = dict(managers)
@@ -280,49 +282,53 @@ class Views:
             del managers[entry.sender]
         else:
             return
-        engine.minor += 1
+        engine.view_minor += 1
         transitional = {node for node, run in managers.items() if previous_managers.get(node) == run}
         self._deliver_view(engine, ring, transitional if own_id in transitional else set())
 
     def _deliver_view(self, engine: _EngineState, ring: _Ring, transitional: set[int]) -> None:
         own_id = engine.host.id
-        if not engine.manager_run or engine.managers.get(own_id) != engine.manager_run:
+        if not engine.manager_run or engine.manager_runs.get(own_id) != engine.manager_run:
             return
-        members = tuple(NodeId(node) for node in sorted(engine.managers))
+        members = tuple(NodeId(node) for node in sorted(engine.manager_runs))
         view = group.View(
-            id=ViewId(ring.id.counter, ring.id.coordinator, engine.minor),
+            id=ViewId(ring.id.counter, ring.id.coordinator, engine.view_minor),
             nodes=tuple(NodeId(node) for node in ring.nodes),
             members=members,
             transitional=tuple(node for node in members if node in transitional or node == own_id),
         )
         engine.host.on_engine_event(group.ViewChanged(view=view))
 
-    def _can_hear(self, node: int, other: int) -> bool:
+    def _can_hear(self, receiver: int, sender: int) -> bool:
         """Return whether a message from the sender would reach the receiver now."""
-        if self._engines[node].down_since is not None or self._engines[other].down_since is not None:
+        if self._engines[receiver].down_since is not None or self._engines[sender].down_since is not None:
             return False
-        return node == other or not self.network.has_cuts() or self.network.unreachable_since(other, node) is None
+        return (
+            receiver == sender
+            or not self.network.has_cuts()
+            or self.network.unreachable_since(sender, receiver) is None
+        )
 
-    def _is_silent(self, source: int, target: int) -> bool:
+    def _is_unreachable(self, source: int, target: int) -> bool:
         return self.network.has_cuts() and self.network.unreachable_since(source, target) is not None
 
-    def _resume(self) -> None:
+    def _resume_traffic(self) -> None:
         """Resume sending and delivery after links or engines have come back."""
         for engine in self._engines.values():
             if engine.queue and not engine.is_send_scheduled:
                 engine.is_send_scheduled = True
-                self.world.after(self._random_delay(LATENCY_NS), lambda engine=engine: self._send_queued(engine))  # type: ignore[misc]
+                self.world.after(self._random_delay(LATENCY_RANGE_NS), lambda engine=engine: self._send_queued(engine))  # type: ignore[misc]
             if engine.ring is not None and engine.position < len(engine.ring.entries):
                 self._schedule_delivery(engine)
 
     def _update_views_after(self, delay: int) -> None:
         self.world.after(delay, self._update_views)
 
-    def _are_apart(self, a: int, b: int) -> bool:
+    def _has_link_timed_out(self, first_node: int, second_node: int) -> bool:
         """Return whether two nodes have been disconnected, in either direction, for longer than the token timeout."""
         if not self.network.has_cuts():
             return False
-        for source, target in ((a, b), (b, a)):
+        for source, target in ((first_node, second_node), (second_node, first_node)):
             since = self.network.unreachable_since(source, target)
             if since is not None and self.world.now - since >= self.token_ns:
                 return True
@@ -343,7 +349,7 @@ class Views:
             ring = self._engines[nodes[0]].ring
             if len(rings) == 1 and ring is not None and ring.nodes == nodes:
                 continue
-            if any(self._engines[node].down_since is not None or self._is_cut_off(node, nodes) for node in nodes):
+            if any(self._engines[node].down_since is not None or self._is_cut_from_any(node, nodes) for node in nodes):
                 if not is_waiting:  # Only once for all groups, or the number of checks would double each time.
                     self._update_views_after(STALLED_POLL_NS)
                 is_waiting = True
@@ -355,7 +361,7 @@ class Views:
                         if peer not in surviving_nodes:
                             self._report_links_down(self._engines[node], peer, "the peer restarted")
                 self._form_view(surviving_nodes)
-                self._update_views_after(self._random_delay(VIEW_AGREEMENT_NS))
+                self._update_views_after(self._random_delay(VIEW_AGREEMENT_RANGE_NS))
                 continue
             self._form_view(nodes)
 
@@ -364,21 +370,21 @@ class Views:
         view.
         """
         for engine in self._engines.values():
-            for other in self._engines.values():
-                peer_settings, own_settings = other.agreed, engine.agreed
+            for peer_engine in self._engines.values():
+                peer_settings, own_settings = peer_engine.agreed_settings, engine.agreed_settings
                 if (
                     peer_settings is None
                     or (own_settings is not None and own_settings.epoch >= peer_settings.epoch)
-                    or engine.ring is other.ring is not None
+                    or engine.ring is peer_engine.ring is not None
                 ):
                     continue
                 if (
                     engine.is_running
                     and engine.manager_run
-                    and self._can_hear(engine.host.id, other.host.id)
-                    and self._can_hear(other.host.id, engine.host.id)
+                    and self._can_hear(engine.host.id, peer_engine.host.id)
+                    and self._can_hear(peer_engine.host.id, engine.host.id)
                 ):
-                    engine.host.on_engine_event(group.NewerSettingsSeen(agreed=peer_settings))
+                    engine.host.on_engine_event(group.NewerSettingsSeen(settings=peer_settings))
 
     def _report_links_down(self, engine: _EngineState, peer: int, cause: str) -> None:
         if engine.manager_run:
@@ -392,7 +398,7 @@ class Views:
         }
         return any(self._engines[node].ring is None and node in ring_members for node in nodes)
 
-    def _is_cut_off(self, node: int, nodes: tuple[int, ...]) -> bool:
+    def _is_cut_from_any(self, node: int, nodes: tuple[int, ...]) -> bool:
         """Return whether the node cannot reach one of these nodes.
 
         The caller passes nodes that have not timed out for each other yet. So no view can form with this node, but it
@@ -418,14 +424,14 @@ class Views:
                 candidates = [
                     nodes
                     for nodes in itertools.combinations(remaining_nodes, size)
-                    if not any(self._are_apart(a, b) for a, b in itertools.combinations(nodes, 2))
+                    if not any(self._has_link_timed_out(a, b) for a, b in itertools.combinations(nodes, 2))
                 ]
                 if candidates:
-                    best = max(
+                    best_group = max(
                         candidates, key=lambda nodes: (self._largest_ring_overlap(nodes), [-node for node in nodes])
                     )
-                    groups.append(best)
-                    remaining_nodes = [node for node in remaining_nodes if node not in best]
+                    groups.append(best_group)
+                    remaining_nodes = [node for node in remaining_nodes if node not in best_group]
                     break
         return groups
 
@@ -434,7 +440,7 @@ class Views:
         not that simple.
         """
         reachable = {
-            node: tuple(other for other in present_nodes if other == node or not self._are_apart(node, other))
+            node: tuple(other for other in present_nodes if other == node or not self._has_link_timed_out(node, other))
             for node in present_nodes
         }
         return (
@@ -459,9 +465,11 @@ class Views:
                 nodes_by_old_ring.setdefault(id(engine.ring), set()).add(engine.host.id)
         for engine in engines:
             if engine.ring is not None:
-                self._deliver(engine, engine.ring, self._agreed_end(engine.ring, nodes_by_old_ring[id(engine.ring)]))
+                self._deliver(
+                    engine, engine.ring, self._last_common_position(engine.ring, nodes_by_old_ring[id(engine.ring)])
+                )
         if not all(engine.is_running for engine in engines):  # A delivered message has made an engine exit.
-            self._update_views_after(self._random_delay(VIEW_AGREEMENT_NS))
+            self._update_views_after(self._random_delay(VIEW_AGREEMENT_RANGE_NS))
             return
         managers: dict[int, int] = {}
         for engine in engines:
@@ -469,27 +477,27 @@ class Views:
             if ring is not None:
                 undelivered = [entry for entry in ring.entries[engine.position :] if entry.sender == own_id]
                 engine.queue.extendleft(reversed(undelivered))
-            if engine.managers.get(own_id):
-                managers[own_id] = engine.managers[own_id]
-        previous = {engine.host.id: (id(engine.ring), engine.managers) for engine in engines}
-        counter = max(engine.counter for engine in engines) + 1
+            if engine.manager_runs.get(own_id):
+                managers[own_id] = engine.manager_runs[own_id]
+        previous_states = {engine.host.id: (id(engine.ring), engine.manager_runs) for engine in engines}
+        counter = max(engine.view_counter for engine in engines) + 1
         new_ring = _Ring(id=ViewId(counter, min(nodes)), nodes=nodes)
         for engine in engines:
-            engine.renewers &= nodes_by_old_ring.get(id(engine.ring), set())
-            engine.counter, engine.ring, engine.position, engine.minor = counter, new_ring, 0, 0
-            engine.managers = dict(managers)
+            engine.renewing_peers &= nodes_by_old_ring.get(id(engine.ring), set())
+            engine.view_counter, engine.ring, engine.position, engine.view_minor = counter, new_ring, 0, 0
+            engine.manager_runs = dict(managers)
         for engine in engines:
             own_id = engine.host.id
-            old_ring_id, old_managers = previous[own_id]
+            old_ring_id, old_managers = previous_states[own_id]
             transitional = {
                 node
                 for node, run in managers.items()
-                if previous[node][0] == old_ring_id and old_managers.get(node) == run
+                if previous_states[node][0] == old_ring_id and old_managers.get(node) == run
             }
             self._deliver_view(engine, new_ring, transitional)
-        self._resume()
+        self._resume_traffic()
 
-    def _agreed_end(self, ring: _Ring, continuing_nodes: set[int]) -> int:
+    def _last_common_position(self, ring: _Ring, continuing_nodes: set[int]) -> int:
         """Return the position up to which the nodes that continue together know the order of the old view."""
         if ring.id.coordinator in continuing_nodes:
             return len(ring.entries)

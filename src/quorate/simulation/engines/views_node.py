@@ -16,23 +16,23 @@ from quorate.model.ids import MILLISECOND
 from quorate.model.promises import Renewals
 from quorate.simulation.ground_truth import SimulatedMachine, SimulatedProcess
 from quorate.simulation.network import Network
-from quorate.simulation.node import SimulatedNode, Surroundings
+from quorate.simulation.node import NodeEnvironment, SimulatedNode
 from quorate.simulation.world import World
 
-from . import no_packets
-from .views import Views
+from . import reject_packet
+from .views import ViewModel
 
 
-class ViewsEngines(Views):
+class ViewsEngines(ViewModel):
     """The fast model as the engine of a simulated cluster."""
 
     def __init__(self, world: World, network: Network, settings: ManagerConfiguration) -> None:
         super().__init__(world, network, settings.token_ms * MILLISECOND)
 
     def node(
-        self, machine: SimulatedMachine, environment: Surroundings, settings: ManagerConfiguration
+        self, machine: SimulatedMachine, environment: NodeEnvironment, settings: ManagerConfiguration
     ) -> SimulatedNode:
-        self.network.attach(machine.id, no_packets)
+        self.network.attach(machine.id, reject_packet)
         return ViewsNode(machine, environment, settings, self)
 
 
@@ -43,7 +43,7 @@ class ViewsNode(SimulatedNode):
     """
 
     def __init__(
-        self, machine: SimulatedMachine, environment: Surroundings, manager: ManagerConfiguration, views: Views
+        self, machine: SimulatedMachine, environment: NodeEnvironment, manager: ManagerConfiguration, views: ViewModel
     ) -> None:
         super().__init__(machine, environment, manager)
         self._views = views
@@ -52,12 +52,14 @@ class ViewsNode(SimulatedNode):
 
     def renewals(self) -> Renewals:
         """Return when each peer last confirmed its contact with this node. The watchdog is fed on this basis."""
-        previous = self._last_renewals
-        current = self._views.renewals(self.id, self.now) if self.runs_engine == "heartbeat" else None
-        if current is not None:
-            peers = tuple(dict((*previous.peers, *current.peers)).items())
+        previous_renewals = self._last_renewals
+        current_renewals = self._views.renewals(self.id, self.now) if self.engine_name == "heartbeat" else None
+        if current_renewals is not None:
+            peers = tuple(dict((*previous_renewals.peers, *current_renewals.peers)).items())
             self._last_renewals = Renewals(
-                view=current.view, peers=peers, manager_at=current.manager_at or previous.manager_at
+                view=current_renewals.view,
+                peers=peers,
+                manager_at=current_renewals.manager_at or previous_renewals.manager_at,
             )
         return self._last_renewals
 
@@ -65,15 +67,15 @@ class ViewsNode(SimulatedNode):
         self._last_renewals = Renewals()
         self._views.on_exited(self.id)
 
-    def stop_process(self, which: str, duration: int, is_killable: bool = True) -> None:
-        super().stop_process(which, duration, is_killable)
-        if which in ("engine", "both") and self.engine_process.alive:
+    def stop_process(self, process_name: str, duration: int, is_killable: bool = True) -> None:
+        super().stop_process(process_name, duration, is_killable)
+        if process_name in ("engine", "both") and self.engine_process.is_alive:
             self._views.on_stalled(self.id)
 
     def _wake(self, process: SimulatedProcess, run: int) -> None:
         if (
             process is self.engine_process
-            and process.run == run
+            and process.run_id == run
             and process.stopped_until <= self.environment.world.now
         ):
             self._views.on_resumed(self.id)
@@ -87,13 +89,13 @@ class ViewsNode(SimulatedNode):
     def _start_engine(self) -> None:
         super()._start_engine()
         agreed, configuration = self.machine.disk.settings, self.manager_configuration
-        if configuration.file is not None:
+        if configuration.file_settings is not None:
             node_ids = (
                 [node.id for node in agreed.nodes]
                 if agreed is not None
                 else [number for _, number, _ in configuration.nodes]
             )
-            self.environment.network.set_known_peers(self.id, node_ids, self.runs_engine)
+            self.environment.network.set_known_peers(self.id, node_ids, self.engine_name)
         self._views.on_started(self.id, agreed)
 
     def _send_to_engine(self, event: engine_ev.Event) -> None:
@@ -102,8 +104,8 @@ class ViewsNode(SimulatedNode):
                 self._run_in_process(self.engine_process, lambda: self._views.on_request(self.id, request))
             case engine_ev.ManagerGone():
                 self._run_in_process(self.engine_process, lambda: self._views.on_manager_gone(self.id))
-            case engine_ev.ManagerBack() if self.manager is not None:
-                join = group.Join(incarnation=self._manager_incarnation)
+            case engine_ev.ManagerRevived() if self.manager is not None:
+                join = group.JoinRequest(incarnation=self._manager_incarnation)
                 self._run_in_process(self.engine_process, lambda: self._views.on_request(self.id, join))
             case engine_ev.StopRequested():
                 self._views.on_exited(self.id, is_clean=True)
@@ -118,7 +120,7 @@ class ViewsNode(SimulatedNode):
             else:
                 self.environment.observe(self.name, effect)
                 self._execute_effect(effect)
-            if not self.manager_process.alive:
+            if not self.manager_process.is_alive:
                 return
 
     def _scheduler_input(self, effect: fx.RunScheduler) -> etree._Element:

@@ -18,28 +18,28 @@ from quorate.simulation.cluster import SimulatedCluster
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True):
-    """The base class of faults. A fault ends by itself after `ns`. If that is None, it lasts until `repair` is called."""
+    """The base class of faults. A fault ends by itself after `duration_ns`. If that is None, it lasts until `repair` is called."""
 
-    ns: int | None = None
+    duration_ns: int | None = msgspec.field(default=None, name="ns")
 
     def inject(self, cluster: SimulatedCluster) -> None:
         """Start the fault now."""
         self.begin(cluster)
-        self._allow_fencing(cluster)
-        if self.ns is not None:
-            cluster.world.after(self.ns, lambda: self.repair(cluster))
+        self._notify_fenceable_nodes(cluster)
+        if self.duration_ns is not None:
+            cluster.world.after(self.duration_ns, lambda: self.repair(cluster))
 
     def repair(self, cluster: SimulatedCluster) -> None:
         self.end(cluster)
-        self._allow_fencing(cluster)
+        self._notify_fenceable_nodes(cluster)
 
-    def _allow_fencing(self, cluster: SimulatedCluster) -> None:
+    def _notify_fenceable_nodes(self, cluster: SimulatedCluster) -> None:
         if nodes := self.fenceable_nodes(cluster):
-            cluster.excuse(*nodes)
+            cluster.allow_fencing(*nodes)
 
     @property
-    def seconds(self) -> int:
-        return (self.ns or 0) // SECOND
+    def duration_s(self) -> int:
+        return (self.duration_ns or 0) // SECOND
 
     def begin(self, cluster: SimulatedCluster) -> None:
         """Apply the fault to the cluster."""
@@ -81,8 +81,8 @@ class NodeFault(Fault, frozen=True, kw_only=True):
         """Return a copy with all fields other than the node drawn at random."""
         return self
 
-    def with_duration(self, ns: int) -> Self:
-        return msgspec.structs.replace(self, ns=ns)
+    def with_duration(self, duration_ns: int) -> Self:
+        return msgspec.structs.replace(self, duration_ns=duration_ns)
 
 
 def random_running_node(cluster: SimulatedCluster, rng: random.Random) -> str | None:

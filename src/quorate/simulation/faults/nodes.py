@@ -16,46 +16,46 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.corosync import SimulatedCorosync
 from quorate.simulation.engines.corosync_node import CorosyncSimulatedNode
-from quorate.simulation.ground_truth import DISK_DELAY_NS
+from quorate.simulation.ground_truth import DISK_DELAY_RANGE_NS
 
 from . import Fault, NodeFault
 
 
 class PowerCut(NodeFault, frozen=True, kw_only=True):
-    """A machine loses power, and boots when the fault ends. With `is_cord_out`, a fence device cannot switch it on in
+    """A machine loses power, and boots when the fault ends. With `is_unplugged`, a fence device cannot switch it on in
     the meantime.
     """
 
-    is_cord_out: bool = False
+    is_unplugged: bool = msgspec.field(default=False, name="is_cord_out")
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.all_nodes[self.node].is_unplugged |= self.is_cord_out
+        cluster.all_nodes[self.node].is_unplugged |= self.is_unplugged
         cluster.all_nodes[self.node].power_off()
 
     def end(self, cluster: SimulatedCluster) -> None:
-        cluster.all_nodes[self.node].is_unplugged &= not self.is_cord_out
+        cluster.all_nodes[self.node].is_unplugged &= not self.is_unplugged
         cluster.all_nodes[self.node].boot()
 
     def with_random_fields(self, rng: random.Random) -> Self:
         return self.with_duration(rng.randint(1, 40) * SECOND)
 
     def format_trace_line(self) -> str:
-        return f"{self.node} loses power for {self.seconds} s"
+        return f"{self.node} loses power for {self.duration_s} s"
 
 
 class Blackout(Fault, frozen=True, kw_only=True):
-    """All nodes lose power at once. Each boots after its own delay in `off_ns`."""
+    """All nodes lose power at once. Each boots after its own delay in `boot_delays_ns`."""
 
-    off_ns: tuple[int, ...]
+    boot_delays_ns: tuple[int, ...] = msgspec.field(name="off_ns")
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        for node, off_ns in zip(cluster.nodes.values(), self.off_ns, strict=True):
+        for node, boot_delay_ns in zip(cluster.nodes.values(), self.boot_delays_ns, strict=True):
             node.power_off()
-            cluster.world.after(off_ns, node.boot)
+            cluster.world.after(boot_delay_ns, node.boot)
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
-        return cls(off_ns=tuple(rng.randint(1, 15_000) * MILLISECOND for _ in cluster.nodes))
+        return cls(boot_delays_ns=tuple(rng.randint(1, 15_000) * MILLISECOND for _ in cluster.nodes))
 
     def format_trace_line(self) -> str:
         return "all machines lose power"
@@ -74,56 +74,58 @@ class DiskFull(NodeFault, frozen=True, kw_only=True):
         return self.with_duration(rng.randint(2, 20) * SECOND)
 
     def format_trace_line(self) -> str:
-        return f"the disk of {self.node} is full for {self.seconds} s"
+        return f"the disk of {self.node} is full for {self.duration_s} s"
 
 
 class SlowDisk(Fault, frozen=True, kw_only=True):
-    """The disks of some nodes are slow. `write_ns` is the minimum and maximum time of each write."""
+    """The disks of some nodes are slow. `write_time_range_ns` is the minimum and maximum time of each write."""
 
     nodes: tuple[str, ...]
-    write_ns: tuple[int, int] = (20 * MILLISECOND, 900 * MILLISECOND)
+    write_time_range_ns: tuple[int, int] = msgspec.field(default=(20 * MILLISECOND, 900 * MILLISECOND), name="write_ns")
 
     def begin(self, cluster: SimulatedCluster) -> None:
         for name in self.nodes:
-            cluster.nodes[name].machine.disk.delay_ns = self.write_ns
+            cluster.nodes[name].machine.disk.delay_range_ns = self.write_time_range_ns
 
     def end(self, cluster: SimulatedCluster) -> None:
         for name in self.nodes:
-            cluster.nodes[name].machine.disk.delay_ns = DISK_DELAY_NS
+            cluster.nodes[name].machine.disk.delay_range_ns = DISK_DELAY_RANGE_NS
 
     def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return ()
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
-        return cls(nodes=tuple(cluster.nodes), ns=rng.randint(5, 30) * SECOND)
+        return cls(nodes=tuple(cluster.nodes), duration_ns=rng.randint(5, 30) * SECOND)
 
     def format_trace_line(self) -> str:
-        return f"all disks are slow for {self.seconds} s"
+        return f"all disks are slow for {self.duration_s} s"
 
 
-class Pause(NodeFault, frozen=True, kw_only=True):
+class MachinePause(NodeFault, frozen=True, kw_only=True):
     """A whole machine is frozen for `ns`, including the process that feeds its watchdog.
 
     In a paused virtual machine the watchdog is frozen too, and possibly the clock.
     """
 
-    with_watchdog: bool = False
-    with_clock: bool = False
+    pauses_watchdog: bool = msgspec.field(default=False, name="with_watchdog")
+    pauses_clock: bool = msgspec.field(default=False, name="with_clock")
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        assert self.ns is not None
+        assert self.duration_ns is not None
         node = cluster.nodes[self.node]
-        if node.is_paused or not all(process.alive for process in node.processes.values()):
+        if node.is_paused or not all(process.is_alive for process in node.processes.values()):
             return  # The supervisor would restart the missing process during the pause.
-        node.pause(self.ns, with_watchdog=self.with_watchdog, with_clock=self.with_clock)
+        node.pause(self.duration_ns, with_watchdog=self.pauses_watchdog, with_clock=self.pauses_clock)
         cluster.notify(
-            lambda observer: observer.on_paused(self.node, with_watchdog=self.with_watchdog, with_clock=self.with_clock)
+            lambda observer: observer.on_paused(
+                self.node, with_watchdog=self.pauses_watchdog, with_clock=self.pauses_clock
+            )
         )
 
     def format_trace_line(self) -> str:
-        suffix = ", with its watchdog" * self.with_watchdog + " and its clock" * self.with_clock
-        return f"{self.node} is paused for {(self.ns or 0) / SECOND:.1f} s{suffix}"
+        suffix = ", with its watchdog" * self.pauses_watchdog + " and its clock" * self.pauses_clock
+        return f"{self.node} is paused for {(self.duration_ns or 0) / SECOND:.1f} s{suffix}"
 
 
 class WatchdogMissing(NodeFault, frozen=True, kw_only=True):
@@ -145,10 +147,10 @@ class ClockAhead(NodeFault, frozen=True, kw_only=True):
     ahead_s: int
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.nodes[self.node].ahead_s = self.ahead_s
+        cluster.nodes[self.node].clock_ahead_s = self.ahead_s
 
     def end(self, cluster: SimulatedCluster) -> None:
-        cluster.nodes[self.node].ahead_s = 0
+        cluster.nodes[self.node].clock_ahead_s = 0
 
     def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return ()
@@ -182,45 +184,53 @@ class KillRemoteDaemon(NodeFault, frozen=True, kw_only=True):
 
 
 class StopProcess(NodeFault, frozen=True, kw_only=True):
-    """A process gets SIGSTOP, and SIGCONT after `ns`. `which` is "engine", "manager", or "both" for a paused machine."""
+    """A process gets SIGSTOP, and SIGCONT after `ns`. `process_name` is "engine", "manager", or "both" for a paused machine."""
 
-    which: str = "both"
+    process_name: str = msgspec.field(default="both", name="which")
     # False if the manager is blocked on a device, so that the supervisor cannot kill it.
     is_killable: bool = True
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        assert self.ns is not None
-        cluster.nodes[self.node].stop_process(self.which, self.ns, self.is_killable)
+        assert self.duration_ns is not None
+        cluster.nodes[self.node].stop_process(self.process_name, self.duration_ns, self.is_killable)
 
     def with_random_fields(self, rng: random.Random) -> Self:
-        which = rng.choice(("engine", "manager", "both"))
+        process_name = rng.choice(("engine", "manager", "both"))
         return msgspec.structs.replace(
-            self, which=which, ns=rng.choice((300, 900, 1500, 3000, 5000, 12_000, 25_000)) * MILLISECOND
+            self,
+            process_name=process_name,
+            duration_ns=rng.choice((300, 900, 1500, 3000, 5000, 12_000, 25_000)) * MILLISECOND,
         )
 
     def format_trace_line(self) -> str:
-        return f"{self.which} of {self.node} stands still for {(self.ns or 0) / SECOND:.1f} s"
+        return f"{self.process_name} of {self.node} stands still for {(self.duration_ns or 0) / SECOND:.1f} s"
 
 
 class AgentTrouble(Fault, frozen=True, kw_only=True):
-    """All agents fail and hang with these probabilities. This affects only the agents of the `random_faults` campaign.
-    """
+    """All agents fail and hang with these probabilities. This affects only the agents of the `random_faults` campaign."""
 
-    fail: float
-    hang: float
+    fail_probability: float = msgspec.field(name="fail")
+    hang_probability: float = msgspec.field(name="hang")
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.agent_faults.fail_probability, cluster.agent_faults.hang_probability = self.fail, self.hang
+        cluster.agent_faults.fail_probability, cluster.agent_faults.hang_probability = (
+            self.fail_probability,
+            self.hang_probability,
+        )
 
     def end(self, cluster: SimulatedCluster) -> None:
         cluster.agent_faults.fail_probability = cluster.agent_faults.hang_probability = 0.0
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
-        return cls(fail=rng.choice((0.05, 0.3)), hang=rng.choice((0.0, 0.1, 0.3)), ns=rng.randint(5, 30) * SECOND)
+        return cls(
+            fail_probability=rng.choice((0.05, 0.3)),
+            hang_probability=rng.choice((0.0, 0.1, 0.3)),
+            duration_ns=rng.randint(5, 30) * SECOND,
+        )
 
     def format_trace_line(self) -> str:
-        return f"agents fail {self.fail:.0%} and hang {self.hang:.0%} of the time for {self.seconds} s"
+        return f"agents fail {self.fail_probability:.0%} and hang {self.hang_probability:.0%} of the time for {self.duration_s} s"
 
 
 class SlowStops(Fault, frozen=True, kw_only=True):
@@ -299,20 +309,20 @@ class KillCorosync(NodeFault, frozen=True, kw_only=True):
 class KillEveryCorosync(Fault, frozen=True, kw_only=True):
     """Corosync gets SIGKILL on all running nodes, on each after its own delay."""
 
-    after_ns: dict[str, int]
+    delays_ns: dict[str, int] = msgspec.field(name="after_ns")
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        for name, after_ns in self.after_ns.items():
-            cluster.world.after(after_ns, _corosync_node(cluster, name).kill_corosync)
+        for name, delay_ns in self.delays_ns.items():
+            cluster.world.after(delay_ns, _corosync_node(cluster, name).kill_corosync)
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
-        after_ns = {
+        delays_ns = {
             name: rng.randint(0, 300) * MILLISECOND
             for name, node in sorted(cluster.nodes.items())
             if node.machine.is_on
         }
-        return cls(after_ns=after_ns) if after_ns else None
+        return cls(delays_ns=delays_ns) if delays_ns else None
 
     def format_trace_line(self) -> str:
         return "kill -9 of Corosync on all nodes"
@@ -321,16 +331,16 @@ class KillEveryCorosync(Fault, frozen=True, kw_only=True):
 class StopCorosync(StopProcess, frozen=True, kw_only=True):
     """Only Corosync gets SIGSTOP. The engine blocks at its next call to it."""
 
-    which: str = "corosync"
+    process_name: str = msgspec.field(default="corosync", name="which")
 
     def with_random_fields(self, rng: random.Random) -> Self:
         return self.with_duration(rng.choice((300, 900, 1500, 3000, 5000, 12_000)) * MILLISECOND)
 
     def format_trace_line(self) -> str:
-        return f"Corosync of {self.node} stands still for {(self.ns or 0) / SECOND:.1f} s"
+        return f"Corosync of {self.node} stands still for {(self.duration_ns or 0) / SECOND:.1f} s"
 
 
-class Veto(Fault, frozen=True, kw_only=True):
+class QuorumDeviceVeto(Fault, frozen=True, kw_only=True):
     """A quorum device withdraws its vote, so no node may do anything that needs quorum."""
 
     def begin(self, cluster: SimulatedCluster) -> None:
@@ -343,7 +353,7 @@ class Veto(Fault, frozen=True, kw_only=True):
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
-        return cls(ns=rng.randint(1, 20) * SECOND)
+        return cls(duration_ns=rng.randint(1, 20) * SECOND)
 
     def format_trace_line(self) -> str:
-        return f"votequorum says no for {self.seconds} s"
+        return f"votequorum says no for {self.duration_s} s"

@@ -20,76 +20,84 @@ from . import Fault, NodeFault
 
 
 class Partition(Fault, frozen=True, kw_only=True):
-    """A network partition: only nodes within the same group of `sides` can reach each other. When it ends, the whole
+    """A network partition: only nodes within the same group of `node_groups` can reach each other. When it ends, the whole
     network is healed.
     """
 
-    sides: tuple[tuple[str, ...], ...]
+    node_groups: tuple[tuple[str, ...], ...] = msgspec.field(name="sides")
 
     @classmethod
-    def isolating(cls, cluster: SimulatedCluster, isolated_nodes: Collection[str], ns: int | None = None) -> Self:
+    def isolating(
+        cls, cluster: SimulatedCluster, isolated_nodes: Collection[str], duration_ns: int | None = None
+    ) -> Self:
         """Return the partition between some nodes and all others."""
         return cls(
-            sides=(tuple(isolated_nodes), tuple(name for name in cluster.nodes if name not in isolated_nodes)), ns=ns
+            node_groups=(tuple(isolated_nodes), tuple(name for name in cluster.nodes if name not in isolated_nodes)),
+            duration_ns=duration_ns,
         )
 
     @classmethod
-    def isolating_all(cls, cluster: SimulatedCluster, ns: int | None = None) -> Self:
+    def isolating_all(cls, cluster: SimulatedCluster, duration_ns: int | None = None) -> Self:
         """Return the partition in which every node is isolated."""
-        return cls(sides=tuple((name,) for name in cluster.nodes), ns=ns)
+        return cls(node_groups=tuple((name,) for name in cluster.nodes), duration_ns=duration_ns)
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.network.partition(*([cluster.nodes[name].id for name in side] for side in self.sides))
-        cluster.wires_changed()
+        cluster.network.partition(*([cluster.nodes[name].id for name in node_group] for node_group in self.node_groups))
+        cluster.on_network_changed()
 
     def end(self, cluster: SimulatedCluster) -> None:
         cluster.network.heal()
-        cluster.wires_changed()
+        cluster.on_network_changed()
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
         names = sorted(cluster.nodes)
         rng.shuffle(names)
         split_index = rng.randint(1, max(1, len(names) - 1))
-        return cls(sides=(tuple(names[:split_index]), tuple(names[split_index:])), ns=rng.randint(1, 40) * SECOND)
+        return cls(
+            node_groups=(tuple(names[:split_index]), tuple(names[split_index:])),
+            duration_ns=rng.randint(1, 40) * SECOND,
+        )
 
     def format_trace_line(self) -> str:
-        return f"{' | '.join(' '.join(side) for side in self.sides)} for {self.seconds} s"
+        return f"{' | '.join(' '.join(node_group) for node_group in self.node_groups)} for {self.duration_s} s"
 
 
 class OneWayCut(Fault, frozen=True, kw_only=True):
-    """Nothing gets from the first node of each pair in `ways` to the second. `links` are the affected links, or None
+    """Nothing gets from the first node of each pair in `directions` to the second. `links` are the affected links, or None
     for all.
     """
 
-    ways: tuple[tuple[str, str], ...]
+    directions: tuple[tuple[str, str], ...] = msgspec.field(name="ways")
     links: tuple[str, ...] | None = None
 
     def _paths(self, cluster: SimulatedCluster) -> list[tuple[int, int, str]]:
         links = cluster.network.links if self.links is None else self.links
         return [
-            (cluster.nodes[source].id, cluster.nodes[target].id, link) for source, target in self.ways for link in links
+            (cluster.nodes[source].id, cluster.nodes[target].id, link)
+            for source, target in self.directions
+            for link in links
         ]
 
     def begin(self, cluster: SimulatedCluster) -> None:
         for path in self._paths(cluster):
             cluster.network.cut(*path)
-        cluster.wires_changed()
+        cluster.on_network_changed()
 
     def end(self, cluster: SimulatedCluster) -> None:
         for path in self._paths(cluster):
             cluster.network.restore(*path)
-        cluster.wires_changed()
+        cluster.on_network_changed()
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
         source, target = rng.sample(sorted(cluster.nodes), 2)
-        return cls(ways=((source, target),), ns=rng.randint(1, 30) * SECOND)
+        return cls(directions=((source, target),), duration_ns=rng.randint(1, 30) * SECOND)
 
     def format_trace_line(self) -> str:
         return (
-            ", ".join(f"nothing from {source} reaches {target}" for source, target in self.ways)
-            + f" for {self.seconds} s"
+            ", ".join(f"nothing from {source} reaches {target}" for source, target in self.directions)
+            + f" for {self.duration_s} s"
         )
 
 
@@ -97,8 +105,12 @@ class CutLink(OneWayCut, frozen=True, kw_only=True):
     """Links are cut between all nodes. No node may be fenced while another link works."""
 
     @classmethod
-    def between_all_nodes(cls, cluster: SimulatedCluster, links: Collection[str], ns: int | None = None) -> Self:
-        return cls(ways=tuple(itertools.permutations(cluster.nodes, 2)), links=tuple(links), ns=ns)
+    def between_all_nodes(
+        cls, cluster: SimulatedCluster, links: Collection[str], duration_ns: int | None = None
+    ) -> Self:
+        return cls(
+            directions=tuple(itertools.permutations(cluster.nodes, 2)), links=tuple(links), duration_ns=duration_ns
+        )
 
     def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         is_partitioned = any(
@@ -111,67 +123,70 @@ class CutLink(OneWayCut, frozen=True, kw_only=True):
         return cls.between_all_nodes(cluster, (rng.choice(cluster.network.links),), rng.randint(1, 30) * SECOND)
 
     def format_trace_line(self) -> str:
-        return f"link {' '.join(self.links or ())} is cut for {self.seconds} s"
+        return f"link {' '.join(self.links or ())} is cut for {self.duration_s} s"
 
 
-class BadWire(Fault, frozen=True, kw_only=True):
-    """Links lose, duplicate and reorder packets, with the three probabilities in `chances`.
+class LossyLinks(Fault, frozen=True, kw_only=True):
+    """Links lose, duplicate and reorder packets, with the three probabilities in `probabilities`.
 
     This has no effect on the fast engine model, which sends no packets.
     """
 
-    chances: dict[str, tuple[float, float, float]]
+    probabilities: dict[str, tuple[float, float, float]] = msgspec.field(name="chances")
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        for link, chances in self.chances.items():
+        for link, probabilities in self.probabilities.items():
             conditions = cluster.network.conditions[link]
-            conditions.loss, conditions.duplicate, conditions.reorder = chances
+            conditions.loss, conditions.duplicate, conditions.reorder = probabilities
 
     def end(self, cluster: SimulatedCluster) -> None:
-        BadWire(chances=dict.fromkeys(self.chances, (0.0, 0.0, 0.0))).begin(cluster)
+        LossyLinks(probabilities=dict.fromkeys(self.probabilities, (0.0, 0.0, 0.0))).begin(cluster)
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
         links = cluster.network.links if rng.random() < 0.5 else (rng.choice(cluster.network.links),)
-        chances = {
+        probabilities = {
             link: (rng.choice((0.01, 0.1, 0.3)), rng.choice((0.0, 0.1)), rng.choice((0.0, 0.2))) for link in links
         }
-        return cls(chances=chances, ns=rng.randint(5, 40) * SECOND)
+        return cls(probabilities=probabilities, duration_ns=rng.randint(5, 40) * SECOND)
 
     def format_trace_line(self) -> str:
-        return f"{' '.join(self.chances)} lose and reorder for {self.seconds} s"
+        return f"{' '.join(self.probabilities)} lose and reorder for {self.duration_s} s"
 
 
-class SlowLine(NodeFault, frozen=True, kw_only=True):
+class SlowLink(NodeFault, frozen=True, kw_only=True):
     """A node's link is so slow that its manager's messages are delayed for `ns`. This needs the fast engine model."""
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        assert self.ns is not None
-        cluster.views.congest(cluster.nodes[self.node].id, self.ns)
+        assert self.duration_ns is not None
+        cluster.views.congest(cluster.nodes[self.node].id, self.duration_ns)
 
     def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return ()
 
 
-class RemoteCut(NodeFault, frozen=True, kw_only=True):
+class RemoteNodeCut(NodeFault, frozen=True, kw_only=True):
     """No cluster member can reach a remote node."""
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.remotes[self.node].is_plugged = False
+        cluster.remotes[self.node].is_network_connected = False
         cluster.remote_calls.on_unreachable(cluster.remotes[self.node])
 
     def end(self, cluster: SimulatedCluster) -> None:
-        cluster.remotes[self.node].is_plugged = True
+        cluster.remotes[self.node].is_network_connected = True
 
 
-class DeviceTrouble(Fault, frozen=True, kw_only=True):
+class FenceDeviceTrouble(Fault, frozen=True, kw_only=True):
     """The fence device fails and hangs with these probabilities."""
 
-    fail: float = 0.0
-    hang: float = 0.0
+    fail_probability: float = msgspec.field(default=0.0, name="fail")
+    hang_probability: float = msgspec.field(default=0.0, name="hang")
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.fence_device.fail_probability, cluster.fence_device.hang_probability = self.fail, self.hang
+        cluster.fence_device.fail_probability, cluster.fence_device.hang_probability = (
+            self.fail_probability,
+            self.hang_probability,
+        )
 
     def end(self, cluster: SimulatedCluster) -> None:
         cluster.fence_device.fail_probability = cluster.fence_device.hang_probability = 0.0
@@ -181,13 +196,17 @@ class DeviceTrouble(Fault, frozen=True, kw_only=True):
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
-        return cls(fail=rng.choice((0.3, 1.0)), hang=rng.choice((0.0, 0.3)), ns=rng.randint(5, 40) * SECOND)
+        return cls(
+            fail_probability=rng.choice((0.3, 1.0)),
+            hang_probability=rng.choice((0.0, 0.3)),
+            duration_ns=rng.randint(5, 40) * SECOND,
+        )
 
     def format_trace_line(self) -> str:
-        return f"the fence device fails {self.fail:.0%} of the time for {self.seconds} s"
+        return f"the fence device fails {self.fail_probability:.0%} of the time for {self.duration_s} s"
 
 
-class DeviceLies(Fault, frozen=True, kw_only=True):
+class FenceDeviceLies(Fault, frozen=True, kw_only=True):
     """Half of the time, the fence device reports "off" and does nothing. No cluster can then prevent a service from
     running twice.
     """
@@ -203,10 +222,10 @@ class DeviceLies(Fault, frozen=True, kw_only=True):
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
-        return cls(ns=rng.randint(5, 20) * SECOND)
+        return cls(duration_ns=rng.randint(5, 20) * SECOND)
 
     def format_trace_line(self) -> str:
-        return f"the fence device lies for {self.seconds} s"
+        return f"the fence device lies for {self.duration_s} s"
 
 
 def random_arbiter(cluster: SimulatedCluster, rng: random.Random) -> str | None:
@@ -228,10 +247,10 @@ class ArbiterDown(Fault, frozen=True, kw_only=True):
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
         arbiter = random_arbiter(cluster, rng)
-        return None if arbiter is None else cls(arbiter=arbiter, ns=rng.randint(1, 60) * SECOND)
+        return None if arbiter is None else cls(arbiter=arbiter, duration_ns=rng.randint(1, 60) * SECOND)
 
     def format_trace_line(self) -> str:
-        return f"{self.arbiter} is down for {self.seconds} s"
+        return f"{self.arbiter} is down for {self.duration_s} s"
 
 
 class ArbiterRestart(Fault, frozen=True, kw_only=True):
@@ -252,27 +271,29 @@ class ArbiterRestart(Fault, frozen=True, kw_only=True):
 
 
 class ArbiterSlow(Fault, frozen=True, kw_only=True):
-    """An arbiter takes `slow_ms` longer for each answer."""
+    """An arbiter takes `delay_ms` longer for each answer."""
 
     arbiter: str
-    slow_ms: int
+    delay_ms: int = msgspec.field(name="slow_ms")
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.arbiters.models[self.arbiter].slow_ns = self.slow_ms * MILLISECOND
+        cluster.arbiters.models[self.arbiter].extra_latency_ns = self.delay_ms * MILLISECOND
 
     def end(self, cluster: SimulatedCluster) -> None:
-        cluster.arbiters.models[self.arbiter].slow_ns = 0
+        cluster.arbiters.models[self.arbiter].extra_latency_ns = 0
 
     @classmethod
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
         if (arbiter := random_arbiter(cluster, rng)) is None:
             return None
         return cls(
-            arbiter=arbiter, slow_ms=rng.choice((300, 1_500, 1_990, 2_500, 7_000)), ns=rng.randint(3, 40) * SECOND
+            arbiter=arbiter,
+            delay_ms=rng.choice((300, 1_500, 1_990, 2_500, 7_000)),
+            duration_ns=rng.randint(3, 40) * SECOND,
         )
 
     def format_trace_line(self) -> str:
-        return f"{self.arbiter} takes {self.slow_ms} ms for {self.seconds} s"
+        return f"{self.arbiter} takes {self.delay_ms} ms for {self.duration_s} s"
 
 
 class ArbiterCut(Fault, frozen=True, kw_only=True):
@@ -291,10 +312,10 @@ class ArbiterCut(Fault, frozen=True, kw_only=True):
     def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
         if (arbiter := random_arbiter(cluster, rng)) is None:
             return None
-        return cls(arbiter=arbiter, node=rng.choice(sorted(cluster.nodes)), ns=rng.randint(3, 40) * SECOND)
+        return cls(arbiter=arbiter, node=rng.choice(sorted(cluster.nodes)), duration_ns=rng.randint(3, 40) * SECOND)
 
     def format_trace_line(self) -> str:
-        return f"{self.node} does not reach {self.arbiter} for {self.seconds} s"
+        return f"{self.node} does not reach {self.arbiter} for {self.duration_s} s"
 
 
 class ArbiterLies(Fault, frozen=True, kw_only=True):
@@ -319,7 +340,7 @@ class ArbiterLies(Fault, frozen=True, kw_only=True):
             return None
         arbiter, node = rng.choice(vetoing_names), rng.choice(sorted(cluster.nodes))
         verdict = rng.choice((Verdict.OBJECTS, Verdict.OBJECTS, Verdict.SILENT))
-        return cls(arbiter=arbiter, node=node, verdict=verdict, ns=rng.randint(3, 40) * SECOND)
+        return cls(arbiter=arbiter, node=node, verdict=verdict, duration_ns=rng.randint(3, 40) * SECOND)
 
     def format_trace_line(self) -> str:
-        return f"{self.arbiter} says {self.verdict.value} to {self.node} for {self.seconds} s"
+        return f"{self.arbiter} says {self.verdict.value} to {self.node} for {self.duration_s} s"

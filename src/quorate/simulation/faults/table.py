@@ -21,7 +21,7 @@ class Campaign(enum.Flag):
     DAILY = enum.auto()  # quorate simulate --daily, whose clusters have neither Corosync nor an arbiter.
 
 
-class Requirement(enum.Enum):
+class FaultRequirement(enum.Enum):
     """What a cluster must have for a fault to be possible."""
 
     NOTHING = enum.auto()
@@ -32,9 +32,9 @@ class Requirement(enum.Enum):
 class FaultRow(msgspec.Struct, frozen=True):
     """One row of the table `FAULTS`."""
 
-    fault: type[Fault]
+    fault_class: type[Fault]
     drawn_by: Campaign
-    needs: Requirement = Requirement.NOTHING
+    needs: FaultRequirement = FaultRequirement.NOTHING
 
 
 # The order matters: changing it changes the faults that every seed draws.
@@ -43,7 +43,7 @@ FAULTS: dict[str, FaultRow] = {
     "blackout": FaultRow(nodes.Blackout, Campaign.RANDOM),
     "disk-full": FaultRow(nodes.DiskFull, Campaign.RANDOM | Campaign.DAILY),
     "slow-disk": FaultRow(nodes.SlowDisk, Campaign.RANDOM),
-    "pause": FaultRow(nodes.Pause, Campaign.NONE),
+    "pause": FaultRow(nodes.MachinePause, Campaign.NONE),
     "watchdog-missing": FaultRow(nodes.WatchdogMissing, Campaign.NONE),
     "clock-ahead": FaultRow(nodes.ClockAhead, Campaign.NONE),
     "kill-manager": FaultRow(nodes.KillManager, Campaign.RANDOM),
@@ -53,22 +53,22 @@ FAULTS: dict[str, FaultRow] = {
     "partition": FaultRow(surroundings.Partition, Campaign.RANDOM),
     "one-way-cut": FaultRow(surroundings.OneWayCut, Campaign.RANDOM | Campaign.DAILY),
     "cut-link": FaultRow(surroundings.CutLink, Campaign.RANDOM),
-    "bad-wire": FaultRow(surroundings.BadWire, Campaign.RANDOM),
-    "slow-line": FaultRow(surroundings.SlowLine, Campaign.NONE),
-    "remote-cut": FaultRow(surroundings.RemoteCut, Campaign.NONE),
+    "bad-wire": FaultRow(surroundings.LossyLinks, Campaign.RANDOM),
+    "slow-line": FaultRow(surroundings.SlowLink, Campaign.NONE),
+    "remote-cut": FaultRow(surroundings.RemoteNodeCut, Campaign.NONE),
     "agent-trouble": FaultRow(nodes.AgentTrouble, Campaign.RANDOM),
     "slow-stops": FaultRow(nodes.SlowStops, Campaign.NONE),
     "actions-fail": FaultRow(nodes.ActionsFail, Campaign.NONE),
     "service-dies": FaultRow(nodes.ServiceDies, Campaign.RANDOM),
-    "device-trouble": FaultRow(surroundings.DeviceTrouble, Campaign.RANDOM),
-    "device-lies": FaultRow(surroundings.DeviceLies, Campaign.RANDOM),
-    "kill-corosync": FaultRow(nodes.KillCorosync, Campaign.RANDOM, Requirement.COROSYNC),
-    "kill-every-corosync": FaultRow(nodes.KillEveryCorosync, Campaign.RANDOM, Requirement.COROSYNC),
-    "stop-corosync": FaultRow(nodes.StopCorosync, Campaign.RANDOM, Requirement.COROSYNC),
-    "veto": FaultRow(nodes.Veto, Campaign.RANDOM, Requirement.COROSYNC),
-    "arbiter-down": FaultRow(surroundings.ArbiterDown, Campaign.RANDOM, Requirement.ARBITER),
-    "arbiter-restart": FaultRow(surroundings.ArbiterRestart, Campaign.RANDOM, Requirement.ARBITER),
-    "arbiter-slow": FaultRow(surroundings.ArbiterSlow, Campaign.RANDOM, Requirement.ARBITER),
-    "arbiter-cut": FaultRow(surroundings.ArbiterCut, Campaign.RANDOM, Requirement.ARBITER),
-    "arbiter-lies": FaultRow(surroundings.ArbiterLies, Campaign.RANDOM, Requirement.ARBITER),
+    "device-trouble": FaultRow(surroundings.FenceDeviceTrouble, Campaign.RANDOM),
+    "device-lies": FaultRow(surroundings.FenceDeviceLies, Campaign.RANDOM),
+    "kill-corosync": FaultRow(nodes.KillCorosync, Campaign.RANDOM, FaultRequirement.COROSYNC),
+    "kill-every-corosync": FaultRow(nodes.KillEveryCorosync, Campaign.RANDOM, FaultRequirement.COROSYNC),
+    "stop-corosync": FaultRow(nodes.StopCorosync, Campaign.RANDOM, FaultRequirement.COROSYNC),
+    "veto": FaultRow(nodes.QuorumDeviceVeto, Campaign.RANDOM, FaultRequirement.COROSYNC),
+    "arbiter-down": FaultRow(surroundings.ArbiterDown, Campaign.RANDOM, FaultRequirement.ARBITER),
+    "arbiter-restart": FaultRow(surroundings.ArbiterRestart, Campaign.RANDOM, FaultRequirement.ARBITER),
+    "arbiter-slow": FaultRow(surroundings.ArbiterSlow, Campaign.RANDOM, FaultRequirement.ARBITER),
+    "arbiter-cut": FaultRow(surroundings.ArbiterCut, Campaign.RANDOM, FaultRequirement.ARBITER),
+    "arbiter-lies": FaultRow(surroundings.ArbiterLies, Campaign.RANDOM, FaultRequirement.ARBITER),
 }

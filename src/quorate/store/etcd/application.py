@@ -27,9 +27,14 @@ from quorate.model.store.requests import PUBLIC_PREFIX, is_within_prefix
 
 from . import messages as etcd
 from .link import StoreLink
-from .messages import FAILED_PRECONDITION, INVALID, EtcdError, error_for_refusal, permission_error, unimplemented_error
-
-
+from .messages import (
+    FAILED_PRECONDITION,
+    INVALID_ARGUMENT,
+    EtcdError,
+    error_for_refusal,
+    permission_error,
+    unimplemented_error,
+)
 
 ROOT = "root"
 NAME_CACHE_NS = 60 * SECOND  # how long a user name is cached; a directory service may be slow
@@ -61,11 +66,11 @@ class UserAuthorizer:
             raise permission_error("unknown-user")
         return ROOT if uid == 0 else await self._user_name(uid)
 
-    def check(self, user: str, request: object) -> None:
+    def check_keys(self, user: str, request: object) -> None:
         """Check that a user may make a request. Raises EtcdError if it touches keys outside the user's prefix."""
         prefix = self._prefixes.get(user)
         if prefix is None or not is_within_prefix(request, prefix):
-            raise self._denial(user)
+            raise self._denial_error(user)
 
     def check_path(self, user: str, path: str) -> None:
         """Check a request against the authorization table. Raises EtcdError."""
@@ -74,7 +79,7 @@ class UserAuthorizer:
         if not GATEWAY.allows(
             Role.ROOT if user == ROOT else Role.ALLOWED if user in self._prefixes else Role.OTHER, path
         ):
-            raise self._denial(user)
+            raise self._denial_error(user)
 
     def uid_of(self, user: str) -> int | None:
         """Return the uid of a user name that `identify` has returned. The store counts leases, watches and changes per
@@ -82,7 +87,7 @@ class UserAuthorizer:
         """
         return self._uids.get(user)
 
-    def _denial(self, user: str) -> EtcdError:
+    def _denial_error(self, user: str) -> EtcdError:
         if user not in self._denied_users:
             self._denied_users.add(user)
             self._on_denied(user)
@@ -106,10 +111,10 @@ BODY_BYTES_MAX = 128 * 1024  # enough for a request of 60 KiB in base64
 LARGE_BODY_BYTES = (
     4 * 1024
 )  # Larger requests are decoded one per iteration of the event loop, so that small ones run in between.
-UNREAD_SECONDS = 30.0  # how long a client may leave the events of its watch unread
+UNREAD_TIMEOUT_SECONDS = 30.0  # how long a client may leave the events of its watch unread
 # A read that tests whether the store is serving. The store refuses it only while it refuses every request.
-_PROBE = requests.Read(requests.PUBLIC_PREFIX, is_fresh=False)
-_JSON = (b"content-type", b"application/json")
+_SERVING_PROBE = requests.ReadRequest(requests.PUBLIC_PREFIX, is_linearizable=False)
+_JSON_CONTENT_TYPE = (b"content-type", b"application/json")
 
 Scope = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[MutableMapping[str, Any]]]
@@ -121,7 +126,7 @@ class _Disconnected(Exception):
     """The client disconnected before its request was complete."""
 
 
-class Application:
+class EtcdApplication:
     """The web application that implements etcd's API.
 
     `node` is the name of this node, and `address` is the URL of this server.
@@ -159,7 +164,7 @@ class Application:
             async with self._large_request_lock:
                 await asyncio.sleep(0)
         if path == "/version":
-            await self._request(_PROBE, requests.ReadResult)
+            await self._request(_SERVING_PROBE, requests.ReadResult)
             await _send_json(send, 200, {"etcdserver": requests.ETCD_VERSION, "etcdcluster": requests.ETCD_VERSION})
         elif path == "/v3/watch":
             await self._watch(user, etcd.watch_request(etcd.parse_request(body)), receive, send)
@@ -167,7 +172,7 @@ class Application:
             answer = await self._handle_call(user, path, etcd.parse_request(body))
             await _send_json(send, 200, {"result": answer} if path == "/v3/lease/keepalive" else answer)
 
-    async def _handle_call(self, user: str, path: str, fields: etcd.Message) -> etcd.Message:
+    async def _handle_call(self, user: str, path: str, fields: etcd.JsonMessage) -> etcd.JsonMessage:
         match path:
             case "/v3/kv/range":
                 return etcd.range_response(*await self._request(etcd.range_request(fields), requests.ReadResult, user))
@@ -182,51 +187,59 @@ class Application:
                     *await self._request(etcd.transaction_request(fields), requests.TransactionDone, user)
                 )
             case "/v3/lease/grant":
-                return etcd.lease_response(*await self._request(etcd.grant_request(fields), requests.Granted, user))
+                return etcd.lease_response(*await self._request(etcd.grant_request(fields), requests.LeaseReply, user))
             case "/v3/lease/keepalive":
                 return etcd.lease_response(
-                    *await self._request(requests.Renew(etcd.parse_lease_id(fields)), requests.Granted, user)
+                    *await self._request(
+                        requests.RenewLeaseRequest(etcd.parse_lease_id(fields)), requests.LeaseReply, user
+                    )
                 )
             case "/v3/lease/revoke":
                 return etcd.put_response(
-                    *await self._request(requests.Revoke(etcd.parse_lease_id(fields)), requests.TransactionDone, user)
+                    *await self._request(
+                        requests.RevokeLeaseRequest(etcd.parse_lease_id(fields)), requests.TransactionDone, user
+                    )
                 )
             case "/v3/cluster/member/list":
-                head, _ = await self._request(_PROBE, requests.ReadResult)
-                return etcd.members_response(head, self._node, self._address)
+                header, _ = await self._request(_SERVING_PROBE, requests.ReadResult)
+                return etcd.members_response(header, self._node, self._address)
             case "/v3/auth/authenticate":
-                await self._request(_PROBE, requests.ReadResult)
+                await self._request(_SERVING_PROBE, requests.ReadResult)
                 raise EtcdError(412, FAILED_PRECONDITION, "etcdserver: authentication is not enabled")
         raise unimplemented_error("no-such-call", path=path[:60])
 
     async def _request(
-        self, request: requests.Request, reply_type: type[T], user: str = ""
+        self, request: requests.StoreRequest, reply_type: type[T], user: str = ""
     ) -> tuple[etcd.ResponseHeader, T]:
         """Send a request to the store, and return the header and the reply. Raises EtcdError.
 
         With a `user`, the keys are checked first. Without one, the request is the gateway's own probe of the store.
         """
         if user:
-            self._users.check(user, request)
-        link = self._lease_link if isinstance(request, requests.Grant | requests.Renew) else self._link
+            self._users.check_keys(user, request)
+        link = (
+            self._lease_link
+            if isinstance(request, requests.GrantLeaseRequest | requests.RenewLeaseRequest)
+            else self._link
+        )
         envelope = await link.send_request(request, self._users.uid_of(user))
-        answer = envelope.answer
-        if isinstance(answer, requests.Unavailable | requests.Refused):
+        answer = envelope.reply
+        if isinstance(answer, requests.UnavailableReply | requests.RefusedReply):
             raise error_for_refusal(answer)
         assert isinstance(answer, reply_type)
         return self._response_header(envelope), answer
 
-    def _response_header(self, envelope: requests.Answered) -> etcd.ResponseHeader:
-        answer, revision = envelope.answer, envelope.revision
+    def _response_header(self, envelope: requests.NumberedReply) -> etcd.ResponseHeader:
+        answer, revision = envelope.reply, envelope.revision
         if isinstance(answer, requests.TransactionDone | requests.ReadResult):
             revision = answer.revision
         elif isinstance(answer, requests.WatchEvents):
             revision = answer.events[-1].revision
-        return etcd.ResponseHeader(envelope.cluster, self._member_id, revision, envelope.generation)
+        return etcd.ResponseHeader(envelope.store_id, self._member_id, revision, envelope.generation)
 
-    async def _watch(self, user: str, request: requests.Watch, receive: Receive, send: Send) -> None:
+    async def _watch(self, user: str, request: requests.WatchRequest, receive: Receive, send: Send) -> None:
         """Serve a watch until the client disconnects or events may have been missed."""
-        self._users.check(user, request)
+        self._users.check_keys(user, request)
         sender = asyncio.create_task(self._stream_events(user, request, send))
         disconnect = asyncio.create_task(_wait_for_disconnect(receive))
         try:
@@ -238,7 +251,7 @@ class Application:
         if not sender.cancelled():
             sender.result()  # re-raise its error for the client
 
-    async def _stream_events(self, user: str, request: requests.Watch, send: Send) -> None:
+    async def _stream_events(self, user: str, request: requests.WatchRequest, send: Send) -> None:
         """Send the events of a watch to the client.
 
         Raises EtcdError if the watch cannot start, and TimeoutError if the client does not read.
@@ -246,12 +259,12 @@ class Application:
         has_begun = False
         async with contextlib.aclosing(self._link.watch(request, self._users.uid_of(user))) as envelopes:
             async for envelope in envelopes:
-                answer = envelope.answer
-                if isinstance(answer, requests.Unavailable | requests.Refused):
+                answer = envelope.reply
+                if isinstance(answer, requests.UnavailableReply | requests.RefusedReply):
                     raise error_for_refusal(answer)
                 if not has_begun:
                     has_begun = True
-                    await send({"type": "http.response.start", "status": 200, "headers": [_JSON]})
+                    await send({"type": "http.response.start", "status": 200, "headers": [_JSON_CONTENT_TYPE]})
                 line = (
                     msgspec.json.encode({"result": etcd.watch_response(self._response_header(envelope), answer)})
                     + b"\n"
@@ -260,18 +273,18 @@ class Application:
                 if isinstance(answer, requests.WatchEnded):
                     break
         if not has_begun:
-            raise error_for_refusal(requests.Unavailable("not-now"))
+            raise error_for_refusal(requests.UnavailableReply("not-now"))
         await _send_with_timeout(send, b"", is_last=True)
 
 
 async def _send_with_timeout(send: Send, data: bytes, *, is_last: bool) -> None:
-    async with asyncio.timeout(UNREAD_SECONDS):
+    async with asyncio.timeout(UNREAD_TIMEOUT_SECONDS):
         await send({"type": "http.response.body", "body": data, "more_body": not is_last})
 
 
-async def _send_json(send: Send, status: int, message: etcd.Message) -> None:
+async def _send_json(send: Send, status: int, message: etcd.JsonMessage) -> None:
     body = msgspec.json.encode(message)
-    headers = [_JSON, (b"content-length", b"%d" % len(body))]
+    headers = [_JSON_CONTENT_TYPE, (b"content-length", b"%d" % len(body))]
     await send({"type": "http.response.start", "status": status, "headers": headers})
     await send({"type": "http.response.body", "body": body})
 
@@ -285,7 +298,7 @@ async def _read_body(receive: Receive) -> bytes:
             raise _Disconnected
         body += bytes(message.get("body", b""))
         if len(body) > BODY_BYTES_MAX:
-            raise EtcdError(413, INVALID, "etcdserver: request is too large")
+            raise EtcdError(413, INVALID_ARGUMENT, "etcdserver: request is too large")
         if not message.get("more_body"):
             return body
 

@@ -16,7 +16,7 @@ from quorate.host.sockets.connections import socket_owner
 from quorate.host.web.entrance import LimitedListener
 from quorate.model.access.table import CONNECTIONS, GATEWAY
 
-_LIMIT = GATEWAY.limits[CONNECTIONS]
+_CONNECTION_LIMIT = GATEWAY.limits[CONNECTIONS]
 # All users who are not in the gateway's `allow` setting share this uid and its quota. Otherwise one person with
 # subordinate uids would get thousands of quotas.
 _OTHER_UID = -1
@@ -35,14 +35,14 @@ class PerUserListener(LimitedListener):
     """A listening socket that applies the gateway's per-user limits, even to connections that have sent nothing yet."""
 
     # The base class's own limits are set so high that the per-user limits always apply first.
-    connections_max = each_max = 2 * (_LIMIT.root + _LIMIT.others)
+    connections_max = each_max = 2 * (_CONNECTION_LIMIT.root + _CONNECTION_LIMIT.others)
 
     def __init__(self, listening_socket: socket.socket, allowed_uids: Collection[int]) -> None:
         super().__init__(
             listening_socket.family, listening_socket.type, listening_socket.proto, listening_socket.detach()
         )
         self._allowed_uids = {0, *allowed_uids}
-        self._quota: ConnectionQuota[socket.socket] = ConnectionQuota(_LIMIT)
+        self._quota: ConnectionQuota[socket.socket] = ConnectionQuota(_CONNECTION_LIMIT)
 
     def accept(self) -> tuple[socket.socket, Any]:
         connection, address = super().accept()
@@ -50,7 +50,7 @@ class PerUserListener(LimitedListener):
             uid = socket_owner(address[:2], connection.getsockname()[:2])
         except OSError:
             uid = None
-        self._quota.remove_closed(lambda other: other.fileno() < 0)
+        self._quota.remove_closed(lambda tracked_socket: tracked_socket.fileno() < 0)
         if (
             evicted := self._quota.add(connection, uid if uid is not None and uid in self._allowed_uids else _OTHER_UID)
         ) is not None:

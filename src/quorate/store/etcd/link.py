@@ -23,13 +23,13 @@ from quorate.model.store import requests
 
 from .messages import unavailable_error
 
-RECONNECT_SECONDS = 0.2
-CONNECT_SECONDS = 2.0  # how long to wait for a store that is being replaced
-ANSWER_SECONDS = 8.0  # the store replies within 3 s, and is killed if it hangs for this long
+RECONNECT_DELAY_SECONDS = 0.2
+CONNECT_TIMEOUT_SECONDS = 2.0  # how long to wait for a store that is being replaced
+ANSWER_TIMEOUT_SECONDS = 8.0  # the store replies within 3 s, and is killed if it hangs for this long
 UNREAD_BYTES_MAX = 32 * 1024 * 1024  # for all watches together
-_FRAME_BYTES = 64  # counted for each queued frame
+_FRAME_OVERHEAD_BYTES = 64  # counted for each queued frame
 
-AnyRequest = requests.Request | requests.Watch | requests.Unwatch
+AnyRequest = requests.StoreRequest | requests.WatchRequest | requests.CancelWatchRequest
 
 
 class _ConnectionClosed(Exception):
@@ -44,12 +44,12 @@ class _Backlog:
         self.size = 0
 
     def put(self, frame: bytes | None) -> None:
-        self.size += _FRAME_BYTES + len(frame or b"")
+        self.size += _FRAME_OVERHEAD_BYTES + len(frame or b"")
         self._frames.put_nowait(frame)
 
     async def get(self) -> bytes | None:
         frame = await self._frames.get()
-        self.size -= _FRAME_BYTES + len(frame or b"")
+        self.size -= _FRAME_OVERHEAD_BYTES + len(frame or b"")
         return frame
 
     def clear(self) -> None:
@@ -66,7 +66,7 @@ class StoreLink:
         self._writer: asyncio.StreamWriter | None = None
         self._connected = asyncio.Event()
         self._last_request_number = 0
-        self._pending: dict[int, asyncio.Future[requests.Answered]] = {}
+        self._pending: dict[int, asyncio.Future[requests.NumberedReply]] = {}
         self._watches: dict[int, _Backlog] = {}
 
     async def run(self) -> None:
@@ -81,27 +81,27 @@ class StoreLink:
                 pass  # the store process is being replaced
             finally:
                 self._disconnect()
-            await asyncio.sleep(RECONNECT_SECONDS)
+            await asyncio.sleep(RECONNECT_DELAY_SECONDS)
 
     def _dispatch(self, frame: bytes) -> bool:
         """Pass a reply to the request or the watch that waits for it. Return whether it was for a watch."""
-        envelope = requests.decode_answer(frame)
+        envelope = requests.decode_reply(frame)
         if (future := self._pending.pop(envelope.number, None)) is not None:
             if not future.done():
                 future.set_result(envelope)
         elif (watch := self._watches.get(envelope.number)) is not None:
             watch.put(frame)
             while sum(backlog.size for backlog in self._watches.values()) > UNREAD_BYTES_MAX:
-                self._cancel_slowest(envelope)
+                self._cancel_slowest_watch(envelope)
             return True
         return False
 
-    def _cancel_slowest(self, latest_reply: requests.Answered) -> None:
+    def _cancel_slowest_watch(self, latest_reply: requests.NumberedReply) -> None:
         number, watch = max(self._watches.items(), key=lambda item: item[1].size)
         watch.clear()
         watch.put(
             requests.encode(
-                msgspec.structs.replace(latest_reply, number=number, answer=requests.WatchEnded(latest_reply.revision))
+                msgspec.structs.replace(latest_reply, number=number, reply=requests.WatchEnded(latest_reply.revision))
             )
         )
         self._end_watch(number)
@@ -119,11 +119,11 @@ class StoreLink:
             watch.put(None)
         self._watches.clear()
 
-    async def send_request(self, request: requests.Request, uid: int | None = None) -> requests.Answered:
+    async def send_request(self, request: requests.StoreRequest, uid: int | None = None) -> requests.NumberedReply:
         """Send a request on behalf of the user `uid`, and return the reply. Raises EtcdError if the store does not
         reply.
         """
-        may_repeat = isinstance(request, requests.Read | requests.Grant | requests.Renew)
+        may_repeat = isinstance(request, requests.ReadRequest | requests.GrantLeaseRequest | requests.RenewLeaseRequest)
         for _ in range(2 if may_repeat else 1):
             try:
                 return await self._await_reply(await self._send(request, uid))
@@ -133,16 +133,18 @@ class StoreLink:
         # "may-count": the change may have been applied although no reply came.
         raise unavailable_error(reason if may_repeat else say("store.may-count", why=reason))
 
-    async def _await_reply(self, number: int) -> requests.Answered:
-        answer: asyncio.Future[requests.Answered] = asyncio.get_running_loop().create_future()
-        self._pending[number] = answer
+    async def _await_reply(self, number: int) -> requests.NumberedReply:
+        reply_future: asyncio.Future[requests.NumberedReply] = asyncio.get_running_loop().create_future()
+        self._pending[number] = reply_future
         try:
-            async with asyncio.timeout(ANSWER_SECONDS):
-                return await answer
+            async with asyncio.timeout(ANSWER_TIMEOUT_SECONDS):
+                return await reply_future
         finally:
             self._pending.pop(number, None)
 
-    async def watch(self, request: requests.Watch, uid: int | None = None) -> AsyncGenerator[requests.Answered, None]:
+    async def watch(
+        self, request: requests.WatchRequest, uid: int | None = None
+    ) -> AsyncGenerator[requests.NumberedReply, None]:
         """Yield all replies of the store to a watch.
 
         The stream ends when events may have been missed. Raises EtcdError if the watch cannot start.
@@ -151,7 +153,7 @@ class StoreLink:
         self._watches[number] = backlog = _Backlog()
         try:
             while (frame := await backlog.get()) is not None:
-                yield requests.decode_answer(frame)
+                yield requests.decode_reply(frame)
                 if backlog.size:
                     await asyncio.sleep(0)  # a client that catches up must not monopolise the event loop
         finally:
@@ -161,7 +163,7 @@ class StoreLink:
         """End a watch, and tell the store to stop sending its events."""
         if (watch := self._watches.pop(number, None)) is not None:
             watch.put(None)
-            self._write(requests.Unwatch(number))
+            self._write(requests.CancelWatchRequest(number))
 
     async def _send(self, request: AnyRequest, uid: int | None) -> int:
         """Wait for the connection, send a request, and return its number. Raises EtcdError.
@@ -169,7 +171,7 @@ class StoreLink:
         Another task reads the replies, so the reply cannot arrive before the caller waits for it.
         """
         try:
-            async with asyncio.timeout(CONNECT_SECONDS):
+            async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
                 await self._connected.wait()
         except TimeoutError:
             raise unavailable_error(say("store.not-now")) from None

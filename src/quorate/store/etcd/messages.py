@@ -16,9 +16,9 @@ from typing import Any
 
 import msgspec
 
-from quorate.model.sentences import Field, Said, say
+from quorate.model.sentences import Field, LocalizedText, say
 from quorate.model.store import requests
-from quorate.model.store.entries import Compare, Delete, Event, KeyValue, Put, Step, Transaction
+from quorate.model.store.entries import Compare, Delete, KeyEvent, KeyValue, Put, Transaction, TransactionStep
 from quorate.model.store.requests import unavailable_message
 from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
@@ -27,12 +27,19 @@ from quorate.model.words import in_words
 # own sentences first and the codes otherwise. It retries on code 14.
 
 
-INVALID, PERMISSION_DENIED, EXHAUSTED, FAILED_PRECONDITION, UNIMPLEMENTED, UNAVAILABLE = 3, 7, 8, 9, 12, 14
+INVALID_ARGUMENT, PERMISSION_DENIED, RESOURCE_EXHAUSTED, FAILED_PRECONDITION, UNIMPLEMENTED, UNAVAILABLE = (
+    3,
+    7,
+    8,
+    9,
+    12,
+    14,
+)
 
 _ERRORS_BY_REFUSAL = {  # the store's refusal code -> (HTTP status, gRPC code, etcd's message)
     "no-lease": (404, 5, "etcdserver: requested lease not found"),
-    "too-large": (413, INVALID, "etcdserver: request is too large"),
-    "too-complex": (400, INVALID, "etcdserver: too many operations in txn request"),
+    "too-large": (413, INVALID_ARGUMENT, "etcdserver: request is too large"),
+    "too-complex": (400, INVALID_ARGUMENT, "etcdserver: too many operations in txn request"),
 }
 
 
@@ -48,7 +55,7 @@ class EtcdError(Exception):
 
 
 def invalid_argument_error(text: str) -> EtcdError:
-    return EtcdError(400, INVALID, text)
+    return EtcdError(400, INVALID_ARGUMENT, text)
 
 
 def unimplemented_error(code: str, **fields: Field) -> EtcdError:
@@ -60,20 +67,20 @@ def permission_error(code: str, **fields: Field) -> EtcdError:
     return EtcdError(403, PERMISSION_DENIED, in_words(say(f"store.{code}", **fields)))
 
 
-def unavailable_error(reason: Said) -> EtcdError:
+def unavailable_error(reason: LocalizedText) -> EtcdError:
     return EtcdError(503, UNAVAILABLE, in_words(reason))
 
 
-def error_for_refusal(answer: requests.Unavailable | requests.Refused) -> EtcdError:
+def error_for_refusal(answer: requests.UnavailableReply | requests.RefusedReply) -> EtcdError:
     """Translate a refusal by the store into an etcd error."""
-    if isinstance(answer, requests.Unavailable):
+    if isinstance(answer, requests.UnavailableReply):
         return unavailable_error(unavailable_message(answer))
-    status, code, text = _ERRORS_BY_REFUSAL.get(answer.code, (429, EXHAUSTED, ""))
-    return EtcdError(status, code, text or in_words(say(f"store.{answer.code}", node=answer.about)))
+    status, code, text = _ERRORS_BY_REFUSAL.get(answer.code, (429, RESOURCE_EXHAUSTED, ""))
+    return EtcdError(status, code, text or in_words(say(f"store.{answer.code}", node=answer.subject)))
 
 
 TTL_MIN, TTL_MAX = 2, 9_000_000_000  # seconds, as in etcd
-STEPS_MAX = 128  # the most operations in one branch of a transaction
+TXN_OPERATIONS_MAX = 128  # the most operations in one branch of a transaction
 _INT64_LIMIT = 2**63
 # etcd's compare target -> (the store's attribute, the JSON field with the operand)
 _COMPARE_TARGETS = {
@@ -82,7 +89,7 @@ _COMPARE_TARGETS = {
     "MOD": ("changed", "mod_revision"),
 }
 
-Message = Mapping[str, Any]
+JsonMessage = Mapping[str, Any]
 
 
 class ResponseHeader(msgspec.Struct, frozen=True):
@@ -92,22 +99,22 @@ class ResponseHeader(msgspec.Struct, frozen=True):
     changes. Patroni considers a server stale if its term decreases.
     """
 
-    cluster: int
-    member: int
+    cluster_id: int = msgspec.field(name="cluster")
+    member_id: int = msgspec.field(name="member")
     revision: int
     term: int
 
     def to_json(self) -> dict[str, str]:
         fields = {
-            "cluster_id": self.cluster,
-            "member_id": self.member,
+            "cluster_id": self.cluster_id,
+            "member_id": self.member_id,
             "revision": self.revision,
             "raft_term": self.term,
         }
         return {name: str(value) for name, value in fields.items() if value}
 
 
-def parse_request(body: bytes) -> Message:
+def parse_request(body: bytes) -> JsonMessage:
     """Decode the JSON of a request. Raises EtcdError."""
     try:
         document = decode_json(body or b"{}")
@@ -116,55 +123,57 @@ def parse_request(body: bytes) -> Message:
     return _require_object(document, "the request")
 
 
-def range_request(fields: Message) -> requests.Read:
+def range_request(fields: JsonMessage) -> requests.ReadRequest:
     _check_fields(fields, "key", "range_end", "serializable")
     is_fresh = not _boolean_field(fields, "serializable")
-    return requests.Read(_key_field(fields), _bytes_field(fields, "range_end"), is_fresh)
+    return requests.ReadRequest(_key_field(fields), _bytes_field(fields, "range_end"), is_fresh)
 
 
-def put_request(fields: Message) -> requests.Do:
-    # `Do` is the store's request to run a transaction.
-    return requests.Do(Transaction(then=(_parse_put(fields),)))
+def put_request(fields: JsonMessage) -> requests.TransactionRequest:
+    # `TransactionRequest` is the store's request to run a transaction.
+    return requests.TransactionRequest(Transaction(then=(_parse_put(fields),)))
 
 
-def delete_request(fields: Message) -> requests.Do:
-    return requests.Do(Transaction(then=(_parse_delete(fields),)))
+def delete_request(fields: JsonMessage) -> requests.TransactionRequest:
+    return requests.TransactionRequest(Transaction(then=(_parse_delete(fields),)))
 
 
-def transaction_request(fields: Message) -> requests.Do:
-    return requests.Do(_parse_transaction(fields, is_nested=False))
+def transaction_request(fields: JsonMessage) -> requests.TransactionRequest:
+    return requests.TransactionRequest(_parse_transaction(fields, is_nested=False))
 
 
-def grant_request(fields: Message) -> requests.Grant:
+def grant_request(fields: JsonMessage) -> requests.GrantLeaseRequest:
     _check_fields(fields, "TTL")  # an id that the client chooses could belong to another client
     seconds = _number_field(fields, "TTL")
     if seconds > TTL_MAX:
         raise EtcdError(400, 11, "etcdserver: too large lease TTL")  # 11 is gRPC's OUT_OF_RANGE.
-    return requests.Grant(1000 * max(TTL_MIN, seconds))
+    return requests.GrantLeaseRequest(1000 * max(TTL_MIN, seconds))
 
 
-def parse_lease_id(fields: Message) -> int:
+def parse_lease_id(fields: JsonMessage) -> int:
     _check_fields(fields, "ID")
     return _number_field(fields, "ID")
 
 
-def watch_request(fields: Message) -> requests.Watch:
+def watch_request(fields: JsonMessage) -> requests.WatchRequest:
     _check_fields(fields, "create_request")
-    create = _require_object(fields.get("create_request"), "create_request")
-    _check_fields(create, "key", "range_end", "start_revision")
-    return requests.Watch(
-        _key_field(create), _bytes_field(create, "range_end"), _number_field(create, "start_revision")
+    create_request = _require_object(fields.get("create_request"), "create_request")
+    _check_fields(create_request, "key", "range_end", "start_revision")
+    return requests.WatchRequest(
+        _key_field(create_request),
+        _bytes_field(create_request, "range_end"),
+        _number_field(create_request, "start_revision"),
     )
 
 
-def _parse_transaction(fields: Message, *, is_nested: bool) -> Transaction:
+def _parse_transaction(fields: JsonMessage, *, is_nested: bool) -> Transaction:
     _check_fields(fields, "compare", "success", "failure")
     compare = tuple(_parse_compare(_require_object(item, "compare")) for item in _list_field(fields, "compare"))
     then, otherwise = (_parse_steps(_list_field(fields, name), is_nested=is_nested) for name in ("success", "failure"))
     return Transaction(compare, then, otherwise)
 
 
-def _parse_compare(fields: Message) -> Compare:
+def _parse_compare(fields: JsonMessage) -> Compare:
     target = fields.get("target", "VERSION")
     if not isinstance(target, str) or target not in _COMPARE_TARGETS or fields.get("result", "EQUAL") != "EQUAL":
         raise unimplemented_error("no-such-compare")
@@ -177,10 +186,10 @@ def _parse_compare(fields: Message) -> Compare:
     )
 
 
-def _parse_steps(operations: Sequence[Any], *, is_nested: bool) -> tuple[Step, ...]:
-    if len(operations) > STEPS_MAX:
+def _parse_steps(operations: Sequence[Any], *, is_nested: bool) -> tuple[TransactionStep, ...]:
+    if len(operations) > TXN_OPERATIONS_MAX:
         raise invalid_argument_error("etcdserver: too many operations in txn request")
-    steps: list[Step] = []
+    steps: list[TransactionStep] = []
     for operation in operations:
         match _require_object(operation, "an operation"):
             case {"request_put": fields, **others} if not others:
@@ -197,44 +206,44 @@ def _parse_steps(operations: Sequence[Any], *, is_nested: bool) -> tuple[Step, .
     return tuple(steps)
 
 
-def _parse_put(fields: Message) -> Put:
+def _parse_put(fields: JsonMessage) -> Put:
     _check_fields(fields, "key", "value", "lease")
     return Put(_key_field(fields), _bytes_field(fields, "value"), _number_field(fields, "lease"))
 
 
-def _parse_delete(fields: Message) -> Delete:
+def _parse_delete(fields: JsonMessage) -> Delete:
     _check_fields(fields, "key", "range_end")
     return Delete(_key_field(fields), _bytes_field(fields, "range_end"))
 
 
-def _check_fields(fields: Message, *known_fields: str) -> None:
+def _check_fields(fields: JsonMessage, *known_fields: str) -> None:
     """Refuse all fields except `known_fields`, unless they have their zero value. Raises EtcdError."""
     for name, value in fields.items():
         if name not in known_fields and value not in (None, False, 0, "", "0", [], {}):
             raise unimplemented_error("no-such-field", field=name[:60])
 
 
-def _require_object(value: object, name: str) -> Message:
+def _require_object(value: object, name: str) -> JsonMessage:
     if not isinstance(value, dict):
         raise invalid_argument_error(f"{name} is not a JSON object")
     return value
 
 
-def _list_field(fields: Message, name: str) -> Sequence[Any]:
+def _list_field(fields: JsonMessage, name: str) -> Sequence[Any]:
     value = fields.get(name) or []
     if not isinstance(value, list):
         raise invalid_argument_error(f"{name} is not a list")
     return value
 
 
-def _boolean_field(fields: Message, name: str) -> bool:
+def _boolean_field(fields: JsonMessage, name: str) -> bool:
     value = fields.get(name) or False
     if not isinstance(value, bool):
         raise invalid_argument_error(f"{name} is not true or false")
     return value
 
 
-def _number_field(fields: Message, name: str) -> int:
+def _number_field(fields: JsonMessage, name: str) -> int:
     """Return a 64-bit number field, which may be written as a number or as a string."""
     value = fields.get(name) or 0
     try:
@@ -248,61 +257,61 @@ def _number_field(fields: Message, name: str) -> int:
     return number
 
 
-def _bytes_field(fields: Message, name: str) -> bytes:
+def _bytes_field(fields: JsonMessage, name: str) -> bytes:
     try:
         return base64.b64decode(fields.get(name) or "", validate=True)
     except (TypeError, ValueError, binascii.Error):
         raise invalid_argument_error(f"illegal base64 data in {name}") from None
 
 
-def _key_field(fields: Message) -> bytes:
+def _key_field(fields: JsonMessage) -> bytes:
     if not (key := _bytes_field(fields, "key")):
         raise invalid_argument_error("etcdserver: key is not provided")
     return key
 
 
-def range_response(header: ResponseHeader, answer: requests.ReadResult) -> Message:
+def range_response(header: ResponseHeader, answer: requests.ReadResult) -> JsonMessage:
     rows = [_row_json(key, row) for key, row in answer.rows]
     return {"header": header.to_json(), **({"kvs": rows, "count": str(len(rows))} if rows else {})}
 
 
-def put_response(header: ResponseHeader, _answer: requests.TransactionDone) -> Message:
+def put_response(header: ResponseHeader, _answer: requests.TransactionDone) -> JsonMessage:
     """Build the response to a put or to the revocation of a lease. It has only a header."""
     return {"header": header.to_json()}
 
 
-def delete_response(header: ResponseHeader, answer: requests.TransactionDone) -> Message:
+def delete_response(header: ResponseHeader, answer: requests.TransactionDone) -> JsonMessage:
     return {"header": header.to_json(), **_deleted_count_json(answer.steps[0])}
 
 
-def transaction_response(header: ResponseHeader, answer: requests.TransactionDone) -> Message:
+def transaction_response(header: ResponseHeader, answer: requests.TransactionDone) -> JsonMessage:
     return _transaction_json(header.to_json(), answer)
 
 
-def lease_response(header: ResponseHeader, answer: requests.Granted) -> Message:
+def lease_response(header: ResponseHeader, answer: requests.LeaseReply) -> JsonMessage:
     """Build the response to the grant or renewal of a lease. Without `TTL`, the lease does not exist."""
     ttl_field = {"TTL": str(answer.ttl_ms // 1000)} if answer.ttl_ms > 0 else {}
     return {"header": header.to_json(), "ID": str(answer.lease), **ttl_field}
 
 
-def members_response(header: ResponseHeader, name: str, address: str) -> Message:
+def members_response(header: ResponseHeader, name: str, address: str) -> JsonMessage:
     """Build the member list. It has only this node, because a lease must not move to another node's store."""
-    member = {"ID": str(header.member), "name": name, "peerURLs": [address], "clientURLs": [address]}
+    member = {"ID": str(header.member_id), "name": name, "peerURLs": [address], "clientURLs": [address]}
     return {"header": header.to_json(), "members": [member]}
 
 
-def watch_response(header: ResponseHeader, answer: object) -> Message:
+def watch_response(header: ResponseHeader, answer: object) -> JsonMessage:
     """Build the next message of a watch."""
     match answer:
         case requests.WatchEvents():
             return {"header": header.to_json(), "events": _encode_events(answer.events)}
         case requests.WatchEnded():
-            return {"header": header.to_json(), "canceled": True, "compact_revision": str(answer.oldest)}
+            return {"header": header.to_json(), "canceled": True, "compact_revision": str(answer.oldest_revision)}
         case _:
             return {"header": header.to_json(), "created": True}
 
 
-def _transaction_json(header: Message, answer: requests.TransactionDone) -> Message:
+def _transaction_json(header: JsonMessage, answer: requests.TransactionDone) -> JsonMessage:
     responses = [_step_json(step, answer.revision) for step in answer.steps]
     return {
         "header": header,
@@ -311,7 +320,7 @@ def _transaction_json(header: Message, answer: requests.TransactionDone) -> Mess
     }
 
 
-def _step_json(step: requests.TransactionDone | int | None, revision: int) -> Message:
+def _step_json(step: requests.TransactionDone | int | None, revision: int) -> JsonMessage:
     """Build the response to one step of a transaction. The step's result is None for a put, the number of deleted keys
     for a delete, or the result of a nested transaction.
     """
@@ -324,24 +333,24 @@ def _step_json(step: requests.TransactionDone | int | None, revision: int) -> Me
             return {"response_txn": _transaction_json({}, step)}
 
 
-def _deleted_count_json(step: requests.TransactionDone | int | None) -> Message:
+def _deleted_count_json(step: requests.TransactionDone | int | None) -> JsonMessage:
     return {"deleted": str(step)} if step else {}
 
 
-def _row_json(key: bytes, row: KeyValue) -> Message:
-    numbers = {"create_revision": row.created, "mod_revision": row.changed, "version": row.version}
+def _row_json(key: bytes, row: KeyValue) -> JsonMessage:
+    numbers = {"create_revision": row.create_revision, "mod_revision": row.mod_revision, "version": row.version}
     value = {"value": _base64(row.value)} if row.value else {}
     lease = {"lease": str(row.lease)} if row.lease else {}
     return {"key": _base64(key), **{name: str(number) for name, number in numbers.items()}, **value, **lease}
 
 
 @functools.lru_cache(maxsize=4)
-def _encode_events(events: tuple[Event, ...]) -> msgspec.Raw:
+def _encode_events(events: tuple[KeyEvent, ...]) -> msgspec.Raw:
     """Encode events as JSON. Watches of the same keys get the same events in succession, and share the cached result."""
     return msgspec.Raw(msgspec.json.encode([_event_json(event) for event in events]))
 
 
-def _event_json(event: Event) -> Message:
+def _event_json(event: KeyEvent) -> JsonMessage:
     if event.row is None:
         return {"type": "DELETE", "kv": {"key": _base64(event.key), "mod_revision": str(event.revision)}}
     return {"kv": _row_json(event.key, event.row)}

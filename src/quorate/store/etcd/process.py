@@ -12,7 +12,7 @@ from collections.abc import Mapping
 
 from quorate import __version__
 from quorate.host import places, unprivileged
-from quorate.host.listening import ETCD
+from quorate.host.listening import ETCD_LISTENER
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
 from quorate.host.web.server import make_server
@@ -21,7 +21,7 @@ from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.store.requests import ETCD_SOCKET_NAME, ETCD_USER
 
-from .application import Application, UserAuthorizer
+from .application import EtcdApplication, UserAuthorizer
 from .entrance import PerUserListener, find_uids
 from .link import StoreLink
 
@@ -41,11 +41,12 @@ async def serve(
     assert settings.store.listen is not None
     address = format_url(settings.store.listen)
     users = UserAuthorizer(
-        settings.store.allow, lambda user: log.write("warning", "store", {"what": say("store.refused-user", user=user)})
+        settings.store.key_prefixes,
+        lambda user: log.write("warning", "store", {"what": say("store.refused-user", user=user)}),
     )
     link, lease_link = StoreLink(paths.run / ETCD_SOCKET_NAME), StoreLink(paths.run / ETCD_SOCKET_NAME)
-    server = make_server(Application(settings.node, address, link, lease_link, users))
-    allowed_uids = find_uids(settings.store.allow)
+    server = make_server(EtcdApplication(settings.node, address, link, lease_link, users))
+    allowed_uids = find_uids(settings.store.key_prefixes)
     unprivileged.drop_privileges(ETCD_USER)
     unprivileged.confine("etcd", [Need("run", str(paths.run)), Need("read", "/etc/passwd")], log)
     stop_requested = asyncio.Event()
@@ -75,7 +76,7 @@ def run(settings: Settings, logs: LogForOthers, sockets: Mapping[str, socket.soc
     unprivileged.let_go(logs.fileno(), *(listener.fileno() for listener in sockets.values()))
     log = Log(settings.node, "etcd", settings.log_file)
     try:
-        asyncio.run(serve(settings, places.places(settings), log, logs, sockets.get(ETCD)))
+        asyncio.run(serve(settings, places.places(settings), log, logs, sockets.get(ETCD_LISTENER)))
     except OSError as error:
         log.write("error", "cannot-start", {"error": f"the store's interface for Patroni: {error}"})
         return EXIT_CONFIGURATION

@@ -15,12 +15,12 @@ from typing import Any
 
 import msgspec
 
-from quorate.model.files.problems import Path
+from quorate.model.files.problems import KeyPath
 from quorate.model.files.toml import TomlSyntaxError, TomlTooDeepError, values_of
-from quorate.model.sentences import Said, say
-from quorate.model.settings import OPTIONS, TABLES, Mistake, Settings, SettingsError, decode_file
+from quorate.model.sentences import LocalizedText, say
+from quorate.model.settings import SETTINGS_KEYS, TABLES, Mistake, Settings, SettingsError, decode_file
 from quorate.model.settings.parser import SettingsReader
-from quorate.model.settings.raw import Raw
+from quorate.model.settings.raw import RawTable
 
 from ..shell.language.parse import keyword_of
 
@@ -38,7 +38,9 @@ class ResourcesTable(msgspec.Struct, frozen=True, kw_only=True):
     stopped: tuple[str, ...] = ()  # resources whose target role must be Stopped
     absent: tuple[str, ...] = ()  # objects that must be removed
     prune: bool = False  # whether objects that `crm` does not define are removed
-    lines_above: int | None = None  # the number of lines in the file before the text of `crm`; None: unknown
+    crm_line_offset: int | None = msgspec.field(
+        default=None, name="lines_above"
+    )  # the number of lines in the file before the text of `crm`; None: unknown
 
 
 class Document(msgspec.Struct, frozen=True, kw_only=True):
@@ -48,7 +50,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
     cluster: str = ""  # "" if the document names no cluster
     # None if the document has no nodes. `Settings.node` is always the first node, whichever machine this is.
     settings: Settings | None = None
-    values: Raw = {}  # the keys of the settings as they were written
+    values: RawTable = {}  # the keys of the settings as they were written
     resources: ResourcesTable = ResourcesTable()
 
 
@@ -60,7 +62,7 @@ def parse_document(data: bytes, source: str) -> Document:
 class _DocumentReader(SettingsReader):
     def __init__(self, text: str, source: str) -> None:
         super().__init__(text, source)
-        self._values: Raw = {}
+        self._values: RawTable = {}
 
     def read_document(self) -> Document:
         values = self._parse()
@@ -101,21 +103,21 @@ class _DocumentReader(SettingsReader):
             source=self.source, cluster=settings.cluster, settings=settings, values=values, resources=resources
         )
 
-    def _load(self) -> Raw:
+    def _load(self) -> RawTable:
         """Return the values for the reader of quorate.toml, as if this were the file of the first node."""
         rows = self._values["nodes"]
         first_node = rows[0] if isinstance(rows, list) and rows and isinstance(rows[0], dict) else {}
         return {**self._values, "node": first_node.get("name")}
 
-    def _check_unknown_keys(self, raw: Raw) -> None:
-        known_keys = [*(option.name for option in OPTIONS if not option.table), *TABLES]
+    def _check_unknown_keys(self, raw: RawTable) -> None:
+        known_keys = [*(option.name for option in SETTINGS_KEYS if not option.table), *TABLES]
         misplaced_keys = [key for key in raw if key in _RESOURCE_KEYS]
         for key in misplaced_keys:
             self._add_error((key,), say("mistakes.unknown-key"), say("mistakes.of-table", table=RESOURCES))
         self._check_keys_in((), {key: None for key in raw if key not in misplaced_keys}, [*known_keys, RESOURCES])
         super()._check_unknown_keys({key: value for key, value in raw.items() if key in known_keys})
 
-    def _parse(self) -> Raw:
+    def _parse(self) -> RawTable:
         first_line = next(
             (line.strip() for line in self.text.splitlines() if line.strip() and not line.lstrip().startswith("#")), ""
         )
@@ -139,9 +141,9 @@ class _DocumentReader(SettingsReader):
                 ) from None
             raise SettingsError([error.problem]) from None
 
-    def _parse_json(self) -> Raw:
+    def _parse_json(self) -> RawTable:
         try:
-            values: Raw = json.loads(self.text, object_pairs_hook=self._build_json_object)
+            values: RawTable = json.loads(self.text, object_pairs_hook=self._build_json_object)
             json.dumps(values, ensure_ascii=False).encode()  # reject unpaired surrogates
         except json.JSONDecodeError as error:
             raise self._document_error(
@@ -151,19 +153,19 @@ class _DocumentReader(SettingsReader):
             raise self._document_error(f"it is not valid JSON ({error})", say("mistakes.correct-text")) from None
         return values
 
-    def _build_json_object(self, pairs: list[tuple[str, Any]]) -> Raw:
+    def _build_json_object(self, pairs: list[tuple[str, Any]]) -> RawTable:
         """Build a JSON object by TOML's rules: refuse duplicate keys, and drop null values."""
-        values: Raw = {}
+        values: RawTable = {}
         for key, value in pairs:
             if key in values:
                 raise self._document_error(f"the key {key} appears twice in one object", "remove one")
             values[key] = value
         return {key: value for key, value in values.items() if value is not None}
 
-    def _document_error(self, problem: Said, remedy: Said, line: int = 0) -> SettingsError:
+    def _document_error(self, problem: LocalizedText, remedy: LocalizedText, line: int = 0) -> SettingsError:
         return SettingsError([Mistake(source=self.source, line=line, key="", what=problem, remedy=remedy)])
 
-    def _read_resources_table(self, table: Raw) -> ResourcesTable:
+    def _read_resources_table(self, table: RawTable) -> ResourcesTable:
         self._check_keys_in((RESOURCES,), table, _RESOURCE_KEYS)
         if errors := list(_resource_errors(table)):
             for error in errors:
@@ -176,10 +178,10 @@ class _DocumentReader(SettingsReader):
             stopped=tuple(table.get("stopped", ())),
             absent=tuple(table.get("absent", ())),
             prune=table.get("prune", False),
-            lines_above=self._lines_above(crm),
+            crm_line_offset=self._crm_line_offset(crm),
         )
 
-    def _lines_above(self, crm: str) -> int | None:
+    def _crm_line_offset(self, crm: str) -> int | None:
         """Return the number of lines before the crm text, or None if that text does not appear verbatim in the file."""
         key_line = self.key_lines.get((RESOURCES, "crm"))
         if key_line is None or not crm:
@@ -189,7 +191,7 @@ class _DocumentReader(SettingsReader):
         return None if offset < 0 else key_line - 1 + rest.count("\n", 0, offset)
 
 
-def _resource_errors(table: Raw) -> Iterator[tuple[Path, Said, Said]]:
+def _resource_errors(table: RawTable) -> Iterator[tuple[KeyPath, LocalizedText, LocalizedText]]:
     crm, prune = table.get("crm", ""), table.get("prune", False)
     if not isinstance(crm, str):
         yield (RESOURCES, "crm"), "it is not text", "write the lines between ''' and '''"

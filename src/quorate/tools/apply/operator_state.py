@@ -25,9 +25,9 @@ from ..shell.language.kinds import (
     ConfigObject,
     Element,
     assign_ids,
+    ids_in_use,
     members,
     objects,
-    taken_ids,
 )
 from ..shell.language.lexer import LanguageError
 from ..shell.levels.configure_load import LoadedLine, stage_lines
@@ -43,12 +43,12 @@ _CLI_PREFIX = "cli-"
 META, PARAMETERS = "meta_attributes", "instance_attributes"
 
 
-def is_move(item: ConfigObject) -> bool:
+def is_move_constraint(item: ConfigObject) -> bool:
     """Return whether an object is a constraint that a move or ban command has created."""
     return item.element.tag in CONSTRAINT_TAGS and item.id.startswith(_CLI_PREFIX)
 
 
-def _pairs(element: Element, tag: str, name: str) -> list[Element]:
+def _nvpairs(element: Element, tag: str, name: str) -> list[Element]:
     """Return the nvpairs with this name in all of the element's own sets with this tag."""
     return [pair for pair in element.iterfind(f"{tag}/nvpair") if pair.get("name") == name]
 
@@ -56,7 +56,7 @@ def _pairs(element: Element, tag: str, name: str) -> list[Element]:
 def transient_pairs(cib: Cib, node: str, name: str) -> list[Element]:
     """Return the nvpairs of a transient node attribute, which lasts until the node reboots."""
     states = (node_state for node_state in cib.status.iterchildren("node_state") if node_state.get("uname") == node)
-    return [pair for state in states for pair in _pairs(state, f"transient_attributes/{PARAMETERS}", name)]
+    return [pair for state in states for pair in _nvpairs(state, f"transient_attributes/{PARAMETERS}", name)]
 
 
 def _add_pair(used_ids: set[str], element: Element, tag: str, name: str, value: str) -> None:
@@ -83,12 +83,12 @@ def copy_operator_state(used_ids: set[str], old: Element, new: Element) -> None:
     former_containers = [
         container for container in old.iterancestors(*CONTAINER_TAGS) if container.get("id") not in container_ids
     ]
-    pairs_to_copy = [(META, pair) for name in RESOURCE_STATE_ATTRIBUTES for pair in _pairs(old, META, name)]
+    pairs_to_copy = [(META, pair) for name in RESOURCE_STATE_ATTRIBUTES for pair in _nvpairs(old, META, name)]
     pairs_to_copy += [
         (META, pair)
         for container in former_containers
         for name in RESOURCE_STATE_ATTRIBUTES
-        for pair in _pairs(container, META, name)
+        for pair in _nvpairs(container, META, name)
         if _is_active(pair)
     ]
     pairs_to_copy += [
@@ -102,7 +102,7 @@ def copy_operator_state(used_ids: set[str], old: Element, new: Element) -> None:
         has_rule = (
             parent_set is not None and parent_set.find("rule") is not None
         )  # no command writes a rule, so the pair is part of the definition
-        if not has_rule and not _pairs(new, tag, name):
+        if not has_rule and not _nvpairs(new, tag, name):
             _add_pair(used_ids, new, tag, name, pair.get("value") or "")
 
 
@@ -110,7 +110,7 @@ def without_operator_state(cib: Cib) -> Cib:
     """Return a copy of the CIB without operator state."""
     stripped_cib = cib.copy()
     for item in list(objects(stripped_cib.configuration)):
-        for element in [item.element] if is_move(item) else list(_operator_state_pairs(item)):
+        for element in [item.element] if is_move_constraint(item) else list(_operator_state_pairs(item)):
             parent = element.getparent()
             assert parent is not None
             parent.remove(element)
@@ -124,7 +124,7 @@ def describe_active_state(cib: Cib) -> list[str]:
     """Return a short description of each piece of operator state that is active."""
     descriptions = []
     for item in objects(cib.configuration):
-        if is_move(item):
+        if is_move_constraint(item):
             descriptions.append(f"{item.keyword} {item.id}")
         for pair in filter(_is_active, _operator_state_pairs(item)):
             descriptions.append(
@@ -138,7 +138,7 @@ def describe_active_state(cib: Cib) -> list[str]:
     return descriptions
 
 
-def after_maintenance(cib: Cib) -> Element | None:
+def cib_without_maintenance(cib: Cib) -> Element | None:
     """Return a copy of the CIB in which all maintenance has ended and everything is managed. Return None if there is
     nothing to change.
     """
@@ -157,9 +157,9 @@ def _operator_state_pairs(item: ConfigObject) -> Iterator[Element]:
     """Yield the nvpairs of an object that hold operator state."""
     element = item.element
     if item.keyword == "node":
-        yield from (pair for name in NODE_STATE_ATTRIBUTES for pair in _pairs(element, PARAMETERS, name))
+        yield from (pair for name in NODE_STATE_ATTRIBUTES for pair in _nvpairs(element, PARAMETERS, name))
     elif element.tag in RESOURCE_TAGS:
-        yield from (pair for name in RESOURCE_STATE_ATTRIBUTES for pair in _pairs(element, META, name))
+        yield from (pair for name in RESOURCE_STATE_ATTRIBUTES for pair in _nvpairs(element, META, name))
     elif item.keyword == "property":
         yield from (pair for pair in element.iterchildren("nvpair") if pair.get("name") in CLUSTER_STATE_OPTIONS)
 
@@ -189,24 +189,24 @@ def stage_node_line(session: Session, line: LoadedLine, element: Element) -> lis
         remedy = did_you_mean(name, node_names) or f"; the nodes are {', '.join(node_names)}"
         raise LanguageError(f"line {line.number}: there is no node {name}{remedy}")
     previous_values = {
-        switch: [pair.get("value") for pair in _permanent_pairs(staged.cib, name, switch)]
-        for switch in NODE_STATE_ATTRIBUTES
+        attribute_name: [pair.get("value") for pair in _permanent_pairs(staged.cib, name, attribute_name)]
+        for attribute_name in NODE_STATE_ATTRIBUTES
     }
     node_existed = _find_node(staged.cib, name) is not None
-    stage_lines(session, [line], whole=False)
+    stage_lines(session, [line], never_merge=False)
     node = _find_node(staged.cib, name)
     assert node is not None
     if not node_existed and name in remote_and_guest_names(staged.configuration):
         node.set("type", "remote")
     attributes_to_clear = []
     for attribute, old_values in previous_values.items():
-        for text in (pair.get("value") or "" for pair in _pairs(element, PARAMETERS, attribute)[-1:]):
+        for text in (pair.get("value") or "" for pair in _nvpairs(element, PARAMETERS, attribute)[-1:]):
             if (is_on := boolean(text)) is None:
                 raise LanguageError(
                     f"line {line.number}: {attribute}={text} is neither on nor off",
                     remedy=f"write {attribute}=on or off",
                 )
-            _reconcile_pairs(_pairs(node, PARAMETERS, attribute), old_values, text)
+            _reconcile_pairs(_nvpairs(node, PARAMETERS, attribute), old_values, text)
             if not is_on and any(is_true(pair.get("value")) for pair in transient_pairs(staged.cib, name, attribute)):
                 attributes_to_clear.append((name, attribute))
     if not node_existed and node.find(".//nvpair") is None:
@@ -233,13 +233,13 @@ def _find_node(cib: Cib, name: str) -> Element | None:
 
 def _permanent_pairs(cib: Cib, node: str, name: str) -> list[Element]:
     element = _find_node(cib, node)
-    return [] if element is None else _pairs(element, PARAMETERS, name)
+    return [] if element is None else _nvpairs(element, PARAMETERS, name)
 
 
 # The lists `started` and `stopped` of a document set target roles. A role is changed only where it differs.
 
 
-def set_roles(configuration: Element, resources: ResourcesTable) -> None:
+def set_target_roles(configuration: Element, resources: ResourcesTable) -> None:
     """Set the target roles as `crm resource stop` and `start` do: a role applies to everything inside the resource.
     Raises LanguageError.
     """
@@ -271,25 +271,25 @@ def set_roles(configuration: Element, resources: ResourcesTable) -> None:
 
 
 def _stopped_pairs(element: Element, tag: str = META) -> list[Element]:
-    return [pair for pair in _pairs(element, tag, "target-role") if (pair.get("value") or "").lower() == "stopped"]
+    return [pair for pair in _nvpairs(element, tag, "target-role") if (pair.get("value") or "").lower() == "stopped"]
 
 
 def _set_stopped(configuration: Element, element: Element) -> None:
     for resource in element.iter(*RESOURCE_TAGS):
-        for pair in _pairs(resource, META, "target-role"):
+        for pair in _nvpairs(resource, META, "target-role"):
             if pair not in _stopped_pairs(resource):
                 pair.set("value", "Stopped")
     if not _is_stopped(element):
-        _add_pair(taken_ids(configuration), element, META, "target-role", "Stopped")
+        _add_pair(ids_in_use(configuration), element, META, "target-role", "Stopped")
 
 
 def _is_stopped(element: Element) -> bool:
     return bool(_stopped_pairs(element)) or (bool(members(element)) and all(map(_is_stopped, members(element))))
 
 
-def _set_started(configuration: Element, element: Element, excluded: set[str]) -> None:
+def _set_started(configuration: Element, element: Element, excluded_ids: set[str]) -> None:
     for resource in element.iter(*RESOURCE_TAGS):
-        for pair in _stopped_pairs(resource) if resource.get("id") not in excluded else ():
+        for pair in _stopped_pairs(resource) if resource.get("id") not in excluded_ids else ():
             pair.set("value", "Started")
-    if _stopped_pairs(configuration, f"rsc_defaults/{META}") and not _pairs(element, META, "target-role"):
-        _add_pair(taken_ids(configuration), element, META, "target-role", "Started")
+    if _stopped_pairs(configuration, f"rsc_defaults/{META}") and not _nvpairs(element, META, "target-role"):
+        _add_pair(ids_in_use(configuration), element, META, "target-role", "Started")

@@ -16,7 +16,7 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import unpack
-from quorate.core.scheduler.constraints.defence import OPTION, REFUSED
+from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.model.cib import Cib
 from quorate.model.promises import AUTO, FAILOVER_TIME
 
@@ -31,24 +31,30 @@ from ..shell.language.kinds import (
     RESOURCE_TAGS,
     ConfigObject,
     Element,
+    ids_in_use,
     members,
     objects,
-    taken_ids,
 )
 from ..shell.language.lexer import LanguageError
-from ..shell.language.others import PROPERTY_SET
+from ..shell.language.others import PROPERTY_SET_ID
 from ..shell.language.parse import parse
-from ..shell.language.resources import MEMBER
-from ..shell.levels.configure_load import LoadedLine, defined_objects, ordered_lines, stage_lines
+from ..shell.language.resources import MEMBER_PLACEHOLDER_TAG
+from ..shell.levels.configure_load import LoadedLine, defined_object_keys, lines_in_load_order, stage_lines
 from ..shell.session import Session
 from ..shell.structure import delete, detach, ensure_section, find_object
 from . import operator_state
 from .document import Document, ResourcesTable
-from .operator_state import set_roles, stage_node_line
+from .operator_state import set_target_roles, stage_node_line
 
-WRITTEN_BY_CLUSTER = ("dc-version", "cluster-name", "cluster-infrastructure", "have-watchdog", "last-lrm-refresh")
+CLUSTER_WRITTEN_PROPERTIES = (
+    "dc-version",
+    "cluster-name",
+    "cluster-infrastructure",
+    "have-watchdog",
+    "last-lrm-refresh",
+)
 # The (name, value) pairs of the properties that a new cluster starts with. Any other value was set by the operator.
-INITIAL_PROPERTIES = ((OPTION, REFUSED), (FAILOVER_TIME, AUTO))
+INITIAL_PROPERTIES = ((TWO_NODE_DEFENCE_OPTION, REFUSED), (FAILOVER_TIME, AUTO))
 _OPTION_KEYWORDS = ("property", "rsc_defaults", "op_defaults")
 _PARENT_KEYWORDS = ("group", "clone", "ms", "promotable", "bundle")
 _ACL_SUBJECTS = ("user", "acl_target", "acl_group")
@@ -58,7 +64,7 @@ _LINE_PREFIX = re.compile(r"line (\d+): (.*)", re.DOTALL)
 class ResourceChange(msgspec.Struct, frozen=True, kw_only=True):
     """A change to the CIB that a document asks for."""
 
-    result: Cib
+    new_cib: Cib
     patch: bytes = b""  # Empty if the configuration does not change.
     diff_lines: tuple[str, ...] = ()  # The diff to show to the user.
     cleared_attributes: tuple[tuple[str, str], ...] = ()  # The transient attributes to delete, as (node, attribute).
@@ -83,8 +89,8 @@ class _ApplySession(Session):
         """Discard the message: the diff already shows what else has changed."""
 
 
-def plan_change(
-    call: Invocation, document: Document, current_cib: Cib, nodes: Mapping[str, int], *, force: bool
+def plan_resource_change(
+    call: Invocation, document: Document, current_cib: Cib, node_ids: Mapping[str, int], *, force: bool
 ) -> ResourceChange:
     """Compute the change to the CIB that a document asks for.
 
@@ -93,16 +99,16 @@ def plan_change(
     """
     session = _ApplySession(call, current_cib)
     staged = session.staged
-    new_nodes = _add_nodes(staged, nodes)
+    new_nodes = _add_nodes(staged, node_ids)
     try:
         cleared_attributes = _stage_table(session, document.resources)
     except LanguageError as error:
         raise CommandFailed(Exit.CONFIG, _format_with_location(document, str(error))) from None
     configured_nodes = [node for node in new_nodes if len(node)]
-    is_changed = _serialize_without_unnamed_nodes(staged.cib, new_nodes, configured_nodes) != etree.tostring(
+    is_changed = _serialize_without_unconfigured_nodes(staged.cib, new_nodes, configured_nodes) != etree.tostring(
         current_cib.configuration
     )
-    warnings = _verify(session, document, force) if is_changed else []
+    warnings = _verify_staged_cib(session, document, force) if is_changed else []
     for node in new_nodes:
         if node not in configured_nodes:
             detach(node)
@@ -112,24 +118,24 @@ def plan_change(
         if is_changed
         else None
     )
-    result = current_cib.copy() if staged_change is None else staged_change.result
-    lines = [] if staged_change is None else staged_change.diff_lines
+    new_cib = current_cib.copy() if staged_change is None else staged_change.new_cib
+    diff_lines = [] if staged_change is None else staged_change.diff_lines
     for uname, name in cleared_attributes:
-        for pair in operator_state.transient_pairs(result, uname, name):
-            lines += [f"- node {uname}: {name}={pair.get('value')} until it reboots"]
+        for pair in operator_state.transient_pairs(new_cib, uname, name):
+            diff_lines += [f"- node {uname}: {name}={pair.get('value')} until it reboots"]
             detach(pair)
-    result.invalidate_caches()
+    new_cib.invalidate_caches()
     warnings += _check_running_removals(staged, int(call.now()), force)
     return ResourceChange(
-        result=result,
+        new_cib=new_cib,
         patch=b"" if staged_change is None else staged_change.patch,
-        diff_lines=tuple(lines),
+        diff_lines=tuple(diff_lines),
         cleared_attributes=cleared_attributes,
         warnings=tuple(warnings),
     )
 
 
-def _add_nodes(staged: StagedCib, nodes: Mapping[str, int]) -> list[Element]:
+def _add_nodes(staged: StagedCib, node_ids: Mapping[str, int]) -> list[Element]:
     """Add an element for each new node, so that crm lines can refer to it, and return the added elements.
 
     Normally a new node gets its element only when it joins.
@@ -137,14 +143,14 @@ def _add_nodes(staged: StagedCib, nodes: Mapping[str, int]) -> list[Element]:
     known_names, nodes_section = staged.node_names(), ensure_section(staged.configuration, "nodes")
     new_elements = [
         etree.SubElement(nodes_section, "node", id=str(id), uname=name)
-        for name, id in nodes.items()
+        for name, id in node_ids.items()
         if name not in known_names
     ]
     staged.cib.invalidate_caches()
     return new_elements
 
 
-def _serialize_without_unnamed_nodes(cib: Cib, new_nodes: list[Element], configured_nodes: list[Element]) -> bytes:
+def _serialize_without_unconfigured_nodes(cib: Cib, new_nodes: list[Element], configured_nodes: list[Element]) -> bytes:
     """Serialize the configuration, leaving out the new nodes that no crm line configures (those not in
     `configured_nodes`).
     """
@@ -163,7 +169,7 @@ def _format_with_location(document: Document, text: str, line: int | None = None
     """
     if match := _LINE_PREFIX.fullmatch(text):
         line, text = int(match[1]), match[2]
-    lines_above = document.resources.lines_above
+    lines_above = document.resources.crm_line_offset
     if line is None:
         return f"{document.source}: {text}"
     if lines_above is None:
@@ -179,17 +185,17 @@ def _stage_table(session: _ApplySession, table: ResourcesTable) -> tuple[tuple[s
     """
     staged = session.staged
     lines = [
-        msgspec.structs.replace(line, comments=()) for line in ordered_lines(session, table.crm)
+        msgspec.structs.replace(line, comments=()) for line in lines_in_load_order(session, table.crm)
     ]  # comments belong to the document and are not stored in the CIB
-    defined = defined_objects(lines) | {
+    defined_keys = defined_object_keys(lines) | {
         (element.tag, element.get("id") or "") for line in lines for element in _xml_members(staged, line)
     }
-    if conflict := next((name for _, name in sorted(defined) if name in table.absent), None):
+    if conflict := next((name for _, name in sorted(defined_keys) if name in table.absent), None):
         raise LanguageError(f"{conflict} is defined, and is also in absent", remedy="remove it from one of them")
     with staged.transaction():
-        _remove_objects(staged, table, defined)
-        _release_members(staged, lines, {name for _, name in defined})
-        stage_lines(session, [line for line in lines if line.keyword != "node"], whole=False)
+        _remove_objects(staged, table, defined_keys)
+        _release_members(staged, lines, {name for _, name in defined_keys})
+        stage_lines(session, [line for line in lines if line.keyword != "node"], never_merge=False)
         cleared_attributes = tuple(
             attribute
             for line in lines
@@ -204,11 +210,11 @@ def _stage_table(session: _ApplySession, table: ResourcesTable) -> tuple[tuple[s
         for item in staged.objects()
         if (item.keyword, item.id) in original_elements
     ]
-    used_ids = taken_ids(staged.configuration)
+    used_ids = ids_in_use(staged.configuration)
     for old, new in element_pairs:
         if new.tag in RESOURCE_TAGS:
             operator_state.copy_operator_state(used_ids, old, new)
-    set_roles(staged.configuration, table)
+    set_target_roles(staged.configuration, table)
     _restore_unchanged(staged.cib, element_pairs)
     return cleared_attributes
 
@@ -225,7 +231,7 @@ def _xml_members(staged: StagedCib, line: LoadedLine) -> list[Element]:
     return list(_parse_line(staged, line).iterdescendants(*RESOURCE_TAGS)) if line.tokens[0] == "xml" else []
 
 
-def _remove_objects(staged: StagedCib, table: ResourcesTable, defined: set[tuple[str, str]]) -> None:
+def _remove_objects(staged: StagedCib, table: ResourcesTable, defined_keys: set[tuple[str, str]]) -> None:
     """Delete the objects that `absent` and `prune` select.
 
     `defined_keys` has the (keyword, id) of each object that the document defines. The members of a group or clone are
@@ -242,7 +248,7 @@ def _remove_objects(staged: StagedCib, table: ResourcesTable, defined: set[tuple
     ):
         raise LanguageError(f"resources.absent: {node} is a node", remedy="leave it out of [[nodes]] to remove it")
     obsolete_objects = [
-        item for item in existing_objects if (item.keyword, item.id) not in defined and _should_remove(item, table)
+        item for item in existing_objects if (item.keyword, item.id) not in defined_keys and _should_remove(item, table)
     ]
     for item in obsolete_objects:
         if item.keyword in _ACL_SUBJECTS:  # delete by element, because a resource may have the same name
@@ -259,7 +265,7 @@ def _should_remove(item: ConfigObject, table: ResourcesTable) -> bool:
         parent.get("id") in table.absent for parent in item.element.iterancestors(*CONTAINER_TAGS)
     ):
         return True
-    return table.prune and item.keyword not in _OPTION_KEYWORDS and not operator_state.is_move(item)
+    return table.prune and item.keyword not in _OPTION_KEYWORDS and not operator_state.is_move_constraint(item)
 
 
 def _release_members(staged: StagedCib, lines: list[LoadedLine], defined_ids: set[str]) -> None:
@@ -268,11 +274,11 @@ def _release_members(staged: StagedCib, lines: list[LoadedLine], defined_ids: se
     This lets a member move from one group of the document to another, regardless of the order of their lines.
     """
     for line in (candidate for candidate in lines if candidate.keyword in _PARENT_KEYWORDS):
-        for inner in _xml_members(staged, line):
-            if (old_member := staged.cib.find_configured(inner.get("id") or "")) is not None:
+        for xml_member in _xml_members(staged, line):
+            if (old_member := staged.cib.find_configured(xml_member.get("id") or "")) is not None:
                 detach(old_member)
         element = _parse_line(staged, line)
-        for reference in element.iterchildren(MEMBER):
+        for reference in element.iterchildren(MEMBER_PLACEHOLDER_TAG):
             member = staged.cib.find_configured(reference.get("id") or "")
             parent = None if member is None else member.getparent()
             if (
@@ -290,9 +296,9 @@ def _prune_options(staged: StagedCib, lines: list[LoadedLine]) -> None:
 
     Other property sets are left alone, because agents keep their own data in them.
     """
-    names_by_set: dict[str, set[str | None]] = {PROPERTY_SET: set()}
+    names_by_set: dict[str, set[str | None]] = {PROPERTY_SET_ID: set()}
     for line in (candidate for candidate in lines if candidate.keyword in _OPTION_KEYWORDS):
-        ((_, name),) = defined_objects([line])
+        ((_, name),) = defined_object_keys([line])
         names_by_set.setdefault(name, set()).update(
             pair.get("name") for pair in _parse_line(staged, line).iter("nvpair")
         )
@@ -313,7 +319,7 @@ def _prune_options(staged: StagedCib, lines: list[LoadedLine]) -> None:
 
 def is_set_by_cluster(pair: Element) -> bool:
     """Return whether an nvpair is a property that the cluster writes itself."""
-    return pair.get("name") in WRITTEN_BY_CLUSTER or (pair.get("name"), pair.get("value")) in INITIAL_PROPERTIES
+    return pair.get("name") in CLUSTER_WRITTEN_PROPERTIES or (pair.get("name"), pair.get("value")) in INITIAL_PROPERTIES
 
 
 # Comparison of elements by meaning, so that an equivalent element in the cluster can stay as it is. crm, pcs and
@@ -329,7 +335,7 @@ _SET_TAGS = ("meta_attributes", "instance_attributes", "utilization", "operation
 CanonicalForm = tuple[str, tuple[tuple[str, str], ...], tuple["CanonicalForm", ...]]
 
 
-def _restore_unchanged(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> None:
+def _restore_unchanged(cib: Cib, element_pairs: Iterable[tuple[Element, Element]]) -> None:
     """Restore the original XML of each object whose meaning has not changed, provided that its original ids are still
     free.
 
@@ -338,19 +344,19 @@ def _restore_unchanged(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> 
     cib.invalidate_caches()
     used_ids = set(cib.ids())
     referenced_ids = {element.get("id-ref") or "" for element in cib.configuration.iterfind(".//*[@id-ref]")}
-    for old, new in objects:
+    for old, new in element_pairs:
         if _is_equivalent(old, new, referenced_ids) and used_ids.isdisjoint(_own_ids(old) - _own_ids(new)):
             _restore_element(old, new)
     cib.invalidate_caches()
 
 
-def _is_equivalent(old: Element, new: Element, referenced: Container[str]) -> bool:
+def _is_equivalent(old: Element, new: Element, referenced_ids: Container[str]) -> bool:
     """Return whether two objects have the same meaning.
 
     Members are compared by name only, because they are separate objects. Ids are ignored, except for `referenced_ids`,
     to which an `id-ref` points.
     """
-    return _canonical_form(old, referenced) == _canonical_form(new, referenced)
+    return _canonical_form(old, referenced_ids) == _canonical_form(new, referenced_ids)
 
 
 def _restore_element(old: Element, new: Element) -> None:
@@ -365,12 +371,15 @@ def _restore_element(old: Element, new: Element) -> None:
 def _own_ids(element: Element) -> set[str]:
     """Return the ids of the elements inside an object, excluding its members."""
     return {
-        id for child in element.iterchildren(etree.Element) if child.tag not in RESOURCE_TAGS for id in taken_ids(child)
+        id
+        for child in element.iterchildren(etree.Element)
+        if child.tag not in RESOURCE_TAGS
+        for id in ids_in_use(child)
     }
 
 
-def _canonical_form(element: Element, referenced: Container[str]) -> CanonicalForm:
-    keeps_id = element.tag in REFERENCE_TAGS or element.get("id", "") in referenced
+def _canonical_form(element: Element, referenced_ids: Container[str]) -> CanonicalForm:
+    keeps_id = element.tag in REFERENCE_TAGS or element.get("id", "") in referenced_ids
     attributes = tuple(
         sorted((str(name), str(value)) for name, value in element.attrib.items() if name != "id" or keeps_id)
     )
@@ -379,7 +388,7 @@ def _canonical_form(element: Element, referenced: Container[str]) -> CanonicalFo
         form = (
             ("member", (("id", child.get("id", "")),), ())
             if child.tag in RESOURCE_TAGS
-            else _canonical_form(child, referenced)
+            else _canonical_form(child, referenced_ids)
         )
         if form[0] not in _SET_TAGS or form[1] or form[2]:
             children.append(form)
@@ -394,7 +403,7 @@ def _sort_key(child: CanonicalForm) -> tuple[str, str, str]:
     return tag, values.get("name", ""), f"{values.get('interval')} {values.get('role')}"
 
 
-def _verify(session: _ApplySession, document: Document, force: bool) -> list[str]:
+def _verify_staged_cib(session: _ApplySession, document: Document, force: bool) -> list[str]:
     """Check the staged configuration and return the warnings. Raises CommandFailed with the errors, unless `force` is
     set.
     """
@@ -403,21 +412,25 @@ def _verify(session: _ApplySession, document: Document, force: bool) -> list[str
     warnings = [_format_with_location(document, note) for note in session.notes]
     for finding in staged.new_findings():
         line = staged.source_lines.get(finding.source_id)
-        is_wrong = finding.is_error or (finding.is_misspelt and _is_new(staged, finding.source_id, finding.text))
-        (errors if is_wrong and not force else warnings).append(_format_with_location(document, finding.text, line))
+        is_error = finding.is_error or (
+            finding.is_misspelt and _is_about_new_attribute(staged, finding.source_id, finding.text)
+        )
+        (errors if is_error and not force else warnings).append(_format_with_location(document, finding.text, line))
     if errors:
         raise CommandFailed(Exit.CONFIG, "\n".join(errors))
     return warnings
 
 
-def _is_new(staged: StagedCib, name: str, text: str) -> bool:
+def _is_about_new_attribute(staged: StagedCib, object_id: str, finding_text: str) -> bool:
     """Return whether a finding is about an attribute that the object did not already have.
 
     An attribute name that looks misspelt, but was accepted earlier, must not block every later change to the same
     object.
     """
-    original = find_object(staged.original.configuration, name)
-    return original is None or not any(f"'{pair.get('name')}'" in text for pair in original.element.iter("nvpair"))
+    original = find_object(staged.original.configuration, object_id)
+    return original is None or not any(
+        f"'{pair.get('name')}'" in finding_text for pair in original.element.iter("nvpair")
+    )
 
 
 def _check_running_removals(staged: StagedCib, now: int, force: bool) -> Iterator[str]:

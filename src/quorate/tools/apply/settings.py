@@ -1,7 +1,7 @@
 """Apply the settings in a cluster document (the TOML file given to `quorate apply`).
 
 The settings are either proposed to a running cluster or written to this machine's quorate.toml. `Settings` is the
-content of a whole quorate.toml. `Agreed` is its cluster-wide part: nodes, links, timing, quorum and arbiters (external
+content of a whole quorate.toml. `AgreedSettings` is its cluster-wide part: nodes, links, timing, quorum and arbiters (external
 tie-breakers).
 
 A document must produce the same quorate.toml on every machine, including one that joins later. Therefore nothing is
@@ -26,44 +26,48 @@ from quorate.model.masked_urls import has_masked_url, mask_urls
 from quorate.model.messages import enrolment
 from quorate.model.secrets import MASKED
 from quorate.model.settings import Settings, decode_file
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.options import SHARED_KEY_NAMES
-from quorate.model.settings.raw import Raw
+from quorate.model.settings.raw import RawTable
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..masks import SecretMasker
-from ..node_files import is_local, is_running, read_settings, write_atomically
+from ..node_files import is_local_address, is_manager_running, read_settings, write_atomically
 from ..setup.check import examine_link
 from . import resources
 from .document import Document
 
 
-def next_settings(current: Agreed, desired: Settings, online_nodes: Collection[str]) -> Agreed | None:
+def settings_to_propose(
+    current: AgreedSettings, desired: Settings, online_nodes: Collection[str]
+) -> AgreedSettings | None:
     """Return the settings to propose to the cluster, or None if it already has them.
 
     Raises CommandFailed if the settings differ in a way that a document cannot change.
     """
-    agreed = msgspec.structs.replace(Agreed.from_settings(desired), epoch=current.epoch, identity=current.identity)
-    agreed = _reveal_urls(agreed, current)
+    proposed = msgspec.structs.replace(
+        AgreedSettings.from_settings(desired), epoch=current.epoch, cluster_id=current.cluster_id
+    )
+    proposed = _unmask_urls(proposed, current)
     if not desired.watchdog.device:  # each machine may configure its own device
-        agreed = msgspec.structs.replace(agreed, watchdog_ms=current.watchdog_ms)
-    if sorted(agreed.links, key=lambda link: link.number) == sorted(current.links, key=lambda link: link.number):
-        agreed = msgspec.structs.replace(agreed, links=current.links)
-    if agreed.is_equivalent(current):
+        proposed = msgspec.structs.replace(proposed, watchdog_ms=current.watchdog_ms)
+    if sorted(proposed.links, key=lambda link: link.number) == sorted(current.links, key=lambda link: link.number):
+        proposed = msgspec.structs.replace(proposed, links=current.links)
+    if proposed.is_equivalent(current):
         return None
-    if problems := list(_unsupported_changes(current, agreed)):
+    if problems := list(_unsupported_changes(current, proposed)):
         raise CommandFailed(Exit.CONFIG, "\n".join(problems))
-    if omitted_running_nodes := [name for name in online_nodes if name not in agreed.names]:
+    if omitted_running_nodes := [name for name in online_nodes if name not in proposed.node_names]:
         remedy = (
             f"add it there, or stop it first so that it can be removed: quorate stop --node {omitted_running_nodes[0]}"
         )
         raise CommandFailed(Exit.UNSAFE, f"{omitted_running_nodes[0]} is running but is not in the document; {remedy}")
-    return agreed
+    return proposed
 
 
-def _reveal_urls(desired: Agreed, current: Agreed) -> Agreed:
+def _unmask_urls(desired: AgreedSettings, current: AgreedSettings) -> AgreedSettings:
     """Restore the secrets in arbiter URLs that `--export` masked, using the current settings.
 
     Raises CommandFailed if no secret is known for a masked URL.
@@ -95,27 +99,27 @@ def _watchdog_objections(current_ms: int, desired_ms: int) -> Iterator[str]:
         )
 
 
-def _unsupported_changes(current: Agreed, agreed: Agreed) -> Iterator[str]:
+def _unsupported_changes(current: AgreedSettings, proposed: AgreedSettings) -> Iterator[str]:
     """Yield an error message for each difference that a document is not allowed to apply."""
     ids = {node.name: node.id for node in current.nodes}
-    for node in agreed.nodes:
+    for node in proposed.nodes:
         old_name = current.name_of(node.id)
         if ids.get(node.name, node.id) != node.id:
             yield f"node {node.name} has the id {ids[node.name]} in the cluster; write id = {ids[node.name]} for it in the document"
-        elif old_name not in (None, node.name) and old_name not in agreed.names:
+        elif old_name not in (None, node.name) and old_name not in proposed.node_names:
             yield (
                 f"node {node.name} has the id of {old_name}; give a new node a new id, or rename it first: "
                 f"quorate node rename {old_name} {node.name}"
             )
     numbers = {link.name: link.number for link in current.links}
-    for link in agreed.links:
+    for link in proposed.links:
         if numbers.get(link.name, link.number) != link.number:
             number = numbers[link.name]
             yield f"link {link.name} has the number {number} in the cluster; write number = {number} for it in the document"
-    if agreed.engine != current.engine:
-        engine = agreed.engine
+    if proposed.engine != current.engine:
+        engine = proposed.engine
         yield f'the cluster has the engine {current.engine}; write engine = "{current.engine}", or first `quorate engine {engine}`'
-    yield from _watchdog_objections(current.watchdog_ms, agreed.watchdog_ms)
+    yield from _watchdog_objections(current.watchdog_ms, proposed.watchdog_ms)
 
 
 # `quorate apply --local` writes this machine's quorate.toml from a document. A machine on which quorate has never run
@@ -138,16 +142,16 @@ class NodeSetup(msgspec.Struct, frozen=True, kw_only=True):
     is_running: bool
 
 
-class FilePlan(msgspec.Struct, frozen=True, kw_only=True):
+class SettingsFilePlan(msgspec.Struct, frozen=True, kw_only=True):
     """The planned change to this machine's quorate.toml."""
 
-    machine: NodeSetup
-    text: str
-    lines: tuple[str, ...]  # Empty if the file does not change.
+    node_setup: NodeSetup
+    new_text: str
+    diff_lines: tuple[str, ...]  # Empty if the file does not change.
     warnings: tuple[str, ...]
 
 
-def plan_file(call: Invocation, document: Document, node: str | None, *, force: bool) -> FilePlan:
+def plan_settings_file(call: Invocation, document: Document, node: str | None, *, force: bool) -> SettingsFilePlan:
     """Plan the change to this machine's quorate.toml without writing anything. Raises CommandFailed, SettingsError."""
     if document.settings is None:
         raise CommandFailed(
@@ -166,8 +170,8 @@ def plan_file(call: Invocation, document: Document, node: str | None, *, force: 
     else:
         text = _with_values(
             old_text,
-            {"node": _this_node(document.settings, node, current_settings), **document.values},
-            replaced=_CLUSTER_WIDE_KEYS,
+            {"node": _own_node_name(document.settings, node, current_settings), **document.values},
+            replaced_keys=_CLUSTER_WIDE_KEYS,
         )
         warnings = list(_check_machine(call, document, Settings.parse(text, str(path)), force))
     if has_masked_url(text) and not has_masked_url(old_text):
@@ -184,29 +188,31 @@ def plan_file(call: Invocation, document: Document, node: str | None, *, force: 
             Exit.CONFIG, f"state_dir or key_file is not as in {path}; stop the node, move the files, and edit it there"
         )
     is_same = current_settings is not None and values_of(old_text) == values_of(text)
-    machine = NodeSetup(
+    node_setup = NodeSetup(
         node=settings.node,
         nodes=tuple(member.name for member in document.settings.nodes),
         file=str(path),
         key_file=settings.key_file,
         has_key=os.path.lexists(settings.key_file),
         has_joined=_has_joined(settings),
-        is_running=is_running(current_settings or settings),
+        is_running=is_manager_running(current_settings or settings),
     )
-    if machine.is_running:
+    if node_setup.is_running:
         warnings.append(f"{settings.node} reads the new values at its next start")
-    lines = () if is_same else _format_diff(old_text, text)
-    return FilePlan(machine=machine, text=text, lines=lines, warnings=tuple(warnings) if lines else ())
+    diff_lines = () if is_same else _format_diff(old_text, text)
+    return SettingsFilePlan(
+        node_setup=node_setup, new_text=text, diff_lines=diff_lines, warnings=tuple(warnings) if diff_lines else ()
+    )
 
 
-def write_file(plan: FilePlan) -> None:
+def write_settings_file(plan: SettingsFilePlan) -> None:
     """Write this machine's quorate.toml, keeping the previous file as *.old. Raises CommandFailed."""
-    path = Path(plan.machine.file)
+    path = Path(plan.node_setup.file)
     try:
         mode = path.stat().st_mode & 0o777 if path.exists() else 0o644
         if path.exists():
             write_atomically(path.with_name(f"{path.name}.old"), path.read_bytes(), mode)
-        write_atomically(path, plan.text, mode)
+        write_atomically(path, plan.new_text, mode)
     except OSError as error:
         raise CommandFailed(Exit.CANTCREAT, f"{path} cannot be written ({error.strerror}); run as root") from None
 
@@ -215,12 +221,12 @@ def unapplied_key_warnings(document: Document, current_settings: Settings) -> It
     """Yield a warning if this machine's per-machine keys differ from the document."""
     path = Path(current_settings.source)
     old_text = decode_file(path.read_bytes(), str(path))
-    before, after = values_of(old_text), values_of(_with_values(old_text, _per_machine_values(document)))
-    if keys := [key for key in after if before.get(key) != after[key]]:
+    old_values, new_values = values_of(old_text), values_of(_with_values(old_text, _per_machine_values(document)))
+    if keys := [key for key in new_values if old_values.get(key) != new_values[key]]:
         yield f"{path} differs in {', '.join(keys)}, which are per-machine keys; run `quorate apply --local FILE` on each node"
 
 
-def _per_machine_values(document: Document) -> Raw:
+def _per_machine_values(document: Document) -> RawTable:
     return {key: value for key, value in document.values.items() if key not in _CLUSTER_WIDE_KEYS}
 
 
@@ -231,7 +237,7 @@ def _member_file_text(document: Document, current_settings: Settings, old_text: 
         raise CommandFailed(
             Exit.CONFIG, f"this machine is the node {current_settings.node}, not {node}; correct the name"
         )
-    current, desired = Agreed.from_settings(current_settings), Agreed.from_settings(document.settings)
+    current, desired = AgreedSettings.from_settings(current_settings), AgreedSettings.from_settings(document.settings)
     if desired.watchdog_ms and (problem := next(_watchdog_objections(current.watchdog_ms, desired.watchdog_ms), None)):
         raise CommandFailed(Exit.CONFIG, problem)
     return _with_values(old_text, _per_machine_values(document))
@@ -243,7 +249,7 @@ def _has_joined(settings: Settings) -> bool:
 
 
 def _has_run(settings: Settings) -> bool:
-    return is_running(settings) or _has_joined(settings) or _exists(Path(settings.state_dir, "cib"))
+    return is_manager_running(settings) or _has_joined(settings) or _exists(Path(settings.state_dir, "cib"))
 
 
 def _exists(path: Path) -> bool:
@@ -253,7 +259,7 @@ def _exists(path: Path) -> bool:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"{path} cannot be read ({error.strerror}); run as root") from None
 
 
-def _this_node(desired: Settings, requested_name: str | None, current_settings: Settings | None) -> str:
+def _own_node_name(desired: Settings, requested_name: str | None, current_settings: Settings | None) -> str:
     """Return the node name of this machine.
 
     Try, in this order: the requested name, the name in the existing file, the host name, and the machine's addresses.
@@ -266,7 +272,7 @@ def _this_node(desired: Settings, requested_name: str | None, current_settings: 
     candidates = (requested_name, current_settings.node if current_settings is not None else None, os.uname().nodename)
     if name := next((candidate for candidate in candidates if candidate in names), None):
         return name
-    if len(local_nodes := enrolment.local_nodes(desired, tuple(names), is_local)) == 1:
+    if len(local_nodes := enrolment.local_nodes(desired, tuple(names), is_local_address)) == 1:
         return local_nodes[0]
     problem = f"this machine's name, {os.uname().nodename}, is not one of the nodes {', '.join(names)}"
     raise CommandFailed(Exit.CONFIG, f"{problem}; name its node with --node")
@@ -285,39 +291,42 @@ def _check_machine(call: Invocation, document: Document, settings: Settings, for
         for problem in examine_link(settings, link, lambda _address, _port: False)
     ]
     texts = [
-        (problem.fatal, f"{settings.node}: link {link}: {in_words(problem.full_message)}") for problem, link in problems
+        (problem.is_fatal, f"{settings.node}: link {link}: {in_words(problem.full_message)}")
+        for problem, link in problems
     ]
     if not force and (fatal := [text for is_fatal, text in texts if is_fatal]):
         raise CommandFailed(Exit.CONFIG, "\n".join(fatal))
     yield from (text for _, text in texts)
     yield from settings.warnings()
     if not force:
-        empty = Cib.empty(cluster_name=settings.cluster)
-        resources.plan_change(call, document, empty, {node.name: node.id for node in settings.nodes}, force=False)
+        empty_cib = Cib.empty(cluster_name=settings.cluster)
+        resources.plan_resource_change(
+            call, document, empty_cib, {node.name: node.id for node in settings.nodes}, force=False
+        )
 
 
-def _with_values(text: str, values: Raw, replaced: tuple[str, ...] = ()) -> str:
+def _with_values(text: str, values: RawTable, replaced_keys: tuple[str, ...] = ()) -> str:
     """Return the text of a TOML file with `values` set, preserving comments and other keys.
 
     The `replaced_keys` are not merged: they get exactly the value in `values`, or are deleted.
     """
-    file, before = tomlkit.parse(text), values_of(text)
-    for key in replaced:
-        if key in before and before[key] != values.get(key):
-            del file[key], before[key]
+    toml_document, old_values = tomlkit.parse(text), values_of(text)
+    for key in replaced_keys:
+        if key in old_values and old_values[key] != values.get(key):
+            del toml_document[key], old_values[key]
     for key, value in values.items():
-        if isinstance(value, dict) and isinstance(before.get(key), dict):
-            file[key].update({name: item for name, item in value.items() if before[key].get(name) != item})
-        elif before.get(key) != value:
-            file[key] = value
-    return tomlkit.dumps(file)
+        if isinstance(value, dict) and isinstance(old_values.get(key), dict):
+            toml_document[key].update({name: item for name, item in value.items() if old_values[key].get(name) != item})
+        elif old_values.get(key) != value:
+            toml_document[key] = value
+    return tomlkit.dumps(toml_document)
 
 
 def _format_diff(old: str, new: str) -> tuple[str, ...]:
-    before, after = (SecretMasker().mask_text(text).splitlines() for text in (old, new))
+    old_lines, new_lines = (SecretMasker().mask_text(text).splitlines() for text in (old, new))
     lines = [
         f"{line[0]} {line[1:]}".rstrip()
-        for line in list(difflib.unified_diff(before, after, lineterm="", n=1))[2:]
+        for line in list(difflib.unified_diff(old_lines, new_lines, lineterm="", n=1))[2:]
         if line[0] != "@"
     ]
     return tuple(lines) or ("+ (a value that is not shown)",)

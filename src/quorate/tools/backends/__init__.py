@@ -112,10 +112,10 @@ def shadow_path(call: Invocation, name: str) -> str:
     """Return the path at which a shadow configuration exists or would be created. Refuse a name that escapes the
     directory.
     """
-    file = f"shadow.{name}"
-    if not name or name.startswith(".") or not is_plain_file_name(file):
+    file_name = f"shadow.{name}"
+    if not name or name.startswith(".") or not is_plain_file_name(file_name):
         raise CommandFailed(Exit.USAGE, f"{name!r} cannot be the name of a shadow configuration")
-    candidates = [os.path.join(directory, file) for directory in _shadow_dirs(call)]
+    candidates = [os.path.join(directory, file_name) for directory in _shadow_dirs(call)]
     return next((path for path in candidates if os.path.exists(path)), candidates[0])
 
 
@@ -168,5 +168,7 @@ def open_backend(call: Invocation) -> Backend:
     user = _acting_user(call)
     groups = () if user in ("", *_ADMINISTRATORS) else groups_of(user)
     # `wire` is an existing connection to the manager.
-    directory = "" if call.wire is not None else run_dir(call.environ)
-    return LiveBackend(directory, client=call.name, user=user, groups=groups, wire=call.wire, argv=call.args)
+    directory = "" if call.manager_transport is not None else run_dir(call.environ)
+    return LiveBackend(
+        directory, client=call.name, user=user, groups=groups, transport=call.manager_transport, argv=call.args
+    )

@@ -8,21 +8,21 @@ from typing import Any
 from quorate.model.cib import Cib, CibError, parse_fragment, paths, query
 from quorate.model.messages import protocol
 
-from ..client import ANSWER_SECONDS, Connection, ManagerTransport
+from ..client import REPLY_TIMEOUT_SECONDS, Connection, ManagerTransport
 from ..failure import CommandFailed, Exit
 
 _REQUEST_TYPES: dict[str, type[Any]] = {
-    "fence": protocol.FenceAsked,
-    "confirm": protocol.FenceConfirmed,
+    "fence": protocol.FenceNodeRequest,
+    "confirm": protocol.ConfirmFencingRequest,
     "fence-devices": protocol.FenceDevices,
-    "fence-history": protocol.FenceHistory,
+    "fence-history": protocol.FenceHistoryRequest,
     "clear-history": protocol.ClearHistory,
     "fail": protocol.ResourceFail,
-    "node-remove": protocol.NodeRemove,
-    "shutdown": protocol.Shutdown,
+    "node-remove": protocol.NodeRemovalRequest,
+    "shutdown": protocol.ShutdownRequest,
     "wait-idle": protocol.WaitIdle,
     "metadata": protocol.Metadata,
-    "agents": protocol.Agents,
+    "agents": protocol.AgentListQuery,
 }
 
 
@@ -33,12 +33,12 @@ class LiveBackend:
 
     def __init__(
         self,
-        directory: str,
+        run_directory: str,
         *,
         client: str,
         user: str = "",
         groups: tuple[str, ...] = (),
-        wire: ManagerTransport | None = None,
+        transport: ManagerTransport | None = None,
         argv: Sequence[str] = (),
     ) -> None:
         """Connect to the manager whose socket is in `run_directory`, unless `transport` already provides a connection.
@@ -46,7 +46,7 @@ class LiveBackend:
         `groups` are the groups of `user`. `argv` holds the arguments after the command name; they are recorded in the
         configuration history.
         """
-        self._connection: ManagerTransport = wire or Connection(directory, client=client, user=user)
+        self._connection: ManagerTransport = transport or Connection(run_directory, client=client, user=user)
         self._groups = groups
         self._command_line = (client, argv)
 
@@ -74,8 +74,8 @@ class LiveBackend:
     def query(
         self, *, section: str | None = None, xpath: str | None = None, no_children: bool = False, pretty: bool = True
     ) -> bytes | None:
-        if xpath is not None and not paths.is_quick(xpath):
-            return self._search(xpath, no_children, pretty)
+        if xpath is not None and not paths.is_quick_search(xpath):
+            return self._search_locally(xpath, no_children, pretty)
         try:
             reply = self._connection.ask(
                 protocol.CibQuery(section=section, xpath=xpath, no_children=no_children, **self._common_fields()),
@@ -91,7 +91,7 @@ class LiveBackend:
         data = bytes(reply.data) if isinstance(reply.data, bytes) else str(reply.data).encode()
         return pretty_xml(data) if pretty else data
 
-    def _search(self, xpath: str, no_children: bool, pretty: bool) -> bytes | None:
+    def _search_locally(self, xpath: str, no_children: bool, pretty: bool) -> bytes | None:
         """Evaluate a potentially slow XPath in this process, on a copy of the CIB."""
         from .searching import run_with_timeout
 
@@ -113,18 +113,18 @@ class LiveBackend:
     ) -> None:
         from ..masks import mask_command_line  # imported late, because read-only commands do not need it
 
-        if xpath is not None and not paths.is_quick(xpath):
+        if xpath is not None and not paths.is_quick_search(xpath):
             from .searching import resolve_to_ids
 
             operation = resolve_to_ids(self.cib(), kind, xpath, xml)
             if operation is None:
                 return
             kind, xpath, xml = operation
-        request = self._connection.new_key()
+        request_key = self._connection.new_key()
         _check_reply(
             self._connection.change(
                 protocol.CibChange(
-                    request=request,
+                    request=request_key,
                     kind=kind,
                     section=section,
                     xpath=xpath,
@@ -134,7 +134,7 @@ class LiveBackend:
                     command=mask_command_line(*self._command_line),
                     **self._common_fields(),
                 ),
-                request,
+                request_key,
             )
         )
 
@@ -156,11 +156,11 @@ class LiveBackend:
         private: bool = False,
         delay_ms: int = 0,
     ) -> None:
-        request = self._connection.new_key()
+        request_key = self._connection.new_key()
         _check_reply(
             self._connection.change(
                 protocol.AttributeSet(
-                    request=request,
+                    request=request_key,
                     name=name,
                     value=value,
                     node=node,
@@ -172,7 +172,7 @@ class LiveBackend:
                     wait=delay_ms == 0,
                     **self._common_fields(),
                 ),
-                request,
+                request_key,
             )
         )
 
@@ -186,12 +186,12 @@ class LiveBackend:
             raise CommandFailed(reply.rc, reply.message)
         return reply.values
 
-    def request(self, kind: str, *, timeout: float = ANSWER_SECONDS, **fields: object) -> protocol.Reply:
+    def request(self, kind: str, *, timeout: float = REPLY_TIMEOUT_SECONDS, **fields: object) -> protocol.Reply:
         request_type = _REQUEST_TYPES[kind]
         if "request" in request_type.__struct_fields__:
-            key = self._connection.new_key()
-            message = request_type(request=key, **(self._common_fields() | fields))
-            reply = self._connection.change(message, key, timeout=timeout)
+            request_key = self._connection.new_key()
+            message = request_type(request=request_key, **(self._common_fields() | fields))
+            reply = self._connection.change(message, request_key, timeout=timeout)
         else:
             reply = self._connection.ask(
                 request_type(**self._common_fields(), **fields), protocol.Reply, timeout=timeout

@@ -54,7 +54,7 @@ class OfflineBackend:
         """
         return self._call.environ.get("OCF_RESKEY_CRM_meta_on_node") or socket.gethostname()
 
-    def _document(self) -> Cib:
+    def _full_cib(self) -> Cib:
         if self._cib is None:
             data = self._read()
             self._is_compressed = is_bzip2(data)
@@ -81,10 +81,10 @@ class OfflineBackend:
 
     def _visible_cib(self) -> Cib:
         """Return the part of the CIB that CIB_user may read, or the whole CIB if CIB_user is not set."""
-        document = self._document()
+        full_cib = self._full_cib()
         if self._acl_user is None:
-            return document
-        readable_cib = readable_copy(document, self._acl_user, self._groups, int(self._call.wall_clock()))
+            return full_cib
+        readable_cib = readable_copy(full_cib, self._acl_user, self._groups, int(self._call.wall_clock()))
         if readable_cib is None:
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, errno_text(Exit.INSUFFICIENT_PRIV))
         return readable_cib
@@ -120,9 +120,9 @@ class OfflineBackend:
         self, *, section: str | None = None, xpath: str | None = None, no_children: bool = False, pretty: bool = True
     ) -> bytes | None:
         try:
-            document = self._visible_cib()
+            visible_cib = self._visible_cib()
             return run_with_timeout(
-                lambda: query(document, section=section, xpath=xpath, no_children=no_children, pretty=pretty)
+                lambda: query(visible_cib, section=section, xpath=xpath, no_children=no_children, pretty=pretty)
             )
         except CibError as error:
             raise CommandFailed(Exit.NOSUCH, str(error)) from None
@@ -139,7 +139,7 @@ class OfflineBackend:
         allow_create: bool = False,
         forced: bool = False,
     ) -> None:
-        cib = self._document()
+        cib = self._full_cib()
         if self.path == STDIN:
             raise CommandFailed(
                 Exit.CONFIG, "a configuration from standard input (CIB_file=-) is read-only; name a file to change it"
@@ -161,11 +161,11 @@ class OfflineBackend:
                 xml=xml,
                 allow_create=allow_create,
                 force=forced,
-                written=timestamp,
+                written_at=timestamp,
                 client=self._call.name,
                 user=self._acl_user,
                 groups=self._groups,
-                at=int(self._call.wall_clock()),
+                acl_time=int(self._call.wall_clock()),
                 writer=self._acl_user or self._call.user or self._call.environ.get("USER") or "root",
                 origin=self.local_node(),
             ),
@@ -192,8 +192,8 @@ class OfflineBackend:
 
     def status(self, *, cib: bool = True) -> protocol.StatusReply:
         """Return a status that contains only the CIB and the node name."""
-        document = self._visible_cib()
-        return protocol.StatusReply(serial=0, cib=document.serialize() if cib else None, node=self.local_node())
+        visible_cib = self._visible_cib()
+        return protocol.StatusReply(serial=0, cib=visible_cib.serialize() if cib else None, node=self.local_node())
 
     def set_attribute(
         self,

@@ -17,12 +17,12 @@ from quorate.model.cib.operations import xpath_elements
 
 from ..failure import CommandFailed, Exit
 
-LIMIT_SECONDS = 30.0
+SEARCH_TIMEOUT_SECONDS = 30.0
 
 T = TypeVar("T")
 
 
-def run_with_timeout(work: Callable[[], T], seconds: float = LIMIT_SECONDS) -> T:
+def run_with_timeout(work: Callable[[], T], seconds: float = SEARCH_TIMEOUT_SECONDS) -> T:
     """Return the result of `work`. Raises CommandFailed(124) if it takes longer than `seconds`.
 
     Work that times out is abandoned in a daemon thread, which stops when this process exits.
@@ -48,19 +48,19 @@ def run_with_timeout(work: Callable[[], T], seconds: float = LIMIT_SECONDS) -> T
     return results[0]
 
 
-def resolve_to_ids(cib: Cib, kind: str, search: str, xml: bytes | None) -> tuple[str, str | None, bytes | None] | None:
+def resolve_to_ids(cib: Cib, kind: str, xpath: str, xml: bytes | None) -> tuple[str, str | None, bytes | None] | None:
     """Rewrite an operation so that it addresses its targets by id instead of by `xpath`.
 
     Return its kind, XPath and XML, or None if there is nothing to do.
     """
     try:
-        matches = run_with_timeout(lambda: xpath_elements(cib, search))
+        matches = run_with_timeout(lambda: xpath_elements(cib, xpath))
     except CibError as error:
         raise CommandFailed(error.report.exit_code, str(error)) from None
     targets = paths.affected_matches(kind, matches)
     if targets:
-        path = paths.single_match_path(targets, search)
-        return (kind, path, xml) if path is not None else ("patch", None, paths.deletion_patch(targets, search))
+        path = paths.single_match_path(targets, xpath)
+        return (kind, path, xml) if path is not None else ("patch", None, paths.deletion_patch(targets, xpath))
     if kind.startswith("delete"):
         return None
-    raise CommandFailed(Exit.NOSUCH, f"No such device or address: nothing matches {search}")
+    raise CommandFailed(Exit.NOSUCH, f"No such device or address: nothing matches {xpath}")

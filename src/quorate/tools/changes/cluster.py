@@ -1,8 +1,8 @@
 """Access to the running cluster for the commands that change or list its settings.
 
-The local manager daemon provides the settings that the nodes have agreed on (`Agreed`) and accepts changes to them.
-Individual nodes are queried through the peer RPC service: `Fit` asks a node whether it could use proposed settings, and
-`Follow` makes it rewrite its quorate.toml. An arbiter is an external quorum tie-breaker.
+The local manager daemon provides the settings that the nodes have agreed on (`AgreedSettings`) and accepts changes to them.
+Individual nodes are queried through the peer RPC service: `CheckSettingsRequest` asks a node whether it could use proposed settings, and
+`RewriteSettingsFileRequest` makes it rewrite its quorate.toml. An arbiter is an external quorum tie-breaker.
 """
 
 from __future__ import annotations
@@ -17,16 +17,16 @@ import msgspec
 from quorate.base.locations import config_path
 from quorate.model.messages import peer_requests, protocol
 from quorate.model.messages import settings as settings_protocol
-from quorate.model.messages.peer_requests import Fit, Fitness, Follow
+from quorate.model.messages.peer_requests import CheckSettingsRequest, CheckSettingsResult, RewriteSettingsFileRequest
 from quorate.model.settings import Link, SerialLink, Settings
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.untrusted import decode_msgpack
 
-from ..client import Connection, request_id
+from ..client import Connection, new_request_id
 from ..failure import CommandFailed, Exit
 from ..node_files import LEAVE_TIMEOUT_S, read_settings, wait_for_nodes_to_leave
 from ..peer_requests import ask_peers
-from .fitness import environment_of
+from .fitness import client_environment
 
 PEER_TIMEOUT_SECONDS = 30.0  # includes the time that the nodes need to test new arbiters
 CHANGE_TIMEOUT_SECONDS = 120.0
@@ -34,7 +34,7 @@ RESTART_WAIT_SECONDS = 15.0  # how long to wait for a manager or a peer RPC serv
 _POLL_SECONDS = 0.2
 # "graced": the node is up, but its manager is gone for the moment
 _REJOINING_STATES = ("joining", "graced")
-_TRANSIENT_REASONS = (peer_requests.NOT_UP.code, peer_requests.WENT_AWAY.code)
+_TRANSIENT_REASONS = (peer_requests.NODE_OFFLINE_PROBLEM.code, peer_requests.NODE_LEFT_PROBLEM.code)
 _TRANSIENT_CODES = (
     Exit.DISCONNECT,
     Exit.PROTOCOL,
@@ -42,13 +42,13 @@ _TRANSIENT_CODES = (
 )  # the peer RPC service is not running, has just exited, or cannot reach its peers
 
 
-class FitnessReports(msgspec.Struct, frozen=True, kw_only=True):
+class SettingsCheckReports(msgspec.Struct, frozen=True, kw_only=True):
     """The nodes' reports on whether they could use proposed settings."""
 
-    by_node: Mapping[str, Fitness]  # The report of each node that replied.
+    by_node: Mapping[str, CheckSettingsResult]  # The report of each node that replied.
     problems: Mapping[str, str]  # For each other node, the reason why it did not reply.
-    start_ms: float  # Wall-clock time at which the query was sent.
-    end_ms: float  # Wall-clock time at which the query finished.
+    query_start_ms: float  # Wall-clock time at which the query was sent.
+    query_end_ms: float  # Wall-clock time at which the query finished.
 
 
 class SettingsClient:
@@ -62,17 +62,17 @@ class SettingsClient:
         self.settings: Settings = read_settings(self.path)
         with self._connection() as connection:
             query = settings_protocol.SettingsQuery(serial=connection.next_serial())
-            self.reply = connection.ask(query, settings_protocol.SettingsReply)
+            self.settings_reply = connection.ask(query, settings_protocol.SettingsReply)
 
     def _connection(self) -> Connection:
         return Connection(self.settings.run_dir, client="quorate")
 
     @property
-    def agreed(self) -> Agreed:
-        agreed = self.reply.agreed
+    def shared_settings(self) -> AgreedSettings:
+        agreed = self.settings_reply.agreed
         if agreed is None:
             reason = (
-                self.reply.message
+                self.settings_reply.message
                 or "the nodes have not agreed on their settings yet; `quorate status` shows which nodes are missing"
             )
             raise CommandFailed(Exit.TEMPFAIL, reason)
@@ -80,55 +80,69 @@ class SettingsClient:
 
     @property
     def online_nodes(self) -> tuple[str, ...]:
-        return tuple(node.node for node in self.reply.nodes if node.is_member)
+        return tuple(node.node for node in self.settings_reply.nodes if node.is_member)
 
     def status(self) -> protocol.StatusReply:
         with self._connection() as connection:
             return connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
 
-    def query_fitness(self, agreed: Agreed) -> FitnessReports:
+    def check_settings_on_nodes(self, agreed: AgreedSettings) -> SettingsCheckReports:
         """Ask every online node whether it could use these settings."""
         start_ms = time.time() * 1000
-        outcome = ask_all(environment_of(self.settings), Fit(agreed=agreed), self.online_nodes)
+        outcome = ask_nodes_with_retries(
+            client_environment(self.settings), CheckSettingsRequest(agreed=agreed), self.online_nodes
+        )
         problems = {name: answer.problem for name, answer in outcome.answers.items() if answer.problem}
         reports = {
-            name: decode_msgpack(answer.data, Fitness)
+            name: decode_msgpack(answer.data, CheckSettingsResult)
             for name, answer in outcome.answers.items()
             if name not in problems
         }
-        return FitnessReports(by_node=reports, problems=problems, start_ms=start_ms, end_ms=time.time() * 1000)
+        return SettingsCheckReports(
+            by_node=reports, problems=problems, query_start_ms=start_ms, query_end_ms=time.time() * 1000
+        )
 
     def check_replaceable(self, name: str, force: bool) -> None:
         """Check that another machine may replace the node `name`. The manager reports any objection."""
-        self._request_change(self.agreed, force, replaces=name)
+        self._request_change(self.shared_settings, force, replaces=name)
 
-    def change(self, agreed: Agreed, force: bool) -> settings_protocol.SettingsReply:
+    def change(self, agreed: AgreedSettings, force: bool) -> settings_protocol.SettingsReply:
         """Change the settings, and return when every member uses them."""
         return self._request_change(agreed, force)
 
-    def _request_change(self, agreed: Agreed, force: bool, replaces: str = "") -> settings_protocol.SettingsReply:
+    def _request_change(
+        self, agreed: AgreedSettings, force: bool, replaces: str = ""
+    ) -> settings_protocol.SettingsReply:
         self.await_managers()
         with self._connection() as connection:
             change = settings_protocol.SettingsChange(
-                serial=connection.next_serial(), request=request_id(), next=agreed, force=force, replaces=replaces
+                serial=connection.next_serial(),
+                request=new_request_id(),
+                next=agreed,
+                force=force,
+                replaced_node=replaces,
             )
             reply = connection.ask(change, settings_protocol.SettingsReply, timeout=CHANGE_TIMEOUT_SECONDS)
         if reply.rc:
             raise CommandFailed(reply.rc, reply.message)
         return reply
 
-    def write_files(self) -> None:
+    def write_settings_files(self) -> None:
         """Rewrite quorate.toml on every online node from the agreed settings."""
-        outcome = ask_all(environment_of(self.settings), Follow(agreed=self.agreed), self.online_nodes)
+        outcome = ask_nodes_with_retries(
+            client_environment(self.settings),
+            RewriteSettingsFileRequest(agreed=self.shared_settings),
+            self.online_nodes,
+        )
         problems = [f"{name}: {answer.problem}" for name, answer in outcome.answers.items() if answer.problem]
         if problems:
             raise CommandFailed(Exit.ERROR, "\n".join(problems))
 
-    def stop(self, name: str) -> None:
+    def stop_node(self, name: str) -> None:
         """Move all resources off another node, shut it down, and return when it has left the cluster."""
         with self._connection() as connection:
-            request_key = request_id()
-            request = protocol.Shutdown(serial=connection.next_serial(), request=request_key, node=name)
+            request_key = new_request_id()
+            request = protocol.ShutdownRequest(serial=connection.next_serial(), request=request_key, node=name)
             reply = connection.change(request, request_key, timeout=LEAVE_TIMEOUT_S)
         if reply.rc:
             raise CommandFailed(reply.rc, reply.message)
@@ -151,7 +165,9 @@ class SettingsClient:
             time.sleep(_POLL_SECONDS)
 
 
-def ask_all(environ: Mapping[str, str], request: Fit | Follow, nodes: tuple[str, ...]) -> peer_requests.PeerAnswers:
+def ask_nodes_with_retries(
+    environ: Mapping[str, str], request: CheckSettingsRequest | RewriteSettingsFileRequest, nodes: tuple[str, ...]
+) -> peer_requests.PeerAnswers:
     """Send a request to `nodes`, which must all be online, and return their replies.
 
     The peer RPC services restart after each change of the settings, so the request is retried for a while if one is
@@ -162,7 +178,9 @@ def ask_all(environ: Mapping[str, str], request: Fit | Follow, nodes: tuple[str,
         is_past_deadline = time.clock_gettime(time.CLOCK_BOOTTIME) > deadline
         try:
             outcome = ask_peers(environ, request, nodes, timeout_seconds=PEER_TIMEOUT_SECONDS)
-            if is_past_deadline or not any(answer.reason in _TRANSIENT_REASONS for answer in outcome.answers.values()):
+            if is_past_deadline or not any(
+                answer.message_code in _TRANSIENT_REASONS for answer in outcome.answers.values()
+            ):
                 return outcome
         except CommandFailed as failure:
             if is_past_deadline or failure.code not in _TRANSIENT_CODES:
@@ -176,7 +194,7 @@ def ask_all(environ: Mapping[str, str], request: Fit | Follow, nodes: tuple[str,
 Row = Mapping[str, object]
 
 
-def load_settings_and_status(config: str | None) -> tuple[Agreed, protocol.StatusReply | None]:
+def load_settings_and_status(config: str | None) -> tuple[AgreedSettings, protocol.StatusReply | None]:
     """Return the agreed settings and the cluster status.
 
     If they are unavailable, print a notice and return the settings in this node's file, with None as the status. Raises
@@ -184,12 +202,12 @@ def load_settings_and_status(config: str | None) -> tuple[Agreed, protocol.Statu
     """
     try:
         cluster = SettingsClient(config)
-        return cluster.agreed, cluster.status()
+        return cluster.shared_settings, cluster.status()
     except CommandFailed as failure:
         if failure.code not in (Exit.DISCONNECT, Exit.TEMPFAIL):
             raise
         click.echo(f"{failure.message}; showing this node's settings file:", err=True)
-        return Agreed.from_settings(read_settings(config_path(config))), None
+        return AgreedSettings.from_settings(read_settings(config_path(config))), None
 
 
 def link_endpoint(link: Link, node: str) -> str:

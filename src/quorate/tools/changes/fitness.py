@@ -1,7 +1,7 @@
 """Check whether this node could use proposed settings: its address, port and device, its key, its clock and its
 arbiters.
 
-Each node runs these checks on request before the cluster changes its settings, and replies with a `Fitness` report.
+Each node runs these checks on request before the cluster changes its settings, and replies with a `CheckSettingsResult` report.
 Only what would be new on this node is tested. Nothing is changed.
 """
 
@@ -23,11 +23,11 @@ import msgspec
 
 from quorate.base import locations
 from quorate.model.files import authkey
-from quorate.model.messages.peer_requests import Fitness
+from quorate.model.messages.peer_requests import CheckSettingsResult
 from quorate.model.sentences import say, unpack_remedy
 from quorate.model.settings import Link, MulticastLink, SerialLink, Settings, SettingsError, decode_file
-from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.text import update_text
+from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.settings.text import update_settings_text
 from quorate.model.words import in_words
 
 from ..enrolment.keys import load_transfer_key
@@ -36,7 +36,7 @@ from ..setup import corosync
 from ..setup.check import examine_link, faulty_arbiters
 
 
-def check_fitness(config: Path, agreed: Agreed) -> Fitness:
+def check_proposed_settings(config: Path, proposal: AgreedSettings) -> CheckSettingsResult:
     """Check the proposed cluster-wide settings on the node whose quorate.toml is `config`, and return the report."""
     start_time = time.time()
     objections: list[str] = []
@@ -48,31 +48,31 @@ def check_fitness(config: Path, agreed: Agreed) -> Fitness:
     except SettingsError as error:
         objections.append(f"its configuration cannot be used: {error.problems[0]}")
     else:
-        file_settings = Agreed.from_settings(current)
-        objections += _link_problems(current, agreed)
-        objections += _engine_problems(current, agreed)
-        arbiter_problems = _arbiter_problems(config, current, agreed)
-        fingerprints = _key_fingerprints(current, agreed.engine, objections)
+        file_settings = AgreedSettings.from_settings(current)
+        objections += _link_problems(current, proposal)
+        objections += _engine_problems(current, proposal)
+        arbiter_problems = _arbiter_problems(config, current, proposal)
+        fingerprints = _key_fingerprints(current, proposal.engine, objections)
     now = time.time()
-    return Fitness(
+    return CheckSettingsResult(
         objections=tuple(objections),
         warnings=tuple(f"arbiter {name}: {problem}" for name, problem in arbiter_problems.items()),
-        arbiters=arbiter_problems,
-        keys=fingerprints,
-        file=file_settings,
+        arbiter_problems=arbiter_problems,
+        key_fingerprints=fingerprints,
+        file_settings=file_settings,
         wall_ms=int(now * 1000),
         took_ms=max(0, int((now - start_time) * 1000)),
     )
 
 
-def _link_problems(current: Settings, agreed: Agreed) -> Iterator[str]:
+def _link_problems(current: Settings, proposal: AgreedSettings) -> Iterator[str]:
     """Yield the problems with this node's endpoint of each link that is new or has moved."""
-    name = agreed.name_of(current.node_id)
+    name = proposal.name_of(current.node_id)
     if name is None:
         return
-    proposed_settings = msgspec.structs.replace(agreed.apply_to(current), node=name)
+    proposed_settings = msgspec.structs.replace(proposal.apply_to(current), node=name)
     current_endpoints = {_endpoint(link, current.node) for link in current.my_links}
-    is_own_port = functools.partial(is_held_by_node, current)
+    is_own_port = functools.partial(is_port_held_by_node, current)
     for link in proposed_settings.my_links:
         if _endpoint(link, name) not in current_endpoints:
             yield from (
@@ -87,22 +87,22 @@ def _endpoint(link: Link, node: str) -> tuple[object, ...]:
     return (link.addresses[node], link.port, link.group if isinstance(link, MulticastLink) else "")
 
 
-def _engine_problems(current: Settings, agreed: Agreed) -> Iterator[str]:
+def _engine_problems(current: Settings, proposal: AgreedSettings) -> Iterator[str]:
     """Yield the reasons why the proposed engine (the membership layer) could not start here, if it differs from the
     current one.
 
     The new engine would take over the links' ports from the current one. "heartbeat" is quorate's own, embedded engine.
     """
-    if agreed.engine == current.engine:
+    if proposal.engine == current.engine:
         return
-    if agreed.engine == "heartbeat":
+    if proposal.engine == "heartbeat":
         if locations.is_corosync_running() and not _is_corosync_supervised(current):
             yield "its Corosync is not run by quorate (perhaps by systemd) and would keep the ports; stop all nodes to change the engine"
         return
     if locations.is_corosync_running():
         yield "Corosync is already running here, but not for this cluster; stop it first (systemctl disable --now corosync)"
-    proposed = agreed.apply_to(current)
-    fatal_problems = [problem for problem in corosync.examine(proposed) if problem.fatal]
+    proposed = proposal.apply_to(current)
+    fatal_problems = [problem for problem in corosync.examine_corosync(proposed) if problem.is_fatal]
     if fatal_problems:
         first_problem = in_words(
             say("flaws.at", place=fatal_problems[0].place, problem=unpack_remedy(fatal_problems[0].said)[0])
@@ -114,24 +114,24 @@ def _engine_problems(current: Settings, agreed: Agreed) -> Iterator[str]:
 def _is_corosync_supervised(current: Settings) -> bool:
     """Return whether Corosync runs as a child of this node's supervisor."""
     try:
-        supervisor = Path(current.run_dir, "supervisor.lock").read_text(errors="replace").strip()
-        children = Path(f"/proc/{supervisor}/task/{supervisor}/children").read_text(errors="replace").split()
+        supervisor_pid = Path(current.run_dir, "supervisor.lock").read_text(errors="replace").strip()
+        children = Path(f"/proc/{supervisor_pid}/task/{supervisor_pid}/children").read_text(errors="replace").split()
         return any(Path(f"/proc/{child}/comm").read_text(errors="replace").strip() == "corosync" for child in children)
     except OSError:
         return False
 
 
-def _arbiter_problems(config: Path, current: Settings, agreed: Agreed) -> dict[str, str]:
+def _arbiter_problems(config: Path, current: Settings, proposal: AgreedSettings) -> dict[str, str]:
     """Test the new or changed arbiters (quorum tie-breakers) as this node would use them, and return the problems by
     arbiter name.
 
     The proposed settings are written to a temporary file, because `faulty_arbiters` needs one.
     """
-    changed_arbiters = [arbiter for arbiter in agreed.arbiters if arbiter not in current.arbiters]
+    changed_arbiters = [arbiter for arbiter in proposal.arbiters if arbiter not in current.arbiters]
     if not changed_arbiters:
         return {}
     with tempfile.NamedTemporaryFile("w", suffix=".toml", encoding="utf-8") as file:
-        file.write(update_text(decode_file(config.read_bytes(), str(config)), agreed))
+        file.write(update_settings_text(decode_file(config.read_bytes(), str(config)), proposal))
         file.flush()
         proposed = msgspec.structs.replace(current, arbiters=tuple(changed_arbiters), source=file.name)
         return {name: in_words(problem) for name, problem in faulty_arbiters(proposed).items()}
@@ -156,7 +156,7 @@ def _key_fingerprints(current: Settings, engine: str, objections: list[str]) -> 
         return ()
 
 
-def environment_of(settings: Settings) -> dict[str, str]:
+def client_environment(settings: Settings) -> dict[str, str]:
     """Return the environment in which a client connects to the node that `settings` describes."""
     return {**os.environ, "QUORATE_RUN": settings.run_dir}
 
@@ -169,7 +169,7 @@ def environment_of(settings: Settings) -> dict[str, str]:
 _PROC = Path("/proc")
 
 
-def is_held_by_node(settings: Settings, address: str, port: int) -> bool:
+def is_port_held_by_node(settings: Settings, address: str, port: int) -> bool:
     """Return whether a port is held by a process under this node's supervisor, or by Corosync if that is the engine.
 
     Also return True if the port is no longer held, which means that the old link has just been closed. Return False if
@@ -178,10 +178,10 @@ def is_held_by_node(settings: Settings, address: str, port: int) -> bool:
     port_inodes = _udp_socket_inodes(address, port)
     if not port_inodes:
         return True
-    supervisor = _supervisor_pid(settings)
+    supervisor_pid = _supervisor_pid(settings)
     for pid in _all_pids():
         if port_inodes & _socket_inodes(pid) and (
-            (settings.engine == "corosync" and _process_name(pid) == "corosync") or supervisor in _ancestors(pid)
+            (settings.engine == "corosync" and _process_name(pid) == "corosync") or supervisor_pid in _ancestors(pid)
         ):
             return True
     return False
@@ -191,8 +191,8 @@ def _udp_socket_inodes(address: str, port: int) -> set[str]:
     """Return the inodes of the UDP sockets bound to this port, on this address or a wildcard. An IPv6 wildcard may also
     cover IPv4.
     """
-    packed = socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address)
-    endpoints = {f"{_format_proc_address(candidate)}:{port:04X}" for candidate in (packed, bytes(4), bytes(16))}
+    packed_address = socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address)
+    endpoints = {f"{_format_proc_address(candidate)}:{port:04X}" for candidate in (packed_address, bytes(4), bytes(16))}
     inodes = set()
     for table in ("udp", "udp6"):
         with contextlib.suppress(OSError):

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from quorate.model.settings import SettingsError
 from quorate.model.settings import changes as change
-from quorate.model.settings.raw import ChangeError
+from quorate.model.settings.raw import SettingsChangeError
 
 from ..failure import CommandFailed
 from .cluster import SettingsClient
@@ -20,11 +20,11 @@ def remove_leaving_node(config: Path, name: str, force: bool = False) -> str:
     """
     try:
         cluster = SettingsClient(str(config))
-        agreed = change.remove_node(cluster.agreed, name)
+        new_settings = change.remove_node(cluster.shared_settings, name)
         if name in cluster.online_nodes:
             check_removable(cluster, name)
-            cluster.stop(name)
-        cluster.change(agreed, force)
-    except (CommandFailed, ChangeError, SettingsError) as error:
+            cluster.stop_node(name)
+        cluster.change(new_settings, force)
+    except (CommandFailed, SettingsChangeError, SettingsError) as error:
         return str(error)
     return ""

@@ -1,6 +1,6 @@
 """The procedure that every change of the cluster-wide settings follows.
 
-A command reads the settings that the nodes have agreed on (`Agreed`) and builds the next ones. This module then has all
+A command reads the settings that the nodes have agreed on (`AgreedSettings`) and builds the next ones. This module then has all
 nodes check them, shows the difference, asks for confirmation, and proposes them to the manager.
 
 Nothing changes before the last step, which is atomic: the manager replies when every member uses the new settings.
@@ -17,17 +17,17 @@ import click
 import msgspec
 
 from quorate.model.files.authkey import AuthKeyError
-from quorate.model.messages.peer_requests import Fitness
+from quorate.model.messages.peer_requests import CheckSettingsResult
 from quorate.model.settings import Settings, SettingsError
-from quorate.model.settings.agreed import Agreed, differences
+from quorate.model.settings.agreed import AgreedSettings, describe_differences
 from quorate.model.settings.effect import describe_change, no_quorum_reason
-from quorate.model.settings.raw import ChangeError
+from quorate.model.settings.raw import SettingsChangeError
 from quorate.model.words import in_words
 from quorate.tools.clock_skew import CLOCK_SKEW_MS_MAX, CLOCK_SKEW_WARNING_MS, format_duration
 
 from ..failure import CommandFailed, Exit
 from ..staging import config_option
-from .cluster import FitnessReports, SettingsClient
+from .cluster import SettingsCheckReports, SettingsClient
 
 _P = ParamSpec("_P")
 
@@ -40,7 +40,9 @@ class ChangeOptions(msgspec.Struct, frozen=True, kw_only=True):
     force: bool = False
 
 
-def change_command(command: Callable[Concatenate[SettingsClient, ChangeOptions, _P], int]) -> Callable[..., int]:
+def settings_change_command(
+    command: Callable[Concatenate[SettingsClient, ChangeOptions, _P], int],
+) -> Callable[..., int]:
     """Decorate a command that changes settings: add the common options, connect to the cluster, and map errors to exit
     codes.
     """
@@ -72,7 +74,7 @@ def run_reporting_errors(work: Callable[[], int]) -> int:
         return work()
     except SettingsError as error:
         reasons, code = [str(problem) for problem in error.problems], int(Exit.CONFIG)
-    except ChangeError as error:
+    except SettingsChangeError as error:
         reasons, code = str(error).splitlines(), int(Exit.USAGE)
     except AuthKeyError as error:
         reasons, code = [str(error)], int(Exit.CONFIG)
@@ -93,14 +95,14 @@ def ask_confirmation(options: ChangeOptions, question: str) -> bool:
     return click.confirm(question)
 
 
-def propose(
+def propose_settings(
     cluster: SettingsClient,
     options: ChangeOptions,
-    agreed: Agreed,
+    new_settings: AgreedSettings,
     *,
     warnings: Iterable[str] = (),
     before_change: Callable[[], None] | None = None,
-    ignore_files: bool = False,
+    allow_edited_files: bool = False,
 ) -> bool:
     """Check and show `new_settings`, ask for confirmation, and apply them to the cluster.
 
@@ -110,12 +112,12 @@ def propose(
     `before_change` is called after the confirmation and before the change. `allow_edited_files` accepts quorate.toml
     files that were edited by hand, for a change that adopts such an edit.
     """
-    current = cluster.agreed
-    if agreed.is_equivalent(current):
+    current = cluster.shared_settings
+    if new_settings.is_equivalent(current):
         click.echo("Nothing to change: the cluster has these settings.")
         return False
-    check_warnings = check_proposal(cluster, agreed, force=options.force, ignore_files=ignore_files)
-    for line in describe_change(current, agreed):
+    check_warnings = check_proposal(cluster, new_settings, force=options.force, allow_edited_files=allow_edited_files)
+    for line in describe_change(current, new_settings):
         click.echo(in_words(line))
     for warning in (*warnings, *check_warnings):
         click.echo(f"warning: {warning}", err=True)
@@ -123,31 +125,33 @@ def propose(
         return False
     if before_change is not None:
         before_change()
-    nodes = cluster.change(agreed, options.force).nodes
+    nodes = cluster.change(new_settings, options.force).nodes
     click.echo(f"Active on {' and '.join(node.node for node in nodes if node.is_member)}.")
     return True
 
 
-def check_proposal(cluster: SettingsClient, agreed: Agreed, *, force: bool, ignore_files: bool = False) -> list[str]:
+def check_proposal(
+    cluster: SettingsClient, new_settings: AgreedSettings, *, force: bool, allow_edited_files: bool = False
+) -> list[str]:
     """Have all online nodes check the proposed settings, and return the warnings. Raises CommandFailed with the
     objections.
     """
-    current = cluster.agreed
-    if agreed.engine != current.engine and (
-        offline_nodes := [name for name in current.names if name not in cluster.online_nodes]
+    current = cluster.shared_settings
+    if new_settings.engine != current.engine and (
+        offline_nodes := [name for name in current.node_names if name not in cluster.online_nodes]
     ):
         raise CommandFailed(
             Exit.UNSAFE,
             f"{' '.join(offline_nodes)} is offline and would start with {current.engine}, on which no other node "
             "would hear it; start it first",
         )
-    _check_quorum(current, agreed, cluster.online_nodes, force)
-    reports = cluster.query_fitness(agreed)
-    objections = list(_objections(reports, None if ignore_files else current, agreed.engine))
-    objections += () if force else _unusable_arbiters(reports, agreed)
+    _check_quorum(current, new_settings, cluster.online_nodes, force)
+    reports = cluster.check_settings_on_nodes(new_settings)
+    objections = list(_objections(reports, None if allow_edited_files else current, new_settings.engine))
+    objections += () if force else _unusable_arbiters(reports, new_settings)
     if objections:
         raise CommandFailed(Exit.CONFIG, "\n".join([*objections, "nothing was changed"]))
-    return [*_new_advice(cluster.settings, current, agreed), *_warnings(reports)]
+    return [*_new_advice(cluster.settings, current, new_settings), *_warnings(reports)]
 
 
 def check_removable(cluster: SettingsClient, name: str) -> None:
@@ -156,22 +160,26 @@ def check_removable(cluster: SettingsClient, name: str) -> None:
     A running node is stopped before it is removed, and only a partition with quorum can remove it. Raises CommandFailed
     if the other nodes would have no quorum.
     """
-    quorum_problem = no_quorum_reason(cluster.agreed, [node for node in cluster.online_nodes if node != name])
+    quorum_problem = no_quorum_reason(cluster.shared_settings, [node for node in cluster.online_nodes if node != name])
     if quorum_problem:
-        offline_names = " and ".join(node for node in cluster.agreed.names if node not in cluster.online_nodes)
+        offline_names = " and ".join(
+            node for node in cluster.shared_settings.node_names if node not in cluster.online_nodes
+        )
         problem = f"without {name}, {in_words(quorum_problem)}: everything would stop, and {name} could not be removed"
         raise CommandFailed(Exit.QUORUM, f"{problem}; nothing was done; first start {offline_names}")
 
 
-def _check_quorum(current: Agreed, agreed: Agreed, online_nodes: Sequence[str], force: bool) -> None:
+def _check_quorum(
+    current: AgreedSettings, new_settings: AgreedSettings, online_nodes: Sequence[str], force: bool
+) -> None:
     """Refuse a change that would lose quorum, unless `force` is set. New nodes are ignored, because they have no vote
     until they join.
     """
     current_ids = {node.id for node in current.nodes}
     without_new_nodes = msgspec.structs.replace(
-        agreed, nodes=tuple(node for node in agreed.nodes if node.id in current_ids)
+        new_settings, nodes=tuple(node for node in new_settings.nodes if node.id in current_ids)
     )
-    remaining_online = {agreed.name_of(node.id) for node in current.nodes if node.name in online_nodes} - {None}
+    remaining_online = {new_settings.name_of(node.id) for node in current.nodes if node.name in online_nodes} - {None}
     quorum_problem = no_quorum_reason(without_new_nodes, {name for name in remaining_online if name})
     if quorum_problem and not force and not no_quorum_reason(current, online_nodes):
         raise CommandFailed(
@@ -180,7 +188,7 @@ def _check_quorum(current: Agreed, agreed: Agreed, online_nodes: Sequence[str], 
         )
 
 
-def _objections(reports: FitnessReports, expected_file: Agreed | None, engine: str) -> Iterator[str]:
+def _objections(reports: SettingsCheckReports, expected_file: AgreedSettings | None, engine: str) -> Iterator[str]:
     """Yield the objections to a change that follow from the nodes' reports.
 
     `expected_file` is what each node's quorate.toml should contain, or None to accept any content.
@@ -192,9 +200,9 @@ def _objections(reports: FitnessReports, expected_file: Agreed | None, engine: s
             yield _format_clock_skew(name, skew_ms)
         file_differences = (
             ()
-            # `is_behind`: the file only lags behind the agreed settings.
-            if expected_file is None or report.file is None or report.is_behind
-            else differences(expected_file.without_bookkeeping, report.file)
+            # `is_file_outdated`: the file only lags behind the agreed settings.
+            if expected_file is None or report.file_settings is None or report.is_file_outdated
+            else describe_differences(expected_file.without_change_state, report.file_settings)
         )
         if file_differences:
             edits = "; ".join(map(in_words, file_differences))
@@ -202,24 +210,28 @@ def _objections(reports: FitnessReports, expected_file: Agreed | None, engine: s
                 f"{name}: its quorate.toml was edited by hand ({edits}); "
                 f"first `quorate settings adopt {name}` or `quorate settings discard`"
             )
-    yield from _key_mismatches({name: report.keys for name, report in reports.by_node.items()}, engine)
+    yield from _key_mismatches({name: report.key_fingerprints for name, report in reports.by_node.items()}, engine)
 
 
-def _new_advice(local: Settings, current: Agreed, agreed: Agreed) -> Iterator[str]:
+def _new_advice(local_settings: Settings, current: AgreedSettings, new_settings: AgreedSettings) -> Iterator[str]:
     """Yield the advice against valid but unwise choices in the new settings. Advice that already applies to the current
     settings is left out.
     """
-    current_codes = {advice.code for advice in current.apply_to(local).advice()}
-    yield from (in_words(advice.what) for advice in agreed.apply_to(local).advice() if advice.code not in current_codes)
+    current_codes = {advice.code for advice in current.apply_to(local_settings).advice()}
+    yield from (
+        in_words(advice.problem)
+        for advice in new_settings.apply_to(local_settings).advice()
+        if advice.code not in current_codes
+    )
 
 
-def _unusable_arbiters(reports: FitnessReports, agreed: Agreed) -> Iterator[str]:
+def _unusable_arbiters(reports: SettingsCheckReports, new_settings: AgreedSettings) -> Iterator[str]:
     """Yield an objection for each voting arbiter (quorum tie-breaker) that a node cannot use."""
-    for arbiter in (candidate for candidate in agreed.arbiters if candidate.weight):
+    for arbiter in (candidate for candidate in new_settings.arbiters if candidate.quorum_votes):
         problems = {
-            name: report.arbiters[arbiter.name]
+            name: report.arbiter_problems[arbiter.name]
             for name, report in reports.by_node.items()
-            if report.arbiters.get(arbiter.name)
+            if report.arbiter_problems.get(arbiter.name)
         }
         if problems and len(problems) == len(reports.by_node):
             yield f"arbiter {arbiter.name} cannot be used by any node: {next(iter(problems.values()))}"
@@ -228,19 +240,19 @@ def _unusable_arbiters(reports: FitnessReports, agreed: Agreed) -> Iterator[str]
                 yield f"arbiter {arbiter.name} cannot be used by {name}, which could not rely on its vote: {problem}"
 
 
-def _warnings(reports: FitnessReports) -> Iterator[str]:
+def _warnings(reports: SettingsCheckReports) -> Iterator[str]:
     for name, report in reports.by_node.items():
         yield from (f"{name}: {warning}" for warning in report.warnings)
         if (skew_ms := _clock_skew_ms(report, reports)) > CLOCK_SKEW_WARNING_MS:
             yield _format_clock_skew(name, skew_ms)
 
 
-def _clock_skew_ms(report: Fitness, reports: FitnessReports) -> float:
+def _clock_skew_ms(report: CheckSettingsResult, reports: SettingsCheckReports) -> float:
     """Return a lower bound on the difference between a node's clock and ours.
 
     The node read its clock at an unknown moment between our request and its reply.
     """
-    return max(report.wall_ms - reports.end_ms, reports.start_ms + report.took_ms - report.wall_ms, 0)
+    return max(report.wall_ms - reports.query_end_ms, reports.query_start_ms + report.took_ms - report.wall_ms, 0)
 
 
 def _format_clock_skew(name: str, skew_ms: float) -> str:

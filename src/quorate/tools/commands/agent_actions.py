@@ -24,7 +24,7 @@ from ..failure import CommandFailed, Exit
 from . import agents
 
 OUTPUT_BYTES_MAX = 1024 * 1024
-TASKS = {  # the keys are options of crm_resource
+AGENT_ACTION_BY_OPTION = {  # the keys are options of crm_resource
     "force-check": "monitor",
     "force-start": "start",
     "force-stop": "stop",
@@ -37,7 +37,7 @@ TASKS = {  # the keys are options of crm_resource
 class AgentCall(msgspec.Struct, frozen=True, kw_only=True):
     """One action to run with a resource agent."""
 
-    action: str  # A key of `TASKS`.
+    action: str  # A key of `AGENT_ACTION_BY_OPTION`.
     standard: str
     provider: str | None
     agent: str
@@ -81,7 +81,7 @@ def build_agent_call(
     )
 
 
-def run_agent(call: AgentCall, environ: Mapping[str, str], *, timeout_s: float, level: str = "") -> AgentResult:
+def run_agent(call: AgentCall, environ: Mapping[str, str], *, timeout_s: float, check_level: str = "") -> AgentResult:
     """Run the agent and return its result.
 
     Fail with CommandFailed(64) if there is no such agent, and with (4) if root would run validation with an agent that
@@ -93,15 +93,15 @@ def run_agent(call: AgentCall, environ: Mapping[str, str], *, timeout_s: float, 
             require_trusted(path, with_interpreter(path))
         except NotChecked as refusal:
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, str(refusal)) from None
-    task = TASKS[call.action]
+    agent_action = AGENT_ACTION_BY_OPTION[call.action]
     if call.standard in ("lsb", "service"):
-        task = {"monitor": "status"}.get(task, task)
+        agent_action = {"monitor": "status"}.get(agent_action, agent_action)
     child = subprocess.Popen(
-        [path, task],
+        [path, agent_action],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
-        env=_environment(call, environ, level, timeout_s),
+        env=_agent_environment(call, environ, check_level, timeout_s),
         start_new_session=True,
     )
     try:
@@ -111,7 +111,7 @@ def run_agent(call: AgentCall, environ: Mapping[str, str], *, timeout_s: float, 
         out, err = child.communicate()
         return AgentResult(code=1, output=_decode_output(out), errors=_decode_output(err), timed_out=True)
     code = child.returncode if child.returncode >= 0 else 1
-    if call.standard in ("lsb", "service") and task == "status":
+    if call.standard in ("lsb", "service") and agent_action == "status":
         code = {0: 0, 1: 7, 2: 7, 3: 7, 4: 1}.get(code, 1)
     return AgentResult(code=code, output=_decode_output(out), errors=_decode_output(err))
 
@@ -122,13 +122,15 @@ def _agent_path(call: AgentCall, environ: Mapping[str, str]) -> str:
             Exit.UNIMPLEMENT_FEATURE,
             f"{call.agent}: a fence agent cannot be run this way; use stonith_admin",
         )
-    path = agents.path_of(environ, call.standard, call.provider, call.agent)
+    path = agents.find_agent_path(environ, call.standard, call.provider, call.agent)
     if path is None:
         raise CommandFailed(Exit.USAGE, f"{call.standard}:{call.provider or ''}:{call.agent} is not a known resource")
     return path
 
 
-def _environment(call: AgentCall, environ: Mapping[str, str], level: str, timeout_s: float) -> dict[str, str]:
+def _agent_environment(
+    call: AgentCall, environ: Mapping[str, str], check_level: str, timeout_s: float
+) -> dict[str, str]:
     env = {
         key: value
         for key, value in python.without_python_variables(environ).items()
@@ -150,8 +152,8 @@ def _environment(call: AgentCall, environ: Mapping[str, str], level: str, timeou
     }
     if call.provider:
         env["OCF_RESOURCE_PROVIDER"] = call.provider
-    if level:
-        env["OCF_CHECK_LEVEL"] = level
+    if check_level:
+        env["OCF_CHECK_LEVEL"] = check_level
     return env | {f"OCF_RESKEY_{name}": value for name, value in call.parameters.items()}
 
 

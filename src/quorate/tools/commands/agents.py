@@ -13,7 +13,7 @@ from html import escape
 from pathlib import Path
 
 from quorate import _build
-from quorate.base.locations import prefixes
+from quorate.base.locations import installation_prefixes
 from quorate.checks.programs import NotChecked, run
 from quorate.model.agents import programs
 from quorate.model.agents.programs import (
@@ -34,7 +34,7 @@ METADATA_SECONDS = 30
 METADATA_BYTES_MAX = 8 * 1024 * 1024
 
 
-def standards() -> list[str]:
+def list_standards() -> list[str]:
     names = ["ocf", "lsb", "service"]
     if os.path.isdir(SYSTEMD_RUNTIME_DIR):
         names.append("systemd")
@@ -66,22 +66,24 @@ def _shipped_directory(agent_kind: str) -> str:
     """
     subdirectory = {"resource": "ocf/resource.d", "fence": "fence"}[agent_kind]
     installed_dirs = [
-        directory for prefix in prefixes() if (directory := prefix / "share" / "quorate" / subdirectory).is_dir()
+        directory
+        for prefix in installation_prefixes()
+        if (directory := prefix / "share" / "quorate" / subdirectory).is_dir()
     ]
     return str(
         installed_dirs[0] if installed_dirs else Path(_build.installed_directory()).parents[1] / "agents" / agent_kind
     )
 
 
-def path_of(environ: Mapping[str, str], standard: str, provider: str | None, kind: str) -> str | None:
+def find_agent_path(environ: Mapping[str, str], standard: str, provider: str | None, agent_type: str) -> str | None:
     """Return the path of an agent's executable, or None if there is none, as for a systemd unit."""
     try:
-        return find_program(agent_directories(environ), standard, provider, kind, _is_program)
+        return find_program(agent_directories(environ), standard, provider, agent_type, _is_program)
     except NoSuchAgent:
         return None
 
 
-def providers(environ: Mapping[str, str], agent: str | None = None) -> list[str]:
+def list_providers(environ: Mapping[str, str], agent: str | None = None) -> list[str]:
     """Return the OCF providers or, if `agent` is given, only those that provide it."""
     names = {
         name
@@ -89,16 +91,16 @@ def providers(environ: Mapping[str, str], agent: str | None = None) -> list[str]
         for name in _list_directory(base)
         if is_valid_name("ocf", name) and os.path.isdir(f"{base}/{name}")
     }
-    return sorted(name for name in names if agent is None or path_of(environ, "ocf", name, agent) is not None)
+    return sorted(name for name in names if agent is None or find_agent_path(environ, "ocf", name, agent) is not None)
 
 
-def agents(environ: Mapping[str, str], standard: str, provider: str | None = None) -> list[str]:
+def list_agents(environ: Mapping[str, str], standard: str, provider: str | None = None) -> list[str]:
     if standard == "systemd":
         return _systemd_units()
     if standard == "service":
-        return sorted({*agents(environ, "lsb"), *_systemd_units()})
+        return sorted({*list_agents(environ, "lsb"), *_systemd_units()})
     search_dirs = agent_directories(environ)
-    provider_names = ([provider] if provider else providers(environ)) if standard == "ocf" else [None]
+    provider_names = ([provider] if provider else list_providers(environ)) if standard == "ocf" else [None]
     directories = [
         directory for provider_name in provider_names for directory in search_path(search_dirs, standard, provider_name)
     ]
@@ -130,13 +132,13 @@ def _systemd_units() -> list[str]:
         name
         for directory in programs.UNIT_DIRECTORIES
         for name in _list_directory(directory)
-        if name.endswith(programs.LISTED_UNITS)
+        if name.endswith(programs.COMMON_UNIT_SUFFIXES)
     }
     return sorted(name.removesuffix(programs.SERVICE_SUFFIX) for name in units)
 
 
-def _is_unit(kind: str) -> bool:
-    files = programs.unit_file_names(kind)
+def _is_systemd_unit(agent_type: str) -> bool:
+    files = programs.unit_file_names(agent_type)
     return os.path.isdir(SYSTEMD_RUNTIME_DIR) and any(
         os.path.exists(f"{directory}/{name}") for directory in programs.UNIT_DIRECTORIES for name in files
     )
@@ -148,20 +150,20 @@ def metadata(environ: Mapping[str, str], agent: str) -> str:
     An unknown agent causes CommandFailed(105).
     """
     standard, _, rest = agent.partition(":")
-    provider, _, kind = rest.rpartition(":")
-    if not kind:
+    provider, _, agent_type = rest.rpartition(":")
+    if not agent_type:
         raise CommandFailed(Exit.INVALID_PARAM, f"'{agent}' is not a valid agent specification: class:[provider:]type")
     if standard == "ocf" and not provider:
-        provider = next(iter(providers(environ, kind)), "")
-    path = path_of(environ, standard, provider or None, kind)
+        provider = next(iter(list_providers(environ, agent_type)), "")
+    path = find_agent_path(environ, standard, provider or None, agent_type)
     if path is not None and standard == "ocf":
         return _query_metadata([path, "meta-data"], environ, b"")
     if path is not None and standard == "stonith":
         return _query_metadata([path], environ, b"action=metadata\n")
     if path is not None:
-        return _lsb_metadata(path, kind)
-    if standard in ("systemd", "service") and is_valid_name(standard, kind) and _is_unit(kind):
-        return _plain_metadata(kind, f"systemd unit file for {kind}", "systemd")
+        return _lsb_metadata(path, agent_type)
+    if standard in ("systemd", "service") and is_valid_name(standard, agent_type) and _is_systemd_unit(agent_type):
+        return _metadata_without_parameters(agent_type, f"systemd unit file for {agent_type}", "systemd")
     raise CommandFailed(Exit.NOSUCH, f"Metadata query for {agent} failed: No such device or address")
 
 
@@ -204,10 +206,12 @@ def _lsb_metadata(path: str, name: str) -> str:
             elif line.startswith(("#  ", "#\t")) and last_field:
                 fields[last_field.strip()] = f"{fields[last_field.strip()]} {line[1:].strip()}".strip()
     text = fields.get("Description") or fields.get("Short-Description") or name
-    return _plain_metadata(name, text, "lsb", fields.get("Short-Description"))
+    return _metadata_without_parameters(name, text, "lsb", fields.get("Short-Description"))
 
 
-def _plain_metadata(name: str, description: str, standard: str, short: str | None = None) -> str:
+def _metadata_without_parameters(
+    name: str, description: str, standard: str, short_description: str | None = None
+) -> str:
     actions = "".join(
         f'    <action name="{action}" timeout="{timeout}"{extra}/>\n'
         for action, timeout, extra in (
@@ -225,6 +229,6 @@ def _plain_metadata(name: str, description: str, standard: str, short: str | Non
     return (
         f'<?xml version="1.0"?>\n<resource-agent name="{escape(name)}" version="0.1">\n  <version>1.0</version>\n'
         f'  <longdesc lang="en">{escape(description)}</longdesc>\n'
-        f'  <shortdesc lang="en">{escape(short or description)}</shortdesc>\n  <parameters/>\n  <actions>\n{actions}'
+        f'  <shortdesc lang="en">{escape(short_description or description)}</shortdesc>\n  <parameters/>\n  <actions>\n{actions}'
         f'  </actions>\n  <special tag="{standard.upper()}"/>\n</resource-agent>\n'
     )

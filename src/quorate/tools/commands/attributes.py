@@ -29,7 +29,7 @@ SECTIONS = (*OPTION_SECTIONS, "nodes", "status", "tickets")
 BOOTSTRAP_SET = "cib-bootstrap-options"
 
 
-class Selection(msgspec.Struct, frozen=True, kw_only=True):
+class AttributeSelection(msgspec.Struct, frozen=True, kw_only=True):
     """The attributes that an operation applies to. With neither `name` nor `pattern`, all attributes match."""
 
     section: str
@@ -50,7 +50,7 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MatchedAttribute(msgspec.Struct, frozen=True, kw_only=True):
-    """An attribute that matches a `Selection`."""
+    """An attribute that matches a `AttributeSelection`."""
 
     name: str
     value: str
@@ -66,29 +66,29 @@ def promotion_score_name(resource: str) -> str:
     return f"master-{resource}"
 
 
-def find(backend: Backend, selection: Selection) -> list[MatchedAttribute]:
+def find_attributes(backend: Backend, selection: AttributeSelection) -> list[MatchedAttribute]:
     """Return all matching attributes in document order. An unknown node causes CommandFailed(105)."""
     if selection.section == "status" and backend.live and not selection.utilization:
         return _find_transient(backend, selection)
     return list(_matching_pairs(backend, selection))
 
 
-def _find_transient(backend: Backend, selection: Selection) -> list[MatchedAttribute]:
+def _find_transient(backend: Backend, selection: AttributeSelection) -> list[MatchedAttribute]:
     if selection.name is not None and selection.pair_id is None and selection.set_id is None:
         values = backend.attributes(selection.name, node=selection.node)
         return [MatchedAttribute(name=v.name, value=v.value, host=v.node) for v in values]
     return list(_matching_pairs(backend, selection))
 
 
-def set_value(backend: Backend, selection: Selection, value: str) -> None:
+def set_attribute_value(backend: Backend, selection: AttributeSelection, value: str) -> None:
     """Set one attribute, or all that match a pattern. An ambiguous name causes CommandFailed(109), which lists the
     candidates.
     """
     if selection.pattern is not None:
         for attribute in list(_matching_pairs(backend, selection)):
-            set_value(
+            set_attribute_value(
                 backend,
-                Selection(
+                AttributeSelection(
                     section=selection.section,
                     node=selection.node,
                     name=attribute.name,
@@ -112,17 +112,17 @@ def set_value(backend: Backend, selection: Selection, value: str) -> None:
     existing = _single_match(list(_matching_pairs(backend, selection)))
     if existing is None and selection.pair_id is not None and selection.name is None:
         raise CommandFailed(Exit.NOSUCH, f"There is no attribute with the id {selection.pair_id}")
-    update = _update_document(backend, selection, existing, value)
+    update = _build_update_fragment(backend, selection, existing, value)
     section = "status" if selection.section in ("status", "tickets") else selection.section
     backend.change("modify", section=section, xml=etree.tostring(update), allow_create=True)
 
 
-def _require_name(selection: Selection) -> None:
+def _require_name(selection: AttributeSelection) -> None:
     if not selection.name and not selection.pair_id and not selection.pattern:
         raise CommandFailed(Exit.USAGE, "Give the attribute's name with --name")
 
 
-def delete(backend: Backend, selection: Selection) -> list[MatchedAttribute]:
+def delete_attributes(backend: Backend, selection: AttributeSelection) -> list[MatchedAttribute]:
     """Delete the selected attributes and return them. The list is empty for transient attributes of a live cluster.
 
     Several matches without a pattern cause CommandFailed(109).
@@ -142,11 +142,11 @@ def delete(backend: Backend, selection: Selection) -> list[MatchedAttribute]:
     if selection.pattern is None:
         _single_match(matches)
     for match in matches:
-        _remove(backend, selection.section, match)
+        _delete_nvpair(backend, selection.section, match)
     return matches
 
 
-def _remove(backend: Backend, section: str, attribute: MatchedAttribute) -> None:
+def _delete_nvpair(backend: Backend, section: str, attribute: MatchedAttribute) -> None:
     pair = etree.Element("nvpair", id=attribute.id or "")
     backend.change(
         "delete", section="status" if section in ("status", "tickets") else section, xml=etree.tostring(pair)
@@ -172,7 +172,7 @@ def _single_match(matches: list[MatchedAttribute]) -> MatchedAttribute | None:
     return matches[0] if matches else None
 
 
-def _attribute_sets(backend: Backend, selection: Selection) -> Iterator[etree._Element]:
+def _attribute_sets(backend: Backend, selection: AttributeSelection) -> Iterator[etree._Element]:
     section = selection.section
     if section in OPTION_SECTIONS:
         data = backend.query(section=section, pretty=False)
@@ -200,7 +200,7 @@ def _attribute_sets(backend: Backend, selection: Selection) -> Iterator[etree._E
                 yield from transient.iterchildren(set_tag)
 
 
-def _matching_pairs(backend: Backend, selection: Selection) -> Iterator[MatchedAttribute]:
+def _matching_pairs(backend: Backend, selection: AttributeSelection) -> Iterator[MatchedAttribute]:
     for attribute_set in _attribute_sets(backend, selection):
         if selection.set_id is not None and attribute_set.get("id") != selection.set_id:
             continue
@@ -214,8 +214,8 @@ def _matching_pairs(backend: Backend, selection: Selection) -> Iterator[MatchedA
                 )
 
 
-def _update_document(
-    backend: Backend, selection: Selection, existing: MatchedAttribute | None, value: str
+def _build_update_fragment(
+    backend: Backend, selection: AttributeSelection, existing: MatchedAttribute | None, value: str
 ) -> etree._Element:
     """Return the XML fragment that sets the value when it is merged into its section."""
     section = selection.section

@@ -7,7 +7,7 @@ from lxml import etree
 from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.cib.document import document_digest
 from quorate.model.cib.operations import query_paths
-from quorate.model.migration.old_defaults import move_operations
+from quorate.model.migration.old_defaults import old_default_move_operations
 
 from ..backends import Backend
 from ..backends.searching import run_with_timeout
@@ -16,7 +16,9 @@ from ..failure import CommandFailed, Exit, errno_text
 DANGEROUS_OPERATIONS = ("erase", "upgrade")
 
 
-def read(backend: Backend, *, section: str | None = None, xpath: str | None = None, no_children: bool = False) -> str:
+def read_cib(
+    backend: Backend, *, section: str | None = None, xpath: str | None = None, no_children: bool = False
+) -> str:
     """Return the requested XML, indented. Fail with CommandFailed(105) if nothing matches."""
     data = backend.query(section=section, xpath=xpath, no_children=no_children)
     if data is None:
@@ -24,7 +26,7 @@ def read(backend: Backend, *, section: str | None = None, xpath: str | None = No
     return data.decode()
 
 
-def paths(backend: Backend, xpath: str) -> list[str]:
+def matching_element_paths(backend: Backend, xpath: str) -> list[str]:
     """Return the path of each element that matches `xpath`. Fail with CommandFailed(105) if nothing matches."""
     try:
         document = backend.cib()
@@ -42,7 +44,7 @@ UNSAFE_MESSAGE = (
 )
 
 
-def change(
+def change_cib(
     backend: Backend,
     kind: str,
     *,
@@ -60,7 +62,7 @@ def change(
     backend.change(kind, section=section, xpath=xpath, xml=xml, allow_create=allow_create, forced=forced)
 
 
-def failed_document(kind: str, xml: bytes) -> str:
+def format_already_exists_failure(kind: str, xml: bytes) -> str:
     """Return the <failed> document that cibadmin prints for an object that already exists."""
     root = etree.Element("failed")
     element = parse_fragment(xml)
@@ -87,7 +89,7 @@ def versioned_digest(xml: bytes) -> tuple[str, str]:
     return root.get("crm_feature_set", ""), document_digest(root)
 
 
-def empty(schema: str | None = None) -> str:
+def empty_cib_xml(schema: str | None = None) -> str:
     cib = Cib.empty()
     cib.root.set("epoch", "1")
     if schema:
@@ -95,12 +97,12 @@ def empty(schema: str | None = None) -> str:
     return cib.serialize(pretty=True).decode()
 
 
-def upgrade(backend: Backend) -> None:
+def upgrade_schema(backend: Backend) -> None:
     """Upgrade the configuration to the current schema.
 
     An old configuration keeps some defaults among the cluster options, so those are moved first. Each step preserves
     the meaning of the configuration, in case the next step fails.
     """
-    for step in move_operations(backend.cib()):
+    for step in old_default_move_operations(backend.cib()):
         backend.change(step.kind, section=step.section, xml=step.xml, allow_create=step.allow_create)
     backend.change("upgrade", forced=True)

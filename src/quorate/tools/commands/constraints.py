@@ -23,8 +23,8 @@ from quorate.tools.monitor.formatting import format_iso_time
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit, NotFound
-from ..monitor.resources import display_id, nodes_of
-from ..monitor.status import located_resources, weights_of
+from ..monitor.resources import active_nodes_of, display_id
+from ..monitor.status import constrained_resources, location_scores
 
 
 class NodePreference(msgspec.Struct, frozen=True, kw_only=True):
@@ -61,7 +61,7 @@ class ConstraintTree(msgspec.Struct, kw_only=True):
     is_loop: bool = False
 
 
-def outermost(rsc: Resource) -> Resource:
+def outermost_resource(rsc: Resource) -> Resource:
     return rsc.top_with_bundle
 
 
@@ -76,7 +76,7 @@ def constraint_tree(ws: WorkingSet, rsc: Resource, *, recursive: bool) -> Constr
 def _colocation_branches(
     ws: WorkingSet,
     links: list[ColocationLink],
-    name: str,
+    resource_id: str,
     follows_dependents: bool,
     recursive: bool,
     path_ids: set[str],
@@ -84,7 +84,7 @@ def _colocation_branches(
     branches = []
     for link in links:
         source, target = (link.primary, link.dependent) if follows_dependents else (link.dependent, link.primary)
-        if source != name or target == name:
+        if source != resource_id or target == resource_id:
             continue
         if target in path_ids:
             branches.append((link, ConstraintTree(resource=target, is_loop=True)))
@@ -100,15 +100,15 @@ def _colocation_branches(
     return branches
 
 
-def node_preferences(ws: WorkingSet, name: str) -> list[NodePreference]:
+def node_preferences(ws: WorkingSet, resource_id: str) -> list[NodePreference]:
     """Return a resource's location scores by constraint and node, evaluated at the current time."""
     preferences = []
     # in the order that Pacemaker lists them
     for location in reversed(ws.cib.findall("configuration/constraints/rsc_location")):
-        if not any(rsc.id == name for rsc in located_resources(ws, location)):
+        if not any(rsc.id == resource_id for rsc in constrained_resources(ws, location)):
             continue
-        for id, node, weight, _ in reversed(list(weights_of(ws, location))):
-            preferences.append(NodePreference(id=id, resource=name, node=node.name, score=format_score(weight)))
+        for id, node, weight, _ in reversed(list(location_scores(ws, location))):
+            preferences.append(NodePreference(id=id, resource=resource_id, node=node.name, score=format_score(weight)))
     return preferences
 
 
@@ -183,7 +183,7 @@ def _normalize_role(text: str | None) -> str | None:
 # expression.
 
 
-class Ban(msgspec.Struct, frozen=True, kw_only=True):
+class CreatedBan(msgspec.Struct, frozen=True, kw_only=True):
     """A ban constraint that was just created. The caller warns the user about it."""
 
     id: str
@@ -220,11 +220,11 @@ def require_node(ws: WorkingSet, name: str) -> str:
 def _active_nodes(rsc: Resource, promoted: bool) -> list[str]:
     """Return the nodes on which a resource is active or, if `promoted` is set, promoted."""
     if not promoted:
-        return [node.name for node in nodes_of(rsc)]
+        return [node.name for node in active_nodes_of(rsc)]
     return [node.name for child in rsc.children for node in child.running_on if child.role is Role.PROMOTED]
 
 
-def move(
+def move_resource(
     backend: Backend,
     ws: WorkingSet,
     rsc: Resource,
@@ -233,7 +233,7 @@ def move(
     promoted: bool = False,
     until: int | None = None,
     force: bool = False,
-) -> Ban | None:
+) -> CreatedBan | None:
     """Create a constraint that prefers `node`.
 
     With `force`, also ban the node on which the resource runs now, unless that is `node`, and return the ban.
@@ -253,7 +253,7 @@ def move(
         )
     if len(active_nodes) == 1 and active_nodes[0] == node and not force:
         raise CommandFailed(Exit.EXISTS, f"{name} is already active on {node}: Requested item already exists")
-    _delete_conflicting(backend, name, prefer=True, banned_nodes=(node,), ws=ws)
+    _delete_conflicting(backend, name, delete_preference=True, banned_nodes=(node,), ws=ws)
     location = _new_location(f"cli-prefer-{name}", name, promoted)
     if until is None:
         location.set("node", node)
@@ -264,13 +264,13 @@ def move(
         _add_end_date(rule, f"cli-prefer-lifetime-end-{name}", until)
     backend.change("modify", section="constraints", xml=_serialize_in_section(location), allow_create=True)
     if force and len(active_nodes) == 1 and active_nodes[0] != node:
-        return ban(backend, ws, rsc, active_nodes[0], promoted=promoted, until=until)
+        return ban_resource(backend, ws, rsc, active_nodes[0], promoted=promoted, until=until)
     return None
 
 
-def move_away(
+def ban_from_current_node(
     backend: Backend, ws: WorkingSet, rsc: Resource, *, promoted: bool = False, until: int | None = None
-) -> Ban:
+) -> CreatedBan:
     """Ban a resource from the node on which it runs. Fail with CommandFailed(64) unless there is exactly one such node."""
     name = display_id(rsc)
     active_nodes = _active_nodes(rsc, promoted)
@@ -283,12 +283,12 @@ def move_away(
             f"{' (promoted in ' + str(len(_active_nodes(rsc, True))) + ')' if rsc.promotable else ''}.\n"
             f"To prevent '{name}' from running on a specific location, specify a node.",
         )
-    return ban(backend, ws, rsc, active_nodes[0], promoted=promoted, until=until)
+    return ban_resource(backend, ws, rsc, active_nodes[0], promoted=promoted, until=until)
 
 
-def ban(
+def ban_resource(
     backend: Backend, ws: WorkingSet, rsc: Resource, node: str, *, promoted: bool = False, until: int | None = None
-) -> Ban:
+) -> CreatedBan:
     node = require_node(ws, node)
     name = display_id(rsc)
     id = f"cli-ban-{name}-on-{node}"
@@ -301,27 +301,27 @@ def ban(
         _add_node_expression(rule, f"{id}-expr", node)
         _add_end_date(rule, f"{id}-lifetime", until)
     backend.change("modify", section="constraints", xml=_serialize_in_section(location), allow_create=True)
-    return Ban(id=id, resource=name, node=node, promoted=promoted)
+    return CreatedBan(id=id, resource=name, node=node, promoted=promoted)
 
 
-def clear(
+def clear_move_constraints(
     backend: Backend,
     ws: WorkingSet,
     resource: str,
     *,
     node: str | None = None,
     force: bool = False,
-    expired: bool = False,
+    only_expired: bool = False,
 ) -> list[str]:
     """Remove the move and ban constraints of a resource, and return their ids."""
-    constraints = _constraints(backend)
+    constraints = _constraints_section(backend)
     ids: list[str] = []
     for location in constraints.iterfind("rsc_location"):
         id = str(location.get("id", ""))
         is_prefer, is_ban = id == f"cli-prefer-{resource}", id.startswith(f"cli-ban-{resource}-on-")
         if not is_prefer and not is_ban:
             continue
-        if expired:
+        if only_expired:
             if _has_expired(location, ws.now):
                 ids.append(id)
         elif node is None or _refers_to_node(location, node) or (is_prefer and force):
@@ -332,17 +332,19 @@ def clear(
 
 
 def _delete_conflicting(
-    backend: Backend, resource: str, *, prefer: bool, banned_nodes: tuple[str, ...], ws: WorkingSet
+    backend: Backend, resource: str, *, delete_preference: bool, banned_nodes: tuple[str, ...], ws: WorkingSet
 ) -> None:
     """Delete the constraints that conflict with a new preference: the old preference, and any ban of the target node."""
-    existing_ids = {str(e.get("id")) for e in _constraints(backend).iterfind("rsc_location")}
-    conflicting_ids = [f"cli-prefer-{resource}"] * prefer + [f"cli-ban-{resource}-on-{node}" for node in banned_nodes]
+    existing_ids = {str(e.get("id")) for e in _constraints_section(backend).iterfind("rsc_location")}
+    conflicting_ids = [f"cli-prefer-{resource}"] * delete_preference + [
+        f"cli-ban-{resource}-on-{node}" for node in banned_nodes
+    ]
     for id in conflicting_ids:
         if id in existing_ids:
             backend.change("delete", section="constraints", xml=etree.tostring(etree.Element("rsc_location", id=id)))
 
 
-def _constraints(backend: Backend) -> etree._Element:
+def _constraints_section(backend: Backend) -> etree._Element:
     return parse_fragment(backend.query(section="constraints", pretty=False) or b"<constraints/>")
 
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.model.agents import fence_input
+from quorate.model.agents import format_fence_agent_input
 from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import ordered_sets
 from quorate.model.fencing.devices import parameters_for_agent
@@ -24,12 +24,12 @@ from ..backends import Backend
 from ..failure import CommandFailed, Exit, NotFound
 from . import agents
 
-AGENT_SECONDS = 20.0
+AGENT_TIMEOUT_SECONDS = 20.0
 SECRET_PLACEHOLDER = "lrm://"  # the placeholder for a value that is stored outside the CIB
-MARGIN_SECONDS = 10.0  # added to the client's timeout, so that the manager's expires first
+TIMEOUT_MARGIN_SECONDS = 10.0  # added to the client's timeout, so that the manager's expires first
 
 
-def devices(backend: Backend, target: str | None = None) -> list[str]:
+def list_fence_devices(backend: Backend, target: str | None = None) -> list[str]:
     """Return the registered devices or, if `target` is given, those that can fence it. An unknown node has none."""
     try:
         data = backend.request("fence-devices", target=target).data
@@ -41,11 +41,11 @@ def devices(backend: Backend, target: str | None = None) -> list[str]:
 
 
 def require_device(backend: Backend, name: str) -> None:
-    if name not in devices(backend):
+    if name not in list_fence_devices(backend):
         raise CommandFailed(Exit.NOSUCH, f"There is no fence device '{name}'")
 
 
-def fence(
+def fence_node(
     backend: Backend,
     target: str,
     action: str,
@@ -61,7 +61,7 @@ def fence(
     """
     backend.request(
         "fence",
-        timeout=timeout_ms / 1000 + max(0, delay_ms) / 1000 + MARGIN_SECONDS,
+        timeout=timeout_ms / 1000 + max(0, delay_ms) / 1000 + TIMEOUT_MARGIN_SECONDS,
         **({"client": f"stonith_admin.{tag}"} if tag else {}),
         target=target,
         action=action,
@@ -71,7 +71,7 @@ def fence(
     )
 
 
-def confirm(backend: Backend, target: str, *, forced: bool = False) -> None:
+def confirm_node_down(backend: Backend, target: str, *, forced: bool = False) -> None:
     """Record the operator's confirmation that a node is off. `forced` overrides evidence that the node is alive."""
     backend.request("confirm", target=target, forced=forced)
 
@@ -88,7 +88,7 @@ def false_confirmation_warning(backend: Backend, target: str) -> str:
     except CommandFailed:
         return ""
     holdings = [won.parse_attribute(attribute.value) for attribute in values]
-    if any(holding.keys for holding in holdings):
+    if any(holding.won_keys for holding in holdings):
         return (
             f"According to the store, a primary ran on {target}, such as that of a database. Another node may be "
             f"primary now. If {target} only "
@@ -102,12 +102,12 @@ def false_confirmation_warning(backend: Backend, target: str) -> str:
     return ""
 
 
-def history(backend: Backend, target: str | None) -> list[protocol.FenceRecord]:
+def fencing_history(backend: Backend, target: str | None) -> list[protocol.FenceRecord]:
     """Return the fencing records of `target`, or of all nodes if it is None, newest first."""
     return newest_first(r for r in backend.status(cib=False).fences if target is None or r.target == target)
 
 
-def clear_history(backend: Backend, target: str | None) -> None:
+def clear_fencing_history(backend: Backend, target: str | None) -> None:
     backend.request("fence-history", target=target, clear=True)
 
 
@@ -119,29 +119,29 @@ class FenceAgentResult(msgspec.Struct, frozen=True, kw_only=True):
     errors: str
 
     @property
-    def reason(self) -> str:
+    def failure_reason(self) -> str:
         lines = [line.strip() for line in (self.errors or self.output).splitlines() if line.strip()]
         return "no answer in time" if self.rc is None else lines[-1] if lines else f"exit code {self.rc}"
 
 
-def run_agent(agent: str, action: str, parameters: Mapping[str, str], seconds: float) -> FenceAgentResult:
+def run_fence_agent(agent: str, action: str, parameters: Mapping[str, str], timeout_s: float) -> FenceAgentResult:
     """Run a fence agent on this machine. Fail with CommandFailed(105) if it is not installed.
 
     `parameters` are all parameters of the device. Those that are not meant for the agent are filtered out.
     """
-    path = agents.path_of({}, "stonith", None, agent)
+    path = agents.find_agent_path({}, "stonith", None, agent)
     if path is None:
         raise NotFound(f"Agent {agent} not found")
     environment = {"PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"), "LC_ALL": "C"}
     try:
         process = subprocess.run(
             [path],
-            input=fence_input({**parameters_for_agent(parameters), "action": action}).decode(),
+            input=format_fence_agent_input({**parameters_for_agent(parameters), "action": action}).decode(),
             capture_output=True,
             text=True,
             errors="replace",
             env=environment,
-            timeout=seconds,
+            timeout=timeout_s,
             check=False,
         )
     except subprocess.TimeoutExpired:
@@ -168,7 +168,7 @@ def device_configuration(cib: Cib, device: str) -> tuple[str, dict[str, str]] | 
     return (primitive.get("type") or source.get("type") or "", parameters)
 
 
-def monitor_device(backend: Backend, device: str, seconds: float = AGENT_SECONDS) -> FenceAgentResult | None:
+def monitor_device(backend: Backend, device: str, timeout_s: float = AGENT_TIMEOUT_SECONDS) -> FenceAgentResult | None:
     """Run a device's monitor action on this machine. Return None if its parameters are not available here, for example
     secrets.
     """
@@ -178,4 +178,4 @@ def monitor_device(backend: Backend, device: str, seconds: float = AGENT_SECONDS
         return None
     agent, parameters = configuration
     action = parameters.get("pcmk_monitor_action") or "monitor"
-    return run_agent(agent, action, parameters, seconds)
+    return run_fence_agent(agent, action, parameters, timeout_s)

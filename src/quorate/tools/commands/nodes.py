@@ -35,7 +35,7 @@ class MemberEntry(msgspec.Struct, frozen=True, kw_only=True):
     state: str  # "member" or "lost"
 
 
-def list_nodes(backend: Backend, *, remote: bool = True) -> list[NodeEntry]:
+def list_nodes(backend: Backend, *, include_remote: bool = True) -> list[NodeEntry]:
     """Return the configured nodes in document order, then the remote and guest nodes that only resources define.
 
     The guest nodes of bundles are left out.
@@ -46,8 +46,8 @@ def list_nodes(backend: Backend, *, remote: bool = True) -> list[NodeEntry]:
         name = element.get("uname") or element.get("id") or ""
         kind = "remote" if element.get("type") in ("remote", "ping") else "cluster"
         by_name[name] = NodeEntry(id=element.get("id", name), name=name, kind=kind)
-    if remote:
-        for name, kind in remote_names(backend, bundles=False).items():
+    if include_remote:
+        for name, kind in remote_node_kinds(backend, include_bundles=False).items():
             existing = by_name.get(name)
             by_name[name] = NodeEntry(
                 id=existing.id if existing else name, name=name, kind=kind, is_configured=existing is not None
@@ -55,7 +55,7 @@ def list_nodes(backend: Backend, *, remote: bool = True) -> list[NodeEntry]:
     return list(by_name.values())
 
 
-def remote_names(backend: Backend, *, bundles: bool = True) -> dict[str, str]:
+def remote_node_kinds(backend: Backend, *, include_bundles: bool = True) -> dict[str, str]:
     """Return the kind ("remote" or "guest") of each node that a resource defines, by node name."""
     data = backend.query(section="resources", pretty=False)
     names: dict[str, str] = {}
@@ -63,7 +63,7 @@ def remote_names(backend: Backend, *, bundles: bool = True) -> dict[str, str]:
         return names
     for element in parse_fragment(data).iter("primitive", "bundle"):
         if element.tag == "bundle":
-            names |= dict.fromkeys(nodes_of(element) if bundles else (), "guest")
+            names |= dict.fromkeys(nodes_of(element) if include_bundles else (), "guest")
         elif element.get("type") == "remote" and element.get("provider") == "pacemaker":
             names[element.get("id", "")] = "remote"
         else:
@@ -75,39 +75,39 @@ def remote_names(backend: Backend, *, bundles: bool = True) -> dict[str, str]:
 def require_node(backend: Backend, name: str | None) -> NodeEntry:
     """Return the node called `name`, or the local node for None. Raises CommandFailed(105) if the node is unknown."""
     node_name = name or backend.local_node()
-    configured_nodes = list_nodes(backend, remote=False)
+    configured_nodes = list_nodes(backend, include_remote=False)
     for entry in configured_nodes:
         if entry.name == node_name:
             return entry
     caseless_matches = [entry for entry in configured_nodes if entry.name.lower() == node_name.lower()]
     if len(caseless_matches) == 1:
         return caseless_matches[0]
-    kind = remote_names(backend).get(node_name)
+    kind = remote_node_kinds(backend).get(node_name)
     if kind is not None:
         return NodeEntry(id=node_name, name=node_name, kind=kind, is_configured=False)
     raise NoSuchNode(node_name)
 
 
-def members(backend: Backend) -> list[MemberEntry]:
+def list_members(backend: Backend) -> list[MemberEntry]:
     """Return all nodes that the cluster knows as cluster nodes, sorted by id."""
     status = backend.status(cib=False)
     return [
-        MemberEntry(id=n.id, name=n.name, state="member" if n.in_view and n.manager else "lost")
+        MemberEntry(id=n.id, name=n.name, state="member" if n.in_view and n.has_manager else "lost")
         for n in sorted(status.nodes, key=lambda n: n.id)
     ]
 
 
-def name_for_id(backend: Backend, node_id: str) -> str:
+def node_name_for_id(backend: Backend, node_id: str) -> str:
     """Return the name of the node with this id. Raises CommandFailed(68) for an unknown id, (64) for a malformed one."""
     if not node_id.isdecimal() or parse_digits(node_id) == 0:
         raise CommandFailed(Exit.USAGE, f"Invalid node ID '{node_id}'")
-    for member in members(backend):
+    for member in list_members(backend):
         if member.id == parse_digits(node_id):
             return member.name
     raise CommandFailed(Exit.NOHOST, "Node is not known to cluster")
 
 
-def remove(backend: Backend, name: str, *, forced: bool = False) -> None:
+def remove_node(backend: Backend, name: str, *, forced: bool = False) -> None:
     backend.request("node-remove", node=name, forced=forced)
 
 

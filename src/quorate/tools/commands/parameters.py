@@ -15,7 +15,7 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.facts.activity import format_release_advice, holding_node
+from quorate.core.scheduler.facts.activity import departed_node_running, format_departed_node_advice
 from quorate.core.scheduler.working_set.parts import primitives_below
 from quorate.model.cib import parse_fragment
 from quorate.model.cib.nvpairs import pairs_in
@@ -23,25 +23,25 @@ from quorate.model.escaping import escape_one_line
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit
-from .resources import INSTANCE, META, RESOURCE_TAGS, element_of, find
+from .resources import INSTANCE, META, RESOURCE_TAGS, lookup_resource, resource_element
 
 CLONE_TAGS = ("clone", "master")
-# The meta attributes for which `require_effective` checks every member.
+# The meta attributes for which `require_meta_in_effect` checks every member.
 CHECKED_META_ATTRIBUTES = ("target-role", "is-managed", "maintenance")
 
 
 class ParameterChange(msgspec.Struct, frozen=True, kw_only=True):
     """One attribute (nvpair) that was set or deleted."""
 
-    owner: str  # The resource that was changed.
-    id: str
+    resource_id: str  # The resource that was changed.
+    pair_id: str
     set_id: str | None  # The id of the set, if the pair is new or the caller named a set.
     name: str
     value: str | None
     old_value: str | None = None
     note: str = ""  # For the user: which other values exist, or why a different resource was changed.
-    tag: str = ""  # The XML tag of that resource.
-    kind: str = INSTANCE  # The XML tag of the attribute set that holds the value.
+    resource_tag: str = ""  # The XML tag of that resource.
+    set_tag: str = INSTANCE  # The XML tag of the attribute set that holds the value.
     containing_set_id: str = ""  # The id of that attribute set.
 
 
@@ -66,12 +66,12 @@ def set_parameter(
     only_this_resource = force or set_id is not None or pair_id is not None
     changes = []
     for index, resource_name in enumerate(names):
-        element = element_of(backend, resource_name)
-        targets = [(element, "")] if only_this_resource else _targets(element, name, kind, "update")
+        element = resource_element(backend, resource_name)
+        targets = [(element, "")] if only_this_resource else _elements_to_change(element, name, kind, "update")
         ids = (None, None) if index else (set_id, pair_id)
         updates = [
             _build_update(target, name, value, kind, *ids, note)
-            for target, note in _with_duplicates_note(targets, name, kind, only_this_resource)
+            for target, note in _add_duplicates_note(targets, name, kind, only_this_resource)
         ]
         for update, _ in updates:
             backend.change("modify", section="resources", xml=etree.tostring(update))
@@ -94,16 +94,16 @@ def delete_parameter(
 
     With `force`, only this resource is changed, not its parent or members.
     """
-    element = element_of(backend, resource)
-    targets = [(element, "")] if force else _targets(element, name, kind, "delete")
+    element = resource_element(backend, resource)
+    targets = [(element, "")] if force else _elements_to_change(element, name, kind, "delete")
     changes = []
-    for target, note in _with_duplicates_note(targets, name, kind, force or set_id is not None or pair_id is not None):
+    for target, note in _add_duplicates_note(targets, name, kind, force or set_id is not None or pair_id is not None):
         pairs = pairs_in(target, name, kind, set_id, pair_id)
-        _refuse_several(pairs, name)
+        _refuse_multiple_matches(pairs, name)
         changes += [
             ParameterChange(
-                owner=str(target.get("id")),
-                id=str(pair.get("id")),
+                resource_id=str(target.get("id")),
+                pair_id=str(pair.get("id")),
                 set_id=set_id,
                 name=name,
                 value=None,
@@ -113,7 +113,7 @@ def delete_parameter(
             for pair in pairs
         ]
     for change in changes:
-        backend.change("delete", section="resources", xml=etree.tostring(etree.Element("nvpair", id=change.id)))
+        backend.change("delete", section="resources", xml=etree.tostring(etree.Element("nvpair", id=change.pair_id)))
     return changes
 
 
@@ -122,7 +122,7 @@ def set_meta_temporarily(backend: Backend, resource: str, name: str, value: str)
 
     Nothing is changed, and the list is empty, if all of `resource` already has this value.
     """
-    targets = _targets(element_of(backend, resource), name, META, "update")
+    targets = _elements_to_change(resource_element(backend, resource), name, META, "update")
     updates = [_build_update(target, name, value, META, None, None, note) for target, note in targets]
     if updates[-1][1].old_value == value:
         return []
@@ -136,16 +136,22 @@ def revert_changes(backend: Backend, changes: list[ParameterChange], kind: str) 
     """Restore the values that `changes` replaced, and delete the attributes that they added."""
     for change in changes:
         if change.old_value is None:
-            delete_parameter(backend, change.owner, change.name, kind=kind, pair_id=change.id, force=True)
+            delete_parameter(backend, change.resource_id, change.name, kind=kind, pair_id=change.pair_id, force=True)
         else:
             set_parameter(
-                backend, change.owner, change.name, change.old_value, kind=kind, pair_id=change.id, force=True
+                backend,
+                change.resource_id,
+                change.name,
+                change.old_value,
+                kind=kind,
+                pair_id=change.pair_id,
+                force=True,
             )
 
 
-def require_effective(ws: WorkingSet, resource: str, name: str, value: str) -> None:
+def require_meta_in_effect(ws: WorkingSet, resource: str, name: str, value: str) -> None:
     """Raise CommandFailed if a primitive in `resource` still uses another value of a meta attribute that was just set."""
-    rsc = find(ws, resource)
+    rsc = lookup_resource(ws, resource)
     if name not in CHECKED_META_ATTRIBUTES or rsc is None:  # a template runs nowhere
         return
     overriding_ids = sorted(
@@ -169,7 +175,7 @@ def format_no_effect_reason(ws: WorkingSet, resource: str, role: str) -> str:
 
     Return "" if it does take effect.
     """
-    rsc = find(ws, resource)
+    rsc = lookup_resource(ws, resource)
     unmanaged_primitives = (
         [
             primitive
@@ -182,22 +188,28 @@ def format_no_effect_reason(ws: WorkingSet, resource: str, role: str) -> str:
     names = ", ".join(sorted({primitive.id for primitive in unmanaged_primitives}))
     if not names:
         return ""
-    if holder := next(
-        (node for primitive in unmanaged_primitives if primitive.blocked and (node := holding_node(ws, primitive))),
+    if blocking_node := next(
+        (
+            node
+            for primitive in unmanaged_primitives
+            if primitive.blocked and (node := departed_node_running(ws, primitive))
+        ),
         None,
     ):
-        return f"nothing changes for {names}: {format_release_advice(holder)}"
+        return f"nothing changes for {names}: {format_departed_node_advice(blocking_node)}"
     if any(primitive.blocked for primitive in unmanaged_primitives):
         return f"nothing changes for {names}: blocked by a failure until `crm resource cleanup {resource}`"
     return f"nothing changes for {names} before it is managed again (maintenance, is-managed)"
 
 
-def _targets(element: etree._Element, name: str, kind: str, verb: str) -> list[tuple[etree._Element, str]]:
+def _elements_to_change(
+    element: etree._Element, name: str, set_tag: str, verb: str
+) -> list[tuple[etree._Element, str]]:
     """Return the elements whose attribute must change so that the value applies to all of `element`.
 
     Inner elements come first. Each comes with a note for the user.
     """
-    if kind != META:
+    if set_tag != META:
         return [(element, "")]
     note = ""
     parent = element.getparent()
@@ -214,8 +226,8 @@ def _targets(element: etree._Element, name: str, kind: str, verb: str) -> list[t
     return [*((member, "") for member in overriding_members), (element, note)]
 
 
-def _with_duplicates_note(
-    targets: list[tuple[etree._Element, str]], name: str, kind: str, only_this_resource: bool
+def _add_duplicates_note(
+    targets: list[tuple[etree._Element, str]], name: str, set_tag: str, only_this_resource: bool
 ) -> list[tuple[etree._Element, str]]:
     """Return `targets`, with a list of all values added to the first note if a clone and its members have several.
 
@@ -225,9 +237,9 @@ def _with_duplicates_note(
     clone = next(
         (candidate for candidate in (element, *element.iterancestors(*CLONE_TAGS)) if candidate.tag in CLONE_TAGS), None
     )
-    if kind != META or only_this_resource or clone is None:
+    if set_tag != META or only_this_resource or clone is None:
         return targets
-    pairs = [pair for owner in (*_descendants(clone), clone) for pair in pairs_in(owner, name, kind, None, None)]
+    pairs = [pair for owner in (*_descendants(clone), clone) for pair in pairs_in(owner, name, set_tag, None, None)]
     if len(pairs) < 2:
         return targets
     return [(element, _format_matches(pairs, name) + (f"\n{note}" if note else "")), *targets[1:]]
@@ -283,32 +295,32 @@ def _colocated_resources(backend: Backend, name: str) -> list[str]:
 
 
 def _build_update(
-    element: etree._Element, name: str, value: str, kind: str, set_id: str | None, pair_id: str | None, note: str
+    element: etree._Element, name: str, value: str, set_tag: str, set_id: str | None, pair_id: str | None, note: str
 ) -> tuple[etree._Element, ParameterChange]:
     """Return the XML to merge into the configuration, and a description of the change for the user."""
-    pairs = pairs_in(element, name, kind, set_id, pair_id)
-    _refuse_several(pairs, name)
-    owner = str(element.get("id"))
-    update = etree.Element(element.tag, id=owner)
+    pairs = pairs_in(element, name, set_tag, set_id, pair_id)
+    _refuse_multiple_matches(pairs, name)
+    resource_id = str(element.get("id"))
+    update = etree.Element(element.tag, id=resource_id)
     if pairs:
         containing_set_id, id = _set_id_of(pairs[0]), str(pairs[0].get("id"))
     else:
-        containing_set_id = set_id or f"{owner}-{kind}"
+        containing_set_id = set_id or f"{resource_id}-{set_tag}"
         id = pair_id or f"{containing_set_id}-{name}"
-    pair = etree.SubElement(etree.SubElement(update, kind, id=containing_set_id), "nvpair", id=id)
+    pair = etree.SubElement(etree.SubElement(update, set_tag, id=containing_set_id), "nvpair", id=id)
     pair.set("name", name)
     pair.set("value", value)
     old_value = pairs[0].get("value") if pairs else None
     return update, ParameterChange(
-        owner=owner,
-        id=id,
+        resource_id=resource_id,
+        pair_id=id,
         set_id=None if pairs else containing_set_id,
         name=name,
         value=value,
         old_value=old_value,
         note=note,
-        tag=str(element.tag),
-        kind=kind,
+        resource_tag=str(element.tag),
+        set_tag=set_tag,
         containing_set_id=containing_set_id,
     )
 
@@ -318,7 +330,7 @@ def _set_id_of(pair: etree._Element) -> str:
     return "" if attribute_set is None else str(attribute_set.get("id"))
 
 
-def _refuse_several(pairs: list[etree._Element], name: str) -> None:
+def _refuse_multiple_matches(pairs: list[etree._Element], name: str) -> None:
     if len(pairs) < 2:
         return
     raise CommandFailed(

@@ -24,15 +24,15 @@ from quorate.model.words import in_words
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit, NotFound
-from ..monitor.resources import bundle_parts, nodes_of
+from ..monitor.resources import active_nodes_of, bundle_parts
 
 INSTANCE, META, UTILIZATION = "instance_attributes", "meta_attributes", "utilization"
-ELEMENT = "element"  # used in place of a set tag, for the attributes of the resource's XML element itself
-POLL_INTERVAL_MS = 250  # the interval at which `wait_for` polls
+XML_ATTRIBUTES = "element"  # used in place of a set tag, for the attributes of the resource's XML element itself
+POLL_INTERVAL_MS = 250  # the interval at which `wait_for_condition` polls
 RESOURCE_TAGS = ("primitive", "group", "clone", "master", "bundle", "template")
 
 
-class Location(msgspec.Struct, frozen=True, kw_only=True):
+class ResourceLocation(msgspec.Struct, frozen=True, kw_only=True):
     """A node on which a resource runs, and whether it is promoted there."""
 
     node: str
@@ -59,7 +59,7 @@ def load_working_set(backend: Backend, now: int) -> WorkingSet:
     return unpack(backend.cib().root, now)
 
 
-def require_state(backend: Backend, ws: WorkingSet) -> WorkingSet:
+def require_status_visible(backend: Backend, ws: WorkingSet) -> WorkingSet:
     """Return `ws` if the user may see the cluster's status, else raise CommandFailed(4).
 
     Resources that ACLs hide must not be reported as stopped. A node that has not joined the cluster yet has no status
@@ -76,23 +76,23 @@ def not_found_error(name: str) -> CommandFailed:
     return NotFound(f"Resource '{name}' not found")
 
 
-def require(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource:
+def require_resource(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource:
     """Return the resource with this id, or an instance of the clone whose instances share this name.
 
     With `anonymous`, a shared name matches anonymous clones only. Raises CommandFailed(105).
     """
-    rsc = find(ws, name, anonymous=anonymous)
+    rsc = lookup_resource(ws, name, anonymous=anonymous)
     if rsc is None:
         raise not_found_error(name)
     return rsc
 
 
-def require_whole(ws: WorkingSet, name: str) -> Resource:
+def require_whole_resource(ws: WorkingSet, name: str) -> Resource:
     """Return the resource with this id, but refuse a single clone instance.
 
     Constraints and target roles cannot apply to a single instance. Raises CommandFailed(2, 105).
     """
-    rsc = require(ws, name, anonymous=True)
+    rsc = require_resource(ws, name, anonymous=True)
     if ":" in name and rsc.enclosing_clone is not None:
         clone_id = rsc.enclosing_clone.id
         raise CommandFailed(
@@ -101,8 +101,8 @@ def require_whole(ws: WorkingSet, name: str) -> Resource:
     return rsc
 
 
-def find(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource | None:
-    """Look a resource up like `require`, but return None if there is none."""
+def lookup_resource(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource | None:
+    """Look a resource up like `require_resource`, but return None if there is none."""
     exact_match = ws.resource_by_id.get(name)
     if exact_match is not None:
         return exact_match
@@ -112,7 +112,7 @@ def find(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource | No
     return None
 
 
-def locations(rsc: Resource, name: str) -> list[Location]:
+def resource_locations(rsc: Resource, name: str) -> list[ResourceLocation]:
     """Return where the resource runs. For a clone, or if `name` is the shared name of its instances, cover all
     instances.
     """
@@ -120,26 +120,32 @@ def locations(rsc: Resource, name: str) -> list[Location]:
     if collective is not None and (
         collective is rsc or (collective.kind is ResourceVariant.CLONE and name == rsc.history_id != rsc.id)
     ):
-        result = [_location(node, child) for child in collective.children for node in nodes_of(child)]
+        instance_locations = [
+            _location(node, child) for child in collective.children for node in active_nodes_of(child)
+        ]
         if collective.kind is ResourceVariant.BUNDLE:
-            result = [_location(node, part) for part in bundle_parts(collective) for node in part.running_on]
-        return result[::-1]  # the last instance comes first, as in crm_resource
-    return [_location(node, rsc) for node in reversed(nodes_of(rsc))]
+            instance_locations = [
+                _location(node, part) for part in bundle_parts(collective) for node in part.running_on
+            ]
+        return instance_locations[::-1]  # the last instance comes first, as in crm_resource
+    return [_location(node, rsc) for node in reversed(active_nodes_of(rsc))]
 
 
-def _location(node: Node, rsc: Resource) -> Location:
-    return Location(node=node.name, promoted=rsc.kind is ResourceVariant.PRIMITIVE and rsc.role is Role.PROMOTED)
+def _location(node: Node, rsc: Resource) -> ResourceLocation:
+    return ResourceLocation(
+        node=node.name, promoted=rsc.kind is ResourceVariant.PRIMITIVE and rsc.role is Role.PROMOTED
+    )
 
 
-def raw_names(ws: WorkingSet) -> list[str]:
+def all_primitive_ids(ws: WorkingSet) -> list[str]:
     """Return the ids of all primitives. Each clone instance is listed under its own id."""
     names: list[str] = []
     for rsc in ws.resources:
-        _collect_raw(rsc, names)
+        _collect_primitive_ids(rsc, names)
     return names
 
 
-def _collect_raw(rsc: Resource, names: list[str]) -> None:
+def _collect_primitive_ids(rsc: Resource, names: list[str]) -> None:
     if rsc.kind is ResourceVariant.PRIMITIVE:
         names.append(rsc.id)
         return
@@ -149,10 +155,12 @@ def _collect_raw(rsc: Resource, names: list[str]) -> None:
         names += [r.child.id for r in rsc.bundle.replicas if r.child is not None]
         return
     for child in rsc.children:
-        _collect_raw(child, names)
+        _collect_primitive_ids(child, names)
 
 
-def operations(ws: WorkingSet, *, resource: str | None, node: str | None, active: bool) -> Iterator[RecordedOperation]:
+def recorded_operations(
+    ws: WorkingSet, *, resource: str | None, node: str | None, since_last_start: bool
+) -> Iterator[RecordedOperation]:
     """Yield the recorded operations node by node, in call order."""
     for state in ws.cib.iterfind("status/node_state"):
         state_node = ws.node_by_name.get(state.get("uname", "")) or ws.node_by_id.get(state.get("id", ""))
@@ -163,19 +171,21 @@ def operations(ws: WorkingSet, *, resource: str | None, node: str | None, active
         for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):
             if resource is not None and entry.get("id") != resource:
                 continue
-            yield from _entry_operations(ws, state_node, entry, active)
+            yield from _entry_operations(ws, state_node, entry, since_last_start)
 
 
-def _entry_operations(ws: WorkingSet, node: Node, entry: etree._Element, active: bool) -> Iterator[RecordedOperation]:
+def _entry_operations(
+    ws: WorkingSet, node: Node, entry: etree._Element, since_last_start: bool
+) -> Iterator[RecordedOperation]:
     name = entry.get("id", "")
-    rsc = find(ws, name)
+    rsc = lookup_resource(ws, name)
     agent = ":".join(p for p in (entry.get("class"), entry.get("provider"), entry.get("type")) if p)
     ordered_ops = sorted(entry.iterfind("lrm_rsc_op"), key=lambda op: parse_integer(op.get("call-id", "")) or 0)
-    if active:
+    if since_last_start:
         # imported late, so that crmadmin starts faster
-        from quorate.core.scheduler.facts.history_entries import active_span
+        from quorate.core.scheduler.facts.history_entries import last_start_and_stop_positions
 
-        start, stop = active_span(ordered_ops)
+        start, stop = last_start_and_stop_positions(ordered_ops)
         ordered_ops = [] if start < stop else ordered_ops[max(start, 0) :]
     for op in ordered_ops:
         last_change_text = op.get("last-rc-change")
@@ -193,11 +203,11 @@ def _entry_operations(ws: WorkingSet, node: Node, entry: etree._Element, active:
         )
 
 
-def parameter(ws: WorkingSet, rsc: Resource, name: str, kind: str) -> tuple[str | None, bool]:
+def parameter_value(ws: WorkingSet, rsc: Resource, name: str, kind: str) -> tuple[str | None, bool]:
     """Return an attribute's value, and whether the lookup ignored the node because the resource is active on several."""
-    if kind == ELEMENT:
+    if kind == XML_ATTRIBUTES:
         return rsc.xml.get(name), False
-    nodes = nodes_of(rsc)
+    nodes = active_nodes_of(rsc)
     is_on_several_nodes = len(nodes) > 1
     node = nodes[0] if len(nodes) == 1 else None
     if kind == META:
@@ -210,7 +220,7 @@ def parameter(ws: WorkingSet, rsc: Resource, name: str, kind: str) -> tuple[str 
     return parameters(ws, rsc, node).get(name), is_on_several_nodes
 
 
-def element_of(backend: Backend, name: str) -> etree._Element:
+def resource_element(backend: Backend, name: str) -> etree._Element:
     """Return a copy of the resource's element in the configuration. Raises CommandFailed(105)."""
     data = backend.query(section="resources", pretty=False)
     root = parse_fragment(data or b"<resources/>")
@@ -227,7 +237,7 @@ def set_element_attribute(backend: Backend, resource: str, name: str, value: str
 
     Return whether anything changed.
     """
-    element = element_of(backend, resource)
+    element = resource_element(backend, resource)
     if name == "id":
         raise CommandFailed(Exit.USAGE, f"the id of {resource} cannot be changed here; use `crm configure rename`")
     if element.get(name) == value:
@@ -242,11 +252,11 @@ def set_element_attribute(backend: Backend, resource: str, name: str, value: str
 
 def delete_resource(backend: Backend, name: str, tag: str) -> None:
     element = etree.Element(tag, id=name)
-    element_of(backend, name)
+    resource_element(backend, name)
     backend.change("delete", section="resources", xml=etree.tostring(element))
 
 
-def clear_history(
+def clear_operation_history(
     backend: Backend,
     *,
     resource: str | None,
@@ -265,17 +275,17 @@ def clear_history(
     )
 
 
-def fail(backend: Backend, resource: str, node: str) -> None:
+def fail_resource(backend: Backend, resource: str, node: str) -> None:
     backend.request("fail", resource=resource, node=node)
 
 
-def wait(backend: Backend, timeout_ms: int) -> None:
+def wait_until_idle(backend: Backend, timeout_ms: int) -> None:
     """Wait until the cluster is idle. Raises CommandFailed(124) on timeout."""
     backend.request("wait-idle", timeout=timeout_ms / 1000 + 5, timeout_ms=timeout_ms)
 
 
-def wait_for(
-    backend: Backend, is_reached: Callable[[WorkingSet, bool], bool], timeout_ms: int, wall: Callable[[], int]
+def wait_for_condition(
+    backend: Backend, is_reached: Callable[[WorkingSet, bool], bool], timeout_ms: int, wall_clock: Callable[[], int]
 ) -> bool:
     """Wait until `is_reached(ws, is_idle)` is true, even if the cluster is still busy with other things.
 
@@ -286,12 +296,12 @@ def wait_for(
         remaining_ms = (deadline - time.clock_gettime_ns(time.CLOCK_BOOTTIME)) // MILLISECOND
         is_idle = True
         try:
-            wait(backend, max(1, min(POLL_INTERVAL_MS, remaining_ms)))
+            wait_until_idle(backend, max(1, min(POLL_INTERVAL_MS, remaining_ms)))
         except CommandFailed as failure:
             if failure.code != Exit.TIMEOUT:
                 raise
             is_idle = False
-        if is_reached(load_working_set(backend, wall()), is_idle):
+        if is_reached(load_working_set(backend, wall_clock()), is_idle):
             return True
         if is_idle or remaining_ms <= POLL_INTERVAL_MS:
             return False
@@ -305,7 +315,7 @@ def _instances(ws: WorkingSet, name: str) -> list[Resource]:
 
 def running_nodes(ws: WorkingSet, name: str) -> list[Node]:
     """Return the nodes on which the instances of a resource run."""
-    return [node for rsc in _instances(ws, name) for node in nodes_of(rsc)]
+    return [node for rsc in _instances(ws, name) for node in active_nodes_of(rsc)]
 
 
 def is_running_again(current: WorkingSet, before: WorkingSet, name: str, *, is_idle: bool) -> bool:

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 import msgspec
 from lxml import etree
 
-from quorate.model.options import CLUSTER_BY_NAME
+from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.patterns import lazy_pattern
 from quorate.model.values import boolean, is_true, parse_digits
 
@@ -42,9 +42,11 @@ def find_obsolete_settings(cib: etree._Element) -> Iterator[ObsoleteSetting]:
     configuration = cib.find("configuration")
     if configuration is None:
         return
-    major = _SCHEMA_MAJOR.match(cib.get("validate-with") or "")
-    yield from _check_options(configuration, is_new_schema=major is not None and parse_digits(major[1]) >= 3)
-    if major is not None and parse_digits(major[1]) >= 3:
+    schema_match = _SCHEMA_MAJOR.match(cib.get("validate-with") or "")
+    yield from _check_options(
+        configuration, is_new_schema=schema_match is not None and parse_digits(schema_match[1]) >= 3
+    )
+    if schema_match is not None and parse_digits(schema_match[1]) >= 3:
         yield from _check_removed_syntax(configuration)
     yield from _check_target_roles(configuration)
     for order in configuration.iterfind("constraints/rsc_order"):
@@ -88,10 +90,10 @@ def _check_options(configuration: etree._Element, *, is_new_schema: bool) -> Ite
         elif name == "stonith-action" and value.lower() == "poweroff":
             yield _warning(pair, "stonith-action=poweroff is a deprecated alias of off")
         elif (
-            name.startswith("pe-") and name in CLUSTER_BY_NAME
+            name.startswith("pe-") and name in CLUSTER_OPTIONS_BY_NAME
         ):  # the scheduler itself reports errors in the other options that it reads
             try:
-                CLUSTER_BY_NAME[name].parse(value)
+                CLUSTER_OPTIONS_BY_NAME[name].parse(value)
             except ValueError as error:
                 yield _error(pair, str(error))
 

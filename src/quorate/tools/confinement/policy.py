@@ -15,14 +15,16 @@ from quorate.base import atomic_file
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, SELINUX
 
-from ..installation import prefix
+from ..installation import installation_prefix
 from . import problems
 
 APPARMOR_DIR = Path("/etc/apparmor.d")
 SELINUX_CONFIG = Path("/etc/selinux/config")
 LOADED_PROFILES_FILE = Path("/sys/kernel/security/apparmor/profiles")
 PROGRAM_SEARCH_PATH = "/usr/sbin:/sbin:/usr/bin:/bin"
-_PRIORITY = "200"  # the priority of packaged modules: above the distribution's, below the administrator's
+_SELINUX_MODULE_PRIORITY = (
+    "200"  # the priority of packaged modules: above the distribution's, below the administrator's
+)
 _PERMISSIVE_MODULE = "quorate-permissive"
 _LABELLED_PATHS = ("/run/quorate*", "/run/private/quorate-*", "/var/lib/quorate*", "/var/lib/private/quorate-*")
 
@@ -31,7 +33,7 @@ class PolicyError(Exception):
     """The policy could not be installed, changed or removed. The message is one sentence."""
 
 
-def install() -> list[str]:
+def install_policy() -> list[str]:
     """Install the AppArmor and SELinux policies, and return for which of the two that was done. Raises PolicyError,
     OSError.
     """
@@ -39,7 +41,7 @@ def install() -> list[str]:
     if _has_apparmor():
         for source, relative_path in (("apparmor-abstraction", "abstractions/quorate"), ("apparmor", "quorate")):
             atomic_file.write(APPARMOR_DIR / relative_path, _policy_source(source).read_bytes(), 0o644)
-        if _is_live(APPARMOR):
+        if _is_active_on_live_system(APPARMOR):
             _run("apparmor_parser", "--replace", "--skip-read-cache", "--write-cache", str(APPARMOR_DIR / "quorate"))
         installed_modules.append(APPARMOR)
     if _has_selinux():
@@ -53,7 +55,7 @@ def install() -> list[str]:
     return installed_modules
 
 
-def is_installed() -> bool:
+def is_policy_installed() -> bool:
     """Return whether the policy is installed on this machine. Raises PolicyError, OSError."""
     return (APPARMOR_DIR / "quorate").exists() or (_has_selinux() and "quorate" in _selinux_modules())
 
@@ -66,13 +68,15 @@ def stop_enforcing() -> None:
         _run_semodule("--install", str(_policy_source(f"{_PERMISSIVE_MODULE}.cil")))
 
 
-def remove() -> bool:
+def remove_policy() -> bool:
     """Remove the policy, and return whether all of it is gone.
 
     SELinux denies everything to a process whose domain is removed, so a domain that is in use is only made permissive.
     Raises PolicyError, OSError.
     """
-    if _is_live(SELINUX) and any(process.is_confined for process in problems.running_processes(SELINUX)):
+    if _is_active_on_live_system(SELINUX) and any(
+        process.is_confined for process in problems.running_processes(SELINUX)
+    ):
         stop_enforcing()
         return False
     if _has_apparmor():
@@ -90,9 +94,13 @@ def _remove_profiles() -> None:
 
     The profiles are unloaded by name, because the administrator's files may contain an error.
     """
-    loaded_profiles = problems.read_text_or_empty(str(LOADED_PROFILES_FILE)) if _is_live(APPARMOR) else ""
+    loaded_profiles = (
+        problems.read_text_or_empty(str(LOADED_PROFILES_FILE)) if _is_active_on_live_system(APPARMOR) else ""
+    )
     if names := [
-        name for role in confinement.ROLES if f"{(name := confinement.name_of(APPARMOR, role))} (" in loaded_profiles
+        name
+        for role in confinement.CONFINED_ROLES
+        if f"{(name := confinement.name_of(APPARMOR, role))} (" in loaded_profiles
     ]:
         _run("apparmor_parser", "--remove", stdin_text="".join(f"profile {name} {{}}\n" for name in names))
     for relative_path in ("quorate", "abstractions/quorate"):
@@ -100,7 +108,7 @@ def _remove_profiles() -> None:
 
 
 def _policy_source(name: str) -> Path:
-    return prefix() / "share/quorate/confinement" / name
+    return installation_prefix() / "share/quorate/confinement" / name
 
 
 def _has_apparmor() -> bool:
@@ -113,13 +121,13 @@ def _has_selinux() -> bool:
     return shutil.which("semodule", path=PROGRAM_SEARCH_PATH) is not None and SELINUX_CONFIG.exists() and any(policies)
 
 
-def _is_live(module: str) -> bool:
+def _is_active_on_live_system(security_module: str) -> bool:
     """Return whether the running kernel uses this security module, and the root directory is that of the live system."""
     try:
         return (
-            problems.active_module() == module
+            problems.active_security_module() == security_module
             and os.path.samefile("/", "/proc/1/root")
-            and (module == SELINUX or LOADED_PROFILES_FILE.exists())
+            and (security_module == SELINUX or LOADED_PROFILES_FILE.exists())
         )
     except OSError:
         return False
@@ -130,12 +138,18 @@ def _selinux_modules() -> list[str]:
 
 
 def _run_semodule(*args: str) -> None:
-    _run("semodule", *(() if _is_live(SELINUX) else ("--noreload",)), "--priority", _PRIORITY, *args)
+    _run(
+        "semodule",
+        *(() if _is_active_on_live_system(SELINUX) else ("--noreload",)),
+        "--priority",
+        _SELINUX_MODULE_PRIORITY,
+        *args,
+    )
 
 
 def _relabel() -> None:
     paths = [str(path) for pattern in _LABELLED_PATHS for path in Path("/").glob(pattern[1:])]
-    if paths and _is_live(SELINUX):
+    if paths and _is_active_on_live_system(SELINUX):
         _run("restorecon", "-R", "-i", *paths)
 
 

@@ -2,7 +2,7 @@
 
 `quorate doctor` and `quorate confinement` use this. A role is a kind of quorate process that has its own SELinux domain
 or AppArmor profile. The roles "arbiter" and "witness" are the tie-breaker servers, which run as systemd units of their
-own. A `Need` is a path that a process must access, and what it uses the path for. `Said` is a translatable message, as
+own. A `Need` is a path that a process must access, and what it uses the path for. `LocalizedText` is a translatable message, as
 `say` returns it.
 """
 
@@ -22,7 +22,7 @@ from quorate.base import kernel
 from quorate.core.doctor import MachineProblem
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, Need, Unconfined
-from quorate.model.sentences import Said, say, with_remedy
+from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.untrusted import decode_json
 
 # The local processes that should be confined, and whether they are, according to /proc.
@@ -30,7 +30,7 @@ from quorate.model.untrusted import decode_json
 
 ROOT = Path("/")
 _REASON_BYTES_MAX = 16 * 1024
-_ROLE_BY_PROCESS_NAME = {f"quorate-{role}": role for role in confinement.ROLES}
+_ROLE_BY_PROCESS_NAME = {f"quorate-{role}": role for role in confinement.CONFINED_ROLES}
 
 
 class ConfinedProcess(msgspec.Struct, frozen=True, kw_only=True):
@@ -53,24 +53,26 @@ def read_text_or_empty(path: str, root: Path = ROOT) -> str:
         return ""
 
 
-def active_module(root: Path = ROOT) -> str:
+def active_security_module(root: Path = ROOT) -> str:
     """Return the security module that the kernel uses (SELinux or AppArmor), or ""."""
     return confinement.active(lambda path: read_text_or_empty(path, root))
 
 
-def running_processes(module: str, root: Path = ROOT) -> list[ConfinedProcess]:
+def running_processes(security_module: str, root: Path = ROOT) -> list[ConfinedProcess]:
     """Return the oldest running process of each role (the console forks). Processes in containers and test clusters are
     left out.
     """
-    processes = (_describe_process(module, int(name), root) for name in os.listdir(root / "proc") if name.isdecimal())
+    processes = (
+        _describe_process(security_module, int(name), root) for name in os.listdir(root / "proc") if name.isdecimal()
+    )
     oldest_by_role = {
         process.role: process
         for process in sorted(filter(None, processes), key=lambda process: (-process.started_at, -process.pid))
     }
-    return [oldest_by_role[role] for role in confinement.ROLES if role in oldest_by_role]
+    return [oldest_by_role[role] for role in confinement.CONFINED_ROLES if role in oldest_by_role]
 
 
-def _describe_process(module: str, pid: int, root: Path) -> ConfinedProcess | None:
+def _describe_process(security_module: str, pid: int, root: Path) -> ConfinedProcess | None:
     """Describe the process with this PID, or return None if it is not one that should be confined."""
     role = _ROLE_BY_PROCESS_NAME.get(read_text_or_empty(f"/proc/{pid}/comm", root).strip())
     if role is None:
@@ -87,13 +89,13 @@ def _describe_process(module: str, pid: int, root: Path) -> ConfinedProcess | No
         "SC_CLK_TCK"
     )  # proc_pid_stat(5): starttime
     label = next(
-        filter(None, (read_text_or_empty(file, root) for file in confinement.label_files(module, pid))), ""
+        filter(None, (read_text_or_empty(file, root) for file in confinement.label_files(security_module, pid))), ""
     ).strip("\0\n")
     if not label:
         return None  # the process has exited, or this user may not inspect it
     is_enforced = (
         "(complain)" not in label
-        if module == APPARMOR
+        if security_module == APPARMOR
         else read_text_or_empty(confinement.SELINUX_ENFORCE, root).strip() == "1"
     )
     return ConfinedProcess(
@@ -101,7 +103,7 @@ def _describe_process(module: str, pid: int, root: Path) -> ConfinedProcess | No
         pid=pid,
         started_at=time.time() - age,
         label=label,
-        is_confined=confinement.name_of(module, role) in label,
+        is_confined=confinement.name_of(security_module, role) in label,
         is_enforced=is_enforced,
         unconfined_reason=_read_unconfined_reason(root / f"proc/{pid}/fd"),
     )
@@ -141,7 +143,7 @@ _TAIL_BYTES = 4 * 1024 * 1024
 _JOURNAL_TIMEOUT_SECONDS = 5
 _FIELD = re.compile(r'\b(\w+)=("[^"]*"|\S+)')
 # the time in a line of the audit log, and in a line of the journal
-_TIME = re.compile(r"audit\((\d+\.\d+):"), re.compile(r"^(\d+\.\d+) ")
+_TIME_PATTERNS = re.compile(r"audit\((\d+\.\d+):"), re.compile(r"^(\d+\.\d+) ")
 _DENIED_PERMISSIONS = re.compile(r"avc: +denied +\{ ([^{}]*) \}")
 _SELINUX_ROLE, _APPARMOR_ROLE = re.compile(r":quorate_([a-z]+)_t\b"), re.compile(r"\bquorate-([a-z]+)")
 
@@ -169,10 +171,10 @@ def parse_denials(lines: Iterable[str]) -> Iterator[Denial]:
         if "quorate" not in line:
             continue
         fields = {name: _decode_field(name, value) for name, value in _FIELD.findall(line)}
-        time_match = next(filter(None, (pattern.search(line) for pattern in _TIME)), None)
+        time_match = next(filter(None, (pattern.search(line) for pattern in _TIME_PATTERNS)), None)
         target = fields.get("path") or fields.get("name") or ""
         if (permissions := _DENIED_PERMISSIONS.search(line)) and fields.get("permissive") != "1":
-            role = _SELINUX_ROLE.search(fields.get("scontext", ""))
+            role_match = _SELINUX_ROLE.search(fields.get("scontext", ""))
             parts = [
                 permissions[1],
                 fields.get("tclass", ""),
@@ -180,12 +182,17 @@ def parse_denials(lines: Iterable[str]) -> Iterator[Denial]:
                 f"({':'.join(fields.get('tcontext', '').split(':')[2:3])})",
             ]
         elif fields.get("apparmor") == "DENIED":
-            role = _APPARMOR_ROLE.search(fields.get("profile", ""))
+            role_match = _APPARMOR_ROLE.search(fields.get("profile", ""))
             parts = [fields.get("operation", ""), target or fields.get("capname") or fields.get("family", "")]
         else:
             continue
-        if time_match and role and role[1] in confinement.ROLES and fields.get("comm") != confinement.TRIAL_NAME:
-            yield Denial(role[1], float(time_match[1]), " ".join(filter(None, parts)))
+        if (
+            time_match
+            and role_match
+            and role_match[1] in confinement.CONFINED_ROLES
+            and fields.get("comm") != confinement.TRIAL_NAME
+        ):
+            yield Denial(role_match[1], float(time_match[1]), " ".join(filter(None, parts)))
 
 
 def _decode_field(name: str, value: str) -> str:
@@ -221,7 +228,7 @@ def _read_journal() -> list[str]:
 
 
 UNCONFINED, DENIED = "unconfined", "denied"
-DENIALS_SECONDS = 24 * 3600
+DENIAL_MAX_AGE_SECONDS = 24 * 3600
 ENABLE_COMMAND = "quorate confinement on"
 _LOCAL_PROFILE = "/etc/apparmor.d/local/quorate"
 _DIRECTORY_USES = ("run", "state", "store")
@@ -234,49 +241,56 @@ _SHOW_DENIALS_COMMANDS = {
 }
 
 
-def problems() -> list[MachineProblem]:
+def confinement_problems() -> list[MachineProblem]:
     """Return the confinement problems of this machine. There are none if its kernel has neither SELinux nor AppArmor."""
-    module = active_module()
-    processes = running_processes(module) if module else []
+    security_module = active_security_module()
+    processes = running_processes(security_module) if security_module else []
     return list(
         check_processes(
-            module, processes, _recent_denials() if any(process.is_confined for process in processes) else ()
+            security_module, processes, _recent_denials() if any(process.is_confined for process in processes) else ()
         )
     )
 
 
 def check_processes(
-    module: str, processes: Sequence[ConfinedProcess], denials: Sequence[Denial]
+    security_module: str, processes: Sequence[ConfinedProcess], denials: Sequence[Denial]
 ) -> Iterator[MachineProblem]:
     """Yield a problem for processes that are not confined or were denied something.
 
     A denial is reported for one day, or until the process is replaced.
     """
-    roles_by_diagnosis: dict[tuple[Said, Said, tuple[str, ...]], list[str]] = {}
+    roles_by_diagnosis: dict[tuple[LocalizedText, LocalizedText, tuple[str, ...]], list[str]] = {}
     for process in processes:
-        if not process.is_confined and (diagnosis := _diagnose_unconfined(module, process)) is not None:
+        if not process.is_confined and (diagnosis := _diagnose_unconfined(security_module, process)) is not None:
             roles_by_diagnosis.setdefault(diagnosis, []).append(process.role)
-    for (reason, remedy, lines), roles in roles_by_diagnosis.items():
+    for (reason, remedy, commands), roles in roles_by_diagnosis.items():
         description = say(
-            "confinement.outside", module=module, names=tuple(f"quorate-{role}" for role in roles), why=reason
+            "confinement.outside", module=security_module, names=tuple(f"quorate-{role}" for role in roles), why=reason
         )
         restart_commands = dict.fromkeys(_restart_command(role) for role in roles)
         yield MachineProblem(
             code=UNCONFINED,
-            place=module,
+            place=security_module,
             said=with_remedy(description, remedy),
-            lines=(*lines, *restart_commands),
-            fatal=False,
+            lines=(*commands, *restart_commands),
+            is_fatal=False,
         )
     for process in processes:
-        since = max(process.started_at, time.time() - DENIALS_SECONDS)
+        since = max(process.started_at, time.time() - DENIAL_MAX_AGE_SECONDS)
         if own_denials := [denial for denial in denials if denial.role == process.role and denial.at >= since]:
             description = say(
-                "confinement.denied", module=module, name=f"quorate-{process.role}", access=own_denials[-1].access
+                "confinement.denied",
+                module=security_module,
+                name=f"quorate-{process.role}",
+                access=own_denials[-1].access,
             )
             message = with_remedy(description, say("confinement.see-denials"))
             yield MachineProblem(
-                code=DENIED, place=module, said=message, lines=(_SHOW_DENIALS_COMMANDS[module],), fatal=False
+                code=DENIED,
+                place=security_module,
+                said=message,
+                lines=(_SHOW_DENIALS_COMMANDS[security_module],),
+                is_fatal=False,
             )
 
 
@@ -284,26 +298,30 @@ def _restart_command(role: str) -> str:
     return f"systemctl restart quorate-{role}" if role in ("arbiter", "witness") else "quorate reload"
 
 
-def _diagnose_unconfined(module: str, process: ConfinedProcess) -> tuple[Said, Said, tuple[str, ...]] | None:
+def _diagnose_unconfined(
+    security_module: str, process: ConfinedProcess
+) -> tuple[LocalizedText, LocalizedText, tuple[str, ...]] | None:
     """Return why a process is not confined, the remedy, and the commands for it. Return None for a process in a
     container.
     """
-    unconfined = process.unconfined_reason
-    if unconfined is not None and unconfined.why == "container":
+    reason = process.unconfined_reason
+    if reason is not None and reason.why == "container":
         return None
     if os.path.exists(confinement.OFF_FILE):
         return say("confinement.is-off"), say("confinement.switch-on"), (ENABLE_COMMAND,)
-    if unconfined is None or unconfined.why in ("off", "not-loaded"):
+    if reason is None or reason.why in ("off", "not-loaded"):
         return say("confinement.not-loaded"), say("confinement.load"), (ENABLE_COMMAND,)
-    if unconfined.need is None:
-        return unconfined.error, say("confinement.load"), (ENABLE_COMMAND,)
-    need = unconfined.need
+    if reason.need is None:
+        return reason.error, say("confinement.load"), (ENABLE_COMMAND,)
+    need = reason.need
     # a pipe or a socket, for instance its standard error
     if not need.path.startswith("/") or not need.path.isprintable():
         return say("confinement.would-deny", path=ascii(need.path)), say("confinement.use-systemd"), ()
-    lines = _apparmor_commands(process.role, need) if module == APPARMOR else _selinux_commands(process.role, need)
+    commands = (
+        _apparmor_commands(process.role, need) if security_module == APPARMOR else _selinux_commands(process.role, need)
+    )
     remedy = say("confinement.allow-folder") if need.use in _DIRECTORY_USES else say("confinement.allow")
-    return say("confinement.would-deny", path=need.path), remedy, lines
+    return say("confinement.would-deny", path=need.path), remedy, commands
 
 
 def _apparmor_commands(role: str, need: Need) -> tuple[str, ...]:

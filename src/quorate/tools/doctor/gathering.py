@@ -16,7 +16,14 @@ import msgspec
 
 from quorate import __version__
 from quorate.base.locations import LAST_EXIT_FILE
-from quorate.core.doctor import Facts, MachineFacts, Peer, Running, disk_space_problem, run_directory_problem
+from quorate.core.doctor import (
+    DoctorFacts,
+    MachineFacts,
+    PeerFacts,
+    RunningClusterFacts,
+    disk_space_problem,
+    run_directory_problem,
+)
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import peer_requests, protocol
 from quorate.model.promises import has_feeder
@@ -31,14 +38,14 @@ from quorate.model.words import in_words
 from .. import firewall
 from ..client import Connection
 from ..confinement import problems as confinement
-from ..drills import read_record as read_drills
+from ..drills import read_drill_record as read_drills
 from ..failure import CommandFailed
-from ..node_files import is_running, read_settings
+from ..node_files import is_manager_running, read_settings
 from ..peer_requests import ask_peers
 from ..setup.check import examine_machine, relax_for_startup
 from . import machine, storage_files, stored
 from .machine import local_interfaces, local_zone_facts
-from .stored import read_configuration
+from .stored import read_stored_cib
 
 PEERS_TIMEOUT_SECONDS = 20.0  # timeout for the other nodes; each also probes its arbiters (quorum tie-breakers)
 
@@ -48,13 +55,13 @@ QUERY_TIMEOUT_SECONDS = 5.0
 class GatheredFacts(msgspec.Struct, frozen=True, kw_only=True):
     """The facts that were gathered for the doctor."""
 
-    facts: Facts
+    facts: DoctorFacts
     sources: str  # The sources of the facts, as text for the user.
     uninspected: tuple[str, ...] = ()  # What could not be inspected, each with its remedy.
     is_stopped: bool = False  # No cluster manager answers on this node.
 
 
-def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> GatheredFacts:
+def gather_facts(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> GatheredFacts:
     """Gather the facts about this machine and the cluster.
 
     If `cib` is given, it is checked instead of the cluster's configuration, and the cluster is not queried. Raises
@@ -65,13 +72,13 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
     problems = (
         *(problem for problem in machine_problems if not _is_permission_problem(problem)),
         *_disk_space_problems(settings),
-        *storage_files.problems(),
+        *storage_files.storage_problems(),
     )
     interfaces = local_interfaces()
-    problems = (*problems, *firewall.problems(settings, interfaces))
-    if cib is None and is_running(settings):
+    problems = (*problems, *firewall.firewall_problems(settings, interfaces))
+    if cib is None and is_manager_running(settings):
         problems = (*problems, *machine.cgroup_problems(), *machine.store_problems(settings))
-        problems = (*problems, *machine.patching_problems(), *confinement.problems())
+        problems = (*problems, *machine.patching_problems(), *confinement.confinement_problems())
     elif cib is None:
         problems = (*_last_exit_problems(settings), *problems)
     uninspected = [
@@ -79,14 +86,14 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
         for problem in machine_problems
         if _is_permission_problem(problem)
     ]
-    facts = Facts(
+    facts = DoctorFacts(
         settings=settings,
         cib=cib,
         now=int(time.time()),
         machine=MachineFacts(
             problems=problems,
             interfaces=interfaces,
-            is_virtual=machine.is_virtual(),
+            is_virtual=machine.is_virtual_machine(),
             watchdog_identity=machine.watchdog_identity(settings),
             **local_zone_facts(None),
         ),
@@ -94,7 +101,7 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
         drills=_read_drill_record(settings),
         durations=stored.read_durations(Path(settings.state_dir)),
     )
-    is_stopped = cib is None and not is_running(settings)
+    is_stopped = cib is None and not is_manager_running(settings)
     if cib is not None:
         sources = "quorate.toml, this machine and the given configuration"
     elif is_stopped:
@@ -104,15 +111,15 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
     return GatheredFacts(facts=facts, sources=sources, uninspected=tuple(uninspected), is_stopped=is_stopped)
 
 
-def _add_stored_facts(facts: Facts, uninspected: list[str]) -> tuple[Facts, str]:
+def _add_stored_facts(facts: DoctorFacts, uninspected: list[str]) -> tuple[DoctorFacts, str]:
     """Add the configuration stored on disk to `facts`. Return the new facts and a description of their sources."""
     stopped_note = "the cluster is not running here"
     state_dir = facts.settings.state_dir
     try:
-        cib = read_configuration(Path(state_dir) / "cib")
+        cib = read_stored_cib(Path(state_dir) / "cib")
     except OSError as error:
         uninspected.append(f"the stored configuration in {state_dir}: {error.strerror}; run as root")
-        return msgspec.structs.replace(facts, is_cib_seen=False), f"quorate.toml and this machine; {stopped_note}"
+        return msgspec.structs.replace(facts, is_cib_readable=False), f"quorate.toml and this machine; {stopped_note}"
     if cib is None:  # the cluster has never run, so no fencing test is expected yet
         return msgspec.structs.replace(
             facts, fencing_attempts=None
@@ -160,7 +167,7 @@ def _last_exit_problems(settings: Settings) -> Iterator[peer_requests.MachinePro
     if reason:
         message = with_remedy(say("doctor.last-exit", reason=reason), say("doctor.after-last-exit"))
         yield peer_requests.MachineProblem(
-            fatal=False, place=settings.node, said=message, code="last-start", lines=("journalctl -u quorate",)
+            is_fatal=False, place=settings.node, said=message, code="last-start", lines=("journalctl -u quorate",)
         )
 
 
@@ -176,7 +183,7 @@ def _read_fencing_record(settings: Settings, uninspected: list[str]) -> Mapping[
     """Return this node's record of fencing attempts by target node, or None if it cannot be read."""
     path = Path(settings.state_dir) / fencing_record.FILE_NAME
     try:
-        return fencing_record.parse(path.read_bytes()) or {}
+        return fencing_record.parse_record(path.read_bytes()) or {}
     except FileNotFoundError:
         return {}
     except OSError as error:
@@ -192,9 +199,11 @@ def _read_drill_record(settings: Settings) -> DrillRecord | None:
         return None
 
 
-def _add_cluster_facts(facts: Facts, environ: Mapping[str, str], uninspected: list[str]) -> tuple[Facts, str]:
+def _add_cluster_facts(
+    facts: DoctorFacts, environ: Mapping[str, str], uninspected: list[str]
+) -> tuple[DoctorFacts, str]:
     """Add the state of the running cluster to `facts`. Return the new facts and a description of their sources."""
-    fallback = msgspec.structs.replace(facts, is_cib_seen=False), "quorate.toml and this machine"
+    fallback = msgspec.structs.replace(facts, is_cib_readable=False), "quorate.toml and this machine"
     try:
         with Connection(facts.settings.run_dir, client="quorate doctor") as connection:
             status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
@@ -215,9 +224,9 @@ def _add_cluster_facts(facts: Facts, environ: Mapping[str, str], uninspected: li
         action_durations = durations.merge_durations(action_durations, answer.action_stats)
         for node, attempt in answer.fencing_attempts.items() if fencing_attempts is not None else ():
             fencing_attempts = fencing_record.merge_attempts(fencing_attempts or {}, node, attempt)
-    running = Running(status=status, network_problems=network_problems, peers=peers)
+    running_facts = RunningClusterFacts(status=status, network_problems=network_problems, peers=peers)
     cluster_facts = msgspec.structs.replace(
-        facts, cib=cib, running=running, fencing_attempts=fencing_attempts, durations=action_durations
+        facts, cib=cib, running_cluster=running_facts, fencing_attempts=fencing_attempts, durations=action_durations
     )
     return cluster_facts, "quorate.toml, this machine and the running cluster"
 
@@ -229,8 +238,8 @@ def _query_network_problems(settings: Settings, uninspected: list[str]) -> tuple
     try:
         with Connection(settings.run_dir, client="quorate doctor") as connection:
             # the query for network problems
-            query = protocol.TroublesQuery(serial=connection.next_serial())
-            return connection.ask(query, protocol.TroublesReply, timeout=QUERY_TIMEOUT_SECONDS).problems
+            query = protocol.NetworkProblemsQuery(serial=connection.next_serial())
+            return connection.ask(query, protocol.NetworkProblemsReply, timeout=QUERY_TIMEOUT_SECONDS).problems
     except CommandFailed as failure:
         uninspected.append(f"network problems: {failure.message}")
         return ()
@@ -238,16 +247,16 @@ def _query_network_problems(settings: Settings, uninspected: list[str]) -> tuple
 
 def _query_peers(
     settings: Settings, status: protocol.StatusReply, environ: Mapping[str, str], uninspected: list[str]
-) -> tuple[dict[str, Peer], list[peer_requests.Examined]]:
+) -> tuple[dict[str, PeerFacts], list[peer_requests.NodeExamination]]:
     """Ask the other online nodes to examine themselves. Return the facts by node name, and the raw reports."""
-    names = tuple(node.name for node in status.nodes if node.in_view and node.manager and node.name != status.node)
+    names = tuple(node.name for node in status.nodes if node.in_view and node.has_manager and node.name != status.node)
     if not names:
         return {}, []
     start_time = time.time()
     try:
         outcome = ask_peers(
             {**environ, "QUORATE_RUN": settings.run_dir},
-            peer_requests.Examine(),
+            peer_requests.ExamineNodeRequest(),
             names,
             timeout_seconds=PEERS_TIMEOUT_SECONDS,
         )
@@ -255,8 +264,8 @@ def _query_peers(
         uninspected.append(f"the other nodes: {failure.message}")
         return {}, []
     end_time = time.time()
-    peers: dict[str, Peer] = {}
-    reports: list[peer_requests.Examined] = []
+    peers: dict[str, PeerFacts] = {}
+    reports: list[peer_requests.NodeExamination] = []
     for name, answer in outcome.answers.items():
         if answer.problem:
             uninspected.append(f"{name}: {answer.problem}")
@@ -268,15 +277,15 @@ def _query_peers(
             continue
         # the earliest and latest time, by our clock, at which the peer can have read its clock
         earliest_ms, latest_ms = start_time * 1000 + report.took_ms, end_time * 1000
-        peers[name] = Peer(
+        peers[name] = PeerFacts(
             version=report.version,
-            digest=report.digest,
+            settings_digest=report.digest,
             # how far the peer's clock is ahead of ours
-            ahead_ms=int(report.wall_ms - (earliest_ms + latest_ms) / 2),
-            within_ms=int(abs(latest_ms - earliest_ms) / 2) + 1,  # the margin of error of that estimate
+            clock_ahead_ms=int(report.wall_ms - (earliest_ms + latest_ms) / 2),
+            clock_error_ms=int(abs(latest_ms - earliest_ms) / 2) + 1,  # the margin of error of that estimate
             problems=report.problems,
             zone=report.zone,
-            offsets=report.offsets,
+            utc_offsets=report.utc_offsets,
             is_virtual=report.is_virtual,
             watchdog_identity=report.watchdog_identity,
             renewal_gap_ms=report.renewal_gap_ms,
@@ -285,7 +294,7 @@ def _query_peers(
     return peers, reports
 
 
-def examine_for_peer(config: Path) -> peer_requests.Examined:
+def examine_for_peer(config: Path) -> peer_requests.NodeExamination:
     """Examine this node, and return the report for a doctor that runs on another node."""
     start_time = time.time()
     digest, fencing_attempts, action_durations = "", None, {}
@@ -302,23 +311,23 @@ def examine_for_peer(config: Path) -> peer_requests.Examined:
         problems += [*_disk_space_problems(settings), *machine.cgroup_problems(), *machine.store_problems(settings)]
         problems += [
             *machine.patching_problems(),
-            *firewall.problems(settings, local_interfaces()),
-            *confinement.problems(),
+            *firewall.firewall_problems(settings, local_interfaces()),
+            *confinement.confinement_problems(),
         ]
         if storage_files.has_storage_sets(Path(settings.state_dir)):
-            problems += storage_files.problems()
+            problems += storage_files.storage_problems()
     except SettingsError as error:  # the settings were edited after the node started
         problems = [
             peer_requests.MachineProblem(
                 place=say("flaws.in-file", file=setting_error.source, place=setting_error.key)
                 if setting_error.key
                 else setting_error.source,
-                said=setting_error.advice,
-                fatal=True,
+                said=setting_error.problem_and_remedy,
+                is_fatal=True,
             )
             for setting_error in error.problems
         ]
-    return peer_requests.Examined(
+    return peer_requests.NodeExamination(
         version=__version__,
         digest=digest,
         wall_ms=int(time.time() * 1000),
@@ -326,7 +335,7 @@ def examine_for_peer(config: Path) -> peer_requests.Examined:
         problems=tuple(problem.with_english_texts() for problem in problems),
         fencing_attempts=dict(fencing_attempts or {}),
         action_stats=action_durations,
-        is_virtual=machine.is_virtual(),
+        is_virtual=machine.is_virtual_machine(),
         watchdog_identity=identity,
         renewal_gap_ms=gap_ms,
         **local_zone_facts(os.environ.get("TZ")),

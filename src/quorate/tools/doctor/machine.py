@@ -17,11 +17,11 @@ from quorate.core.doctor import NetworkInterface
 from quorate.model import watchdog_driver
 from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.patterns import lazy_pattern
-from quorate.model.sentences import Said, say, with_remedy
+from quorate.model.sentences import LocalizedText, say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.untrusted import decode_json
 from quorate.model.values import is_true
-from quorate.model.zones import DIRECTORY, LOCAL_FILE, find_zone
+from quorate.model.zones import LOCALTIME_FILE, ZONEINFO_DIRECTORY, find_zone
 
 from ..failure import CommandFailed
 from ..store import patroni
@@ -51,12 +51,12 @@ def parse_interfaces(interfaces: list[dict[str, Any]]) -> dict[str, NetworkInter
     by_address: dict[str, NetworkInterface] = {}
     for name, interface in by_name.items():
         for address in interface.get("addr_info", ()):
-            local, length = address.get("local"), address.get("prefixlen")
-            if local is None or length is None:
+            ip_address, prefix_length = address.get("local"), address.get("prefixlen")
+            if ip_address is None or prefix_length is None:
                 continue
-            network = str(ipaddress.ip_network(f"{local}/{length}", strict=False))
-            by_address[str(ipaddress.ip_address(local))] = NetworkInterface(
-                interface=name, network=network, carrier=_underlying_nic(by_name, name)
+            network = str(ipaddress.ip_network(f"{ip_address}/{prefix_length}", strict=False))
+            by_address[str(ipaddress.ip_address(ip_address))] = NetworkInterface(
+                interface=name, network=network, underlying_nic=_underlying_nic(by_name, name)
             )
     return by_address
 
@@ -85,8 +85,8 @@ class ZoneFacts(TypedDict):
 def local_zone_facts(tz_variable: str | None) -> ZoneFacts:
     """Return the facts about this machine's time zone. `tz_variable` is the daemons' TZ, or None if it is not set."""
     zone, now = find_zone(tz_variable, _read_bytes), int(time.time())
-    name = os.path.realpath(LOCAL_FILE).partition(f"{DIRECTORY}/")[2] if tz_variable is None else zone.name
-    return ZoneFacts(zone=name or _format_offset(zone.offset(now)), offsets=zone.offsets(now))
+    name = os.path.realpath(LOCALTIME_FILE).partition(f"{ZONEINFO_DIRECTORY}/")[2] if tz_variable is None else zone.name
+    return ZoneFacts(zone=name or _format_offset(zone.offset(now)), offsets=zone.sample_offsets(now))
 
 
 def _read_bytes(path: str) -> bytes:
@@ -103,7 +103,7 @@ _HYPERVISOR_FLAG = lazy_pattern(r"(?m)^flags\s*:.*\bhypervisor\b")
 _VIRTUAL_PRODUCT = lazy_pattern(r"QEMU|KVM|VMware|VirtualBox|Virtual Machine|OpenStack|Google Compute Engine|Parallels")
 
 
-def is_virtual(root: Path = Path("/")) -> bool:
+def is_virtual_machine(root: Path = Path("/")) -> bool:
     """Return whether this machine is known to be virtual: by the CPU's flag on x86, else by the firmware's names."""
     names = " ".join(_read_text(root / "sys/class/dmi/id" / name) for name in ("sys_vendor", "product_name"))
     return bool(_HYPERVISOR_FLAG.search(_read_text(root / "proc/cpuinfo")) or _VIRTUAL_PRODUCT.search(names))
@@ -113,12 +113,14 @@ def watchdog_identity(settings: Settings) -> str:
     """Return the name that the driver of the configured watchdog reports, or "". A missing device is reported by `quorate check`."""
     device = Path(settings.watchdog.device)
     try:
-        number = device.stat().st_rdev if device.is_char_device() else 0
+        device_number = device.stat().st_rdev if device.is_char_device() else 0
     except OSError:
         return ""
     return (
-        _read_text(Path(watchdog_driver.sysfs_directory(os.major(number), os.minor(number))) / "identity").strip()
-        if number
+        _read_text(
+            Path(watchdog_driver.sysfs_directory(os.major(device_number), os.minor(device_number))) / "identity"
+        ).strip()
+        if device_number
         else ""
     )
 
@@ -145,7 +147,7 @@ def cgroup_problems(mounts: Path = _MOUNTS) -> Iterator[MachineProblem]:
         code=CGROUPS_CODE,
         place="/sys/fs/cgroup",
         said=with_remedy(description, say("machine.mount-groups")),
-        fatal=False,
+        is_fatal=False,
     )
 
 
@@ -166,9 +168,9 @@ def _is_writable(mount_fields: str, fs_fields: str) -> bool:
 ROOT = Path("/")
 # the shortest acceptable InhibitDelayMaxSec: logind must be able to delay a reboot long enough for another node to
 # reboot
-DELAY_SECONDS_MIN = 600
+INHIBIT_DELAY_SECONDS_MIN = 600
 # sorts after the drop-in of unattended-upgrades, which sets 30 s
-DROP_IN = "/etc/systemd/logind.conf.d/zz-quorate.conf"
+LOGIND_DROP_IN = "/etc/systemd/logind.conf.d/zz-quorate.conf"
 # later directories override files of the same name
 _LOGIND_DIRECTORIES = ("usr/lib/systemd", "lib/systemd", "run/systemd", "etc/systemd")
 _APT_REBOOTS = lazy_pattern(r'(?mi)^\s*Unattended-Upgrade::Automatic-Reboot\s+"(\w*)"')
@@ -196,29 +198,29 @@ def patching_problems() -> Iterator[MachineProblem]:
         ROOT / "etc/needrestart/restart.d/quorate.service", os.X_OK
     ):
         message = with_remedy(say("machine.needrestart-restarts"), say("machine.let-it-reload"))
-        yield MachineProblem(fatal=False, place="needrestart", said=message, lines=("quorate setup",))
+        yield MachineProblem(is_fatal=False, place="needrestart", said=message, lines=("quorate setup",))
     if _DNF_REBOOTS.search(_read_text(ROOT / "etc/dnf/automatic.conf")):
         yield MachineProblem(
-            fatal=False,
+            is_fatal=False,
             place="dnf-automatic",
             said=with_remedy(say("machine.dnf-reboots"), say("machine.reboot-never")),
         )
     if not _has_automatic_reboot():
         return
-    if (seconds := _delay_seconds()) < DELAY_SECONDS_MIN:
-        lines = (
-            f"mkdir -p {Path(DROP_IN).parent}",
-            f"printf '[Login]\\nInhibitDelayMaxSec=30min\\n' >{DROP_IN}",
+    if (seconds := _inhibit_delay_seconds()) < INHIBIT_DELAY_SECONDS_MIN:
+        commands = (
+            f"mkdir -p {Path(LOGIND_DROP_IN).parent}",
+            f"printf '[Login]\\nInhibitDelayMaxSec=30min\\n' >{LOGIND_DROP_IN}",
             "systemctl kill --signal=HUP systemd-logind",
         )
         message = with_remedy(say("machine.reboots-at-once", seconds=seconds), say("machine.let-reboots-wait"))
-        yield MachineProblem(fatal=False, place="unattended-upgrades", said=message, lines=lines)
+        yield MachineProblem(is_fatal=False, place="unattended-upgrades", said=message, lines=commands)
     if (ROOT / "run/systemd/system").is_dir() and not (
         ROOT / "run/systemd/units/invocation:quorate-updater.service"
     ).is_symlink():
         message = with_remedy(say("machine.no-updater"), say("machine.let-reboots-wait"))
         yield MachineProblem(
-            fatal=False, place="unattended-upgrades", said=message, lines=("systemctl start quorate-updater",)
+            is_fatal=False, place="unattended-upgrades", said=message, lines=("systemctl start quorate-updater",)
         )
 
 
@@ -230,7 +232,7 @@ def _has_automatic_reboot() -> bool:
     return (ROOT / "usr/bin/unattended-upgrade").exists() and bool(values) and is_true(values[-1])
 
 
-def _delay_seconds() -> int:
+def _inhibit_delay_seconds() -> int:
     """Return how long logind waits for an inhibitor lock (InhibitDelayMaxSec). The last setting wins."""
     drop_ins = {
         path.name: path for directory in _LOGIND_DIRECTORIES for path in (ROOT / directory).glob("logind.conf.d/*.conf")
@@ -238,7 +240,7 @@ def _delay_seconds() -> int:
     files = (ROOT / "etc/systemd/logind.conf", *(drop_ins[name] for name in sorted(drop_ins)))
     value = ["5", *(value for path in files for value in _INHIBIT_DELAY.findall(_read_text(path)))][-1]
     return (
-        DELAY_SECONDS_MIN
+        INHIBIT_DELAY_SECONDS_MIN
         if value == "infinity"
         else sum(int(count[:9]) * _SECONDS_BY_UNIT.get(unit, 0) for count, unit in _TIME_SPAN.findall(value))
     )
@@ -260,8 +262,8 @@ STORE_CODE = "store-trouble"
 STORE_TIMEOUT_SECONDS = 2.0
 # The least `retry_timeout` that Patroni needs, because `quorate reload` takes the node out of the store's process group
 # twice.
-RETRY_SECONDS_MIN = 5
-UNREPORTED_REASONS = (
+PATRONI_RETRY_TIMEOUT_SECONDS_MIN = 5
+UNREPORTED_STORE_CLOSED_REASONS = (
     "",
     "not-off",  # the other node is not yet known to be off
     "no-right",  # this partition may not fail over yet
@@ -285,17 +287,18 @@ def store_problems(settings: Settings) -> Iterator[MachineProblem]:
         return
     except CommandFailed:
         return  # the caller lacks permission; root will see any problem
-    if store_status.why not in UNREPORTED_REASONS:
+    if store_status.why not in UNREPORTED_STORE_CLOSED_REASONS:
         yield _store_problem(say(f"store.{store_status.why}", node=store_status.other))
     for path in store_status.kept:  # the files with values that were set aside
         yield _store_problem(with_remedy(say("store.values-aside", path=path), say("store.look-and-delete", path=path)))
     for scope, database in databases.items():
-        if database.retry_timeout < RETRY_SECONDS_MIN:
+        if database.retry_timeout < PATRONI_RETRY_TIMEOUT_SECONDS_MIN:
             description = say("store.impatient", scope=scope, seconds=f"{database.retry_timeout:g}")
             yield _store_problem(
-                with_remedy(description, say("store.be-patient", seconds=RETRY_SECONDS_MIN)), "store-impatient"
+                with_remedy(description, say("store.be-patient", seconds=PATRONI_RETRY_TIMEOUT_SECONDS_MIN)),
+                "store-impatient",
             )
 
 
-def _store_problem(message: Said, code: str = STORE_CODE) -> MachineProblem:
-    return MachineProblem(code=code, place="[store]", said=message, fatal=False)
+def _store_problem(message: LocalizedText, code: str = STORE_CODE) -> MachineProblem:
+    return MachineProblem(code=code, place="[store]", said=message, is_fatal=False)

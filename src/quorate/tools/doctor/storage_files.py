@@ -14,8 +14,8 @@ from pathlib import Path
 from quorate.core.doctor import MachineProblem
 from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compile_pattern
-from quorate.model.sentences import Said, say, with_remedy
-from quorate.model.storage_sets import RAID
+from quorate.model.sentences import LocalizedText, say, with_remedy
+from quorate.model.storage_sets import RAID_AGENT
 
 FILE_BYTES_MAX = 1 << 20
 _LVM_FILES = ("etc/lvm/lvmlocal.conf", "etc/lvm/lvm.conf")  # settings in the first file take precedence
@@ -35,7 +35,7 @@ _MDADM_FILES = ("etc/mdadm/mdadm.conf", "etc/mdadm.conf")
 _ASSEMBLY_RULES_FILE = "64-md-raid-assembly.rules"
 
 
-def problems(root: Path = Path("/")) -> Iterator[MachineProblem]:
+def storage_problems(root: Path = Path("/")) -> Iterator[MachineProblem]:
     """Yield the storage problems of this machine. A file that cannot be read is reported as a problem too."""
     checks = {
         "storage-lvm-filter": _check_lvm,
@@ -53,14 +53,16 @@ def problems(root: Path = Path("/")) -> Iterator[MachineProblem]:
 def has_storage_sets(state_dir: Path) -> bool:
     """Return whether the configuration stored on this node mentions a storage set."""
     try:
-        return any(RAID.encode() in path.read_bytes() for path in (state_dir / "cib").iterdir() if path.is_file())
+        return any(RAID_AGENT.encode() in path.read_bytes() for path in (state_dir / "cib").iterdir() if path.is_file())
     except OSError:
         return False  # the cluster has never run here
 
 
-def _problem(code: str, location: str, description: Said, remedy: Said, *lines: str) -> MachineProblem:
+def _problem(
+    code: str, location: str, description: LocalizedText, remedy: LocalizedText, *lines: str
+) -> MachineProblem:
     """Build a non-fatal problem with its remedy. `lines` are configuration lines or commands that are shown verbatim."""
-    return MachineProblem(code=code, place=location, said=with_remedy(description, remedy), fatal=False, lines=lines)
+    return MachineProblem(code=code, place=location, said=with_remedy(description, remedy), is_fatal=False, lines=lines)
 
 
 def _read_text(path: Path) -> str | None:
@@ -84,9 +86,9 @@ def _check_lvm(root: Path) -> Iterator[MachineProblem]:
         )
     filter_text = next((match[1] for text in texts if (match := _FILTER.search(text))), "")
     patterns = _QUOTED.findall(filter_text)
-    if not is_admitted(patterns, "/dev/md11"):
+    if not lvm_filter_admits(patterns, "/dev/md11"):
         description = say("machine.filter-narrow")
-    elif is_admitted(patterns, "/dev/mapper/front-md11") or is_admitted(patterns, "/dev/sdzz"):
+    elif lvm_filter_admits(patterns, "/dev/mapper/front-md11") or lvm_filter_admits(patterns, "/dev/sdzz"):
         description = say("machine.filter-wide")
     else:
         return
@@ -96,7 +98,7 @@ def _check_lvm(root: Path) -> Iterator[MachineProblem]:
     )
 
 
-def is_admitted(patterns: list[str], device: str) -> bool:
+def lvm_filter_admits(patterns: list[str], device: str) -> bool:
     """Return whether an LVM filter admits a device. The first matching pattern decides.
 
     A pattern is `a|REGEX|` (accept) or `r|REGEX|` (reject), with any character as the delimiter. Source: lvm.conf(5).

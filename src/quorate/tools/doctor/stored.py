@@ -11,11 +11,11 @@ from pathlib import Path
 from quorate.core.replication.stored import replay_journal
 from quorate.model.cib import Cib, CibError
 from quorate.model.entries import Position
-from quorate.model.state.durations import FILE_NAME, ActionStats, parse
+from quorate.model.state.durations import FILE_NAME, ActionStats, parse_durations
 from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, decode_generation, parse_journal
 
 
-def read_configuration(directory: Path) -> Cib | None:
+def read_stored_cib(directory: Path) -> Cib | None:
     """Return the newest valid generation with the journals replayed on it, or None if nothing is stored yet. Raises
     OSError.
     """
@@ -23,15 +23,17 @@ def read_configuration(directory: Path) -> Cib | None:
         names = [path.name for path in directory.iterdir()]
     except FileNotFoundError:
         return None
-    generations = sorted((int(match[1]) for name in names if (match := GENERATION_NAME.fullmatch(name))), reverse=True)
-    journals = sorted(int(match[1]) for name in names if (match := JOURNAL_NAME.fullmatch(name)))
-    for number in generations:
+    generation_numbers = sorted(
+        (int(match[1]) for name in names if (match := GENERATION_NAME.fullmatch(name))), reverse=True
+    )
+    journal_numbers = sorted(int(match[1]) for name in names if (match := JOURNAL_NAME.fullmatch(name)))
+    for number in generation_numbers:
         generation = decode_generation(number, (directory / f"cib-{number}.xml").read_bytes())
         if generation is None:
             continue  # damaged; the manager skips it too
         try:
             return replay_journal(
-                generation.xml, _journal_records(directory, number, generation.position, journals)
+                generation.xml, _journal_records(directory, number, generation.position, journal_numbers)
             ).cib
         except CibError:
             continue
@@ -39,17 +41,17 @@ def read_configuration(directory: Path) -> Cib | None:
 
 
 def _journal_records(
-    directory: Path, first_number: int, position: Position, journals: list[int]
+    directory: Path, first_number: int, position: Position, journal_numbers: list[int]
 ) -> list[tuple[Position, bytes]]:
     """Return the records of the journals from `first_number` on, as long as each journal continues the previous one."""
     records: list[tuple[Position, bytes]] = []
-    for number in (number for number in journals if number >= first_number):
+    for number in (number for number in journal_numbers if number >= first_number):
         journal = parse_journal(number, (directory / f"journal-{number}").read_bytes())
-        if number != first_number and journal.base != position:
+        if number != first_number and journal.base_position != position:
             break
         records.extend(journal.records)
         position = journal.records[-1][0] if journal.records else position
-        if journal.damaged:
+        if journal.is_damaged:
             break
     return records
 
@@ -60,6 +62,6 @@ def read_durations(state_dir: Path) -> dict[str, ActionStats]:
     The result is empty if the file is missing or unreadable.
     """
     try:
-        return parse((state_dir / FILE_NAME).read_bytes())
+        return parse_durations((state_dir / FILE_NAME).read_bytes())
     except OSError:
         return {}

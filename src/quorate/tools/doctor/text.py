@@ -6,13 +6,13 @@ import json
 from collections import Counter
 from typing import Any
 
-from quorate.core.doctor import Diagnosis, Finding, Severity
+from quorate.core.doctor import DoctorDiagnosis, Finding, Severity
 from quorate.model.words import in_words
 
-from ..terminal import ALARM, BOLD, GREEN, YELLOW, make_colour_rule, wrap_paragraph
+from ..terminal import BOLD, BOLD_RED, GREEN, YELLOW, make_colour_rule, wrap_paragraph
 from .gathering import GatheredFacts
 
-WIDTH = 100
+REPORT_WIDTH = 100
 EXIT_SOUND, EXIT_WARNING, EXIT_UNSAFE, EXIT_UNKNOWN = 0, 1, 2, 3  # exit codes, by the convention of monitoring plugins
 _DOWN = "DOWN"
 _HEADINGS = {
@@ -22,31 +22,31 @@ _HEADINGS = {
     Severity.ADVICE: "advice",
 }
 COLOURS = (
-    make_colour_rule(r"^(?:CANNOT RUN|DOWN|UNSAFE)(?=  )", ALARM),
+    make_colour_rule(r"^(?:CANNOT RUN|DOWN|UNSAFE)(?=  )", BOLD_RED),
     make_colour_rule(r"^warning(?=  )", YELLOW),
     make_colour_rule(r"^advice(?=  )", BOLD),
-    make_colour_rule(r"^(?:NOT SAFE|UNKNOWN):.*", ALARM),
+    make_colour_rule(r"^(?:NOT SAFE|UNKNOWN):.*", BOLD_RED),
     make_colour_rule(r"^USABLE:.*", YELLOW),
     make_colour_rule(r"^SOUND:.*", GREEN),
     make_colour_rule(r"^ {4}(\S.*)", BOLD),  # a command to copy
 )
 
 
-def exit_code(diagnosis: Diagnosis, gathered: GatheredFacts) -> int:
+def exit_code(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> int:
     """Return the exit code. An unsafe finding takes precedence, then an incomplete check, then warnings.
 
     Transient findings and intended states do not count, because they are no reason to alert anybody.
     """
-    worst = max(
+    worst_severity = max(
         (finding.severity for finding in diagnosis.findings if not (finding.is_transient or finding.is_intended)),
         default=None,
     )
-    if worst is not None and worst >= Severity.UNSAFE:
+    if worst_severity is not None and worst_severity >= Severity.UNSAFE:
         return EXIT_UNSAFE
-    return EXIT_UNKNOWN if gathered.uninspected else EXIT_SOUND if worst is None else EXIT_WARNING
+    return EXIT_UNKNOWN if gathered.uninspected else EXIT_SOUND if worst_severity is None else EXIT_WARNING
 
 
-def format_verdict(diagnosis: Diagnosis, gathered: GatheredFacts) -> str:
+def format_verdict(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
     """Return the one-line summary of a diagnosis."""
     counts = Counter(
         finding.severity
@@ -74,8 +74,8 @@ def format_verdict(diagnosis: Diagnosis, gathered: GatheredFacts) -> str:
             *([] if parts else ["nothing is missing"]),
             _format_count(intended_count, "thing to know", "things to know"),
         ]
-    if diagnosis.accepted:
-        parts.append(f"{len(diagnosis.accepted)} accepted")
+    if diagnosis.accepted_findings:
+        parts.append(f"{len(diagnosis.accepted_findings)} accepted")
     if gathered.uninspected:
         parts.append("not everything could be inspected")
     heading = {EXIT_SOUND: "SOUND", EXIT_WARNING: "USABLE", EXIT_UNSAFE: "NOT SAFE", EXIT_UNKNOWN: "UNKNOWN"}[
@@ -88,22 +88,22 @@ def _format_count(count: int, singular: str, plural: str) -> str:
     return f"{count} {singular if count == 1 else plural}"
 
 
-def format_report(diagnosis: Diagnosis, gathered: GatheredFacts, width: int = WIDTH) -> str:
+def format_report(diagnosis: DoctorDiagnosis, gathered: GatheredFacts, width: int = REPORT_WIDTH) -> str:
     settings = gathered.facts.settings
     lines = [f"{settings.node} of cluster {settings.cluster}. Looked at: {gathered.sources}.", ""]
     for finding in diagnosis.findings:
         lines += [*_format_finding(finding, width), ""]
-    for finding, reason in diagnosis.accepted:
-        lines.append(f"accepted  {finding.code} ({in_words(finding.where)}): {reason}")
+    for finding, reason in diagnosis.accepted_findings:
+        lines.append(f"accepted  {finding.code} ({in_words(finding.location)}): {reason}")
     lines += [f"not seen  {item}" for item in gathered.uninspected]
-    if diagnosis.accepted or gathered.uninspected:
+    if diagnosis.accepted_findings or gathered.uninspected:
         lines.append("")
     if any(not finding.is_intended for finding in diagnosis.findings):
         lines.append(_next_step(diagnosis, gathered))
     return "\n".join([*lines, format_verdict(diagnosis, gathered)])
 
 
-def _next_step(diagnosis: Diagnosis, gathered: GatheredFacts) -> str:
+def _next_step(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
     if diagnosis.worst_severity is Severity.BROKEN:
         return "Next: fix what keeps this node from running, then run `quorate doctor` again."
     if gathered.is_stopped:
@@ -114,11 +114,11 @@ def _next_step(diagnosis: Diagnosis, gathered: GatheredFacts) -> str:
 def _format_finding(finding: Finding, width: int) -> list[str]:
     remedy = in_words(finding.remedy)
     # do not repeat lines that the remedy already contains
-    lines = [line for line in finding.lines if line not in remedy]
+    lines = [line for line in finding.remedy_lines if line not in remedy]
     return [
-        f"{_DOWN if finding.is_down else _HEADINGS[finding.severity]}  {finding.code}  [{in_words(finding.where)}]",
+        f"{_DOWN if finding.is_down else _HEADINGS[finding.severity]}  {finding.code}  [{in_words(finding.location)}]",
         *wrap_paragraph(_punctuate(in_words(finding.problem)), width, "  "),
-        *wrap_paragraph("To do: " + _punctuate(remedy, ":" if lines else "."), width, "  ", finding.lines),
+        *wrap_paragraph("To do: " + _punctuate(remedy, ":" if lines else "."), width, "  ", finding.remedy_lines),
         *(f"    {line}" for line in lines),  # never wrapped, so that they can be copied
     ]
 
@@ -127,16 +127,18 @@ def _punctuate(sentence: str, end: str = ".") -> str:
     return sentence if sentence.endswith((".", ":")) else sentence + end
 
 
-def format_json(diagnosis: Diagnosis, gathered: GatheredFacts) -> str:
+def format_json(diagnosis: DoctorDiagnosis, gathered: GatheredFacts) -> str:
     settings = gathered.facts.settings
     report = {
         "verdict": format_verdict(diagnosis, gathered),
         "exit_code": exit_code(diagnosis, gathered),
         "cluster": settings.cluster,
         "node": settings.node,
-        "running": gathered.facts.running is not None,
+        "running": gathered.facts.running_cluster is not None,
         "findings": [_finding_as_dict(finding) for finding in diagnosis.findings],
-        "accepted": [{**_finding_as_dict(finding), "reason": reason} for finding, reason in diagnosis.accepted],
+        "accepted": [
+            {**_finding_as_dict(finding), "reason": reason} for finding, reason in diagnosis.accepted_findings
+        ],
         "unseen": list(gathered.uninspected),
     }
     return json.dumps(report, indent=2)
@@ -147,7 +149,7 @@ def _finding_as_dict(finding: Finding) -> dict[str, Any]:
         "code": finding.code,
         "severity": finding.severity.name.lower(),
         "what": in_words(finding.problem),
-        "where": in_words(finding.where),
+        "where": in_words(finding.location),
         "remedy": in_words(finding.remedy),
-        "lines": list(finding.lines),
+        "lines": list(finding.remedy_lines),
     }

@@ -23,8 +23,8 @@ from quorate.base.handshake import HELLO_BYTES, MAGIC_BYTES
 from quorate.model.messages import enrolment
 
 PROTOCOL_ID = handshake.ProtocolId(b"quorate-enrol-2\n", b"quorate enrolment 2\0")
-OLDER_MAGIC = b"quorate-enrol-1\n"
-OLDER_HELLO_REST_BYTES = 32  # the number of bytes that follow the old magic, in either direction
+LEGACY_MAGIC = b"quorate-enrol-1\n"
+LEGACY_HELLO_REST_BYTES = 32  # the number of bytes that follow the old magic, in either direction
 TIMEOUT_SECONDS = 20.0  # the time limit for one exchange, on both ends
 _T = TypeVar("_T")
 
@@ -43,10 +43,10 @@ class EnrolmentChannel:
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader
         self._writer = writer
-        self._bytes_max = 0
+        self._receive_bytes_max = 0
         self._cipher: handshake.SessionCipher | None = None
 
-    async def join(self, code: bytes) -> None:
+    async def handshake_as_joiner(self, code: bytes) -> None:
         """Run the handshake as the new node, which sends first so that a port scan learns nothing. Raises
         AuthenticationError, ChannelError.
         """
@@ -63,17 +63,17 @@ class EnrolmentChannel:
             raise VersionMismatchError(
                 "it does not use this version's invitation protocol; install the same quorate on both machines"
             )
-        self._bytes_max = enrolment.ANSWER_BYTES_MAX
+        self._receive_bytes_max = enrolment.ANSWER_BYTES_MAX
         self._cipher = initiator.finish(magic + await self._read_exactly(HELLO_BYTES - MAGIC_BYTES))
 
-    async def invite(self, *codes: bytes) -> bytes:
+    async def handshake_as_inviter(self, *codes: bytes) -> bytes:
         """Run the handshake as the inviting node, and return the code that the new node has. Raises
         AuthenticationError, ChannelError.
         """
         magic = await self._read_exactly(MAGIC_BYTES)
-        if magic == OLDER_MAGIC:
-            await self._read_exactly(OLDER_HELLO_REST_BYTES)  # with unread data, the kernel would discard the reply
-            self._writer.write(PROTOCOL_ID.magic + bytes(OLDER_HELLO_REST_BYTES))
+        if magic == LEGACY_MAGIC:
+            await self._read_exactly(LEGACY_HELLO_REST_BYTES)  # with unread data, the kernel would discard the reply
+            self._writer.write(PROTOCOL_ID.magic + bytes(LEGACY_HELLO_REST_BYTES))
             raise VersionMismatchError(
                 "its quorate is older, and a recording of the exchange could be decrypted later. Nothing was given to it. "
                 "Install this version there, and type the same line again"
@@ -84,7 +84,7 @@ class EnrolmentChannel:
         hello = magic + await self._read_exactly(HELLO_BYTES - MAGIC_BYTES)
         reply, secret, self._cipher = handshake.respond(PROTOCOL_ID, hello, [handshake.Secret(code) for code in codes])
         self._writer.write(reply[MAGIC_BYTES:])
-        self._bytes_max = enrolment.REQUEST_BYTES_MAX
+        self._receive_bytes_max = enrolment.REQUEST_BYTES_MAX
         return secret.value
 
     async def send(self, message: enrolment.Message) -> None:
@@ -96,17 +96,17 @@ class EnrolmentChannel:
         except OSError as error:
             raise ChannelError(error.strerror or "the connection ended") from None
 
-    async def receive(self, kind: type[_T]) -> _T | enrolment.Refusal:
+    async def receive(self, message_type: type[_T]) -> _T | enrolment.InvitationRefusal:
         """Receive a message of the given type, or a refusal. It is authenticated before it is decoded. Raises
         AuthenticationError, ChannelError.
         """
         assert self._cipher is not None
-        data = self._cipher.open(await _await_read(frames.read(self._reader, self._bytes_max)))
+        data = self._cipher.open(await _await_read(frames.read(self._reader, self._receive_bytes_max)))
         try:
             message = enrolment.decode(data)
         except msgspec.MsgspecError as error:
             raise ChannelError(f"a message of another version ({error})") from None
-        if not isinstance(message, kind | enrolment.Refusal):
+        if not isinstance(message, message_type | enrolment.InvitationRefusal):
             raise ChannelError(f"{type(message).__name__} out of turn")
         return message
 

@@ -1,7 +1,7 @@
 """`quorate invite`: for a few minutes, this node hands out quorate.toml and the cluster key to the invited nodes.
 
 Each invited node gets a one-time code, which the operator types into `quorate join` there. `Invitation` tracks which
-nodes may still get the files, and `Listener` serves them on the addresses of this node's links. The invitation ends
+nodes may still get the files, and `InvitationServer` serves them on the addresses of this node's links. The invitation ends
 when every node has its files, on timeout, after too many wrong codes, or on ctrl-C. Its codes are then invalid.
 """
 
@@ -22,7 +22,7 @@ from quorate.model.messages import enrolment
 from quorate.model.settings import SerialLink, Settings
 
 from ..failure import CommandFailed, Exit
-from ..node_files import running_status
+from ..node_files import query_manager_status
 from .channel import TIMEOUT_SECONDS, ChannelError, EnrolmentChannel
 from .keys import TransferKey, load_transfer_key
 
@@ -53,12 +53,12 @@ class Invitation(msgspec.Struct):
         self.fetching_nodes.append(node)
         return ""
 
-    def finish(self, node: str, is_written: bool) -> None:
+    def finish_transfer(self, node: str, is_written: bool) -> None:
         self.fetching_nodes.remove(node)
         if not is_written:
             self.unconfirmed_nodes.append(node)
 
-    def format_missing(self) -> str:
+    def format_missing_nodes(self) -> str:
         """Return a clause for the end of a message that names the nodes without their files, or "" if there are none."""
         names = ", ".join([*self.waiting_nodes, *self.fetching_nodes, *self.unconfirmed_nodes])
         return f", and {names} did not get its files" if names else ""
@@ -75,34 +75,36 @@ class Invitee(msgspec.Struct, frozen=True, kw_only=True):
         return f"Invitee({self.name})"
 
 
-def addresses_of(settings: Settings, node: str) -> tuple[str, ...]:
+def node_addresses(settings: Settings, node: str) -> tuple[str, ...]:
     """Return the node's IP addresses on all network links."""
     return tuple(
         link.addresses[node] for link in settings.links if not isinstance(link, SerialLink) and node in link.addresses
     )
 
 
-class Listener:
+class InvitationServer:
     """The TCP server of one invitation. It calls `report` with one line for every event."""
 
     def __init__(
         self,
         invitation: Invitation,
         invitees: Sequence[Invitee],
-        text: str,
+        settings_text: str,
         key: TransferKey,
         report: Callable[[str], None],
     ) -> None:
         self._invitation = invitation
         self._invitees = {invitee.code: invitee for invitee in invitees}
-        self._settings_text = text
+        self._settings_text = settings_text
         self._key = key
         self._report = report
         # the peer address of each connection's task, oldest first
         self._connections: dict[asyncio.Task[None], str] = {}
         self._finished = asyncio.Event()
 
-    async def serve(self, addresses: Sequence[str], port: int, seconds: float, on_ready: Callable[[str], None]) -> None:
+    async def serve(
+        self, addresses: Sequence[str], port: int, timeout_s: float, on_ready: Callable[[str], None]
+    ) -> None:
         """Serve the invited nodes until the invitation is over or the timeout expires.
 
         Once the server listens, it calls `on_ready` with one of its addresses. Raises CommandFailed if it cannot listen
@@ -125,7 +127,7 @@ class Listener:
                 self._report(f"warning: not listening on {message}")
             on_ready(servers[0].sockets[0].getsockname()[0])
             try:
-                async with asyncio.timeout(seconds):
+                async with asyncio.timeout(timeout_s):
                     await self._finished.wait()
             except TimeoutError:
                 pass  # the invitation records which nodes did not connect
@@ -139,14 +141,14 @@ class Listener:
 
     def _on_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         peer = str(writer.get_extra_info("peername")[0])
-        if self._invitation.is_over or not self._make_room():
+        if self._invitation.is_over or not self._make_room_for_connection():
             writer.close()
             return
         task = asyncio.get_running_loop().create_task(self._serve_connection(reader, writer, peer))
         self._connections[task] = peer
         task.add_done_callback(self._connections.pop)
 
-    def _make_room(self) -> bool:
+    def _make_room_for_connection(self) -> bool:
         """Return whether one more connection can be accepted.
 
         At the limit, cancel the oldest connection that is not from an invited node's address, so that idle clients
@@ -155,7 +157,9 @@ class Listener:
         if len(self._connections) < CONNECTIONS_MAX:
             return True
         invited_addresses = [address for invitee in self._invitees.values() for address in invitee.addresses]
-        return any(task.cancel() for task, peer in self._connections.items() if not is_among(peer, invited_addresses))
+        return any(
+            task.cancel() for task, peer in self._connections.items() if not is_address_among(peer, invited_addresses)
+        )
 
     async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, peer: str) -> None:
         try:
@@ -171,7 +175,7 @@ class Listener:
     async def _send_files(self, channel: EnrolmentChannel, peer: str) -> None:
         """Authenticate a joining node by its code and address, then send it the configuration and the key."""
         try:
-            code = await channel.invite(*self._invitees)
+            code = await channel.handshake_as_inviter(*self._invitees)
             await channel.receive(enrolment.Proof)  # so that a replayed handshake gets nothing
         except AuthenticationError:
             self._invitation.wrong_code_count += 1
@@ -180,7 +184,7 @@ class Listener:
             )
             return
         invitee = self._invitees[code]
-        if not is_among(peer, invitee.addresses):
+        if not is_address_among(peer, invitee.addresses):
             allowed_addresses = " or ".join(invitee.addresses)
             self._report(
                 f"{peer}: has the code of {invitee.name}, but is not {allowed_addresses}; nothing was given to it"
@@ -189,12 +193,12 @@ class Listener:
                 f"the code is good for {invitee.name} at {allowed_addresses} only; "
                 "give this machine that address, and `quorate join` from there"
             )
-            await channel.send(enrolment.Refusal(reason=reason, addresses=invitee.addresses))
+            await channel.send(enrolment.InvitationRefusal(reason=reason, addresses=invitee.addresses))
             return
-        offer = enrolment.Configuration(
+        offer = enrolment.InvitationSettings(
             text=self._settings_text,
-            invited=(invitee.name,),
-            keys=self._key.fingerprints,
+            invited_nodes=(invitee.name,),
+            key_fingerprints=self._key.fingerprints,
             wall_ms=int(time.time() * 1000),
         )
         await channel.send(offer)
@@ -202,23 +206,23 @@ class Listener:
             choice = await channel.receive(enrolment.Choice)
         except AuthenticationError:
             raise ChannelError("a message was altered in transit") from None
-        if isinstance(choice, enrolment.Refusal):
+        if isinstance(choice, enrolment.InvitationRefusal):
             self._report(f"{peer}: has not taken the files: {choice.reason}")
             return
         reason = "" if choice.node == invitee.name else f"this code is good for {invitee.name}, not for {choice.node}"
         if reason := reason or self._invitation.admit_node(choice.node):
             self._report(f"{peer}: {reason}")
-            await channel.send(enrolment.Refusal(reason=reason))
+            await channel.send(enrolment.InvitationRefusal(reason=reason))
             return
         problem = "it did not confirm that it wrote them"
         try:
-            await channel.send(enrolment.Key(text=self._key.text))
-            reply = await channel.receive(enrolment.Written)
-            problem = reply.reason if isinstance(reply, enrolment.Refusal) else ""
+            await channel.send(enrolment.ClusterKeyMessage(text=self._key.text))
+            reply = await channel.receive(enrolment.FilesWritten)
+            problem = reply.reason if isinstance(reply, enrolment.InvitationRefusal) else ""
         except AuthenticationError:
             pass  # treated as if there had been no reply
         finally:  # also if the peer went silent or the invitation timed out
-            self._invitation.finish(choice.node, is_written=not problem)
+            self._invitation.finish_transfer(choice.node, is_written=not problem)
             if problem:
                 advice = f"check that node, and run `quorate invite {choice.node}` again"
                 self._report(f"{choice.node} ({peer}) was sent its files, but {problem}; {advice}")
@@ -226,7 +230,7 @@ class Listener:
                 self._report(f"{choice.node} ({peer}) has its files")
 
 
-def is_among(peer: str, addresses: Collection[str]) -> bool:
+def is_address_among(peer: str, addresses: Collection[str]) -> bool:
     """Return whether a peer's address is one of `addresses`.
 
     An address can be written in several ways, and the peer's may name its interface (`%eth0`).
@@ -236,7 +240,7 @@ def is_among(peer: str, addresses: Collection[str]) -> bool:
 
 
 def run_invitation(
-    settings: Settings, text: str, names: Sequence[str], minutes: int, port: int = enrolment.PORT
+    settings: Settings, settings_text: str, names: Sequence[str], minutes: int, port: int = enrolment.PORT
 ) -> int:
     """Invite nodes, and wait until they have fetched their files.
 
@@ -246,17 +250,17 @@ def run_invitation(
     addresses = [link.addresses[settings.node] for link in settings.links if not isinstance(link, SerialLink)]
     if not addresses:
         raise CommandFailed(Exit.CONFIG, "no link of this node is a network: copy quorate.toml and the key by hand")
-    status = running_status(settings)
+    status = query_manager_status(settings)
     online_nodes = {node.name for node in status.nodes if node.in_view} if status else set()
     invitation = Invitation(nodes_to_invite(settings, names, online_nodes))
     codes = {name: enrolment.new_code(secrets.choice) for name in invitation.waiting_nodes}
-    if nodes_without_address := [name for name in codes if not addresses_of(settings, name)]:
+    if nodes_without_address := [name for name in codes if not node_addresses(settings, name)]:
         raise CommandFailed(
             Exit.CONFIG,
             f"no link of {' and '.join(nodes_without_address)} is a network: copy quorate.toml and the key by hand",
         )
     invitees = [
-        Invitee(name=name, code=enrolment.parse_code(code), addresses=addresses_of(settings, name))
+        Invitee(name=name, code=enrolment.parse_code(code), addresses=node_addresses(settings, name))
         for name, code in codes.items()
     ]
 
@@ -272,18 +276,18 @@ def run_invitation(
             "Each code gives the cluster's key to its node, once and at the node's own address. Ctrl-C ends the invitation."
         )
 
-    listener = Listener(invitation, invitees, text, key, click.echo)
+    server = InvitationServer(invitation, invitees, settings_text, key, click.echo)
     try:
-        asyncio.run(listener.serve(addresses, port, minutes * 60, print_instructions))
+        asyncio.run(server.serve(addresses, port, minutes * 60, print_instructions))
     except KeyboardInterrupt:
-        raise CommandFailed(Exit.ERROR, f"the invitation is withdrawn{invitation.format_missing()}") from None
+        raise CommandFailed(Exit.ERROR, f"the invitation is withdrawn{invitation.format_missing_nodes()}") from None
     if invitation.wrong_code_count >= WRONG_CODES_MAX:
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV,
-            f"{WRONG_CODES_MAX} wrong codes, so the invitation is over{invitation.format_missing()}; "
+            f"{WRONG_CODES_MAX} wrong codes, so the invitation is over{invitation.format_missing_nodes()}; "
             "if nobody here mistyped it, somebody else is guessing codes",
         )
-    if missing_text := invitation.format_missing():
+    if missing_text := invitation.format_missing_nodes():
         outcome = (
             (Exit.TIMEOUT, "the time is over") if invitation.waiting_nodes else (Exit.ERROR, "the invitation is over")
         )

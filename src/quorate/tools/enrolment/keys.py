@@ -49,13 +49,13 @@ def to_transfer_key(keys: Sequence[authkey.AuthKey]) -> TransferKey:
 def _load_corosync_key() -> TransferKey:
     path = corosync_conf_path()
     try:
-        path = Path(corosync_conf.key_file(path.read_text(errors="replace"), str(path)))
+        path = Path(corosync_conf.key_file_path(path.read_text(errors="replace"), str(path)))
         key = path.read_bytes()
     except OSError as error:
         problem = with_remedy(say("keys.unread", error=error.strerror or ""), say("keys.ask-check"))
         raise authkey.AuthKeyError(str(path), problem) from None
     except corosync_conf.ConfError as error:
-        raise authkey.AuthKeyError(error.place, error.problem) from None
+        raise authkey.AuthKeyError(error.location, error.problem_with_remedy) from None
     return TransferKey(text=base64.b64encode(key).decode(), fingerprints=(hashlib.sha256(key).hexdigest()[:16],))
 
 
@@ -75,15 +75,15 @@ def installed_fingerprints(settings: Settings) -> tuple[str, ...]:
         return ()
 
 
-def engine_files(settings: Settings, text: str) -> list[tuple[Path, bytes, int]]:
+def engine_files(settings: Settings, key_text: str) -> list[tuple[Path, bytes, int]]:
     """Return the path, content and mode of each file to write, the key first. Raises ValueError if `key_text` is not a
     valid key.
     """
     path = key_path(settings)
     if settings.engine != "corosync":
-        return [(path, text.encode(), 0o600)]
+        return [(path, key_text.encode(), 0o600)]
     try:
-        key = base64.b64decode(text, validate=True)
+        key = base64.b64decode(key_text, validate=True)
     except binascii.Error:
         raise ValueError("this is not a Corosync key") from None
     key_file_option = "" if str(path) == corosync_conf.KEY_FILE_DEFAULT else os.path.abspath(path)

@@ -11,24 +11,24 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from quorate.core.scheduler.facts.failcounts import fail_count, fail_name
+from quorate.core.scheduler.facts.failcounts import fail_count, fail_count_name
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.placement.colocations import node_available
+from quorate.core.scheduler.placement.colocations import is_node_available
 from quorate.core.scheduler.working_set import Colocation, Node, Resource, Role, WorkingSet
 from quorate.core.scheduler.working_set.reasons import Cause, Reason
 from quorate.model.values import INFINITY
 
 from . import explanation, stopped
-from .explanation import FAILURE, ExplainedCause, Explanation, NodeRating, fencing_cause, kind_of, newest_failures
+from .explanation import FAILURE, ExplainedCause, Explanation, NodeRating, cause_kind, fencing_cause, newest_failures
 
-__all__ = ["ExplainedCause", "Explanation", "NodeRating", "explain", "find", "main_cause"]
+__all__ = ["ExplainedCause", "Explanation", "NodeRating", "explain_placement", "find_resource_or_clone", "main_cause"]
 
-NO_NODE = kind_of(Cause.NO_NODE)
+NO_NODE = cause_kind(Cause.NO_NODE)
 _CLONE_WIDE_CAUSES = (Cause.FAIL_COUNT, Cause.FAILURE)
 
 
-def find(ws: WorkingSet, name: str) -> Resource | None:
+def find_resource_or_clone(ws: WorkingSet, name: str) -> Resource | None:
     """Return the resource with this id. The plain name of an anonymous clone's primitive gives the clone."""
     rsc = ws.resource_by_id.get(name)
     if rsc is not None:
@@ -37,7 +37,7 @@ def find(ws: WorkingSet, name: str) -> Resource | None:
     return first_instance.enclosing_clone if first_instance is not None else None
 
 
-def explain(plan: Schedule, rsc: Resource, visited: frozenset[int] = frozenset()) -> Explanation:
+def explain_placement(plan: Schedule, rsc: Resource, visited_indexes: frozenset[int] = frozenset()) -> Explanation:
     """Explain where a primitive runs, and why.
 
     `plan` must have been scheduled with `record_causes=True`, and `rsc` is a primitive of its working set. This
@@ -45,44 +45,44 @@ def explain(plan: Schedule, rsc: Resource, visited: frozenset[int] = frozenset()
     """
     ws = plan.working_set
     assert ws is not None
-    assigned_node = rsc.assigned
+    assigned_node = rsc.assigned_node
     is_stopped = assigned_node is None or rsc.next_role <= Role.STOPPED
-    result = Explanation(
+    placement = Explanation(
         resource=rsc.id,
         role=rsc.role.text,
         running_on=[node.name for node in rsc.running_on],
         next_role=rsc.next_role.text,
         node=assigned_node.name if assigned_node is not None and not is_stopped else None,
-        score=rsc.allowed.get(assigned_node.index) if assigned_node is not None else None,
+        score=rsc.allowed_node_scores.get(assigned_node.index) if assigned_node is not None else None,
     )
     recorded_reasons = _recorded_reasons(ws, rsc)
-    for node in _nodes_for(ws, rsc):
-        result.nodes.append(_rate_node(ws, rsc, node, None if is_stopped else assigned_node, recorded_reasons))
+    for node in _nodes_to_explain(ws, rsc):
+        placement.nodes.append(_rate_node(ws, rsc, node, None if is_stopped else assigned_node, recorded_reasons))
     if is_stopped:
-        result.not_running = list(stopped.why_stopped(ws, rsc, result))
+        placement.not_running = list(stopped.why_stopped(ws, rsc, placement))
     elif not will_run(rsc):  # this includes a running resource that may not keep running
-        result.not_running = list(stopped.why_not_started(ws, rsc))
+        placement.not_running = list(stopped.why_not_started(ws, rsc))
     elif assigned_node not in rsc.running_on and stopped.is_unsupported(rsc):
-        result.not_running = [ExplainedCause(kind="unsupported", resource=rsc.id)]
+        placement.not_running = [ExplainedCause(kind="unsupported", resource=rsc.id)]
     elif assigned_node not in rsc.running_on:
-        result.prerequisites = list(stopped.start_prerequisites(rsc))
-    dependency_cause = _dependency_cause(plan, rsc, result, visited | {rsc.index})
+        placement.prerequisites = list(stopped.start_prerequisites(rsc))
+    dependency_cause = _dependency_cause(plan, rsc, placement, visited_indexes | {rsc.index})
     if dependency_cause is not None:
-        result.not_running = [dependency_cause, *(cause for cause in result.not_running if cause.kind != NO_NODE)]
+        placement.not_running = [dependency_cause, *(cause for cause in placement.not_running if cause.kind != NO_NODE)]
     if rsc.next_role is Role.UNPROMOTED and rsc.enclosing_clone is not None:
-        result.not_promoted = list(stopped.why_not_promoted(ws, rsc.enclosing_clone))
-    result.blocked = list(stopped.why_blocked(ws, rsc))
+        placement.not_promoted = list(stopped.why_not_promoted(ws, rsc.enclosing_clone))
+    placement.blocked = list(stopped.why_blocked(ws, rsc))
     reported_failures = {
         (cause.subject, cause.node)
-        for cause in (*result.blocked, *(cause for view in result.nodes for cause in view.causes))
+        for cause in (*placement.blocked, *(cause for rating in placement.nodes for cause in rating.causes))
     }
-    result.failures = [
+    placement.failures = [
         cause for cause in explanation.failures_of(rsc) if (cause.subject, cause.node) not in reported_failures
     ]
-    return result
+    return placement
 
 
-def _nodes_for(ws: WorkingSet, rsc: Resource) -> list[Node]:
+def _nodes_to_explain(ws: WorkingSet, rsc: Resource) -> list[Node]:
     """Return the nodes that a resource's explanation covers.
 
     A bundle's container node runs only its own instance, and that instance runs nowhere else. So container nodes are
@@ -95,11 +95,13 @@ def _nodes_for(ws: WorkingSet, rsc: Resource) -> list[Node]:
         else []
     )
     candidates = container_nodes or [node for node in ws.ordered_nodes if not node.is_bundle_node]
-    return [node for node in ws.ordered_nodes if node in candidates or node in rsc.running_on or node is rsc.assigned]
+    return [
+        node for node in ws.ordered_nodes if node in candidates or node in rsc.running_on or node is rsc.assigned_node
+    ]
 
 
 def _dependency_cause(
-    plan: Schedule, rsc: Resource, view: Explanation, visited: frozenset[int]
+    plan: Schedule, rsc: Resource, placement: Explanation, visited_indexes: frozenset[int]
 ) -> ExplainedCause | None:
     """If `rsc` depends on a resource that does not run either, return a "needs" cause that names that resource and says
     why it does not run.
@@ -108,15 +110,15 @@ def _dependency_cause(
     """
     ws = plan.working_set
     assert ws is not None
-    names = [cause.resource for cause in view.not_running if cause.kind == "ordering"]
-    if view.node is None or not will_run(rsc):
+    names = [cause.resource for cause in placement.not_running if cause.kind == "ordering"]
+    if placement.node is None or not will_run(rsc):
         names += _bundle_dependencies(rsc)
-    if view.node is None:
+    if placement.node is None:
         names += [
             cause.resource
-            for node in view.nodes
+            for node in placement.nodes
             for cause in node.causes
-            if cause.kind == "colocation" and _forbids(cause)
+            if cause.kind == "colocation" and _is_ban(cause)
         ]
     for name in dict.fromkeys(names):
         dependency = ws.resource_by_id.get(name or "")
@@ -125,14 +127,18 @@ def _dependency_cause(
         )
         if any(map(will_run, dependency_primitives)):
             continue
-        next_visited = visited | {part.index for part in dependency_primitives}
+        next_visited = visited_indexes | {part.index for part in dependency_primitives}
         for part in dependency_primitives:
-            cause = None if part.index in visited else main_cause(explain(plan, part, next_visited), view.not_running)
+            cause = (
+                None
+                if part.index in visited_indexes
+                else main_cause(explain_placement(plan, part, next_visited), placement.not_running)
+            )
             if cause is not None:
                 return (
                     cause
                     if cause.kind == "needs"
-                    else ExplainedCause(kind="needs", resource=fail_name(part), underlying_cause=cause)
+                    else ExplainedCause(kind="needs", resource=fail_count_name(part), underlying_cause=cause)
                 )
     return None
 
@@ -148,25 +154,25 @@ def _bundle_dependencies(rsc: Resource) -> list[str]:
     return [part.id for replica in replicas for part in (replica.container, replica.remote) if part is not None]
 
 
-def _forbids(cause: ExplainedCause) -> bool:
+def _is_ban(cause: ExplainedCause) -> bool:
     return cause.score is not None and cause.score <= -INFINITY
 
 
-def main_cause(view: Explanation, reported: Sequence[ExplainedCause] = ()) -> ExplainedCause | None:
+def main_cause(placement: Explanation, reported_causes: Sequence[ExplainedCause] = ()) -> ExplainedCause | None:
     """Return the cause that best explains why a resource does not run.
 
     Those of `placement.not_running` that are in `reported_causes` are skipped. Return None if no cause is left or the
     cause lies with other resources.
     """
-    candidates = [cause for cause in view.not_running if cause.kind != NO_NODE and cause not in reported]
-    candidates += view.blocked
+    candidates = [cause for cause in placement.not_running if cause.kind != NO_NODE and cause not in reported_causes]
+    candidates += placement.blocked
     excluded_nodes = sorted(
-        (node for node in view.nodes if node.verdict in ("forbidden", "unavailable")), key=_relevance_key
+        (node for node in placement.nodes if node.verdict in ("forbidden", "unavailable")), key=_relevance_key
     )
     exclusion_causes = [cause for node in excluded_nodes for cause in node.causes]
     candidates += [cause for cause in exclusion_causes if cause.kind == FAILURE]
     candidates += [
-        cause for cause in exclusion_causes if cause.kind != "colocation" and (cause.score is None or _forbids(cause))
+        cause for cause in exclusion_causes if cause.kind != "colocation" and (cause.score is None or _is_ban(cause))
     ]
     return next(iter(candidates), None)
 
@@ -185,18 +191,18 @@ def _recorded_reasons(ws: WorkingSet, rsc: Resource) -> list[Reason]:
         reasons += [reason for reason in ancestor.reasons if reason.cause in _CLONE_WIDE_CAUSES]
     if rsc.blocked or stopped.why_unmanaged(ws, rsc) is None:
         reasons = [reason for reason in reasons if reason.cause is not Cause.UNMANAGED]
-    if ws.ledger is not None:  # The ledger records the cause of each score change.
-        reasons += ws.ledger.reasons_for(rsc)
+    if ws.score_ledger is not None:  # The ledger records the cause of each score change.
+        reasons += ws.score_ledger.reasons_for(rsc)
         if rsc.parent is not None:
             # bans on the parent; its location constraints are already among the instance's reasons
-            reasons += [reason for reason in ws.ledger.reasons_for(rsc.parent) if reason.score <= -INFINITY]
+            reasons += [reason for reason in ws.score_ledger.reasons_for(rsc.parent) if reason.score <= -INFINITY]
     return reasons
 
 
 def _rate_node(
     ws: WorkingSet, rsc: Resource, node: Node, assigned_node: Node | None, recorded_reasons: list[Reason]
 ) -> NodeRating:
-    score = rsc.allowed.get(node.index)
+    score = rsc.allowed_node_scores.get(node.index)
     node_causes: list[ExplainedCause] = []
     for reason in recorded_reasons:
         if reason.node == node.index:
@@ -208,14 +214,18 @@ def _rate_node(
     if state_causes:
         return NodeRating(node=node.name, verdict="unavailable", score=score, causes=state_causes + node_causes)
     if score is None:
-        node_causes.append(ExplainedCause(kind=kind_of(Cause.ASYMMETRIC), subject="symmetric-cluster", node=node.name))
+        node_causes.append(
+            ExplainedCause(kind=cause_kind(Cause.ASYMMETRIC), subject="symmetric-cluster", node=node.name)
+        )
         return NodeRating(node=node.name, verdict="forbidden", score=None, causes=node_causes)
     if score < 0:
         return NodeRating(node=node.name, verdict="forbidden", score=score, causes=node_causes)
     if assigned_node is not None:
         node_causes.append(
             ExplainedCause(
-                kind=kind_of(Cause.BEST), node=assigned_node.name, score=rsc.allowed.get(assigned_node.index)
+                kind=cause_kind(Cause.BEST),
+                node=assigned_node.name,
+                score=rsc.allowed_node_scores.get(assigned_node.index),
             )
         )
     return NodeRating(node=node.name, verdict="possible", score=score, causes=node_causes)
@@ -224,7 +234,7 @@ def _rate_node(
 def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[ExplainedCause]:
     """Convert one of the scheduler's reasons to the causes that are shown for it."""
     node = ws.nodes[reason.node].name if reason.node >= 0 else None
-    kind, subject, score = kind_of(reason.cause), reason.subject, reason.score
+    kind, subject, score = cause_kind(reason.cause), reason.subject, reason.score
     if isinstance(subject, Colocation):
         other_resource = subject.primary if stopped.is_within(rsc, subject.dependent) else subject.dependent
         yield ExplainedCause(
@@ -244,15 +254,15 @@ def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Explai
         count = fail_count(ws, ws.nodes[reason.node], failed_resource).count
         yield ExplainedCause(
             kind=kind,
-            subject=f"fail-count-{fail_name(failed_resource)}",
-            resource=fail_name(failed_resource),
+            subject=f"fail-count-{fail_count_name(failed_resource)}",
+            resource=fail_count_name(failed_resource),
             node=node,
             score=score,
             detail=f"{_format_count(count)} of migration-threshold {_format_count(failed_resource.migration_threshold)}",
         )
-        yield from explanation.newest_failures(explanation.failure_group(failed_resource), reason.node)
+        yield from explanation.newest_failures(explanation.resources_sharing_failures(failed_resource), reason.node)
     elif reason.cause is Cause.FAILURE:
-        parts, related_primitives = explanation.failure_group(rsc), primitives(rsc.top)
+        parts, related_primitives = explanation.resources_sharing_failures(rsc), primitives(rsc.top)
         failures = (
             newest_failures(parts, reason.node)
             or newest_failures(parts, None)
@@ -266,14 +276,14 @@ def _to_causes(ws: WorkingSet, rsc: Resource, reason: Reason) -> Iterator[Explai
         if explanation.find_constraint(ws, str(subject)) is None:
             detail = explanation.format_health_attributes(ws.nodes[reason.node])
             yield ExplainedCause(
-                kind=kind_of(Cause.HEALTH), subject=str(subject), node=node, score=score, detail=detail
+                kind=cause_kind(Cause.HEALTH), subject=str(subject), node=node, score=score, detail=detail
             )
         else:
             detail = explanation.format_rule_attributes(ws, str(subject), ws.nodes[reason.node])
             yield ExplainedCause(kind=kind, subject=str(subject), node=node, score=score, detail=detail)
     elif reason.cause is Cause.UTILIZATION and node is not None:
         yield ExplainedCause(
-            kind=kind, node=node, score=score, detail=explanation.format_shortage(rsc, ws.nodes[reason.node])
+            kind=kind, node=node, score=score, detail=explanation.format_capacity_shortage(rsc, ws.nodes[reason.node])
         )
     elif reason.cause not in (Cause.BEST, Cause.NO_NODE):
         yield ExplainedCause(kind=kind, subject=None if subject is None else str(subject), node=node, score=score)
@@ -285,17 +295,19 @@ def _format_count(value: int) -> str:
 
 def _node_state_causes(node: Node) -> Iterator[ExplainedCause]:
     """Yield the reasons why a node cannot run any resource now."""
-    if node_available(node):
+    if is_node_available(node):
         return
     if node.unclean:
-        yield fencing_cause(kind_of(Cause.NODE_UNCLEAN), node.name, node.fence_reason)
+        yield fencing_cause(cause_kind(Cause.NODE_UNCLEAN), node.name, node.fence_reason)
     if not node.online:
-        yield ExplainedCause(kind=kind_of(Cause.NODE_OFFLINE), node=node.name)
+        yield ExplainedCause(kind=cause_kind(Cause.NODE_OFFLINE), node=node.name)
     if node.standby:
         yield ExplainedCause(
-            kind=kind_of(Cause.STANDBY), subject="on-fail=standby" if node.standby_onfail else "standby", node=node.name
+            kind=cause_kind(Cause.STANDBY),
+            subject="on-fail=standby" if node.standby_onfail else "standby",
+            node=node.name,
         )
     if node.maintenance:
-        yield ExplainedCause(kind=kind_of(Cause.MAINTENANCE), subject="maintenance", node=node.name)
+        yield ExplainedCause(kind=cause_kind(Cause.MAINTENANCE), subject="maintenance", node=node.name)
     if node.shutdown:
-        yield ExplainedCause(kind=kind_of(Cause.NODE_SHUTDOWN), subject="shutdown", node=node.name)
+        yield ExplainedCause(kind=cause_kind(Cause.NODE_SHUTDOWN), subject="shutdown", node=node.name)

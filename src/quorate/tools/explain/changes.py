@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from lxml import etree
 
-from quorate.core.scheduler.facts.failcounts import fail_name
+from quorate.core.scheduler.facts.failcounts import fail_count_name
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
 
@@ -19,19 +19,19 @@ from .explanation import HEALTH_PREFIX
 ID_PREFIX = "explain-trial"  # the prefix of the ids of all elements that an edit adds
 
 
-def remove_constraint(root: etree._Element, identifier: str) -> None:
+def remove_constraint(root: etree._Element, constraint_id: str) -> None:
     for element in root.iterfind("configuration/constraints//*"):
-        if element.get("id") == identifier:
+        if element.get("id") == constraint_id:
             parent = element.getparent()
             if parent is not None:
                 parent.remove(element)
             return
 
 
-def exempt_node(root: etree._Element, identifier: str, node: str) -> None:
+def exempt_node(root: etree._Element, constraint_id: str, node: str) -> None:
     """Rewrite the rules of a location constraint so that they apply to all nodes except `node`."""
     for element in root.iterfind("configuration/constraints/rsc_location"):
-        for rule in element.findall("rule") if element.get("id") == identifier else ():
+        for rule in element.findall("rule") if element.get("id") == constraint_id else ():
             if rule.get("id-ref") is not None:
                 element.remove(rule)
                 continue
@@ -87,13 +87,13 @@ def meta_attribute_edit(rsc: Resource, name: str, value: str) -> Callable[[etree
         element = resource_element(root, rsc)
         if element is None:
             return
-        for block in element.iterfind("meta_attributes"):
-            for pair in list(block.iterfind("nvpair")):
+        for attribute_set in element.iterfind("meta_attributes"):
+            for pair in list(attribute_set.iterfind("nvpair")):
                 if pair.get("name") == name:
-                    block.remove(pair)
-        block = etree.Element("meta_attributes", {"id": f"{ID_PREFIX}-{name}"})
-        etree.SubElement(block, "nvpair", {"id": f"{ID_PREFIX}-{name}-v", "name": name, "value": value})
-        element.insert(0, block)
+                    attribute_set.remove(pair)
+        attribute_set = etree.Element("meta_attributes", {"id": f"{ID_PREFIX}-{name}"})
+        etree.SubElement(attribute_set, "nvpair", {"id": f"{ID_PREFIX}-{name}-v", "name": name, "value": value})
+        element.insert(0, attribute_set)
 
     return apply
 
@@ -115,11 +115,13 @@ def set_cluster_option(root: etree._Element, name: str, value: str) -> None:
     config = root.find("configuration/crm_config")
     if config is None:
         return
-    block = etree.SubElement(config, "cluster_property_set", {"id": f"{ID_PREFIX}-options-{name}", "score": "INFINITY"})
-    etree.SubElement(block, "nvpair", {"id": f"{ID_PREFIX}-{name}", "name": name, "value": value})
+    new_set = etree.SubElement(
+        config, "cluster_property_set", {"id": f"{ID_PREFIX}-options-{name}", "score": "INFINITY"}
+    )
+    etree.SubElement(new_set, "nvpair", {"id": f"{ID_PREFIX}-{name}", "name": name, "value": value})
     for property_set in config.iterfind("cluster_property_set"):
         for pair in list(property_set):
-            if pair.get("name") == name and property_set is not block:
+            if pair.get("name") == name and property_set is not new_set:
                 property_set.remove(pair)
 
 
@@ -132,7 +134,7 @@ def add_fence_device(root: etree._Element) -> None:
         )
 
 
-def standby_edit(ws: WorkingSet, node: str, on: bool) -> Callable[[etree._Element], None]:
+def standby_edit(ws: WorkingSet, node: str, is_standby: bool) -> Callable[[etree._Element], None]:
     """Return an edit that puts a node into standby, or takes it out."""
 
     def apply(root: etree._Element) -> None:
@@ -143,12 +145,12 @@ def standby_edit(ws: WorkingSet, node: str, on: bool) -> Callable[[etree._Elemen
                         parent = pair.getparent()
                         if pair.get("name") == "standby" and parent is not None:
                             parent.remove(pair)
-        if on:
+        if is_standby:
             for element in root.iterfind("configuration/nodes/node"):
                 if element.get("uname") == node:
-                    block = etree.SubElement(element, "instance_attributes", {"id": f"{ID_PREFIX}-standby"})
+                    attribute_set = etree.SubElement(element, "instance_attributes", {"id": f"{ID_PREFIX}-standby"})
                     etree.SubElement(
-                        block, "nvpair", {"id": f"{ID_PREFIX}-standby-v", "name": "standby", "value": "on"}
+                        attribute_set, "nvpair", {"id": f"{ID_PREFIX}-standby-v", "name": "standby", "value": "on"}
                     )
 
     return apply
@@ -169,8 +171,8 @@ def mark_online(ws: WorkingSet, root: etree._Element, node: str) -> None:
 
 def simulate_cleanup(ws: WorkingSet, root: etree._Element, rsc: Resource, node: str) -> None:
     """Simulate a cleanup of `rsc` on `node`: remove its fail counts and its operation history there."""
-    names = {fail_name(part) for part in primitives(rsc)}
-    histories = {part.history_id for part in primitives(rsc)} | names
+    fail_count_names = {fail_count_name(part) for part in primitives(rsc)}
+    history_ids = {part.history_id for part in primitives(rsc)} | fail_count_names
     running_roles = {
         part.history_id: part.role
         for part in primitives(rsc)
@@ -182,13 +184,17 @@ def simulate_cleanup(ws: WorkingSet, root: etree._Element, rsc: Resource, node: 
         for pair in list(state.iter("nvpair")):
             parent, name = pair.getparent(), pair.get("name", "")
             resource_name = name.partition("#")[0].removeprefix("fail-count-").removeprefix("last-failure-")
-            if parent is not None and name.startswith(("fail-count-", "last-failure-")) and resource_name in names:
+            if (
+                parent is not None
+                and name.startswith(("fail-count-", "last-failure-"))
+                and resource_name in fail_count_names
+            ):
                 parent.remove(pair)
         for element in list(state.iterfind("lrm/lrm_resources/lrm_resource")):
             parent = element.getparent()
             if element.get("id") in running_roles:
                 _record_probe(element, running_roles[element.get("id", "")])
-            elif element.get("id") in histories and parent is not None:
+            elif element.get("id") in history_ids and parent is not None:
                 parent.remove(element)
 
 

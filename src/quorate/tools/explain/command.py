@@ -23,7 +23,7 @@ from ..invocation import Invocation
 from . import causes, text, trials
 
 
-def read_cib(call: Invocation, file: str | None) -> etree._Element:
+def read_cib_from_file_or_cluster(call: Invocation, file: str | None) -> etree._Element:
     """Read the CIB from the file, or from the cluster if `file` is None. Raises CommandFailed with Pacemaker's exit
     code.
     """
@@ -51,18 +51,18 @@ def query_status(call: Invocation, file: str | None) -> protocol.StatusReply | N
         return backend.status(cib=False)
 
 
-def query_waiting(call: Invocation, file: str | None) -> tuple[protocol.WaitReason, ...]:
+def query_wait_reasons(call: Invocation, file: str | None) -> tuple[protocol.WaitReason, ...]:
     """Return what the running cluster is waiting for, or nothing for a file."""
     reply = query_status(call, file)
-    return reply.waiting if reply is not None else ()
+    return reply.wait_reasons if reply is not None else ()
 
 
 def evaluation_time(call: Invocation, root: etree._Element, file: str | None) -> LocalTime:
     """Return the time to schedule for: a file's execution-date if it has one, else the current time."""
-    recorded, now = root.get("execution-date"), call.now()
+    execution_date, now = root.get("execution-date"), call.now()
     return (
-        LocalTime(int(clamp_to_calendar(parse_digits(recorded))), now.zone)
-        if file is not None and recorded is not None and recorded.isdecimal()
+        LocalTime(int(clamp_to_calendar(parse_digits(execution_date))), now.zone)
+        if file is not None and execution_date is not None and execution_date.isdecimal()
         else now
     )
 
@@ -73,75 +73,82 @@ def format_explanation(
     name: str,
     node: str | None,
     as_json: bool,
-    waiting: tuple[protocol.WaitReason, ...] = (),
+    wait_reasons: tuple[protocol.WaitReason, ...] = (),
 ) -> str:
     """Return the complete output for one resource. Raises CommandFailed(NOSUCH) for an unknown resource or node.
 
     If the cluster reports that its scheduler fails, the scheduler is not run here either, because it would fail in the
     same way.
     """
-    if any(wait.code == "scheduler" for wait in waiting):
+    if any(wait.code == "scheduler" for wait in wait_reasons):
         if as_json:
             return json.dumps(
-                {"resource": name, "primitives": [], "moves": [], "messages": [], "waiting": _waiting_as_json(waiting)},
+                {
+                    "resource": name,
+                    "primitives": [],
+                    "moves": [],
+                    "messages": [],
+                    "waiting": _wait_reasons_as_json(wait_reasons),
+                },
                 indent=2,
             )
-        return "\n".join([f"{name}: nothing can be planned for it", *(f"! {wait.text}" for wait in waiting)])
+        return "\n".join([f"{name}: nothing can be planned for it", *(f"! {wait.text}" for wait in wait_reasons)])
     plan = schedule(root, now, record_causes=True)
     ws = plan.working_set
     assert ws is not None
-    rsc = causes.find(ws, name)
+    rsc = causes.find_resource_or_clone(ws, name)
     if rsc is None:
         known_ids = ", ".join(sorted(top_level.id for top_level in ws.resources)[:20]) or "none"
         raise CommandFailed(Exit.NOSUCH, f"there is no resource '{name}'; there are: {known_ids}")
     if node is not None and node not in ws.node_by_name:
         raise CommandFailed(Exit.NOSUCH, f"there is no node '{node}'; there are: {', '.join(sorted(ws.node_by_name))}")
-    views = [causes.explain(plan, part) for part in primitives(rsc)]
-    moves = trials.find_moves(plan, rsc, views, now, node)
-    for view in views:
-        if is_held_up(view, waiting):
-            view.not_running.append(causes.ExplainedCause(kind="waiting", resource=view.resource))
+    explanations = [causes.explain_placement(plan, part) for part in primitives(rsc)]
+    moves = trials.find_moves(plan, rsc, explanations, now, node)
+    for explanation in explanations:
+        if is_start_delayed_by_wait(explanation, wait_reasons):
+            explanation.not_running.append(causes.ExplainedCause(kind="waiting", resource=explanation.resource))
     if as_json:
-        view_dicts = [msgspec.to_builtins(view) for view in views]
+        explanation_dicts = [msgspec.to_builtins(explanation) for explanation in explanations]
         if node is not None:
-            for view in view_dicts:
-                view["nodes"] = [
-                    node_view
-                    for node_view in view["nodes"]
-                    if node_view["node"] == node or node_view["verdict"] == "chosen"
+            for explanation in explanation_dicts:
+                explanation["nodes"] = [
+                    rating for rating in explanation["nodes"] if rating["node"] == node or rating["verdict"] == "chosen"
                 ]
         return json.dumps(
             {
                 "resource": name,
-                "primitives": view_dicts,
+                "primitives": explanation_dicts,
                 "moves": [msgspec.to_builtins(move) for move in moves],
                 "messages": [f"{message.level}: {message.text}" for message in plan.messages],
-                "waiting": _waiting_as_json(waiting),
+                "waiting": _wait_reasons_as_json(wait_reasons),
             },
             indent=2,
         )
     return "\n".join(
-        map(escape_one_line, [*text.format_lines(name, views, moves, node), *(f"! {wait.text}" for wait in waiting)])
+        map(
+            escape_one_line,
+            [*text.format_lines(name, explanations, moves, node), *(f"! {wait.text}" for wait in wait_reasons)],
+        )
     )
 
 
-def _waiting_as_json(waiting: tuple[protocol.WaitReason, ...]) -> list[object]:
-    return [msgspec.to_builtins(wait) for wait in waiting]
+def _wait_reasons_as_json(wait_reasons: tuple[protocol.WaitReason, ...]) -> list[object]:
+    return [msgspec.to_builtins(wait) for wait in wait_reasons]
 
 
-def is_held_up(view: causes.Explanation, waiting: tuple[protocol.WaitReason, ...]) -> bool:
+def is_start_delayed_by_wait(explanation: causes.Explanation, wait_reasons: tuple[protocol.WaitReason, ...]) -> bool:
     """Return whether a planned start is held up because the cluster is waiting.
 
     The wait either blocks all resources, or concerns a lost node on which this resource may still run.
     """
-    if view.node is None or view.node in view.running_on or view.not_running:
+    if explanation.node is None or explanation.node in explanation.running_on or explanation.not_running:
         return False
-    relevant_nodes = {*view.running_on, *(cause.node for cause in view.prerequisites if cause.node)}
-    return any(wait.stops_all or _lost_node(wait) in relevant_nodes for wait in waiting)
+    relevant_nodes = {*explanation.running_on, *(cause.node for cause in explanation.prerequisites if cause.node)}
+    return any(wait.blocks_all_starts or _lost_node(wait) in relevant_nodes for wait in wait_reasons)
 
 
-def _lost_node(waiting: protocol.WaitReason) -> object:
+def _lost_node(wait_reason: protocol.WaitReason) -> object:
     """Return the node that a wait concerns. A manager of an earlier release sends only a text, which begins with the
     node's name.
     """
-    return waiting.text.partition(" ")[0] if waiting.said is None else waiting.said.fields.get("node")
+    return wait_reason.text.partition(" ")[0] if wait_reason.said is None else wait_reason.said.fields.get("node")

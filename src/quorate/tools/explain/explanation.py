@@ -13,8 +13,8 @@ from lxml import etree
 from msgspec.structs import replace
 
 from quorate.core.scheduler.constraints.references import find_resource
-from quorate.core.scheduler.facts.failcounts import fail_name, strip_instance
-from quorate.core.scheduler.facts.options import resolve
+from quorate.core.scheduler.facts.failcounts import fail_count_name, strip_instance_number
+from quorate.core.scheduler.facts.options import resolve_id_ref
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.placement.promotable import promotion_score_on
 from quorate.core.scheduler.placement.utilization import colocated_resources
@@ -22,7 +22,7 @@ from quorate.core.scheduler.working_set import Node, Operation, Resource, Resour
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.rules import RuleInput, evaluate_condition, evaluate_rule
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import format_score
 from quorate.model.words import in_words
 
@@ -50,7 +50,7 @@ class ExplainedCause(msgspec.Struct, frozen=True, kw_only=True):
     underlying_cause: ExplainedCause | None = msgspec.field(default=None, name="behind")
 
 
-def fencing_cause(kind: str, node: str, reason: Said | None) -> ExplainedCause:
+def fencing_cause(kind: str, node: str, reason: LocalizedText | None) -> ExplainedCause:
     """Build the cause that a node must be fenced, with the reason."""
     message = reason if isinstance(reason, Sentence) else msgspec.UNSET
     return ExplainedCause(kind=kind, node=node, detail=None if reason is None else in_words(reason), said=message)
@@ -86,11 +86,11 @@ class Explanation(msgspec.Struct, kw_only=True):
     failures: list[ExplainedCause] = msgspec.field(default_factory=list)
 
 
-def kind_of(cause: Cause) -> str:
+def cause_kind(cause: Cause) -> str:
     return cause.name.lower().replace("_", "-")
 
 
-FAILURE = kind_of(Cause.FAILURE)
+FAILURE = cause_kind(Cause.FAILURE)
 
 
 # Failures as causes: which operation failed, where, and whether it would fail again. The instances of an anonymous
@@ -102,28 +102,28 @@ FAILURE = kind_of(Cause.FAILURE)
 PERMANENT_FAILURE_CODES = frozenset({"2", "3", "4", "5", "6"})
 
 
-def failure_group(rsc: Resource) -> Sequence[Resource]:
+def resources_sharing_failures(rsc: Resource) -> Sequence[Resource]:
     """Return the resources that share failures with `rsc`: all its instances in an anonymous clone, else only `rsc`."""
     clone = rsc.enclosing_clone
     if clone is None or rsc.unique:
         return (rsc,)
-    return [part for part in primitives(clone) if fail_name(part) == fail_name(rsc)]
+    return [part for part in primitives(clone) if fail_count_name(part) == fail_count_name(rsc)]
 
 
-def newest_failures(parts: Iterable[Resource], node: int | None) -> list[ExplainedCause]:
+def newest_failures(resources: Iterable[Resource], node_index: int | None) -> list[ExplainedCause]:
     """Return the latest failure of `resources` on a node that is still in the history, as a list of at most one cause.
 
     If `node_index` is None, take the latest failure on any node, and say that it counts for all nodes.
     """
     failures = [
         (failed_operation, part)
-        for part in parts
+        for part in resources
         for failed_operation in part.failures
-        if node in (None, failed_operation.node.index)
+        if node_index in (None, failed_operation.node.index)
     ]
     failures = sorted(failures, key=lambda pair: pair[0].last_change or 0)[-1:]
     causes = [failure_cause(part, operation) for operation, part in failures]
-    if node is not None:
+    if node_index is not None:
         return causes
     return [with_detail(cause, say("reasons.for-all", what=cause.said)) for cause in causes]  # type: ignore[arg-type]
 
@@ -139,7 +139,7 @@ def failures_of(rsc: Resource) -> list[ExplainedCause]:
 
 def failure_cause(rsc: Resource, operation: Operation) -> ExplainedCause:
     cause = ExplainedCause(
-        kind=kind_of(Cause.FAILURE),
+        kind=cause_kind(Cause.FAILURE),
         subject=operation.key,
         resource=rsc.id,
         node=operation.node.name,
@@ -166,21 +166,22 @@ def exit_message(operation: Operation) -> Sentence:
 HEALTH_PREFIX = "#health"
 
 
-def find_constraint(ws: WorkingSet, identifier: str) -> etree._Element | None:
+def find_constraint(ws: WorkingSet, constraint_id: str) -> etree._Element | None:
     return next(
-        (element for element in ws.cib.iterfind("configuration/constraints/*") if element.get("id") == identifier), None
+        (element for element in ws.cib.iterfind("configuration/constraints/*") if element.get("id") == constraint_id),
+        None,
     )
 
 
-def format_rule_attributes(ws: WorkingSet, identifier: str, node: Node) -> str | None:
+def format_rule_attributes(ws: WorkingSet, constraint_id: str, node: Node) -> str | None:
     """Describe the node attributes that the matching rules of a location constraint test on `node`, or return None if
     there are none.
     """
-    element = find_constraint(ws, identifier)
+    element = find_constraint(ws, constraint_id)
     rule_input = RuleInput(now=ws.now, node_attributes=node.attributes)
     phrases: list[str] = []
     for child in element.iterchildren("rule") if element is not None else ():
-        rule = resolve(ws, child)
+        rule = resolve_id_ref(ws, child)
         if rule is None or not evaluate_rule(rule, rule_input):
             continue
         names = [
@@ -212,7 +213,7 @@ def _format_attribute(name: str, node: Node) -> str:
     return f"{name} is {node.attributes[name]}" if name in node.attributes else f"{name} is not set"
 
 
-def format_shortage(rsc: Resource, node: Node) -> str | None:
+def format_capacity_shortage(rsc: Resource, node: Node) -> str | None:
     """Describe the capacities that the node lacks for the resource and those colocated with it, or return None if it
     lacks none.
     """
@@ -221,7 +222,7 @@ def format_shortage(rsc: Resource, node: Node) -> str | None:
     for part in colocated_resources(rsc):
         for name, amount in part.utilization.items() if part.kind is ResourceVariant.PRIMITIVE else ():
             required[name] = required.get(name, 0) + amount
-            if part.assigned is node and name in remaining:
+            if part.assigned_node is node and name in remaining:
                 remaining[name] += amount
     shortages = [
         f"{name}: {amount} needed, {remaining.get(name, 0)} left"
@@ -231,13 +232,13 @@ def format_shortage(rsc: Resource, node: Node) -> str | None:
     return ", ".join(shortages) or None
 
 
-def clone_min_shortfall(ws: WorkingSet, identifier: str) -> tuple[str, int, str] | None:
+def clone_min_shortfall(ws: WorkingSet, constraint_id: str) -> tuple[str, int, str] | None:
     """Describe an order that needs some instances of a clone to run first.
 
     Return the clone's id, the number of instances required, and a text that says how many can run. Return None if the
     first resource is not a clone.
     """
-    element = find_constraint(ws, identifier)
+    element = find_constraint(ws, constraint_id)
     clone = find_resource(ws, element.get("first")) if element is not None else None
     if clone is None or clone.clone is None:
         return None
@@ -251,10 +252,13 @@ def promotion_score_problems(ws: WorkingSet, clone: Resource) -> Iterator[tuple[
     set.
     """
     placed_instances = [
-        (part, part.assigned) for child in clone.children for part in primitives(child) if part.assigned is not None
+        (part, part.assigned_node)
+        for child in clone.children
+        for part in primitives(child)
+        if part.assigned_node is not None
     ]
     scores = {node.name: promotion_score_on(ws, part, node) for part, node in placed_instances}
-    names = ", ".join(dict.fromkeys(f"master-{strip_instance(part.id)}" for part, _ in placed_instances))
+    names = ", ".join(dict.fromkeys(f"master-{strip_instance_number(part.id)}" for part, _ in placed_instances))
     if scores and all(score is None for score in scores.values()):
         yield names, "no node has a promotion score"
     elif scores and all(score is None or score < 0 for score in scores.values()):

@@ -1,6 +1,6 @@
 """`quorate explain` without a resource name: the state of all resources, problems first.
 
-For a running cluster, the output begins with the most important statements about the cluster as a whole (each a `Point`
+For a running cluster, the output begins with the most important statements about the cluster as a whole (each a `VerdictPoint`
 from `core.doctor.summary`). Then each resource gets one line, with the cause if it does not run.
 """
 
@@ -12,7 +12,15 @@ from collections.abc import Iterator
 import msgspec
 from lxml import etree
 
-from quorate.core.doctor import Point, State, failed_resource_ids, format_point, is_serving, state_of, verdict
+from quorate.core.doctor import (
+    OverallState,
+    VerdictPoint,
+    failed_resource_ids,
+    format_point,
+    is_serving,
+    state_of,
+    summarize_health,
+)
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.pipeline import Schedule
@@ -26,7 +34,7 @@ from quorate.model.words import in_words
 from . import causes, text
 from .explanation import FAILURE
 
-_STATE_ORDER: tuple[State, ...] = (
+_STATE_ORDER: tuple[OverallState, ...] = (
     "failed",
     "stopped",
     "unknown",
@@ -43,20 +51,20 @@ class OverviewLine(msgspec.Struct, frozen=True, kw_only=True):
     """A resource's line in the overview."""
 
     resource: str
-    state: State
+    state: OverallState
     is_serving: bool = msgspec.field(name="serves")  # It provides its service, though perhaps not on all nodes.
     nodes: tuple[str, ...]
     cause: str = ""  # Why it does not run, or does not run everywhere.
     failed_on: tuple[str, ...] = ()  # Other nodes on which it has failed, so that it may not start there.
 
 
-def format_overview(root: etree._Element, now: int, reply: StatusReply | None, as_json: bool) -> str:
+def format_overview(root: etree._Element, now: int, status: StatusReply | None, as_json: bool) -> str:
     """Return the complete output. `status` is None if the CIB comes from a file."""
-    points = verdict(Cib(root), now, reply) if reply is not None else ()
-    lines = [] if _is_hidden(points) else list(overview_lines(schedule(root, now, record_causes=True)))
+    points = summarize_health(Cib(root), now, status) if status is not None else ()
+    lines = [] if _are_nodes_hidden(points) else list(overview_lines(schedule(root, now, record_causes=True)))
     left_running_notes = [
         in_words(sentence)
-        for sentence in left_running.select_messages(reply.banner_messages if reply is not None else ())
+        for sentence in left_running.select_messages(status.banner_messages if status is not None else ())
     ]
     if as_json:
         point_dicts = [
@@ -73,7 +81,7 @@ def format_overview(root: etree._Element, now: int, reply: StatusReply | None, a
     return "\n".join(map(escape_one_line, (*_format_lines(points, lines, now), *left_running_notes)))
 
 
-def _is_hidden(points: tuple[Point, ...]) -> bool:
+def _are_nodes_hidden(points: tuple[VerdictPoint, ...]) -> bool:
     """Return whether ACLs hide the node states from this user, to whom all resources would then appear stopped."""
     return any(point.code == "nodes-hidden" for point in points)
 
@@ -82,16 +90,18 @@ def overview_lines(plan: Schedule) -> Iterator[OverviewLine]:
     """Yield a line for each configured resource, and for each removed one that still runs. Problems come first."""
     ws = plan.working_set
     assert ws is not None
-    failures = failed_resource_ids(ws)
+    failed_ids = failed_resource_ids(ws)
     lines = [
-        _overview_line(plan, rsc, state_of(rsc, failures)) for rsc in ws.resources if not rsc.removed or rsc.running_on
+        _overview_line(plan, rsc, state_of(rsc, failed_ids))
+        for rsc in ws.resources
+        if not rsc.removed or rsc.running_on
     ]
     yield from sorted(
         lines, key=lambda line: (line.is_serving or line.state == "disabled", _STATE_ORDER.index(line.state))
     )
 
 
-def _overview_line(plan: Schedule, rsc: Resource, state: State) -> OverviewLine:
+def _overview_line(plan: Schedule, rsc: Resource, state: OverallState) -> OverviewLine:
     parts = list(primitives(rsc))
     promoted_nodes = {node.name for part in parts if part.role is Role.PROMOTED for node in part.running_on}
     names = dict.fromkeys(node.name for part in parts for node in part.running_on)
@@ -112,31 +122,38 @@ def _overview_line(plan: Schedule, rsc: Resource, state: State) -> OverviewLine:
 
 def _format_main_cause(plan: Schedule, parts: list[Resource]) -> str:
     """Return the cause, as text, for the first primitive that does not run or has a problem."""
-    views = [causes.explain(plan, part) for part in parts]
-    for view in views:
-        if view.running_on and not view.blocked and not view.failures and not view.not_running:
+    explanations = [causes.explain_placement(plan, part) for part in parts]
+    for explanation in explanations:
+        if (
+            explanation.running_on
+            and not explanation.blocked
+            and not explanation.failures
+            and not explanation.not_running
+        ):
             continue
         failure_causes = (
-            [candidate for node in view.nodes for candidate in node.causes if candidate.kind == FAILURE]
-            if view.blocked
+            [candidate for node in explanation.nodes for candidate in node.causes if candidate.kind == FAILURE]
+            if explanation.blocked
             else []
         )
-        cause = failure_causes[0] if failure_causes else causes.main_cause(view)
+        cause = failure_causes[0] if failure_causes else causes.main_cause(explanation)
         if cause is not None:
             return text.format_cause(
                 cause.underlying_cause if cause.kind == "failed" and cause.underlying_cause is not None else cause
             )
-        if view.node is not None and not view.running_on:
-            return f"it is to start on {view.node}"
-    return next((text.format_cause(candidate) for view in views for candidate in view.not_promoted), "")
+        if explanation.node is not None and not explanation.running_on:
+            return f"it is to start on {explanation.node}"
+    return next(
+        (text.format_cause(candidate) for explanation in explanations for candidate in explanation.not_promoted), ""
+    )
 
 
-def _format_lines(points: tuple[Point, ...], lines: list[OverviewLine], now: int) -> Iterator[str]:
+def _format_lines(points: tuple[VerdictPoint, ...], lines: list[OverviewLine], now: int) -> Iterator[str]:
     for point in points:
         point_text = in_words(format_point(point, now))
         yield point_text
         yield from (f"    {command}" for command in point.commands if f"`{command}`" not in point_text)
-    if _is_hidden(points):
+    if _are_nodes_hidden(points):
         return
     if points:
         yield ""

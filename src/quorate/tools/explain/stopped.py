@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.core.scheduler.constraints.colocations import this_with
-from quorate.core.scheduler.constraints.defence import OPTION, REFUSED
-from quorate.core.scheduler.facts.activity import format_release_advice, holding_node
+from quorate.core.scheduler.constraints.colocations import this_with_colocations
+from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
+from quorate.core.scheduler.facts.activity import departed_node_running, format_departed_node_advice
 from quorate.core.scheduler.facts.bundles import is_unsupported_connection
 from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role, TicketConstraint, WorkingSet
 from quorate.core.scheduler.working_set.actions import find_actions, op_key
@@ -20,11 +20,11 @@ from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
 
 from . import explanation
-from .explanation import FAILURE, ExplainedCause, Explanation, fencing_cause, kind_of
+from .explanation import FAILURE, ExplainedCause, Explanation, cause_kind, fencing_cause
 
 # For a resource that a failure keeps stopped: the setting to show to the user, by the subject of the scheduler's
 # reason.
-_STOPPED_BY_FAILURE = {"on-fail=stop": "on-fail=stop", "remote reset": "reconnect_interval"}
+_FAILURE_SETTING_BY_SUBJECT = {"on-fail=stop": "on-fail=stop", "remote reset": "reconnect_interval"}
 
 
 def disabling_resource(rsc: Resource) -> Resource | None:
@@ -46,18 +46,18 @@ def self_and_ancestors(rsc: Resource) -> Iterator[Resource]:
         current = current.parent
 
 
-def why_stopped(ws: WorkingSet, rsc: Resource, view: Explanation) -> Iterator[ExplainedCause]:
+def why_stopped(ws: WorkingSet, rsc: Resource, placement: Explanation) -> Iterator[ExplainedCause]:
     """Yield why a resource is not meant to run: the setting that stops it, or that no node is left for it."""
     is_explained = False
     stopping_resource = disabling_resource(rsc)
     if stopping_resource is not None:
-        yield ExplainedCause(kind=kind_of(Cause.TARGET_ROLE), subject="target-role", resource=stopping_resource.id)
+        yield ExplainedCause(kind=cause_kind(Cause.TARGET_ROLE), subject="target-role", resource=stopping_resource.id)
         is_explained = True
-    elif (failure_cause := _stopped_by_failure(rsc)) is not None:
+    elif (failure_cause := _failure_stop_cause(rsc)) is not None:
         yield failure_cause
         is_explained = True
     if ws.stop_all:
-        yield ExplainedCause(kind=kind_of(Cause.OPTION), subject="stop-all-resources")
+        yield ExplainedCause(kind=cause_kind(Cause.OPTION), subject="stop-all-resources")
         is_explained = True
     for ancestor in self_and_ancestors(rsc):
         for constraint in ancestor.tickets:
@@ -68,14 +68,14 @@ def why_stopped(ws: WorkingSet, rsc: Resource, view: Explanation) -> Iterator[Ex
         yield quorum_cause
         is_explained = True
     if rsc.removed and rsc.parent is None:
-        yield ExplainedCause(kind=kind_of(Cause.REMOVED), resource=rsc.id)
+        yield ExplainedCause(kind=cause_kind(Cause.REMOVED), resource=rsc.id)
         is_explained = True
     elif rsc.parent is not None and rsc.parent.kind is ResourceVariant.CLONE and not is_explained:
-        assigned_instances = [child for child in rsc.parent.children if child.assigned is not None]
+        assigned_instances = [child for child in rsc.parent.children if child.assigned_node is not None]
         limit = rsc.parent.clone.clone_max if rsc.parent.clone is not None else 0
         if len(assigned_instances) >= limit:
             yield ExplainedCause(
-                kind=kind_of(Cause.CLONE_LIMIT), subject="clone-max", resource=rsc.parent.id, score=limit
+                kind=cause_kind(Cause.CLONE_LIMIT), subject="clone-max", resource=rsc.parent.id, score=limit
             )
             is_explained = True
     if any(reason.cause is Cause.OPTION for reason in rsc.reasons) and not ws.stop_all:
@@ -85,15 +85,15 @@ def why_stopped(ws: WorkingSet, rsc: Resource, view: Explanation) -> Iterator[Ex
             if reason.cause is Cause.OPTION
         )
         is_explained = True
-    if not is_explained or rsc.assigned is None:
+    if not is_explained or rsc.assigned_node is None:
         if ws.fencing_enabled and not ws.have_fencing_device:
             yield ExplainedCause(
-                kind=kind_of(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
+                kind=cause_kind(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
             )
-        if not is_explained and all(node.verdict in ("forbidden", "unavailable") for node in view.nodes):
-            yield _common_exclusion_cause(rsc, view) or ExplainedCause(kind=kind_of(Cause.NO_NODE))
+        if not is_explained and all(node.verdict in ("forbidden", "unavailable") for node in placement.nodes):
+            yield _common_exclusion_cause(rsc, placement) or ExplainedCause(kind=cause_kind(Cause.NO_NODE))
         for ancestor in self_and_ancestors(rsc):
-            for colocation in this_with(ancestor):
+            for colocation in this_with_colocations(ancestor):
                 if colocation.primary_role is Role.PROMOTED and colocation.score >= INFINITY:
                     yield from why_not_promoted(ws, colocation.primary)
 
@@ -101,30 +101,30 @@ def why_stopped(ws: WorkingSet, rsc: Resource, view: Explanation) -> Iterator[Ex
 def _quorum_cause(ws: WorkingSet) -> ExplainedCause | None:
     if ws.has_quorum or ws.quorum_policy.value == "ignore":
         return None
-    return ExplainedCause(kind=kind_of(Cause.QUORUM), subject="no-quorum-policy", detail=ws.quorum_policy.value)
+    return ExplainedCause(kind=cause_kind(Cause.QUORUM), subject="no-quorum-policy", detail=ws.quorum_policy.value)
 
 
-def _stopped_by_failure(rsc: Resource) -> ExplainedCause | None:
+def _failure_stop_cause(rsc: Resource) -> ExplainedCause | None:
     """Return the cause if a failure keeps the resource stopped: by on-fail=stop, or for a while by a remote node's
     reconnect_interval.
     """
     for reason in rsc.reasons:
-        if reason.cause is Cause.TARGET_ROLE and reason.subject in _STOPPED_BY_FAILURE:
-            latest_failures = explanation.newest_failures(explanation.failure_group(rsc), None)
+        if reason.cause is Cause.TARGET_ROLE and reason.subject in _FAILURE_SETTING_BY_SUBJECT:
+            latest_failures = explanation.newest_failures(explanation.resources_sharing_failures(rsc), None)
             return ExplainedCause(
                 kind="on-fail",
-                subject=_STOPPED_BY_FAILURE[str(reason.subject)],
+                subject=_FAILURE_SETTING_BY_SUBJECT[str(reason.subject)],
                 resource=rsc.id,
                 node=latest_failures[0].node if latest_failures else None,
             )
     return None
 
 
-def _common_exclusion_cause(rsc: Resource, view: Explanation) -> ExplainedCause | None:
+def _common_exclusion_cause(rsc: Resource, placement: Explanation) -> ExplainedCause | None:
     """Return the one kind of cause that excludes a resource from all available nodes, or None if the causes differ by
     node.
     """
-    available_nodes = [node for node in view.nodes if node.verdict == "forbidden"]
+    available_nodes = [node for node in placement.nodes if node.verdict == "forbidden"]
     failures_by_node = [[cause for cause in node.causes if cause.kind == FAILURE] for node in available_nodes]
     if failures_by_node and all(failures_by_node):
         latest_failures = [node_causes[0] for node_causes in failures_by_node]
@@ -176,7 +176,7 @@ def start_prerequisites(rsc: Resource) -> Iterator[ExplainedCause]:
         visited_ids.add(action.id)
         prerequisite = action.rsc
         if action.task == "stonith" and action.node is not None:
-            yield fencing_cause(kind_of(Cause.FENCING), action.node.name, action.node.fence_reason)
+            yield fencing_cause(cause_kind(Cause.FENCING), action.node.name, action.node.fence_reason)
         elif (
             prerequisite is not None
             and prerequisite is not rsc
@@ -192,8 +192,8 @@ def why_not_promoted(ws: WorkingSet, clone: Resource) -> Iterator[ExplainedCause
 
     Yield nothing if an instance is promoted, or if the obstacle is already reported for the individual nodes.
     """
-    info = clone.clone
-    if info is None or not clone.promotable or info.promoted_count or not info.promoted_max:
+    clone_state = clone.clone
+    if clone_state is None or not clone.promotable or clone_state.promoted_count or not clone_state.promoted_max:
         return
     for constraint in clone.tickets:
         if constraint.role is Role.PROMOTED and (not constraint.ticket.granted or constraint.ticket.standby):
@@ -204,7 +204,7 @@ def why_not_promoted(ws: WorkingSet, clone: Resource) -> Iterator[ExplainedCause
 
 def _ticket_cause(constraint: TicketConstraint) -> ExplainedCause:
     return ExplainedCause(
-        kind=kind_of(Cause.TICKET),
+        kind=cause_kind(Cause.TICKET),
         subject=constraint.id,
         resource=constraint.ticket.id,
         detail="in standby" if constraint.ticket.granted else "not granted",
@@ -229,15 +229,17 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
     starts = find_actions(rsc, op_key(rsc.id, "start"))
     is_explained = False
     # It is not started, because nothing in this two-node cluster would prevent it from running twice.
-    if rsc.index in ws.refused:
-        yield ExplainedCause(kind=kind_of(Cause.UNDEFENDED), subject=OPTION, resource=rsc.id, detail=REFUSED)
+    if rsc.index in ws.refused_resource_indexes:
+        yield ExplainedCause(
+            kind=cause_kind(Cause.UNDEFENDED), subject=TWO_NODE_DEFENCE_OPTION, resource=rsc.id, detail=REFUSED
+        )
         is_explained = True
     if (quorum_cause := _quorum_cause(ws)) is not None:
         yield quorum_cause
         is_explained = True
     if ws.fencing_enabled and not ws.have_fencing_device:
         yield ExplainedCause(
-            kind=kind_of(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
+            kind=cause_kind(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
         )
         is_explained = True
     ancestors = list(self_and_ancestors(rsc))
@@ -252,7 +254,7 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
             shortfall = explanation.clone_min_shortfall(ws, ordering.constraint or "")
             if shortfall is not None:
                 yield ExplainedCause(
-                    kind=kind_of(Cause.ORDERING),
+                    kind=cause_kind(Cause.ORDERING),
                     subject=ordering.constraint,
                     resource=shortfall[0],
                     score=shortfall[1],
@@ -269,7 +271,7 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
             continue
         if any(not action.flags & RUNNABLE for action in find_actions(ordering.first_rsc, ordering.first_key or "")):
             yield ExplainedCause(
-                kind=kind_of(Cause.ORDERING), subject=ordering.constraint, resource=ordering.first_rsc.id
+                kind=cause_kind(Cause.ORDERING), subject=ordering.constraint, resource=ordering.first_rsc.id
             )
             if "_promote" in (ordering.first_key or ""):
                 yield from why_not_promoted(ws, ordering.first_rsc)
@@ -277,7 +279,7 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
     if not is_explained:
         reason = next((start.reason for start in starts if start.reason), None)
         if reason is not None:
-            yield ExplainedCause(kind=kind_of(Cause.BLOCKED), resource=rsc.id, detail=in_words(reason))
+            yield ExplainedCause(kind=cause_kind(Cause.BLOCKED), resource=rsc.id, detail=in_words(reason))
 
 
 def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
@@ -285,30 +287,30 @@ def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[ExplainedCause]:
     # a node that left the cluster while running the resource, or was lost and may return with it
     # a node that left the cluster while running the resource, or was lost and may return with the resource still
     # running
-    departed_node = holding_node(ws, rsc)
+    departed_node = departed_node_running(ws, rsc)
     if rsc.blocked and departed_node is not None:
         yield ExplainedCause(
-            kind=kind_of(Cause.BLOCKED),
+            kind=cause_kind(Cause.BLOCKED),
             resource=rsc.id,
             node=departed_node.name,
-            detail=format_release_advice(departed_node),
+            detail=format_departed_node_advice(departed_node),
         )
     elif rsc.blocked and not rsc.failures and (freeze_cause := _freeze_cause(rsc)) is not None:
         yield freeze_cause
     elif rsc.blocked:
         last_failure = rsc.failures[-1] if rsc.failures else None
         if last_failure is None:
-            yield ExplainedCause(kind=kind_of(Cause.BLOCKED), resource=rsc.id)
+            yield ExplainedCause(kind=cause_kind(Cause.BLOCKED), resource=rsc.id)
         else:
             cause = ExplainedCause(
-                kind=kind_of(Cause.BLOCKED), subject=last_failure.key, resource=rsc.id, node=last_failure.node.name
+                kind=cause_kind(Cause.BLOCKED), subject=last_failure.key, resource=rsc.id, node=last_failure.node.name
             )
             yield explanation.with_detail(cause, explanation.exit_message(last_failure))
     elif not rsc.managed and (unmanaged_cause := why_unmanaged(ws, rsc)) is not None:
         yield unmanaged_cause
     if len(rsc.running_on) > 1:
         yield ExplainedCause(
-            kind=kind_of(Cause.MULTIPLE_ACTIVE),
+            kind=cause_kind(Cause.MULTIPLE_ACTIVE),
             subject=f"multiple-active={rsc.multiple_active.value}",
             resource=rsc.id,
             detail=", ".join(node.name for node in rsc.running_on),
@@ -321,14 +323,14 @@ def why_unmanaged(ws: WorkingSet, rsc: Resource) -> ExplainedCause | None:
     Return None if there is none. If the resource is unmanaged nevertheless, another cause explains it.
     """
     if ws.maintenance_mode:
-        return ExplainedCause(kind=kind_of(Cause.MAINTENANCE), subject="maintenance-mode")
+        return ExplainedCause(kind=cause_kind(Cause.MAINTENANCE), subject="maintenance-mode")
     if rsc.maintenance:
         node = next((node.name for node in rsc.running_on if node.maintenance), None)
         if node is not None:
-            return ExplainedCause(kind=kind_of(Cause.MAINTENANCE), subject="maintenance", node=node)
-        return ExplainedCause(kind=kind_of(Cause.UNMANAGED), subject="maintenance", resource=rsc.id)
+            return ExplainedCause(kind=cause_kind(Cause.MAINTENANCE), subject="maintenance", node=node)
+        return ExplainedCause(kind=cause_kind(Cause.UNMANAGED), subject="maintenance", resource=rsc.id)
     if not rsc.removed and not is_true(rsc.meta.get("is-managed", "true")):
-        return ExplainedCause(kind=kind_of(Cause.UNMANAGED), subject="is-managed", resource=rsc.id)
+        return ExplainedCause(kind=cause_kind(Cause.UNMANAGED), subject="is-managed", resource=rsc.id)
     return None
 
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.values import format_score
 from quorate.model.words import in_words
 
@@ -19,12 +19,12 @@ from .explanation import ExplainedCause, Explanation, NodeRating
 from .trials import Trial
 
 
-def format_lines(name: str, views: list[Explanation], trials: list[Trial], node: str | None) -> Iterator[str]:
+def format_lines(name: str, explanations: list[Explanation], trials: list[Trial], node: str | None) -> Iterator[str]:
     """Yield the output lines for a resource: the explanation of each primitive, then the changes that would move it."""
-    for position, view in enumerate(views):
+    for position, explanation in enumerate(explanations):
         if position:
             yield ""
-        yield from _format_primitive(view, node)
+        yield from _format_primitive(explanation, node)
     yield ""
     if trials and trials[0].parts:
         yield f"No single change of those tried would bring {name} back, but these together would, to {_format_outcome(trials[0])}:"
@@ -47,62 +47,66 @@ def _format_outcome(trial: Trial) -> str:
     return f"{', '.join(trial.target_nodes) or 'stopped'}{'; the cluster would act on it again' if trial.unblocks else ''}{reopened_text}"
 
 
-def _format_primitive(view: Explanation, node: str | None) -> Iterator[str]:
-    yield format_headline(view)
-    for cause in (*view.blocked, *view.failures):
+def _format_primitive(explanation: Explanation, node: str | None) -> Iterator[str]:
+    yield format_headline(explanation)
+    for cause in (*explanation.blocked, *explanation.failures):
         yield f"  {format_cause(cause)}"
-    for cause in view.not_running:
-        yield f"  {'does not keep running' if view.running_on and not lost_node_state(view) else 'does not run'}: {format_cause(cause)}"
-    for cause in view.not_promoted:
+    for cause in explanation.not_running:
+        yield f"  {'does not keep running' if explanation.running_on and not lost_node_state(explanation) else 'does not run'}: {format_cause(cause)}"
+    for cause in explanation.not_promoted:
         yield f"  is not promoted: {format_cause(cause)}"
-    for cause in view.prerequisites:
+    for cause in explanation.prerequisites:
         prerequisite = f"{cause.node} is fenced" if cause.kind == "fencing" else format_cause(cause)
         yield f"  first {prerequisite}; if that fails, it does not start"
-    for node_view in sorted(view.nodes, key=lambda node_view: node_view.verdict != "chosen"):
-        if node is None or node_view.node == node or node_view.verdict == "chosen":
-            yield from _format_node(node_view)
+    for rating in sorted(explanation.nodes, key=lambda rating: rating.verdict != "chosen"):
+        if node is None or rating.node == node or rating.verdict == "chosen":
+            yield from _format_node(rating)
 
 
-def format_headline(view: Explanation) -> str:
+def format_headline(explanation: Explanation) -> str:
     """Return the line that says where a resource is and where it will be. For a lost node, it says only what ran there
     before.
     """
-    current = f"{view.role} on {', '.join(view.running_on)}" if view.running_on else "Stopped"
-    planned = f"{view.next_role} on {view.node}" if view.node is not None and not view.not_running else "Stopped"
-    planned = current if any(cause.kind == "waiting" for cause in view.not_running) else planned
-    if node_state := lost_node_state(view):
+    current = f"{explanation.role} on {', '.join(explanation.running_on)}" if explanation.running_on else "Stopped"
+    planned = (
+        f"{explanation.next_role} on {explanation.node}"
+        if explanation.node is not None and not explanation.not_running
+        else "Stopped"
+    )
+    planned = current if any(cause.kind == "waiting" for cause in explanation.not_running) else planned
+    if node_state := lost_node_state(explanation):
         return (
-            f"{view.resource}: was {current}, which is "
+            f"{explanation.resource}: was {current}, which is "
             f"{node_state}{f'; will be {planned}' if planned not in (current, 'Stopped') else ''}"
         )
     return (
-        f"{view.resource}: is {current}, will be {planned}"
+        f"{explanation.resource}: is {current}, will be {planned}"
         if current != planned
-        else f"{view.resource}: is and stays {current}"
+        else f"{explanation.resource}: is and stays {current}"
     )
 
 
-def lost_node_state(view: Explanation) -> str:
+def lost_node_state(explanation: Explanation) -> str:
     """Return "lost" or "offline" if that is the state of all nodes on which the resource ran, else ""."""
-    kinds = {node_view.node: {cause.kind for cause in node_view.causes} for node_view in view.nodes}
-    kinds_per_node = [kinds.get(name, set()) for name in view.running_on]
+    kinds = {rating.node: {cause.kind for cause in rating.causes} for rating in explanation.nodes}
+    kinds_per_node = [kinds.get(name, set()) for name in explanation.running_on]
     if not kinds_per_node or not all({"node-unclean", "node-offline"} & node_kinds for node_kinds in kinds_per_node):
         return ""
     return "lost" if any("node-unclean" in node_kinds for node_kinds in kinds_per_node) else "offline"
 
 
-def _format_node(node_view: NodeRating) -> Iterator[str]:
-    score = "no score" if node_view.score is None else f"score {format_score(node_view.score)}"
+def _format_node(rating: NodeRating) -> Iterator[str]:
+    score = "no score" if rating.score is None else f"score {format_score(rating.score)}"
     labels = {"chosen": "chosen", "possible": "possible", "forbidden": "not possible", "unavailable": "not available"}
-    is_implied = bool(node_view.causes) and all(
-        cause.kind == "colocation" and cause.detail == "implied" for cause in node_view.causes
+    is_implied = bool(rating.causes) and all(
+        cause.kind == "colocation" and cause.detail == "implied" for cause in rating.causes
     )
     yield (
-        f"  {node_view.node}: "
-        f"{labels[node_view.verdict]}{' by itself' if is_implied and node_view.verdict == 'forbidden' else ''}, {score}"
+        f"  {rating.node}: "
+        f"{labels[rating.verdict]}{' by itself' if is_implied and rating.verdict == 'forbidden' else ''}, {score}"
     )
-    for because in node_view.causes:
-        yield f"    - {format_cause(because)}"
+    for node_cause in rating.causes:
+        yield f"    - {format_cause(node_cause)}"
 
 
 def format_cause(cause: ExplainedCause) -> str:
@@ -114,8 +118,8 @@ def cause_message(cause: ExplainedCause) -> Sentence:
     """Return one cause as a localized message."""
     subject, resource, node = cause.subject or "", cause.resource or "", cause.node or ""
     score_text = "" if cause.score is None else f" ({'+' if cause.score > 0 else ''}{format_score(cause.score)})"
-    detail_text: Said = cause.said if isinstance(cause.said, Sentence) else cause.detail or ""
-    detail: Said = say("reasons.detail", text=detail_text) if detail_text else ""
+    detail_text: LocalizedText = cause.said if isinstance(cause.said, Sentence) else cause.detail or ""
+    detail: LocalizedText = say("reasons.detail", text=detail_text) if detail_text else ""
     match cause.kind:
         case "location" if detail_text:
             return say("why.attribute", detail=detail_text, node=node, subject=subject, points=score_text)
@@ -181,7 +185,7 @@ def cause_message(cause: ExplainedCause) -> Sentence:
     )
 
 
-def _node_message(kind: str, node: str, subject: str, detail: Said) -> Sentence | None:
+def _node_message(kind: str, node: str, subject: str, detail: LocalizedText) -> Sentence | None:
     """Return the message for a cause that lies in a node's state, or None for other kinds."""
     match kind:
         case "node-offline":
@@ -202,19 +206,19 @@ def _node_message(kind: str, node: str, subject: str, detail: Said) -> Sentence 
 
 
 def _resource_message(
-    cause: ExplainedCause, subject: str, resource: str, score_text: str, detail: Said
+    cause: ExplainedCause, subject: str, resource: str, score_text: str, detail: LocalizedText
 ) -> Sentence | None:
     """Return the message for a cause that lies in the resource or in one that must start first, or None for other
     kinds.
     """
     detail_text = cause.detail or ""
-    resource_name: Said = resource or say("why.it")
+    resource_name: LocalizedText = resource or say("why.it")
     match cause.kind:
         case "unmanaged":
             return say("why.unmanaged", subject=subject or "is-managed", resource=resource_name, points=score_text)
         case "blocked":
-            on_node: Said = say("why.on", node=cause.node) if cause.node else ""
-            by_failure: Said = say("why.by-failed", subject=subject, where=on_node) if subject else ""
+            on_node: LocalizedText = say("why.on", node=cause.node) if cause.node else ""
+            by_failure: LocalizedText = say("why.by-failed", subject=subject, where=on_node) if subject else ""
             return say("why.blocked", resource=resource, by=by_failure, detail=detail)
         case "target-role":
             return say("why.target-role", resource=resource_name)
@@ -276,8 +280,8 @@ def change_message(trial: Trial) -> Sentence:
                 else say("why.by-itself-later", minutes=seconds // 60)
             )
         case "together":
-            first, *others = map(change_message, trial.parts)
-            for other in others:
-                first = say("why.if-both", first=first, second=other)
-            return first
+            message, *other_messages = map(change_message, trial.parts)
+            for other_message in other_messages:
+                message = say("why.if-both", first=message, second=other_message)
+            return message
     return say("why.other", text=f"{trial.kind} {subject}")

@@ -17,14 +17,14 @@ from quorate.core.scheduler import schedule
 from quorate.core.scheduler.constraints.defence import ACCEPTED
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.placement.colocations import node_available
+from quorate.core.scheduler.placement.colocations import is_node_available
 from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
 from quorate.model.patterns import lazy_pattern
 from quorate.model.values import INFINITY
 from quorate.model.zones import LocalTime, zone_of
 
 from . import changes, explanation, stopped
-from .causes import explain, find
+from .causes import explain_placement, find_resource_or_clone
 from .explanation import ExplainedCause, Explanation, find_constraint
 
 TRIALS_MAX = 48
@@ -33,7 +33,7 @@ COMBINED_CHANGES_MAX = 6  # the most changes that are tried in combination
 RECHECKS_MAX = 3  # the most future recheck times at which the outcome is tested
 CLEANUP_KIND = "cleaned-up"
 # changes that steer the placement without removing a cause; tried last
-_PLACEMENT_REQUESTS = ("preference", "standby")
+_PLACEMENT_CHANGE_KINDS = ("preference", "standby")
 FAILURE_KINDS = ("fail-count", "failure", "blocked", "on-fail")  # causes that a cleanup removes
 CLI_CONSTRAINT_PREFIXES = (
     "cli-ban-",
@@ -62,7 +62,7 @@ class Trial(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     parts: tuple[Trial, ...] = ()  # For kind "together": changes that help only in combination.
 
 
-class _Change(msgspec.Struct, frozen=True):
+class _CandidateChange(msgspec.Struct, frozen=True):
     """A change to try. `apply` makes it in a copy of the CIB; the other fields are as in `Trial`."""
 
     kind: str
@@ -79,7 +79,7 @@ class _Placement(msgspec.Struct, frozen=True):
     """What the scheduler decided for a resource."""
 
     target_nodes: tuple[str, ...]  # The nodes on which it will run.
-    count: int  # How many of its primitives will run.
+    running_count: int  # How many of its primitives will run.
     is_blocked: bool  # Some of it is blocked or unmanaged.
     allowed_nodes: frozenset[str]  # The available nodes on which it is allowed.
 
@@ -89,25 +89,25 @@ def _placement(ws: WorkingSet, rsc: Resource | None) -> _Placement:
     nodes = {
         node.name
         for node in ws.nodes
-        if node_available(node) and any(part.allowed.get(node.index, -1) >= 0 for part in parts)
+        if is_node_available(node) and any(part.allowed_node_scores.get(node.index, -1) >= 0 for part in parts)
     }
-    is_held = any(part.blocked or stopped.why_unmanaged(ws, part) is not None for part in parts)
-    count = sum(part.assigned is not None and will_run(part) for part in parts)
-    return _Placement(_target_nodes(rsc) if rsc is not None else (), count, is_held, frozenset(nodes))
+    is_blocked = any(part.blocked or stopped.why_unmanaged(ws, part) is not None for part in parts)
+    running_count = sum(part.assigned_node is not None and will_run(part) for part in parts)
+    return _Placement(_target_nodes(rsc) if rsc is not None else (), running_count, is_blocked, frozenset(nodes))
 
 
 def _target_nodes(rsc: Resource) -> tuple[str, ...]:
     """Return the nodes on which the resource's primitives will run, with the role added if it is promoted."""
     names = []
     for part in primitives(rsc):
-        if part.assigned is not None and will_run(part):
+        if part.assigned_node is not None and will_run(part):
             role_suffix = " (promoted)" if part.next_role is Role.PROMOTED else ""
-            names.append(f"{part.assigned.name}{role_suffix}")
+            names.append(f"{part.assigned_node.name}{role_suffix}")
     return tuple(sorted(set(names)))
 
 
 def find_moves(
-    plan: Schedule, rsc: Resource, views: list[Explanation], now: int, node: str | None = None
+    plan: Schedule, rsc: Resource, explanations: list[Explanation], now: int, node: str | None = None
 ) -> list[Trial]:
     """Return the changes that lead to a different decision.
 
@@ -115,32 +115,33 @@ def find_moves(
     """
     ws = plan.working_set
     assert ws is not None
-    budget = max(6, min(TRIALS_MAX, WORK_MAX // max(1, len(ws.nodes) * len(ws.all_resources))))
-    current = _placement(ws, rsc)
+    max_trials = max(6, min(TRIALS_MAX, WORK_MAX // max(1, len(ws.nodes) * len(ws.all_resources))))
+    current_placement = _placement(ws, rsc)
     trials: list[Trial] = []
-    tried_changes: dict[tuple[str, str, str | None], _Change] = {}
+    tried_changes: dict[tuple[str, str, str | None], _CandidateChange] = {}
     has_found_fix = False
-    is_lost = any(
+    is_on_unclean_node = any(
         active_node.unclean for part in primitives(rsc) for active_node in part.running_on
     )  # that node must be fenced first, so neither waiting nor steering the placement would help
-    if not is_lost and (time_trial := _try_waiting(ws, rsc, now, current)) is not None:
+    if not is_on_unclean_node and (time_trial := _try_waiting(ws, rsc, now, current_placement)) is not None:
         trials.append(time_trial)
-    for change in _candidate_changes(plan, rsc, views):
-        if (has_found_fix or is_lost) and change.kind in _PLACEMENT_REQUESTS:
+    for change in _candidate_changes(plan, rsc, explanations):
+        if (has_found_fix or is_on_unclean_node) and change.kind in _PLACEMENT_CHANGE_KINDS:
             break
         key = (change.kind, change.subject, change.node)
         if key in tried_changes:
             continue
-        if len(tried_changes) >= budget:
+        if len(tried_changes) >= max_trials:
             break
         tried_changes[key] = change
         outcome = _placement_after([change], ws, rsc, now)
-        unblocks = current.is_blocked and not outcome.is_blocked
+        unblocks = current_placement.is_blocked and not outcome.is_blocked
         reopened_nodes = {change.node if change.kind == CLEANUP_KIND else node} & (
-            outcome.allowed_nodes - current.allowed_nodes - _without_roles(outcome.target_nodes)
+            outcome.allowed_nodes - current_placement.allowed_nodes - _without_roles(outcome.target_nodes)
         )
         if (
-            (outcome.target_nodes, outcome.count) == (current.target_nodes, current.count)
+            (outcome.target_nodes, outcome.running_count)
+            == (current_placement.target_nodes, current_placement.running_count)
             and not unblocks
             and not reopened_nodes
         ):
@@ -148,19 +149,20 @@ def find_moves(
         if (
             node is not None
             and node not in reopened_nodes
-            and (node in _without_roles(outcome.target_nodes)) == (node in _without_roles(current.target_nodes))
+            and (node in _without_roles(outcome.target_nodes))
+            == (node in _without_roles(current_placement.target_nodes))
         ):
             continue
-        has_found_fix |= outcome.count > current.count
+        has_found_fix |= outcome.running_count > current_placement.running_count
         trial = _make_trial(change, rsc, outcome.target_nodes)
         trials.append(
             msgspec.structs.replace(
                 trial, unblocks=unblocks, reopened_nodes=tuple(name for name in reopened_nodes if name)
             )
         )
-    if not trials and not current.target_nodes and node is None:
+    if not trials and not current_placement.target_nodes and node is None:
         trials += _try_combined(
-            [candidate for candidate in tried_changes.values() if candidate.kind not in _PLACEMENT_REQUESTS],
+            [candidate for candidate in tried_changes.values() if candidate.kind not in _PLACEMENT_CHANGE_KINDS],
             ws,
             rsc,
             now,
@@ -168,7 +170,7 @@ def find_moves(
     return trials
 
 
-def _try_waiting(ws: WorkingSet, rsc: Resource, now: int, current: _Placement) -> Trial | None:
+def _try_waiting(ws: WorkingSet, rsc: Resource, now: int, current_placement: _Placement) -> Trial | None:
     """Return what the passing of time changes: a failure expires, a start is retried, or a date rule ends."""
     recheck_at = ws.recheck_at
     for _ in range(RECHECKS_MAX):
@@ -176,8 +178,11 @@ def _try_waiting(ws: WorkingSet, rsc: Resource, now: int, current: _Placement) -
             return None
         later_working_set = schedule(deepcopy(ws.cib), LocalTime(recheck_at, zone_of(now))).working_set
         assert later_working_set is not None
-        outcome = _placement(later_working_set, find(later_working_set, rsc.id))
-        if (outcome.target_nodes, outcome.count) != (current.target_nodes, current.count):
+        outcome = _placement(later_working_set, find_resource_or_clone(later_working_set, rsc.id))
+        if (outcome.target_nodes, outcome.running_count) != (
+            current_placement.target_nodes,
+            current_placement.running_count,
+        ):
             return Trial(
                 kind="time", subject=str(recheck_at - now), node=None, remedy=None, target_nodes=outcome.target_nodes
             )
@@ -185,7 +190,7 @@ def _try_waiting(ws: WorkingSet, rsc: Resource, now: int, current: _Placement) -
     return None
 
 
-def _make_trial(change: _Change, rsc: Resource, nodes: tuple[str, ...]) -> Trial:
+def _make_trial(change: _CandidateChange, rsc: Resource, nodes: tuple[str, ...]) -> Trial:
     remedy = change.remedy if is_shell_safe(rsc.id, change.subject, change.resource, change.node or "") else None
     return Trial(
         kind=change.kind,
@@ -199,16 +204,16 @@ def _make_trial(change: _Change, rsc: Resource, nodes: tuple[str, ...]) -> Trial
     )
 
 
-def _placement_after(change_set: Sequence[_Change], ws: WorkingSet, rsc: Resource, now: int) -> _Placement:
-    copy = deepcopy(ws.cib)
+def _placement_after(change_set: Sequence[_CandidateChange], ws: WorkingSet, rsc: Resource, now: int) -> _Placement:
+    cib_copy = deepcopy(ws.cib)
     for change in change_set:
-        change.apply(copy)
-    new_working_set = schedule(copy, now).working_set
+        change.apply(cib_copy)
+    new_working_set = schedule(cib_copy, now).working_set
     assert new_working_set is not None
-    return _placement(new_working_set, find(new_working_set, rsc.id))
+    return _placement(new_working_set, find_resource_or_clone(new_working_set, rsc.id))
 
 
-def _try_combined(change_set: list[_Change], ws: WorkingSet, rsc: Resource, now: int) -> Iterator[Trial]:
+def _try_combined(change_set: list[_CandidateChange], ws: WorkingSet, rsc: Resource, now: int) -> Iterator[Trial]:
     """Yield one trial for a resource that is stopped for several causes.
 
     If all changes together bring it back, the trial holds a minimal set of them that still does.
@@ -229,7 +234,7 @@ def _without_roles(names: tuple[str, ...]) -> set[str]:
     return {name.partition(" ")[0] for name in names}
 
 
-def _candidate_changes(plan: Schedule, rsc: Resource, views: list[Explanation]) -> Iterator[_Change]:
+def _candidate_changes(plan: Schedule, rsc: Resource, explanations: list[Explanation]) -> Iterator[_CandidateChange]:
     """Yield the changes to try, the likeliest first.
 
     First remove the obstacles for the resource and for those that it needs, then add preferences, then put the current
@@ -239,44 +244,46 @@ def _candidate_changes(plan: Schedule, rsc: Resource, views: list[Explanation]) 
     assert ws is not None
     dependencies = [
         dependency
-        for view in views
-        for cause in view.not_running
-        if cause.kind == "needs" and (dependency := find(ws, cause.resource or ""))
+        for primitive_explanation in explanations
+        for cause in primitive_explanation.not_running
+        if cause.kind == "needs" and (dependency := find_resource_or_clone(ws, cause.resource or ""))
     ]
-    dependency_views = [explain(plan, part) for dependency in dependencies for part in primitives(dependency)]
-    for view in (*dependency_views, *views):
-        for node_cause in view.not_running + view.blocked:
+    dependency_explanations = [
+        explain_placement(plan, part) for dependency in dependencies for part in primitives(dependency)
+    ]
+    for primitive_explanation in (*dependency_explanations, *explanations):
+        for node_cause in primitive_explanation.not_running + primitive_explanation.blocked:
             yield from _changes_for_cause(ws, rsc, node_cause, node_cause.node, dependencies)
-    for view in (*dependency_views, *views):
-        for node_view in view.nodes:
-            if node_view.verdict != "chosen":
-                for node_cause in node_view.causes:
-                    yield from _changes_for_cause(ws, rsc, node_cause, node_view.node, dependencies)
-    for view in views:
-        for node_view in view.nodes:
-            if node_view.verdict == "chosen":
-                for node_cause in node_view.causes:
+    for primitive_explanation in (*dependency_explanations, *explanations):
+        for rating in primitive_explanation.nodes:
+            if rating.verdict != "chosen":
+                for node_cause in rating.causes:
+                    yield from _changes_for_cause(ws, rsc, node_cause, rating.node, dependencies)
+    for primitive_explanation in explanations:
+        for rating in primitive_explanation.nodes:
+            if rating.verdict == "chosen":
+                for node_cause in rating.causes:
                     if node_cause.kind in ("location", "colocation", "stickiness"):
-                        yield from _changes_for_cause(ws, rsc, node_cause, node_view.node, dependencies)
-    for view in views:
-        best_score = view.score if view.score is not None else 0
-        for node_view in view.nodes:
-            if node_view.verdict == "possible" and node_view.score is not None and best_score < INFINITY:
-                yield _preference_change(rsc, node_view.node, best_score - node_view.score + 1)
-    for view in views:
-        if view.node is not None:
-            yield _Change(
+                        yield from _changes_for_cause(ws, rsc, node_cause, rating.node, dependencies)
+    for primitive_explanation in explanations:
+        best_score = primitive_explanation.score if primitive_explanation.score is not None else 0
+        for rating in primitive_explanation.nodes:
+            if rating.verdict == "possible" and rating.score is not None and best_score < INFINITY:
+                yield _preference_change(rsc, rating.node, best_score - rating.score + 1)
+    for primitive_explanation in explanations:
+        if primitive_explanation.node is not None:
+            yield _CandidateChange(
                 "standby",
                 "standby",
-                view.node,
-                f"crm_standby -N {view.node} -v on",
-                changes.standby_edit(ws, view.node, True),
+                primitive_explanation.node,
+                f"crm_standby -N {primitive_explanation.node} -v on",
+                changes.standby_edit(ws, primitive_explanation.node, True),
             )
 
 
 def _changes_for_cause(
     ws: WorkingSet, rsc: Resource, cause: ExplainedCause, node: str | None, dependencies: list[Resource]
-) -> Iterator[_Change]:
+) -> Iterator[_CandidateChange]:
     """Yield the changes that remove one cause.
 
     `dependencies` are the resources that `rsc` needs and that do not run. If a constraint refers to a resource that is
@@ -293,7 +300,7 @@ def _changes_for_cause(
         if stopped_resource is not None:
             yield _meta_change(stopped_resource, "target-role", "Started")
     if kind == "health" and node is not None and cause.detail:
-        yield _Change(
+        yield _CandidateChange(
             "attribute",
             cause.detail,
             node,
@@ -301,7 +308,7 @@ def _changes_for_cause(
             lambda root: changes.clear_health_attributes(root, node),
         )
     elif kind == "location" and node is not None and cause.detail and subject is not None:
-        yield _Change(
+        yield _CandidateChange(
             "attribute",
             cause.detail,
             node,
@@ -311,12 +318,14 @@ def _changes_for_cause(
     elif kind == "ticket" and other_id is not None:
         flags = "--activate" if cause.detail == "in standby" else "--grant --force"
         remedy = f"only when no other site has it: crm_ticket --ticket {other_id} {flags}"
-        yield _Change("ticket-granted", other_id, None, remedy, lambda root: changes.grant_ticket(root, other_id))
+        yield _CandidateChange(
+            "ticket-granted", other_id, None, remedy, lambda root: changes.grant_ticket(root, other_id)
+        )
     elif kind in ("location", "colocation", "ordering") and subject is not None:
-        is_blameless = kind != "location" and stopped_resource is None and bool(dependencies)
-        element = None if is_blameless else find_constraint(ws, subject)
+        is_due_to_failed_dependency = kind != "location" and stopped_resource is None and bool(dependencies)
+        element = None if is_due_to_failed_dependency else find_constraint(ws, subject)
         if element is not None and not subject.startswith(DRBD_FENCING_PREFIXES):
-            yield _Change(
+            yield _CandidateChange(
                 "constraint-removed",
                 subject,
                 None,
@@ -338,11 +347,11 @@ def _changes_for_cause(
     elif kind == "clone-limit" and subject == "clone-max" and other_id is not None:
         yield _meta_change(ws.resource_by_id.get(other_id, rsc), "clone-max", str(len(ws.nodes)))
     elif kind == "standby" and node is not None:
-        yield _Change(
+        yield _CandidateChange(
             "not-standby", "standby", node, f"crm_standby -N {node} -v off", changes.standby_edit(ws, node, False)
         )
     elif kind == "maintenance" and subject == "maintenance-mode" or kind == "option" and subject is not None:
-        yield _Change(
+        yield _CandidateChange(
             "option",
             f"{subject}=false",
             None,
@@ -350,7 +359,7 @@ def _changes_for_cause(
             lambda root: changes.set_cluster_option(root, subject or "", "false"),
         )
     elif kind == "node-offline" and node is not None:
-        yield _Change(
+        yield _CandidateChange(
             "node-online",
             "node",
             node,
@@ -358,12 +367,12 @@ def _changes_for_cause(
             lambda root: changes.mark_online(ws, root, node),
         )
     elif kind == "quorum":
-        yield _Change(
+        yield _CandidateChange(
             "quorum", "have-quorum", None, "bring back enough nodes", lambda root: root.set("have-quorum", "1")
         )
     # nothing in this two-node cluster would prevent the resource from running twice
     elif kind == "undefended" and subject is not None:
-        yield _Change(
+        yield _CandidateChange(
             "option",
             f"{subject}={ACCEPTED}",
             None,
@@ -371,7 +380,7 @@ def _changes_for_cause(
             lambda root: changes.set_cluster_option(root, subject or "", ACCEPTED),
         )
     elif kind == "fencing" and subject is not None:
-        yield _Change(
+        yield _CandidateChange(
             "fencing-device",
             "fencing",
             None,
@@ -380,20 +389,22 @@ def _changes_for_cause(
         )
 
 
-def _format_removal(element: etree._Element, identifier: str) -> str:
+def _format_removal(element: etree._Element, constraint_id: str) -> str:
     """Return the advice for removing a constraint. For a ban it includes a warning, because the ban may have a good
     reason.
     """
     is_ban = (element.get("score") or "").upper() == "-INFINITY" or any(
         (rule.get("score") or "").upper() == "-INFINITY" for rule in element.iterchildren("rule")
     )
-    command, resource = f"crm configure delete {identifier}", element.get("rsc", "")
-    if is_ban and identifier.startswith(CLI_CONSTRAINT_PREFIXES) and is_shell_safe(resource):
+    command, resource = f"crm configure delete {constraint_id}", element.get("rsc", "")
+    if is_ban and constraint_id.startswith(CLI_CONSTRAINT_PREFIXES) and is_shell_safe(resource):
         command = f"crm_resource --clear -r {resource}"
     return f"somebody has set this ban: ask why before you lift it: {command}" if is_ban else command
 
 
-def _cleanup_change(ws: WorkingSet, rsc: Resource, failure_cause: ExplainedCause, node: str) -> Iterator[_Change]:
+def _cleanup_change(
+    ws: WorkingSet, rsc: Resource, failure_cause: ExplainedCause, node: str
+) -> Iterator[_CandidateChange]:
     """Yield the change that cleans up a failure on a node, if the node can report what runs on it.
 
     The failed resource is `rsc`, a part of it, or a resource that it needs.
@@ -401,12 +412,12 @@ def _cleanup_change(ws: WorkingSet, rsc: Resource, failure_cause: ExplainedCause
     target = ws.node_by_name.get(node)
     if target is None or not target.online or target.unclean:
         return
-    failed_resource = find(ws, failure_cause.resource or "") or rsc
+    failed_resource = find_resource_or_clone(ws, failure_cause.resource or "") or rsc
     if stopped.is_within(failed_resource, rsc) or stopped.is_within(rsc, failed_resource):
         failed_resource = rsc
     latest_failures = explanation.newest_failures(primitives(failed_resource), target.index)
     cause = latest_failures[0] if latest_failures and latest_failures[0].is_permanent else None
-    yield _Change(
+    yield _CandidateChange(
         CLEANUP_KIND,
         failed_resource.id,
         node,
@@ -416,15 +427,17 @@ def _cleanup_change(ws: WorkingSet, rsc: Resource, failure_cause: ExplainedCause
     )
 
 
-def _meta_change(rsc: Resource, name: str, value: str) -> _Change:
+def _meta_change(rsc: Resource, name: str, value: str) -> _CandidateChange:
     remedy = f"crm_resource -r {rsc.id} --meta -p {name} -v {value}"
-    return _Change("meta", f"{name}={value} of {rsc.id}", None, remedy, changes.meta_attribute_edit(rsc, name, value))
+    return _CandidateChange(
+        "meta", f"{name}={value} of {rsc.id}", None, remedy, changes.meta_attribute_edit(rsc, name, value)
+    )
 
 
-def _preference_change(rsc: Resource, node: str, score: int) -> _Change:
+def _preference_change(rsc: Resource, node: str, score: int) -> _CandidateChange:
     subject = rsc.top_with_bundle.id
     remedy = f"crm_resource -M -r {subject} -N {node}"
-    return _Change(
+    return _CandidateChange(
         "preference",
         f"{subject} prefers {node} by {score}",
         node,

@@ -13,7 +13,7 @@ from lxml import etree
 
 from quorate.core.replication.stored import is_internal_set
 from quorate.model.cib import Cib
-from quorate.model.settings.agreed import AgreedError, agreed_settings, differences
+from quorate.model.settings.agreed import AgreedSettingsError, agreed_settings, describe_differences
 from quorate.model.words import in_words
 
 from ..masks import HIDDEN, SecretMasker
@@ -22,7 +22,7 @@ from ..shell.language.render import render
 from ..shell.language.render_sets import RenderOptions
 
 Element = etree._Element
-_UNMASKED = RenderOptions(checks_round_trip=False)  # shows all values, for comparison only
+_UNMASKED_RENDERING = RenderOptions(checks_round_trip=False)  # shows all values, for comparison only
 
 
 def format_difference(old: Cib, new: Cib) -> list[str]:
@@ -34,11 +34,14 @@ def format_difference(old: Cib, new: Cib) -> list[str]:
     lines += [f"+ settings: {change}" for change in _settings_changes(old, new)]
     nodes = sorted({node.get("uname") or "" for cib in (old, new) for node in cib.configuration.iterfind("nodes/node")})
     rendering = RenderOptions(is_hidden=SecretMasker().is_secret, nodes=nodes, checks_round_trip=False, masks_urls=True)
-    before, after = (
-        _by_name(configuration) for configuration in _without_equal_elements(old.configuration, new.configuration)
+    old_objects, new_objects = (
+        _objects_by_key(configuration)
+        for configuration in _without_equal_elements(old.configuration, new.configuration)
     )
-    for name in sorted({**before, **after}, key=lambda name: (after.get(name) or before[name]).kind.rank):
-        lines += _diff_object(before.get(name), after.get(name), rendering)
+    for name in sorted(
+        {**old_objects, **new_objects}, key=lambda name: (new_objects.get(name) or old_objects[name]).kind.rank
+    ):
+        lines += _diff_object(old_objects.get(name), new_objects.get(name), rendering)
     return lines
 
 
@@ -48,10 +51,14 @@ def _settings_changes(old: Cib, new: Cib) -> Sequence[str]:
     A CIB that is read from a running cluster does not contain these settings.
     """
     try:
-        before, after = agreed_settings(old), agreed_settings(new)
-    except AgreedError:
+        old_settings, new_settings = agreed_settings(old), agreed_settings(new)
+    except AgreedSettingsError:
         return ["of a later release"]
-    return () if before is None or after is None else [in_words(change) for change in differences(before, after)]
+    return (
+        ()
+        if old_settings is None or new_settings is None
+        else [in_words(change) for change in describe_differences(old_settings, new_settings)]
+    )
 
 
 # each section with its children and their serialized XML
@@ -62,8 +69,8 @@ def _without_equal_elements(old: Element, new: Element) -> tuple[Element, Elemen
     """Return copies of both configurations without the elements that are equal in both. Usually only a few elements
     remain, out of thousands.
     """
-    before, after = _sections(old), _sections(new)
-    return _prune(before, after), _prune(after, before)
+    old_sections, new_sections = _sections(old), _sections(new)
+    return _prune(old_sections, new_sections), _prune(new_sections, old_sections)
 
 
 def _sections(configuration: Element) -> _Sections:
@@ -73,49 +80,53 @@ def _sections(configuration: Element) -> _Sections:
     ]
 
 
-def _prune(sections: _Sections, other: _Sections) -> Element:
+def _prune(sections: _Sections, other_sections: _Sections) -> Element:
     """Build a configuration from the elements of `sections` that are not in `other_sections`."""
-    equal = {text for _, children in other for text, _ in children}
+    other_texts = {text for _, children in other_sections for text, _ in children}
     configuration = etree.Element("configuration")
     for section, children in sections:
-        differing = [child for text, child in children if text not in equal]
-        if differing:
+        differing_children = [child for text, child in children if text not in other_texts]
+        if differing_children:
             pruned_section = etree.SubElement(
                 configuration, section.tag, {str(name): str(value) for name, value in section.attrib.items()}
             )
             pruned_section.extend(
-                copy.deepcopy(child) for child in (section if section.tag == "fencing-topology" else differing)
+                copy.deepcopy(child) for child in (section if section.tag == "fencing-topology" else differing_children)
             )
     return configuration
 
 
-def _by_name(configuration: Element) -> dict[tuple[str, str], ConfigObject]:
+def _objects_by_key(configuration: Element) -> dict[tuple[str, str], ConfigObject]:
     return {
         (config_object.keyword, config_object.id): config_object
         for config_object in in_listing_order(objects(configuration))
     }
 
 
-def _diff_object(before: ConfigObject | None, after: ConfigObject | None, rendering: RenderOptions) -> Iterator[str]:
-    old, new = _lines(before, rendering), _lines(after, rendering)
+def _diff_object(
+    old_object: ConfigObject | None, new_object: ConfigObject | None, rendering: RenderOptions
+) -> Iterator[str]:
+    old, new = _object_lines(old_object, rendering), _object_lines(new_object, rendering)
     if old != new:
         yield from _diff_lines(old, new)
-    elif _text(before, _UNMASKED) != _text(after, _UNMASKED):  # they differ only in a masked value
+    elif _object_text(old_object, _UNMASKED_RENDERING) != _object_text(
+        new_object, _UNMASKED_RENDERING
+    ):  # they differ only in a masked value
         for line in old:
             yield from (f"- {line}", f"+ {line}") if HIDDEN in line else (f"  {line}",)
 
 
-def _lines(config_object: ConfigObject | None, rendering: RenderOptions) -> list[str]:
+def _object_lines(config_object: ConfigObject | None, rendering: RenderOptions) -> list[str]:
     """Return the lines of an object without continuation backslashes. With them, appending a line would make the
     previous line differ too.
     """
     return [
         line.rstrip(" \\")
-        for line in SecretMasker().mask_text(_text(config_object, rendering)).expandtabs(4).splitlines()
+        for line in SecretMasker().mask_text(_object_text(config_object, rendering)).expandtabs(4).splitlines()
     ]
 
 
-def _text(config_object: ConfigObject | None, rendering: RenderOptions) -> str:
+def _object_text(config_object: ConfigObject | None, rendering: RenderOptions) -> str:
     return "" if config_object is None else render(config_object, rendering)
 
 

@@ -29,13 +29,13 @@ from quorate.model.state.history import (
     FILE_NAME,
     FORK_NAME,
     FORKS_DIRECTORY,
-    NOTE_SUFFIX,
-    Fork,
+    LOSS_NOTE_SUFFIX,
+    FetchForkRequest,
+    ForkContents,
     HistorySnapshot,
     HistoryStep,
-    LossNote,
-    TakeFork,
-    Unreadable,
+    LostChangesNote,
+    UnreadableRecord,
     encode_note,
     parse_note,
 )
@@ -45,7 +45,7 @@ from quorate.model.words import in_words
 from ..failure import CommandFailed, Exit
 from .incidents.entries import may_be_from_agent
 
-CLUSTER_CLIENT = "quorate-core"  # the client name on changes that the cluster makes by itself
+CLUSTER_CLIENT_NAME = "quorate-core"  # the client name on changes that the cluster makes by itself
 AUTOMATIC_CHANGE_LABEL, SETTINGS_CHANGE_LABEL = "the cluster by itself", "a change of the cluster's settings"
 OFFLINE_NOTE = "changes made while this node was away"
 UNREADABLE_NOTE = "what came of the changes that cannot be read"
@@ -172,23 +172,23 @@ class ConfigurationHistory:
         )
 
 
-def _file_entries(records: Iterator[history.Record | Unreadable]) -> Iterator[HistoryEntry]:
+def _file_entries(records: Iterator[history.HistoryRecord | UnreadableRecord]) -> Iterator[HistoryEntry]:
     """Yield the entries of one file. The first one has no predecessor yet."""
     cib: Cib | None = None
-    previous_cib, last_at, reason, was_unreadable = b"", 0, "there is no whole configuration before it", False
+    previous_cib, last_at, rebuild_problem, was_unreadable = b"", 0, "there is no whole configuration before it", False
     for record in records:
-        if isinstance(record, Unreadable):
-            cib, reason, was_unreadable = None, f"a change before it {in_words(record.reason)}", True
+        if isinstance(record, UnreadableRecord):
+            cib, rebuild_problem, was_unreadable = None, f"a change before it {in_words(record.reason)}", True
             yield HistoryEntry(at=last_at, note="unreadable", problem=f"this record {in_words(record.reason)}")
             continue
         entry = _step_entry(record) if isinstance(record, HistoryStep) else _snapshot_entry(record)
         if isinstance(record, HistorySnapshot):
-            cib, reason = _try_parse(record.document), "its document is damaged"
+            cib, rebuild_problem = _try_parse(record.document), "its document is damaged"
         elif cib is not None and (replay_error := _replay_step(cib, record)):
-            cib, reason = None, f"a change before it cannot be replayed ({replay_error})"
+            cib, rebuild_problem = None, f"a change before it cannot be replayed ({replay_error})"
         last_at = entry.at
         if cib is None:
-            entry.problem = reason
+            entry.problem = rebuild_problem
         else:
             entry.compressed_cib, entry.compressed_previous_cib, entry.epoch = (
                 _compress_cib(cib),
@@ -236,11 +236,11 @@ def _snapshot_entry(snapshot: HistorySnapshot) -> HistoryEntry:
     if snapshot.change:
         return _change_entry(snapshot.change, snapshot.position, snapshot.at)
     note = (
-        f"the cluster's configuration took the place of this node's, which is kept as {snapshot.fork}"
-        if snapshot.fork
+        f"the cluster's configuration took the place of this node's, which is kept as {snapshot.fork_name}"
+        if snapshot.fork_name
         else OFFLINE_NOTE
     )
-    return HistoryEntry(at=snapshot.at, position=snapshot.position, note=note, fork=snapshot.fork)
+    return HistoryEntry(at=snapshot.at, position=snapshot.position, note=note, fork=snapshot.fork_name)
 
 
 def _change_entry(data: bytes, position: Position, at: int) -> HistoryEntry:
@@ -258,17 +258,17 @@ def _change_entry(data: bytes, position: Position, at: int) -> HistoryEntry:
         node=change.origin,
         user=change.user,
         command=mask_urls(change.command)
-        or (cluster_label if change.client == CLUSTER_CLIENT else change.client or change.kind),
-        is_upgrade_step=change.client == CLUSTER_CLIENT and change.request.startswith(CHANGE_ID_PREFIX),
+        or (cluster_label if change.client == CLUSTER_CLIENT_NAME else change.client or change.kind),
+        is_upgrade_step=change.client == CLUSTER_CLIENT_NAME and change.request.startswith(CHANGE_ID_PREFIX),
         is_by_agent=may_be_from_agent(change),
     )
 
 
-def _is_same_configuration(packed: bytes, other_packed: bytes) -> bool:
+def _is_same_configuration(compressed_cib: bytes, other_compressed_cib: bytes) -> bool:
     """Return whether two compressed CIBs have the same configuration."""
-    if packed == other_packed:
+    if compressed_cib == other_compressed_cib:
         return True
-    first, second = decompress_cib(packed), decompress_cib(other_packed)
+    first, second = decompress_cib(compressed_cib), decompress_cib(other_compressed_cib)
     return first.root.get("validate-with") == second.root.get("validate-with") and etree.tostring(
         first.configuration
     ) == etree.tostring(second.configuration)
@@ -324,7 +324,7 @@ class StoredFork(msgspec.Struct, frozen=True, kw_only=True):
     at: int
     # The record of the lost changes. None if the fork has nothing that the cluster lacks, or if an earlier version
     # stored it.
-    note: LossNote | None = None
+    note: LostChangesNote | None = None
 
     @property
     def is_unseen(self) -> bool:
@@ -341,7 +341,7 @@ def local_forks(state_dir: Path) -> list[StoredFork]:
     try:
         for path in _forks_directory(state_dir).glob("*.xml"):
             note = _read_note(path)
-            at = note.at if note is not None and note.at else int(path.stat().st_mtime)
+            at = note.replaced_at if note is not None and note.replaced_at else int(path.stat().st_mtime)
             forks.append(StoredFork(name=path.stem, at=at, note=note))
     except OSError as error:
         raise CommandFailed(
@@ -350,7 +350,7 @@ def local_forks(state_dir: Path) -> list[StoredFork]:
     return sorted(forks, key=lambda fork: (fork.at, fork.name))
 
 
-def take_fork(state_dir: Path, request: TakeFork) -> Fork | None:
+def read_fork_and_mark_seen(state_dir: Path, request: FetchForkRequest) -> ForkContents | None:
     """Read a fork with what is needed to restore it, and mark its note as seen. Return None if this node has no such
     fork.
     """
@@ -370,27 +370,27 @@ def take_fork(state_dir: Path, request: TakeFork) -> Fork | None:
     if note is not None and not note.reviewed_by:
         _write_note(path, msgspec.structs.replace(note, reviewed_by=request.reviewer or "root"))
     base = _fork_base_entry(state_dir / DIRECTORY, note)
-    return Fork(document=document, base=base.cib.serialize() if base is not None else b"")
+    return ForkContents(document=document, base=base.cib.serialize() if base is not None else b"")
 
 
-def _fork_base_entry(history_dir: Path, note: LossNote | None) -> HistoryEntry | None:
+def _fork_base_entry(history_dir: Path, note: LostChangesNote | None) -> HistoryEntry | None:
     """Return the history entry from which a fork diverged, if it is known."""
     return (
-        ConfigurationHistory(history_dir).entry_at_position(note.base)
-        if note is not None and note.base is not None
+        ConfigurationHistory(history_dir).entry_at_position(note.common_position)
+        if note is not None and note.common_position is not None
         else None
     )
 
 
-def _read_note(path: Path) -> LossNote | None:
+def _read_note(path: Path) -> LostChangesNote | None:
     try:
-        return parse_note(path.with_name(path.stem + NOTE_SUFFIX).read_bytes())
+        return parse_note(path.with_name(path.stem + LOSS_NOTE_SUFFIX).read_bytes())
     except FileNotFoundError:
         return None
 
 
-def _write_note(path: Path, note: LossNote) -> None:
-    target = path.with_name(path.stem + NOTE_SUFFIX)
+def _write_note(path: Path, note: LostChangesNote) -> None:
+    target = path.with_name(path.stem + LOSS_NOTE_SUFFIX)
     try:
         atomic_file.write(target, encode_note(note), 0o600)
     except OSError as error:

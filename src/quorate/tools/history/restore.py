@@ -16,45 +16,45 @@ from lxml import etree
 from quorate.core.replication.stored import apply_stored_change, without_internal_sets
 from quorate.core.scheduler import schedule
 from quorate.model import entries
-from quorate.model.cib import Cib, diff
+from quorate.model.cib import Cib, create_patchset
 from quorate.model.cib.document import CONFIGURATION_SECTIONS
 from quorate.model.zones import LocalTime
 
 from ..failure import CommandFailed, Exit
-from ..shell.configuration import EditConflict, apply_changes
+from ..shell.configuration import EditConflict, rebase_changes
 from ..simulate import summary as simulate_summary
 from .difference import format_difference
 
 Element = etree._Element
 
 
-class Restoration(msgspec.Struct, frozen=True, kw_only=True):
+class StagedChange(msgspec.Struct, frozen=True, kw_only=True):
     """A change of the configuration that has been tried on a copy of the CIB, and can be sent to the cluster."""
 
     patch: bytes  # Valid for the current version only: any change in between invalidates it.
     diff_lines: list[str]  # The difference, for the user.
-    result: Cib  # The CIB that the cluster will have.
+    new_cib: Cib  # The CIB that the cluster will have.
 
 
 def with_past_configuration(current_cib: Cib, past_cib: Cib, sections: Collection[str] = ()) -> Cib:
     """Return `current_cib` with the configuration of `past_cib`, or with only the given sections of it."""
-    target, past_cib = current_cib.copy(), without_internal_sets(past_cib)
+    target_cib, past_cib = current_cib.copy(), without_internal_sets(past_cib)
     for name in sections or CONFIGURATION_SECTIONS:
         past_section = past_cib.section(name)
-        current_section = target.section(name)
+        current_section = target_cib.section(name)
         if name == "nodes":
             _restore_node_attributes(current_section, past_section)
         elif past_section is None:
             if current_section is not None:
-                target.configuration.remove(current_section)
+                target_cib.configuration.remove(current_section)
         elif current_section is None:
-            target.configuration.append(copy.deepcopy(past_section))
+            target_cib.configuration.append(copy.deepcopy(past_section))
         else:
-            target.configuration.replace(current_section, copy.deepcopy(past_section))
+            target_cib.configuration.replace(current_section, copy.deepcopy(past_section))
     if not sections:
-        target.root.set("validate-with", past_cib.root.get("validate-with") or "")
-    target.invalidate_caches()
-    return target
+        target_cib.root.set("validate-with", past_cib.root.get("validate-with") or "")
+    target_cib.invalidate_caches()
+    return target_cib
 
 
 def _restore_node_attributes(current_section: Element | None, past_section: Element | None) -> None:
@@ -74,37 +74,37 @@ def merge_fork(current_cib: Cib, base: Cib, fork: Cib) -> Cib:
     A fork is a configuration that a node had but the cluster did not adopt. Raises CommandFailed if `current_cib` has
     conflicting changes.
     """
-    target = current_cib.copy()
+    target_cib = current_cib.copy()
     try:
-        merged = apply_changes(without_internal_sets(base), without_internal_sets(fork), current_cib)
+        merged = rebase_changes(without_internal_sets(base), without_internal_sets(fork), current_cib)
     except EditConflict as failure:
-        message = f"The cluster has changed the same places since{failure.place}; compare both, then use --whole or merge by hand"
+        message = f"The cluster has changed the same places since{failure.detail}; compare both, then use --whole or merge by hand"
         raise CommandFailed(Exit.OLD, message) from None
-    target.root.replace(target.configuration, merged)
-    target.invalidate_caches()
-    return target
+    target_cib.root.replace(target_cib.configuration, merged)
+    target_cib.invalidate_caches()
+    return target_cib
 
 
 def stage_change(
-    current_cib: Cib, target: Cib, at: int, remedy: str = "give other sections with it, or fewer (--only)"
-) -> Restoration | None:
+    current_cib: Cib, target_cib: Cib, at: int, remedy: str = "give other sections with it, or fewer (--only)"
+) -> StagedChange | None:
     """Prepare the change from `current_cib` to `target_cib`, or return None if nothing would change.
 
     Raises CommandFailed, with `remedy`, if the cluster would refuse it.
     """
-    patch = etree.fromstring(diff(current_cib, target))
+    patch = etree.fromstring(create_patchset(current_cib, target_cib))
     for source in patch.iterfind("version/source"):
         source.attrib.pop("num_updates", "")  # status updates in the meantime do not matter
     xml: bytes = etree.tostring(patch, encoding="utf-8", xml_declaration=False)
-    result = current_cib.copy()
+    new_cib = current_cib.copy()
     change = entries.Change(request="", origin="", client="quorate", user="root", kind="patch", xml=xml, at=at)
-    if refusal := apply_stored_change(result, change, is_new=True):
+    if refusal := apply_stored_change(new_cib, change, is_new=True):
         raise CommandFailed(Exit.CONFIG, f"The cluster would refuse this: {refusal}; {remedy}")
-    lines = format_difference(current_cib, result)
-    return Restoration(patch=xml, diff_lines=lines, result=result) if lines else None
+    lines = format_difference(current_cib, new_cib)
+    return StagedChange(patch=xml, diff_lines=lines, new_cib=new_cib) if lines else None
 
 
-def preview_actions(result: Cib, now: LocalTime) -> list[str]:
+def preview_actions(new_cib: Cib, now: LocalTime) -> list[str]:
     """Return the actions that the cluster would take with this CIB, one line for each resource and node."""
-    plan = schedule(etree.fromstring(result.serialize()), now)
+    plan = schedule(etree.fromstring(new_cib.serialize()), now)
     return simulate_summary.format_summary(plan.working_set) if plan.working_set is not None else []

@@ -40,7 +40,7 @@ def format_heading(entry: HistoryEntry) -> str:
     )
 
 
-def format_brief(entry: HistoryEntry) -> list[str]:
+def format_entry_summary(entry: HistoryEntry) -> list[str]:
     """Return an entry's heading and the first lines of its diff. Return nothing for the cluster's internal bookkeeping."""
     if entry.command == AUTOMATIC_CHANGE_LABEL and entry.compressed_previous_cib and not format_entry_diff(entry):
         return []
@@ -57,7 +57,7 @@ def format_brief(entry: HistoryEntry) -> list[str]:
 
 def format_drill(drill: Drill) -> str:
     """Return one line that describes a drill."""
-    kind = "power cut" if drill.is_hard else "planned move"
+    kind = "power cut" if drill.cuts_power else "planned move"
     steps = [f"{step.origin} to {step.target} {format_outage(step)}" for step in drill.steps]
     moves = ", ".join(steps) or "nothing moved"
     return (
@@ -65,7 +65,7 @@ def format_drill(drill: Drill) -> str:
     )
 
 
-def format_update(run: UpdateRun) -> list[str]:
+def format_update_run(run: UpdateRun) -> list[str]:
     """Return one line that describes an update run, and one more for each time it stopped."""
     # A turn is the update of one node.
     updated_nodes = [turn.node + (" (rebooted)" if turn.has_rebooted else "") for turn in run.turns if turn.ended_at]
@@ -77,7 +77,7 @@ def format_update(run: UpdateRun) -> list[str]:
     ]
     line = (
         f"{format_time(run.began_at)}  update by {run.requested_by}: {', '.join(updated_nodes) or 'no node'}{incomplete_nodes_text}; "
-        f"{run.step.value} at {format_time(run.step_at)}"
+        f"{run.step.value} at {format_time(run.step_began_at)}"
     )
     return [line, *(f"    stopped: {cause}" for cause in causes)]
 
@@ -105,7 +105,7 @@ def format_timeline(entries: Sequence[HistoryEntry], forks: Sequence[StoredFork]
     for entry in entries:
         while remaining_forks and remaining_forks[0].at <= entry.at:
             lines.append(format_fork(remaining_forks.pop(0)))
-        lines += format_brief(entry)
+        lines += format_entry_summary(entry)
     return [*lines, *map(format_fork, remaining_forks)]
 
 
@@ -113,7 +113,7 @@ def format_period(history: ConfigurationHistory, since: int, until: int) -> list
     """Return the lines for the entries from `since` to `until`, as the list shows them."""
     while (not history.entries or history.entries[0].at >= since) and history.read_older_file():
         pass
-    return [line for entry in history.entries if since <= entry.at <= until for line in format_brief(entry)]
+    return [line for entry in history.entries if since <= entry.at <= until for line in format_entry_summary(entry)]
 
 
 def entry_as_dict(entry: HistoryEntry) -> Mapping[str, object]:

@@ -10,12 +10,12 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from quorate.base.locations import prefixes
+from quorate.base.locations import installation_prefixes
 
 
-def prefix() -> Path:
+def installation_prefix() -> Path:
     """Return the installation prefix. Raises FileNotFoundError if the installation is incomplete."""
-    for candidate in prefixes():
+    for candidate in installation_prefixes():
         if (candidate / "share" / "quorate").is_dir():
             return candidate
     raise FileNotFoundError(

@@ -19,14 +19,14 @@ from quorate.model.store.requests import ETCD_USER as ETCD
 
 from .layout import path_in_root
 
-GROUP, ADMINISTRATOR = "haclient", "hacluster"
+ADMIN_GROUP, ADMIN_USER = "haclient", "hacluster"
 
 
 class Account(msgspec.Struct, frozen=True):
     """A user or a group that quorate needs."""
 
     name: str
-    file: Path  # /etc/passwd or /etc/group
+    account_file: Path = msgspec.field(name="file")  # /etc/passwd or /etc/group
     command: tuple[str, ...]  # the command that creates it
 
 
@@ -46,8 +46,8 @@ def _system_user(name: str, home: str, *options: str) -> Account:
 
 
 ACCOUNTS = (
-    Account(GROUP, Path("/etc/group"), ("groupadd", "--system", GROUP)),
-    _system_user(ADMINISTRATOR, "/var/lib/pacemaker", "--gid", GROUP),
+    Account(ADMIN_GROUP, Path("/etc/group"), ("groupadd", "--system", ADMIN_GROUP)),
+    _system_user(ADMIN_USER, "/var/lib/pacemaker", "--gid", ADMIN_GROUP),
     _system_user(CONSOLE, "/nonexistent", "--user-group"),
     # the user of the process that receives answers to alerts
     _system_user(ANSWERS, "/nonexistent", "--user-group"),
@@ -60,7 +60,7 @@ def missing_accounts(root: Path = Path("/")) -> list[Account]:
     return [
         account
         for account in ACCOUNTS
-        if path_in_root(root, account.file).exists() and not _account_exists(account, root)
+        if path_in_root(root, account.account_file).exists() and not _account_exists(account, root)
     ]
 
 
@@ -68,10 +68,10 @@ def _account_exists(account: Account, root: Path) -> bool:
     if root != Path("/"):
         return any(
             line.startswith(f"{account.name}:")
-            for line in path_in_root(root, account.file).read_text(errors="replace").splitlines()
+            for line in path_in_root(root, account.account_file).read_text(errors="replace").splitlines()
         )
     # getent also finds accounts in a directory service
-    kind = "group" if account.file.name == "group" else "passwd"
+    kind = "group" if account.account_file.name == "group" else "passwd"
     return subprocess.run(["getent", kind, account.name], stdout=subprocess.DEVNULL, check=False).returncode == 0
 
 

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-from ..invocation import COMMANDS, DAEMONS
+from ..invocation import COMPAT_COMMANDS, PACEMAKER_DAEMONS
 
 OWN_COMMANDS = ("quorate", "quorate-arbiter", "quorate-witness")
 SBIN = Path("/usr/sbin")  # agents call commands here by absolute path, and fence agents are searched here
@@ -56,16 +56,21 @@ class Symlink(msgspec.Struct, frozen=True):
     command: str = ""  # The command that it belongs to.
 
     @property
-    def is_contested(self) -> bool:
+    def may_belong_to_other_package(self) -> bool:
         """Return whether another package may own this path.
 
         That is so for the commands of Pacemaker and Corosync, and for the agents of their providers.
         """
         is_foreign = self.path.is_relative_to(OCF_AGENTS_DIR) and self.path.parent.name != OWN_PROVIDER
-        return is_foreign or self.command in COMMANDS or self.command in DAEMONS or self.command == PACEMAKER_UNIT_ALIAS
+        return (
+            is_foreign
+            or self.command in COMPAT_COMMANDS
+            or self.command in PACEMAKER_DAEMONS
+            or self.command == PACEMAKER_UNIT_ALIAS
+        )
 
 
-class Unit(msgspec.Struct, frozen=True):
+class UnitFile(msgspec.Struct, frozen=True):
     """A systemd unit file: its path and its content."""
 
     path: Path
@@ -77,7 +82,7 @@ def path_in_root(root: Path, path: Path) -> Path:
     return root / path.relative_to("/")
 
 
-def links(prefix: Path, root: Path = Path("/")) -> list[Symlink]:
+def required_symlinks(prefix: Path, root: Path = Path("/")) -> list[Symlink]:
     """Return the links that an installation needs.
 
     Files that are already at their final path, as after a pip installation for the system's Python, need none.
@@ -98,7 +103,7 @@ def links(prefix: Path, root: Path = Path("/")) -> list[Symlink]:
 
 
 def _command_links(prefix: Path, root: Path) -> Iterator[Symlink]:
-    for name in (*OWN_COMMANDS, *COMMANDS):
+    for name in (*OWN_COMMANDS, *COMPAT_COMMANDS):
         if path_in_root(root, prefix / "bin" / name).exists():
             yield Symlink(SBIN / name, prefix / "bin" / name, name)
 
@@ -110,7 +115,7 @@ def _daemon_links(prefix: Path, root: Path) -> Iterator[Symlink]:
     program = prefix / "bin" / "crm_attribute"
     if path_in_root(root, program).exists():
         directory = DEBIAN_DAEMON_DIR if _is_debian(root) else DEFAULT_DAEMON_DIR
-        for name in DAEMONS:
+        for name in PACEMAKER_DAEMONS:
             yield Symlink(directory / name, program, name)
 
 
@@ -171,12 +176,12 @@ def _file_names(directory: Path) -> list[str]:
 SERIAL_GROUP_LINE = "SupplementaryGroups=dialout\n"
 
 
-def units(prefix: Path, root: Path = Path("/")) -> list[Unit]:
+def unit_files(prefix: Path, root: Path = Path("/")) -> list[UnitFile]:
     """Return the systemd units, rewritten to call the programs of this installation by absolute path."""
     source = path_in_root(root, prefix / "lib/systemd/system")
     group_line = _serial_group_line(root)
     return [
-        Unit(
+        UnitFile(
             LOCAL_UNIT_DIR / name,
             GENERATED_HEADER
             + _EXEC_PATH_PATTERN.sub(rf"\g<1>{prefix}/bin/", (source / name).read_text()).replace(

@@ -21,7 +21,7 @@ from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section
 
 from ..failure import CommandFailed, Exit
-from ..group_facts import real_command
+from ..group_facts import real_command_path
 from ..invocation import Invocation
 
 SAVED_CIB = "/var/lib/pacemaker/cib/cib.xml"
@@ -37,7 +37,7 @@ class CibSource(msgspec.Struct, frozen=True, kw_only=True):
     is_running: bool = False  # `cib` comes from the running Pacemaker and includes its status.
 
 
-def read_conf(path: Path) -> Section:
+def read_corosync_conf(path: Path) -> Section:
     """Read a corosync.conf. A byte order mark, any line endings and comments in any encoding are accepted. Raises
     CommandFailed.
     """
@@ -56,7 +56,7 @@ def read_conf(path: Path) -> Section:
     if b"\0" in data:
         raise CommandFailed(Exit.DATAERR, f"{path} is not a corosync.conf; name the right file with --corosync-conf")
     try:
-        return corosync_conf.parse(replace_invisible(data.decode("utf-8-sig", errors="replace")), str(path))
+        return corosync_conf.parse_conf(replace_invisible(data.decode("utf-8-sig", errors="replace")), str(path))
     except corosync_conf.ConfError as error:
         raise CommandFailed(Exit.CONFIG, str(error)) from None
 
@@ -89,22 +89,22 @@ def _parse_cib(data: bytes, source: str) -> Cib:
 
 def running_cib() -> Cib | None:
     """Return the CIB of the running Pacemaker, or None if Pacemaker is not running here or not installed."""
-    if real_command("cibadmin") is None or not is_running("pacemakerd"):
+    if real_command_path("cibadmin") is None or not is_process_running("pacemakerd"):
         return None
     return _parse_cib(run_pacemaker_command("cibadmin", "--query").encode(), "the running Pacemaker's answer")
 
 
 def run_pacemaker_command(name: str, *arguments: str, timeout_seconds: int = COMMAND_TIMEOUT_SECONDS) -> str:
     """Run Pacemaker's own command of this name, and return its output. Raises CommandFailed with its error message."""
-    real_path = real_command(name)
+    real_path = real_command_path(name)
     if real_path is None:
         raise CommandFailed(
             Exit.NOT_INSTALLED, f"Pacemaker's {name} is not installed here; run this on one of its nodes"
         )
-    return run([real_path, *arguments], timeout_seconds)
+    return run_command([real_path, *arguments], timeout_seconds)
 
 
-def run(command: Sequence[str], timeout_seconds: int) -> str:
+def run_command(command: Sequence[str], timeout_seconds: int) -> str:
     """Run a command, and return its output. Raises CommandFailed."""
     try:
         result = subprocess.run(
@@ -124,7 +124,7 @@ def run(command: Sequence[str], timeout_seconds: int) -> str:
     return result.stdout
 
 
-def is_running(program: str) -> bool:
+def is_process_running(program: str) -> bool:
     """Return whether a process with this name (as in /proc/PID/comm) is running."""
     for entry in os.scandir("/proc"):
         if entry.name.isdecimal():
@@ -136,7 +136,7 @@ def is_running(program: str) -> bool:
     return False
 
 
-def resolve(host: str) -> str:
+def resolve_host(host: str) -> str:
     """Return the first address of a host name, or "" if the name does not resolve."""
     try:
         return str(socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)[0][4][0])
@@ -148,10 +148,10 @@ __all__ = [
     "CibSource",
     "MigrationError",
     "find_cib",
-    "is_running",
-    "read_conf",
-    "resolve",
-    "run",
+    "is_process_running",
+    "read_corosync_conf",
+    "resolve_host",
+    "run_command",
     "run_pacemaker_command",
     "running_cib",
 ]

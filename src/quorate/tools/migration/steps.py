@@ -25,11 +25,11 @@ from pathlib import Path
 from quorate import __version__
 from quorate.base import directories
 from quorate.model.cib import Cib, options_at
-from quorate.model.cib.options import option_texts
+from quorate.model.cib.options import literal_option_values
 from quorate.model.entries import Position
 from quorate.model.files import authkey
 from quorate.model.migration.configuration import active_nodes_by_resource, build_first_cib
-from quorate.model.migration.members import Member
+from quorate.model.migration.members import ImportedNode
 from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings import corosync as corosync_conf
@@ -42,13 +42,13 @@ from quorate.tools.pacemaker_commands import execute
 from ..backends import open_backend
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..node_files import is_running, read_settings, write_atomically
-from ..setup.check import PORT_IN_USE, examine_machine
+from ..node_files import is_manager_running, read_settings, write_atomically
+from ..setup.check import PORT_IN_USE_CODE, examine_machine
 from . import old_cluster
 
 # The files of a migrated node: quorate.toml, the key, and the configuration with which its manager starts. The key is
 # derived from Corosync's, which all nodes share, so it need not be copied between them. Existing files are kept as
-# NAME.old, and `undo` restores them.
+# NAME.old, and `undo_import` restores them.
 
 
 INITIAL_POSITION = Position(
@@ -57,9 +57,9 @@ INITIAL_POSITION = Position(
 _IMPORTED_CIB_FILE = "imported.xml"  # Pacemaker's CIB as it was read, in the state directory
 
 
-def key_text(root: Section, cluster: str) -> str | None:
+def derive_key_file_text(corosync_config: Section, cluster: str) -> str | None:
     """Return the text of a key file that is derived from Corosync's key, or None if Corosync has no key."""
-    totem = root.merged_section("totem").values
+    totem = corosync_config.merged_section("totem").values
     corosync_key = totem.get("key", "").encode()
     path = Path(totem.get("keyfile") or corosync_conf.KEY_FILE_DEFAULT)
     if "keyfile" in totem or not corosync_key:
@@ -85,28 +85,28 @@ def imported_cib(settings: Settings) -> Cib | None:
         return None
 
 
-def find_conflicts(settings: Settings, target: Path, text: str, key: str | None) -> Iterator[str]:
+def find_conflicts(settings: Settings, settings_path: Path, settings_text: str, key: str | None) -> Iterator[str]:
     """Yield a description of each existing file or state that the import would replace with something different."""
-    for path, content in ((target, text), (Path(settings.key_file), key)):
+    for path, content in ((settings_path, settings_text), (Path(settings.key_file), key)):
         if content is not None and path.exists() and path.read_text(errors="replace") != content:
             yield f"{path} exists with different content"
-    if not _is_untouched(Path(settings.state_dir) / "cib"):
+    if not _is_empty_or_freshly_imported(Path(settings.state_dir) / "cib"):
         yield f"{settings.state_dir} holds the configuration of a cluster that has run here"
 
 
-def check_writable(settings: Settings, target: Path) -> None:
+def check_writable(settings: Settings, settings_path: Path) -> None:
     """Check that the files can be written, before the first one is. Raises CommandFailed."""
-    if is_running(settings):
+    if is_manager_running(settings):
         raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; `quorate stop` it before you import")
-    for path in (target, Path(settings.key_file), Path(settings.state_dir) / "cib" / "cib-1.xml"):
+    for path in (settings_path, Path(settings.key_file), Path(settings.state_dir) / "cib" / "cib-1.xml"):
         existing_parent = next(parent for parent in path.absolute().parents if parent.exists())
         if not existing_parent.is_dir() or not os.access(existing_parent, os.W_OK | os.X_OK):
             raise CommandFailed(Exit.CANTCREAT, f"{path} cannot be written by this user; run this as root")
 
 
-def write_settings(settings: Settings, target: Path, text: str, key: str | None) -> None:
+def write_settings(settings: Settings, settings_path: Path, settings_text: str, key: str | None) -> None:
     """Write the key and then quorate.toml, so that a configuration never exists without its key."""
-    files = ((Path(settings.key_file), key, 0o600), (target, text, 0o644))
+    files = ((Path(settings.key_file), key, 0o600), (settings_path, settings_text, 0o644))
     for path, content, mode in files:
         if content is None or (path.exists() and path.read_text(errors="replace") == content):
             continue
@@ -118,7 +118,7 @@ def write_settings(settings: Settings, target: Path, text: str, key: str | None)
 def write_state(settings: Settings, pacemaker_cib: Cib, initial_cib: Cib) -> None:
     """Write the initial state directory. The state of another cluster is kept under a different name."""
     state_dir = Path(settings.state_dir)
-    _set_aside(state_dir)
+    _archive_cluster_state(state_dir)
     directories.own(state_dir, 0o750)
     directories.own(state_dir / "cib", 0o700)
     write_atomically(state_dir / _IMPORTED_CIB_FILE, pacemaker_cib.serialize(pretty=True).decode(), 0o600)
@@ -129,21 +129,21 @@ def write_state(settings: Settings, pacemaker_cib: Cib, initial_cib: Cib) -> Non
     )
 
 
-def undo(settings: Settings, target: Path) -> list[str]:
+def undo_import(settings: Settings, settings_path: Path) -> list[str]:
     """Undo the writing of this node's files, and return what was done. The files are kept as NAME.undone. Raises
     CommandFailed.
     """
     state_dir = Path(settings.state_dir)
-    if is_running(settings):
+    if is_manager_running(settings):
         raise CommandFailed(
             Exit.EXISTS, "quorate runs on this node; go back to Pacemaker first: quorate import switch --undo"
         )
     if not (state_dir / _IMPORTED_CIB_FILE).exists():
-        raise CommandFailed(Exit.NOSUCH, f"{target} was not imported, so there is nothing to undo")
-    _set_aside(state_dir)
+        raise CommandFailed(Exit.NOSUCH, f"{settings_path} was not imported, so there is nothing to undo")
+    _archive_cluster_state(state_dir)
     (state_dir / _IMPORTED_CIB_FILE).unlink()
     lines = []
-    for path in (target, Path(settings.key_file)):
+    for path in (settings_path, Path(settings.key_file)):
         if path.exists():
             os.replace(path, path.with_name(f"{path.name}.undone"))
             lines.append(f"{path} is {path.name}.undone")
@@ -157,7 +157,7 @@ def _backup_path(path: Path) -> Path:
     return path.with_name(f"{path.name}.old")
 
 
-def _set_aside(state_dir: Path) -> None:
+def _archive_cluster_state(state_dir: Path) -> None:
     """Rename the state that belongs to one cluster: its configuration with all changes, and the copy of its settings.
 
     An imported configuration that was never started is deleted instead.
@@ -166,14 +166,14 @@ def _set_aside(state_dir: Path) -> None:
         path = state_dir / name
         if not path.exists():
             continue
-        if name == "cib" and _is_untouched(path):
+        if name == "cib" and _is_empty_or_freshly_imported(path):
             (path / "cib-1.xml").unlink(missing_ok=True)
             continue
         number = next(number for number in range(1, 10_000) if not (state_dir / f"{name}.old{number}").exists())
         os.replace(path, state_dir / f"{name}.old{number}")
 
 
-def _is_untouched(directory: Path) -> bool:
+def _is_empty_or_freshly_imported(directory: Path) -> bool:
     """Return whether a directory holds no stored state, except perhaps what an import wrote.
 
     A manager stores the highest membership epoch that it has accepted in the file "promise", and in the field
@@ -187,7 +187,7 @@ def _is_untouched(directory: Path) -> bool:
         # any state file other than the imported generation means that a manager has run here
         return not state_files
     generation = decode_generation(1, (directory / "cib-1.xml").read_bytes())
-    return generation is not None and generation.position == INITIAL_POSITION and generation.promised == 0
+    return generation is not None and generation.position == INITIAL_POSITION and generation.promised_epoch == 0
 
 
 WAIT_SECONDS = 300
@@ -204,7 +204,7 @@ def read_local_settings(config: Path) -> Settings:
         ) from None
 
 
-def hold(undo: bool) -> list[str]:
+def put_pacemaker_in_maintenance(undo: bool) -> list[str]:
     """Put Pacemaker into maintenance mode, or undo that. Run this once, on any node."""
     cib = old_cluster.running_cib()
     if cib is None:
@@ -224,19 +224,19 @@ def hold(undo: bool) -> list[str]:
     return ["Pacemaker leaves the services alone (maintenance-mode=true). They keep running, unmonitored."]
 
 
-def switch(config: Path, undo: bool) -> list[str]:
+def switch_cluster_stack(config: Path, undo: bool) -> list[str]:
     """Stop the old cluster stack and start quorate, or undo that. Run this on each node."""
     settings = read_local_settings(config)
     old_units = ["pacemaker"] if settings.engine == "corosync" else ["pacemaker", "corosync"]
     if undo:
         _check_maintenance_mode(settings)
         return _swap_units(["quorate"], old_units[::-1])
-    if is_running(settings):
+    if is_manager_running(settings):
         raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; there is nothing to switch")
     if imported_cib(settings) is None:
         raise CommandFailed(Exit.NOSUCH, "this node has no imported configuration; run `quorate import` first")
     cib = old_cluster.running_cib()
-    if cib is None and old_cluster.is_running("pacemakerd"):
+    if cib is None and old_cluster.is_process_running("pacemakerd"):
         raise CommandFailed(
             Exit.DISCONNECT, "Pacemaker runs here and cannot be queried (cibadmin --query); see its log"
         )
@@ -261,7 +261,7 @@ def _check_no_dlm() -> None:
     The DLM exits without Corosync, and without Pacemaker's fencer its locks block forever after the loss of a node.
     Raises CommandFailed.
     """
-    if old_cluster.is_running("dlm_controld"):
+    if old_cluster.is_process_running("dlm_controld"):
         raise CommandFailed(
             Exit.UNSAFE,
             "the DLM runs here (dlm_controld), and it does not work with quorate; let Pacemaker stop it and all that needs it, and delete "
@@ -272,12 +272,12 @@ def _check_no_dlm() -> None:
 def _check_readiness(settings: Settings) -> None:
     """Check that quorate can start, before anything is stopped here. Raises CommandFailed."""
     for problem in examine_machine(settings):
-        if problem.fatal and problem.reason != PORT_IN_USE:  # Corosync still holds the port
+        if problem.is_fatal and problem.message_code != PORT_IN_USE_CODE:  # Corosync still holds the port
             message = in_words(say("flaws.at", place=problem.place, problem=problem.full_message))
             raise CommandFailed(Exit.CONFIG, f"quorate could not start here: {message}")
     if has_systemd():
         try:
-            old_cluster.run(["systemctl", "cat", "quorate"], WAIT_SECONDS)
+            old_cluster.run_command(["systemctl", "cat", "quorate"], WAIT_SECONDS)
         except CommandFailed:
             raise CommandFailed(
                 Exit.NOT_INSTALLED,
@@ -285,10 +285,10 @@ def _check_readiness(settings: Settings) -> None:
             ) from None
 
 
-def _members(settings: Settings, cib: Cib) -> tuple[Member, ...]:
+def _members(settings: Settings, cib: Cib) -> tuple[ImportedNode, ...]:
     pacemaker_ids = {node.get("uname", ""): node.get("id", "") for node in cib.configuration.iterfind("nodes/node")}
     return tuple(
-        Member(
+        ImportedNode(
             name=node.name,
             id=node.id,
             former_id=pacemaker_ids.get(node.name, str(node.id)),
@@ -301,7 +301,7 @@ def _members(settings: Settings, cib: Cib) -> tuple[Member, ...]:
 
 def _check_maintenance_mode(settings: Settings) -> None:
     """Check that quorate is in maintenance mode or is not running. Raises CommandFailed."""
-    if not is_running(settings):
+    if not is_manager_running(settings):
         return
     with closing(open_backend(_local_invocation(settings))) as backend:
         if not options_at(backend.cib(), int(time.time())).maintenance_mode:
@@ -324,14 +324,14 @@ def _swap_units(to_stop: Sequence[str], to_start: Sequence[str]) -> list[str]:
     commands = [["systemctl", "disable", "--now", *to_stop], ["systemctl", "enable", "--now", *to_start]]
     for number, command in enumerate(commands):
         try:
-            old_cluster.run(command, WAIT_SECONDS)
+            old_cluster.run_command(command, WAIT_SECONDS)
         except CommandFailed as failure:
             remaining_commands = "; then: ".join(" ".join(argv) for argv in commands[number:])
             raise CommandFailed(failure.code, f"{failure.message}; correct that, then: {remaining_commands}") from None
     return [f"Done: {' '.join(command)}" for command in commands]
 
 
-def manage(config: Path, undo: bool, force: bool) -> list[str]:
+def start_managing_services(config: Path, undo: bool, force: bool) -> list[str]:
     """Let quorate manage the services, or undo that. Run this once, on any node, after all nodes have switched."""
     settings = read_local_settings(config)
     call = _local_invocation(settings)
@@ -341,7 +341,7 @@ def manage(config: Path, undo: bool, force: bool) -> list[str]:
             return ["quorate leaves the services alone (maintenance-mode=true). They keep running, unmonitored."]
         status = backend.status(cib=False)
         # a node has switched once its manager is a cluster member and has finished joining
-        unswitched_nodes = [node.name for node in status.nodes if not (node.manager and node.synced)]
+        unswitched_nodes = [node.name for node in status.nodes if not (node.has_manager and node.synced)]
         missing_services = (
             [] if force else _missing_services(settings, active_nodes_by_resource(backend.cib()), unswitched_nodes)
         )
@@ -384,7 +384,7 @@ def _end_maintenance(call: Invocation, pacemaker_cib: Cib | None) -> None:
     In this order, a node that has not joined is fenced before its resources are started elsewhere.
     """
     startup_fencing = (
-        "true" if pacemaker_cib is None else next(iter(option_texts(pacemaker_cib, "startup-fencing")), "true")
+        "true" if pacemaker_cib is None else next(iter(literal_option_values(pacemaker_cib, "startup-fencing")), "true")
     )
     _set_option(call, "startup-fencing", startup_fencing)
     _set_option(call, "maintenance-mode", "false")

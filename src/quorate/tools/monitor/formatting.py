@@ -136,25 +136,25 @@ class ListWriter:
 
     def __init__(self) -> None:
         self.lines: list[str] = []
-        self._level = 0
+        self._indent_level = 0
 
     def begin_section(self, title: str) -> None:
         """Begin a top-level section, separated from the previous output by an empty line."""
         if self.lines:
             self.lines.append("")
         self.add_line(f"{title}:")
-        self._level = 1
+        self._indent_level = 1
 
     def begin_adjacent_section(self, title: str) -> None:
         """Begin a top-level section without an empty line before it."""
         self.add_line(f"{title}:")
-        self._level = 1
+        self._indent_level = 1
 
     def end_section(self) -> None:
-        self._level = 0
+        self._indent_level = 0
 
     def add_item(self, text: str) -> None:
-        self.add_line(f"{'  ' * self._level}* {text}")
+        self.add_line(f"{'  ' * self._indent_level}* {text}")
 
     def add_line(self, text: str) -> None:
         self.lines.append(escape_one_line(text))
@@ -162,14 +162,14 @@ class ListWriter:
     def begin_list(self, title: str) -> None:
         """Begin a nested list under the item `title`."""
         self.add_item(title)
-        self._level += 1
+        self._indent_level += 1
 
     def begin_untitled_list(self) -> None:
         """Begin a nested list without a title."""
-        self._level += 1
+        self._indent_level += 1
 
     def end_list(self) -> None:
-        self._level -= 1
+        self._indent_level -= 1
 
     @property
     def text(self) -> str:
@@ -184,7 +184,7 @@ def newest_first(records: Iterable[protocol.FenceRecord]) -> list[protocol.Fence
     return sorted(reversed(list(records)), key=lambda record: -(record.ended_at or record.began_at))
 
 
-def format_later_resolution(record: protocol.FenceRecord, records: Sequence[protocol.FenceRecord]) -> str:
+def format_resolved_suffix(record: protocol.FenceRecord, records: Sequence[protocol.FenceRecord]) -> str:
     """Return the suffix that says what later resolved a failed fencing, or "" if nothing has.
 
     `records` is the fencing history, newest first.

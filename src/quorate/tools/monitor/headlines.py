@@ -5,7 +5,7 @@ The lines have two sources:
 
 - Banners are the warnings of the manager (the node's cluster daemon), including what it is waiting for. They arrive in
   its `StatusReply`.
-- Headlines show the findings of the health check, which `verdict` returns as `Point` objects. Each has a rank: `DOWN`
+- Headlines show the findings of the health check, which `verdict` returns as `VerdictPoint` objects. Each has a rank: `DOWN`
   for a current outage, `NEXT` for one that the next node failure would cause, and `REST` for anything else.
 
 A finding gets no headline if a banner covers it in more detail.
@@ -23,7 +23,7 @@ from quorate.model.messages.protocol import StatusReply
 from quorate.model.words import in_words
 
 if TYPE_CHECKING:
-    from quorate.core.doctor import Point
+    from quorate.core.doctor import VerdictPoint
 
 # The codes of the points that the manager's own warnings already cover.
 _COVERED_BY_MANAGER = (
@@ -47,9 +47,9 @@ _COVERED_BY_MANAGER = (
 def headlines(cib: etree._Element, now: int, reply: StatusReply, *, outages_only: bool = False) -> tuple[str, ...]:
     """Return the headlines, the most important first. With `outages_only`, return only those about what is down."""
     # imported late: it loads much of the core, and only a live status needs it
-    from quorate.core.doctor import verdict
+    from quorate.core.doctor import summarize_health
 
-    return format_points(verdict(Cib(cib), now, reply), now, outages_only=outages_only)
+    return format_points(summarize_health(Cib(cib), now, reply), now, outages_only=outages_only)
 
 
 def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: Iterable[str] = ()) -> tuple[str, ...]:
@@ -58,17 +58,17 @@ def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: It
     They say what is down, what the manager waits for, and what the next loss would take down. The manager's other
     warnings follow, and then `extra_lines`.
     """
-    from quorate.core.doctor import Rank, verdict
+    from quorate.core.doctor import VerdictRank, summarize_health
 
-    points = verdict(Cib(cib), now, reply)
+    points = summarize_health(Cib(cib), now, reply)
     outage_lines, main_lines = (
         format_points(points, now, outages_only=True),
-        format_points([point for point in points if point.rank is not Rank.REST], now),
+        format_points([point for point in points if point.rank is not VerdictRank.OTHER], now),
     )
-    minor_lines = format_points([point for point in points if point.rank is Rank.REST], now)
-    wait_lines = tuple(wait.text for wait in reply.waiting)
+    minor_lines = format_points([point for point in points if point.rank is VerdictRank.OTHER], now)
+    wait_lines = tuple(wait.text for wait in reply.wait_reasons)
     # these come first, because they block everything else
-    blocking_lines = tuple(wait.text for wait in reply.waiting if wait.stops_all)
+    blocking_lines = tuple(wait.text for wait in reply.wait_reasons if wait.blocks_all_starts)
     # The "thin-quorum" banner warns that one more lost node costs the quorum. It is dropped if there is a headline
     # about the next loss, which says the same.
     thin_quorum_warnings = {
@@ -91,12 +91,12 @@ def top_lines(cib: etree._Element, now: int, reply: StatusReply, extra_lines: It
     )
 
 
-def format_points(points: Iterable[Point], now: int, *, outages_only: bool = False) -> tuple[str, ...]:
+def format_points(points: Iterable[VerdictPoint], now: int, *, outages_only: bool = False) -> tuple[str, ...]:
     """Return a line for each warning or error among `points` that the manager does not report itself."""
-    from quorate.core.doctor import Rank, format_point_with_command
+    from quorate.core.doctor import VerdictRank, format_point_with_command
 
     points = tuple(points)
-    lines, ranks = [], (Rank.DOWN,) if outages_only else tuple(Rank)
+    lines, ranks = [], (VerdictRank.OUTAGE,) if outages_only else tuple(VerdictRank)
     # A banner normally reports the services that ran on a lost node ("down-unseen"). Without quorum the manager does
     # not report them, so they need a headline.
     lacks_quorum = any(point.code == "no-quorum" for point in points)

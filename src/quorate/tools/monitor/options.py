@@ -30,10 +30,15 @@ SECTIONS = (
     "tickets",
     "times",
 )
-SUMMARY = frozenset({"counts", "dc", "maint-mode", "stack", "times"})
-FENCING = frozenset({"fencing-failed", "fencing-pending", "fencing-succeeded"})
-ALIASES = {"all": frozenset(SECTIONS), "summary": SUMMARY, "fencing": FENCING, "none": frozenset()}
-TEXT_DEFAULT = frozenset(
+SUMMARY_SECTIONS = frozenset({"counts", "dc", "maint-mode", "stack", "times"})
+FENCING_SECTIONS = frozenset({"fencing-failed", "fencing-pending", "fencing-succeeded"})
+SECTION_ALIASES = {
+    "all": frozenset(SECTIONS),
+    "summary": SUMMARY_SECTIONS,
+    "fencing": FENCING_SECTIONS,
+    "none": frozenset(),
+}
+DEFAULT_TEXT_SECTIONS = frozenset(
     {
         "counts",
         "dc",
@@ -47,21 +52,23 @@ TEXT_DEFAULT = frozenset(
         "times",
     }
 )
-XML_DEFAULT = frozenset(SECTIONS)
+DEFAULT_XML_SECTIONS = frozenset(SECTIONS)
 
 
 class DisplayOptions(msgspec.Struct, kw_only=True):
     """The sections and details that `crm_mon` shows."""
 
-    sections: set[str] = msgspec.field(default_factory=lambda: set(TEXT_DEFAULT))
+    sections: set[str] = msgspec.field(default_factory=lambda: set(DEFAULT_TEXT_SECTIONS))
     by_node: bool = False  # group resources by node
     inactive: bool = False  # also list inactive resources
     detail: bool = False
     brief: bool = False
-    timing: bool = False  # show the times of operations
+    show_timing: bool = msgspec.field(default=False, name="timing")  # show the times of operations
     fence_level: int = 1  # 0: none, 1: failed and pending, 2: also successful, 3: all
     ban_prefix: str = ""  # show only bans whose id begins with this
-    description: bool = False  # show the descriptions of resources everywhere, not only in the list by node
+    show_descriptions: bool = msgspec.field(
+        default=False, name="description"
+    )  # show the descriptions of resources everywhere, not only in the list by node
     only_node: str | None = None  # a name or a tag
     only_resource: str | None = None  # a name or a tag
 
@@ -70,7 +77,7 @@ class DisplayOptions(msgspec.Struct, kw_only=True):
 
     @property
     def has_summary(self) -> bool:
-        return bool(self.sections & (SUMMARY | {"options"}))
+        return bool(self.sections & (SUMMARY_SECTIONS | {"options"}))
 
 
 def apply_section_option(sections: set[str], text: str, *, include: bool, default: frozenset[str]) -> None:
@@ -83,9 +90,13 @@ def apply_section_option(sections: set[str], text: str, *, include: bool, defaul
             selects_all = (section_name == "all") == include
             sections.clear()
             if selects_all:
-                sections |= ALIASES["all"] if default == XML_DEFAULT else ALIASES["all"] - {"options"}
+                sections |= (
+                    SECTION_ALIASES["all"] if default == DEFAULT_XML_SECTIONS else SECTION_ALIASES["all"] - {"options"}
+                )
             continue
-        named_sections = ALIASES.get(section_name) or (frozenset({section_name}) if section_name in SECTIONS else None)
+        named_sections = SECTION_ALIASES.get(section_name) or (
+            frozenset({section_name}) if section_name in SECTIONS else None
+        )
         if named_sections is None:
             option = "include" if include else "exclude"
             raise CommandFailed(
@@ -108,7 +119,7 @@ HELP_KEY, QUIT_KEY = "?", "q"
 _FENCE_LEVELS = 4
 
 
-class Key(msgspec.Struct, frozen=True):
+class ToggleKey(msgspec.Struct, frozen=True):
     """A key that toggles a part of the display. `letter` is also the short option for the same part."""
 
     letter: str
@@ -116,65 +127,65 @@ class Key(msgspec.Struct, frozen=True):
     toggle: Callable[[DisplayOptions], None]
 
 
-def _section_key(letter: str, name: str) -> Key:
+def _section_key(letter: str, name: str) -> ToggleKey:
     def toggle(options: DisplayOptions) -> None:
         options.sections ^= {name}
 
-    return Key(letter, lambda shown: shown.has_section(name), toggle)
+    return ToggleKey(letter, lambda shown: shown.has_section(name), toggle)
 
 
-def _flag_key(letter: str, field: str) -> Key:
+def _flag_key(letter: str, field: str) -> ToggleKey:
     def toggle(options: DisplayOptions) -> None:
         setattr(options, field, not getattr(options, field))
 
-    return Key(letter, lambda shown: bool(getattr(shown, field)), toggle)
+    return ToggleKey(letter, lambda shown: bool(getattr(shown, field)), toggle)
 
 
 def _toggle_operations(options: DisplayOptions) -> None:
     options.sections ^= {"operations"}
-    options.timing = options.timing and options.has_section("operations")
+    options.show_timing = options.show_timing and options.has_section("operations")
 
 
 def _toggle_timing(options: DisplayOptions) -> None:
-    options.timing = not options.timing
-    if options.timing:
+    options.show_timing = not options.show_timing
+    if options.show_timing:
         options.sections.add("operations")
 
 
 def _toggle_headers(options: DisplayOptions) -> None:
     """Hide all summary sections if any is shown, else show them all."""
-    if options.sections & SUMMARY:
-        options.sections -= SUMMARY
+    if options.sections & SUMMARY_SECTIONS:
+        options.sections -= SUMMARY_SECTIONS
     else:
-        options.sections |= SUMMARY
+        options.sections |= SUMMARY_SECTIONS
 
 
 def _cycle_fencing_level(options: DisplayOptions) -> None:
     """Show the next level of fencing history; after the last level, show none."""
     options.fence_level = (options.fence_level + 1) % _FENCE_LEVELS
-    options.sections |= FENCING
+    options.sections |= FENCING_SECTIONS
 
 
-KEYS = (
+TOGGLE_KEYS = (
     _section_key("c", "tickets"),
     _section_key("f", "failcounts"),
     _flag_key("n", "by_node"),
-    Key("o", lambda shown: shown.has_section("operations"), _toggle_operations),
+    ToggleKey("o", lambda options: options.has_section("operations"), _toggle_operations),
     _flag_key("r", "inactive"),
-    Key("t", lambda shown: shown.timing, _toggle_timing),
+    ToggleKey("t", lambda options: options.show_timing, _toggle_timing),
     _section_key("A", "attributes"),
     _section_key("L", "bans"),
-    Key("D", lambda shown: not shown.sections & SUMMARY, _toggle_headers),
+    ToggleKey("D", lambda options: not options.sections & SUMMARY_SECTIONS, _toggle_headers),
     _flag_key("R", "detail"),
     _flag_key("b", "brief"),
-    Key("m", lambda shown: shown.fence_level > 0, _cycle_fencing_level),
+    ToggleKey("m", lambda options: options.fence_level > 0, _cycle_fencing_level),
 )
-_BY_LETTER = {key.letter: key for key in KEYS}
+_KEYS_BY_LETTER = {key.letter: key for key in TOGGLE_KEYS}
 
 
 def on_key(options: DisplayOptions, letter: str) -> bool:
     """Toggle the part of the display that a key controls. Return False for a key without a function."""
-    key = _BY_LETTER.get(letter)
+    key = _KEYS_BY_LETTER.get(letter)
     if key is not None:
         key.toggle(options)
     return key is not None
@@ -183,7 +194,7 @@ def on_key(options: DisplayOptions, letter: str) -> bool:
 def format_help_page(options: DisplayOptions, descriptions: dict[str, str]) -> str:
     """Return the page that lists the keys. `descriptions` holds the description of each short option."""
     lines = ["Display option change mode", ""]
-    for key in KEYS:
+    for key in TOGGLE_KEYS:
         indicator = str(options.fence_level) if key.letter == "m" else "*" if key.is_on(options) else " "
         lines.append(f"{indicator} {key.letter}: \t{descriptions[key.letter]}")
     return "\n".join([*lines, "", "Toggle fields via field letter, type any other key to return (q ends crm_mon)", ""])

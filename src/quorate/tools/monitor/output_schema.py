@@ -17,7 +17,7 @@ REMOVED_VERSION = 41  # `removed` on a resource and its history, next to the old
 FENCING_VERSION = 42  # `fencing-enabled` and `fencing-timeout-ms`, next to the old names; required
 
 
-def has_feature(feature: int, *, by_default: bool = False) -> bool:
+def installed_schema_supports(required_version: int, *, by_default: bool = False) -> bool:
     """Return whether the newest installed schema has at least this version. If none is installed, nothing is validated,
     and `by_default` is returned.
     """
@@ -25,7 +25,7 @@ def has_feature(feature: int, *, by_default: bool = False) -> bool:
         newest_version = _newest_version(SCHEMA_DIRECTORY, os.stat(SCHEMA_DIRECTORY).st_mtime_ns)
     except OSError:
         return by_default
-    return newest_version >= feature if newest_version else by_default
+    return newest_version >= required_version if newest_version else by_default
 
 
 @functools.lru_cache(maxsize=4)

@@ -18,23 +18,23 @@ from quorate.model.reports import exit_description
 from .formatting import ListWriter
 from .options import DisplayOptions
 from .resources import (
-    all_managed,
+    active_nodes_of,
     collective_remarks,
     current_node,
     current_role,
     description_text,
     display_id,
-    failed_probe,
+    failed_probe_exit_code,
     format_primitive,
     has_flag_in_tree,
     is_active,
-    nodes_of,
+    is_fully_managed,
+    only_active_node,
     replica_parts,
     runs_on_any,
-    single_location,
 )
-from .status import ClusterStatus, name_key
-from .storage_sets import SetLocation, SetState, storage_set_states
+from .status import ClusterStatus, natural_sort_key
+from .storage_sets import StorageSetLocation, StorageSetState, storage_set_states
 
 NameFilter = frozenset[str] | None  # None means no filter
 
@@ -49,7 +49,7 @@ class ResourceListWriter:
     def __init__(
         self,
         ws: WorkingSet,
-        lines: ListWriter,
+        writer: ListWriter,
         options: DisplayOptions,
         *,
         only_nodes: NameFilter = None,
@@ -57,7 +57,7 @@ class ResourceListWriter:
         with_nodes: bool = True,
     ) -> None:
         self.ws = ws
-        self.lines = lines
+        self.writer = writer
         self.options = options
         self.only_nodes = only_nodes
         self.only_resources = only_resources
@@ -74,22 +74,22 @@ class ResourceListWriter:
             title, empty_text = "Full List of Resources", "No resources"
         else:
             title, empty_text = "Active Resources", "No active resources"
-        self.lines.begin_section(title)
+        self.writer.begin_section(title)
         if not self.write_items():
-            self.lines.add_item(empty_text)
-        self.lines.end_section()
+            self.writer.add_item(empty_text)
+        self.writer.end_section()
 
     def write_items(self) -> bool:
         """Write the resources without a title, and return whether there were any."""
-        initial_line_count = len(self.lines.lines)
+        initial_line_count = len(self.writer.lines)
         if self.options.brief and not self.options.by_node:
             self.write_brief(
                 [r for r in self.ws.resources if r.kind is ResourceVariant.PRIMITIVE and self._matches_filter(r)]
             )
         for rsc in self.ws.resources:
             if self._is_listed(rsc):
-                self.write(rsc, self.only_resources)
-        return len(self.lines.lines) > initial_line_count
+                self.write_resource(rsc, self.only_resources)
+        return len(self.writer.lines) > initial_line_count
 
     def _is_listed(self, rsc: Resource) -> bool:
         is_fully_active, is_partly_active = is_active(rsc, fully=True), is_active(rsc, fully=False)
@@ -110,7 +110,7 @@ class ResourceListWriter:
         names = {rsc.id, rsc.history_id, display_id(rsc)}
         return bool(names & name_filter) or any(self._matches_filter(child, name_filter) for child in rsc.children)
 
-    def write(self, rsc: Resource, name_filter: NameFilter) -> None:
+    def write_resource(self, rsc: Resource, name_filter: NameFilter) -> None:
         if name_filter is not None and not self._matches_filter(rsc, name_filter):
             return
         if rsc.kind is ResourceVariant.PRIMITIVE:
@@ -126,15 +126,15 @@ class ResourceListWriter:
 
     def _write_primitive(self, rsc: Resource) -> None:
         node = (current_node(rsc) or rsc.pending_node or rsc.lock_node) if self.with_nodes else None
-        self.lines.add_item(self._format_line(rsc, display_id(rsc), node))
+        self.writer.add_item(self._format_line(rsc, display_id(rsc), node))
 
     def _format_line(self, rsc: Resource, name: str, node: Node | None) -> str:
         return format_primitive(
-            self.ws, rsc, name, node, with_node=self.with_nodes, with_description=self.options.description
+            self.ws, rsc, name, node, with_node=self.with_nodes, with_description=self.options.show_descriptions
         )
 
     def _description(self, rsc: Resource) -> str:
-        return description_text(rsc) if self.options.description else ""
+        return description_text(rsc) if self.options.show_descriptions else ""
 
     def _write_group(self, rsc: Resource, name_filter: NameFilter) -> None:
         child_filter = None if name_filter is not None and {rsc.id, display_id(rsc)} & name_filter else name_filter
@@ -146,14 +146,14 @@ class ResourceListWriter:
         remarks += collective_remarks(rsc)
         if not self.options.inactive and not is_active(rsc, fully=False):
             return  # an instance of a clone that runs nowhere
-        self.lines.begin_list(f"Resource Group: {rsc.id}{_in_parentheses(remarks)}{self._description(rsc)}:")
+        self.writer.begin_list(f"Resource Group: {rsc.id}{_in_parentheses(remarks)}{self._description(rsc)}:")
         if self.options.brief:
             self.write_brief(rsc.children, with_totals=True)
         else:
             for child in rsc.children:
                 if self.options.inactive or is_active(child, fully=True):
-                    self.write(child, child_filter)
-        self.lines.end_list()
+                    self.write_resource(child, child_filter)
+        self.writer.end_list()
 
     def _write_clone(self, rsc: Resource, name_filter: NameFilter) -> None:
         child_filter = (
@@ -163,7 +163,7 @@ class ResourceListWriter:
         )
         remarks = ["promotable"] * rsc.promotable + ["unique"] * rsc.unique + collective_remarks(rsc)
         child_id = _clone_child_id(rsc)
-        self.lines.begin_list(f"Clone Set: {rsc.id} [{child_id}]{_in_parentheses(remarks)}{self._description(rsc)}:")
+        self.writer.begin_list(f"Clone Set: {rsc.id} [{child_id}]{_in_parentheses(remarks)}{self._description(rsc)}:")
         promoted_nodes: list[Node] = []
         started_nodes: list[Node] = []
         for child in rsc.children:
@@ -171,9 +171,9 @@ class ResourceListWriter:
                 continue
             if self._has_own_line(rsc, child):
                 if not is_active(child, fully=False) or runs_on_any(child, self.only_nodes):
-                    self.write(child, child_filter)
+                    self.write_resource(child, child_filter)
             elif is_active(child, fully=False):
-                location = single_location(child)
+                location = only_active_node(child)
                 assert location is not None
                 (promoted_nodes if current_role(child) > Role.UNPROMOTED else started_nodes).append(location)
         if not self.options.detail:
@@ -181,7 +181,7 @@ class ResourceListWriter:
             self._write_node_list("Unpromoted" if rsc.promotable else "Started", started_nodes)
             if self.options.inactive and not rsc.unique:
                 self._write_stopped_lists(rsc, len(promoted_nodes) + len(started_nodes))
-        self.lines.end_list()
+        self.writer.end_list()
 
     def _has_own_line(self, clone: Resource, child: Resource) -> bool:
         """Return whether an instance gets its own line, instead of only its node's name in a list."""
@@ -194,43 +194,47 @@ class ResourceListWriter:
             return True
         if not is_partly_active:
             return False
-        if has_flag_in_tree(child, "removed") or not all_managed(child) or has_flag_in_tree(child, "failed"):
+        if has_flag_in_tree(child, "removed") or not is_fully_managed(child) or has_flag_in_tree(child, "failed"):
             return True
         if not is_active(child, fully=True):
             return True
-        location = single_location(child)
+        location = only_active_node(child)
         return location is None or (not location.online and location.unclean)
 
     def _write_node_list(self, title: str, nodes: list[Node]) -> None:
-        names = sorted({n.name for n in nodes if self.only_nodes is None or n.name in self.only_nodes}, key=name_key)
+        names = sorted(
+            {n.name for n in nodes if self.only_nodes is None or n.name in self.only_nodes}, key=natural_sort_key
+        )
         if names:
-            self.lines.add_item(f"{title}: [ {' '.join(names)} ]")
+            self.writer.add_item(f"{title}: [ {' '.join(names)} ]")
 
     def _write_stopped_lists(self, rsc: Resource, active_count: int) -> None:
         """List the nodes without a running instance, grouped by reason, if fewer instances run than clone-max allows."""
         assert rsc.clone is not None
         if rsc.clone.clone_max <= active_count:
             return
-        running_indexes = {node.index for node in nodes_of(rsc)}
+        running_indexes = {node.index for node in active_nodes_of(rsc)}
         by_reason: dict[str, list[Node]] = {}
         for node in self.ws.nodes:
-            if node.index in running_indexes or not self._may_be_listed(rsc, node):
+            if node.index in running_indexes or not self._is_candidate_node(rsc, node):
                 continue
             reason = "Stopped (disabled)" if rsc.target_role is Role.STOPPED else "Stopped"
-            probe = next((p for c in rsc.children if (p := failed_probe(self.ws, c, node.name)) is not None), None)
-            if probe is not None:
-                reason = f"Stopped ({exit_description(probe)})"
+            probe_exit_code = next(
+                (p for c in rsc.children if (p := failed_probe_exit_code(self.ws, c, node.name)) is not None), None
+            )
+            if probe_exit_code is not None:
+                reason = f"Stopped ({exit_description(probe_exit_code)})"
             by_reason.setdefault(reason, []).append(node)
         for reason in sorted(by_reason):
             self._write_node_list(reason, by_reason[reason])
 
-    def _may_be_listed(self, rsc: Resource, node: Node) -> bool:
+    def _is_candidate_node(self, rsc: Resource, node: Node) -> bool:
         """Return whether the clone is allowed to run on the node.
 
         In an asymmetric cluster the allowed nodes may not be known. The nodes on which the clone was probed are then
         used instead.
         """
-        return node.index in (rsc.allowed or rsc.known_on)
+        return node.index in (rsc.allowed_node_scores or rsc.known_on)
 
     def _write_bundle(self, rsc: Resource, name_filter: NameFilter) -> None:
         bundle = rsc.bundle
@@ -239,7 +243,7 @@ class ResourceListWriter:
         flags = ["unique"] * rsc.unique + collective_remarks(rsc)
         kind = "Container bundle set" if len(bundle.replicas) > 1 else "Container bundle"
         remarks = "".join(f" ({flag})" for flag in flags) + self._description(rsc)
-        self.lines.begin_list(f"{kind}: {rsc.id} [{bundle.image}]{remarks}:")
+        self.writer.begin_list(f"{kind}: {rsc.id} [{bundle.image}]{remarks}:")
         for replica in bundle.replicas:
             if (
                 self.only_nodes is not None
@@ -258,16 +262,16 @@ class ResourceListWriter:
                 self._write_replica_detail(replica, len(bundle.replicas), parts)
             elif parts:
                 self._write_replica(replica)
-        self.lines.end_list()
+        self.writer.end_list()
 
-    def _write_replica_detail(self, replica: BundleReplica, count: int, parts: list[Resource]) -> None:
-        if count > 1:
-            self.lines.begin_list(f"Replica[{replica.offset}]")
+    def _write_replica_detail(self, replica: BundleReplica, replica_count: int, parts: list[Resource]) -> None:
+        if replica_count > 1:
+            self.writer.begin_list(f"Replica[{replica.offset}]")
         else:
-            self.lines.begin_untitled_list()
+            self.writer.begin_untitled_list()
         for part in parts:
             self._write_primitive(part)
-        self.lines.end_list()
+        self.writer.end_list()
 
     def _write_replica(self, replica: BundleReplica) -> None:
         rsc = replica.child or replica.container
@@ -275,7 +279,7 @@ class ResourceListWriter:
         if replica.ip_address:
             name += f" ({replica.ip_address})"
         node = replica.container.running_on[0] if replica.container.running_on and self.with_nodes else None
-        self.lines.add_item(self._format_line(rsc, name, node))
+        self.writer.add_item(self._format_line(rsc, name, node))
 
     def write_brief(self, resources: list[Resource], *, by_node: bool = False, with_totals: bool = False) -> None:
         """Write the number of active resources by agent and node. With `with_totals`, or if inactive ones are listed, add
@@ -293,11 +297,11 @@ class ResourceListWriter:
                     active_by_agent.setdefault(rsc.agent, Counter())[node.name] += 1
         for agent in sorted(count_by_agent):
             nodes = active_by_agent.get(agent, Counter())
-            for name in sorted(nodes, key=name_key):
+            for name in sorted(nodes, key=natural_sort_key):
                 count = f"{nodes[name]}/{count_by_agent[agent]}" if with_totals else str(nodes[name])
-                self.lines.add_item(f"{count}\t({agent}):\tActive {'' if by_node else name}")
+                self.writer.add_item(f"{count}\t({agent}):\tActive {'' if by_node else name}")
             if not nodes and not by_node and self.options.inactive and count_by_agent[agent] > 0:
-                self.lines.add_item(f"0/{count_by_agent[agent]}\t({agent}):\tActive")
+                self.writer.add_item(f"0/{count_by_agent[agent]}\t({agent}):\tActive")
 
 
 def _clone_child_id(rsc: Resource) -> str:
@@ -314,7 +318,7 @@ def _in_parentheses(remarks: list[str]) -> str:
 # have them.
 
 
-def write_storage_sets(status: ClusterStatus, lines: ListWriter) -> None:
+def write_storage_sets(status: ClusterStatus, writer: ListWriter) -> None:
     resource_by_id = status.ws.resource_by_id
     set_states = [
         state
@@ -322,18 +326,20 @@ def write_storage_sets(status: ClusterStatus, lines: ListWriter) -> None:
         if status.shows_resource(resource_by_id.get(state.storage_set.resource), state.storage_set.resource)
     ]
     away_lines = [
-        f"{state.storage_set.name}: {state.location_text}" for state in set_states if state.location is SetLocation.AWAY
+        f"{state.storage_set.name}: {state.location_text}"
+        for state in set_states
+        if state.location is StorageSetLocation.FAILED_OVER
     ]
     problems = [line for state in set_states for line in _format_problems(state)]
     for title, items in (("Storage Sets Away From Home", away_lines), ("Storage Sets With Problems", problems)):
         if items:
-            lines.begin_section(title)
+            writer.begin_section(title)
             for item in items:
-                lines.add_item(item)
-            lines.end_section()
+                writer.add_item(item)
+            writer.end_section()
 
 
-def _format_problems(state: SetState) -> Iterator[str]:
+def _format_problems(state: StorageSetState) -> Iterator[str]:
     if state.degraded_reason:
         yield state.degraded_reason
     if state.node and not state.pending_task:

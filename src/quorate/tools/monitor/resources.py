@@ -20,7 +20,7 @@ from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, Re
 from quorate.model.reports import exit_description
 
 # two values of `rc-code` and one of `op-status`
-INVALID_PARAMETER, NOT_INSTALLED, NOT_INSTALLED_STATUS = "2", "5", "7"
+RC_INVALID_PARAMETER, RC_NOT_INSTALLED, OP_STATUS_NOT_INSTALLED = "2", "5", "7"
 
 
 def display_id(rsc: Resource) -> str:
@@ -69,21 +69,21 @@ def current_role(rsc: Resource) -> Role:
     return max(roles, default=Role.UNKNOWN)
 
 
-def nodes_of(rsc: Resource) -> list[Node]:
+def active_nodes_of(rsc: Resource) -> list[Node]:
     """Return the nodes on which the resource or any part of it is active, without duplicates."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return list(rsc.running_on)
     nodes_by_index: dict[int, Node] = {}
     parts = bundle_parts(rsc) if rsc.kind is ResourceVariant.BUNDLE else iter(rsc.children)
     for part in parts:
-        for node in nodes_of(part):
+        for node in active_nodes_of(part):
             nodes_by_index.setdefault(node.index, node)
     return list(nodes_by_index.values())
 
 
 def runs_on_any(rsc: Resource, node_names: frozenset[str] | None) -> bool:
     """Return whether the resource is active on one of the named nodes. None means no filter."""
-    return node_names is None or any(node.name in node_names for node in nodes_of(rsc))
+    return node_names is None or any(node.name in node_names for node in active_nodes_of(rsc))
 
 
 def current_node(rsc: Resource) -> Node | None:
@@ -97,8 +97,8 @@ def current_node(rsc: Resource) -> Node | None:
         ):
             best_node = node
     # the source node of a live migration that is in progress
-    if rsc.partial_source is not None and rsc.partial_source in rsc.running_on:
-        return rsc.partial_source
+    if rsc.partial_migration_source is not None and rsc.partial_migration_source in rsc.running_on:
+        return rsc.partial_migration_source
     return best_node
 
 
@@ -132,7 +132,7 @@ def shown_state(rsc: Resource) -> str:
     return shown_role(rsc)
 
 
-def pending_text(rsc: Resource) -> str | None:
+def pending_monitor_text(rsc: Resource) -> str | None:
     """Return the pending action that `shown_state` does not show: the first run of a recurring monitor."""
     return "Monitoring" if rsc.pending_task == "Monitoring" else None
 
@@ -143,28 +143,28 @@ def masked_probes(ws: WorkingSet) -> dict[str, dict[str, int]]:
     A masked probe reported that the resource cannot run on the node (agent not installed, or invalid parameters). It
     does not count as a failure and is shown next to the stopped resource.
     """
-    cached = ws.extra.get("masked_probes")
+    cached = ws.stage_cache.get("masked_probes")
     if cached is None:
-        cached = ws.extra["masked_probes"] = {}
+        cached = ws.stage_cache["masked_probes"] = {}
         for failure in ws.failures:  # does not include expired failures
-            code = masked_code(failure.xml)
+            code = masked_probe_exit_code(failure.xml)
             if code is not None:
                 cached.setdefault(failure.history_id, {})[failure.node.name] = code
     probes: dict[str, dict[str, int]] = cached
     return probes
 
 
-def masked_code(op: etree._Element) -> int | None:
+def masked_probe_exit_code(op: etree._Element) -> int | None:
     """Return the exit code to show if the operation is a masked probe (see `masked_probes`), else None."""
     if op.get("operation") != "monitor" or (op.get("interval-ms") or op.get("interval", "0")) != "0":
         return None
     code, status = op.get("rc-code"), op.get("op-status")
-    if code in (INVALID_PARAMETER, NOT_INSTALLED):
+    if code in (RC_INVALID_PARAMETER, RC_NOT_INSTALLED):
         return int(code)
-    return int(NOT_INSTALLED) if status == NOT_INSTALLED_STATUS else None
+    return int(RC_NOT_INSTALLED) if status == OP_STATUS_NOT_INSTALLED else None
 
 
-def failed_probe(ws: WorkingSet, rsc: Resource, node: str | None) -> int | None:
+def failed_probe_exit_code(ws: WorkingSet, rsc: Resource, node: str | None) -> int | None:
     """Return the exit code of a stopped resource's masked probe on `node`, or on any node if `node` is None."""
     by_node = masked_probes(ws).get(rsc.history_id) or masked_probes(ws).get(display_id(rsc)) or {}
     if node is not None:
@@ -172,7 +172,7 @@ def failed_probe(ws: WorkingSet, rsc: Resource, node: str | None) -> int | None:
     return next(iter(by_node.values()), None)
 
 
-def remarks(rsc: Resource, node: Node | None) -> list[str]:
+def primitive_remarks(rsc: Resource, node: Node | None) -> list[str]:
     """Return the remarks that are shown in parentheses after a primitive's state."""
     labels: list[str] = []
     if node is not None and not node.online and node.unclean:
@@ -180,7 +180,7 @@ def remarks(rsc: Resource, node: Node | None) -> list[str]:
     # `lock_node` is the node to which a shutdown lock ties the resource
     if node is not None and rsc.lock_node is not None and node is rsc.lock_node:
         labels.append("LOCKED")
-    pending = pending_text(rsc)
+    pending = pending_monitor_text(rsc)
     if pending is not None:
         labels.append(pending)
     if rsc.target_role is Role.STOPPED:
@@ -225,10 +225,10 @@ def format_primitive(
         text += f" {shown_state(rsc)}"
     if node is not None and with_node:
         text += f" {node.name}"
-    probe = failed_probe(ws, rsc, node.name if node else None) if rsc.role is Role.STOPPED else None
-    if probe is not None:
-        text += f" ({exit_description(probe)}) "
-    labels = remarks(rsc, node)
+    probe_exit_code = failed_probe_exit_code(ws, rsc, node.name if node else None) if rsc.role is Role.STOPPED else None
+    if probe_exit_code is not None:
+        text += f" ({exit_description(probe_exit_code)}) "
+    labels = primitive_remarks(rsc, node)
     if labels:
         text += f" ({', '.join(labels)})"
     if with_description or not with_node or len(rsc.running_on) > 1:
@@ -261,10 +261,10 @@ def has_flag_in_tree(rsc: Resource, flag: str) -> bool:
     return bool(getattr(rsc, flag)) or any(has_flag_in_tree(child, flag) for child in rsc.children)
 
 
-def all_managed(rsc: Resource) -> bool:
-    return rsc.managed and all(all_managed(child) for child in rsc.children)
+def is_fully_managed(rsc: Resource) -> bool:
+    return rsc.managed and all(is_fully_managed(child) for child in rsc.children)
 
 
-def single_location(rsc: Resource) -> Node | None:
-    nodes = nodes_of(rsc)
+def only_active_node(rsc: Resource) -> Node | None:
+    nodes = active_nodes_of(rsc)
     return nodes[0] if len(nodes) == 1 else None

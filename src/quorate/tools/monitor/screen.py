@@ -16,7 +16,7 @@ import time
 import tty
 from types import TracebackType
 
-_HOME, _CLEAR_LINE, _CLEAR_BELOW = "\033[H", "\033[K", "\033[J"
+_CURSOR_HOME, _CLEAR_LINE, _CLEAR_BELOW = "\033[H", "\033[K", "\033[J"
 _ANSI_STYLE = re.compile(r"\033\[[\d;]*m")
 TERMINAL_CLOSED = ""  # returned by `read_key` when no more input can arrive
 
@@ -42,21 +42,21 @@ class Screen:
         """Draw a page over the previous one. A page that is too long keeps its top, where the banners are."""
         columns, rows = shutil.get_terminal_size()
         lines = truncate_to_screen(text.rstrip("\n").split("\n"), columns, rows - 1)
-        sys.stdout.write(_HOME + "".join(f"{line}{_CLEAR_LINE}\n" for line in lines) + _CLEAR_BELOW)
+        sys.stdout.write(_CURSOR_HOME + "".join(f"{line}{_CLEAR_LINE}\n" for line in lines) + _CLEAR_BELOW)
         sys.stdout.flush()
 
-    def read_key(self, seconds: float | None) -> str | None:
-        """Return the next key press, or None if there is none within `seconds`. A background process only waits and
+    def read_key(self, timeout_seconds: float | None) -> str | None:
+        """Return the next key press, or None if there is none within `timeout_seconds`. A background process only waits and
         gets None.
         """
         if not self._is_in_foreground():
-            time.sleep(1 if seconds is None else seconds)
+            time.sleep(1 if timeout_seconds is None else timeout_seconds)
             return None
         try:
             tty.setcbreak(
                 self._input_fd, termios.TCSANOW
             )  # set on every call: the shell may have changed the mode during a suspend (Ctrl+Z)
-            ready, _, _ = select.select([self._input_fd], [], [], seconds)
+            ready, _, _ = select.select([self._input_fd], [], [], timeout_seconds)
             return os.read(self._input_fd, 1).decode(errors="replace") if ready else None
         except (OSError, termios.error):  # the terminal is closed
             return TERMINAL_CLOSED
@@ -76,8 +76,8 @@ def truncate_to_screen(lines: list[str], columns: int, rows: int) -> list[str]:
     heights = [max(1, -(-len(_ANSI_STYLE.sub("", line).expandtabs()) // max(1, columns))) for line in lines]
     if sum(heights) <= rows:
         return lines
-    kept_lines, used_rows = 0, 1
-    while kept_lines < len(lines) and used_rows + heights[kept_lines] <= rows:
-        used_rows += heights[kept_lines]
-        kept_lines += 1
-    return [*lines[:kept_lines], f"... {len(lines) - kept_lines} more lines: `crm_mon -1` shows all"]
+    visible_line_count, used_rows = 0, 1
+    while visible_line_count < len(lines) and used_rows + heights[visible_line_count] <= rows:
+        used_rows += heights[visible_line_count]
+        visible_line_count += 1
+    return [*lines[:visible_line_count], f"... {len(lines) - visible_line_count} more lines: `crm_mon -1` shows all"]

@@ -21,14 +21,14 @@ from quorate.model.messages import protocol
 from quorate.model.options import invalid_value_messages
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.rules import RuleInput, evaluate_rule
-from quorate.model.sentences import Said
+from quorate.model.sentences import LocalizedText
 from quorate.model.values import parse_digits, parse_integer, parse_score
 from quorate.model.words import in_words
 
 from .formatting import newest_first
 from .headlines import headlines, top_lines
 from .options import DisplayOptions
-from .resources import bundle_parts, display_id, masked_code
+from .resources import bundle_parts, display_id, masked_probe_exit_code
 
 PER_OPERATION_FEATURE_SET = [3, 0, 13]  # the first CRM feature set that counts failures per operation
 HIDDEN_ATTRIBUTE_PREFIXES = ("fail-count-", "last-failure-", "shutdown", "terminate", "standby", "#")
@@ -53,10 +53,10 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
     def shows_node(self, name: str) -> bool:
         return self.node_names is None or name in self.node_names
 
-    def shows_any_of(self, rsc: Resource) -> bool:
+    def shows_any_part_of(self, rsc: Resource) -> bool:
         """Return whether the resource or any of its descendants passes the resource filter."""
         parts = list(bundle_parts(rsc)) if rsc.kind is ResourceVariant.BUNDLE else rsc.children
-        return self.shows_resource(rsc) or any(self.shows_any_of(part) for part in parts)
+        return self.shows_resource(rsc) or any(self.shows_any_part_of(part) for part in parts)
 
     def shows_resource(self, rsc: Resource | None, name: str = "") -> bool:
         """Return whether the resource, one of its ancestors, or `name` matches the resource filter."""
@@ -113,7 +113,7 @@ class ResourceHistory(msgspec.Struct, frozen=True, kw_only=True):
 
     id: str
     resource: Resource | None
-    threshold: int
+    migration_threshold: int
     fail_count: int
     last_failure: int
     operations: tuple[HistoryOperation, ...]  # if empty, only the fail count is shown
@@ -138,10 +138,10 @@ class ShownFailure(msgspec.Struct, frozen=True, kw_only=True):
     raw_reason: str  # as recorded; "none" and "" mean that there is no reason
     exec_text: str | None  # `exec-time` as recorded
     queue_text: str | None  # `queue-time` as recorded
-    localized_reason: Said = ""  # the exit reason as a localizable message, with its message code
+    localized_reason: LocalizedText = ""  # the exit reason as a localizable message, with its message code
 
 
-class Ban(msgspec.Struct, frozen=True, kw_only=True):
+class LocationBan(msgspec.Struct, frozen=True, kw_only=True):
     """A location constraint that gives a resource a negative score on a node."""
 
     id: str
@@ -197,7 +197,7 @@ def _node_names(ws: WorkingSet, name: str | None) -> frozenset[str] | None:
     return names | {ws.node_by_id[node_id].name for node_id in ws.tags.get(name or "", ()) if node_id in ws.node_by_id}
 
 
-def name_key(name: str) -> tuple[tuple[int, int, str], ...]:
+def natural_sort_key(name: str) -> tuple[tuple[int, int, str], ...]:
     """Return a natural sort key for a name: digits compare as numbers, and case is ignored."""
     return tuple(
         (0, parse_digits(part), "") if part.isdecimal() else (1, 0, part.lower())
@@ -207,14 +207,14 @@ def name_key(name: str) -> tuple[tuple[int, int, str], ...]:
 
 
 def sorted_nodes(ws: WorkingSet) -> list[Node]:
-    return sorted(ws.nodes, key=lambda node: name_key(node.name))
+    return sorted(ws.nodes, key=lambda node: natural_sort_key(node.name))
 
 
 def shown_nodes(status: ClusterStatus) -> list[Node]:
     return [node for node in sorted_nodes(status.ws) if status.shows_node(node.name)]
 
 
-def host_of(node: Node) -> str:
+def guest_host_name(node: Node) -> str:
     """Return the name of the node that runs a guest node's container, or "" if it is not running."""
     connection = node.remote_resource
     if connection is None or connection.container is None or not connection.container.running_on:
@@ -225,7 +225,7 @@ def host_of(node: Node) -> str:
 def display_name(node: Node, *, detail: bool) -> str:
     name = node.name
     if detail and node.is_guest:
-        name += f"@{host_of(node)}"
+        name += f"@{guest_host_name(node)}"
     if detail and not node.is_guest and node.id != node.name:
         name += f" ({node.id})"
     return name
@@ -257,7 +257,7 @@ def attributes_of(node: Node) -> list[tuple[str, str]]:
     return sorted((n, v) for n, v in node.attributes.items() if not n.startswith(HIDDEN_ATTRIBUTE_PREFIXES))
 
 
-def expected_pingd(status: ClusterStatus, node: Node, name: str) -> int | None:
+def expected_ping_value(status: ClusterStatus, node: Node, name: str) -> int | None:
     """Return the value that a ping or pingd resource gives the attribute `name` at full connectivity, or None if none
     sets it.
     """
@@ -283,10 +283,12 @@ def parameters_of(rsc: Resource) -> dict[str, str]:
     return parameters
 
 
-def histories(status: ClusterStatus, *, operations: bool) -> Iterator[tuple[Node, list[ResourceHistory]]]:
+def resource_histories_by_node(
+    status: ClusterStatus, *, with_operations: bool
+) -> Iterator[tuple[Node, list[ResourceHistory]]]:
     """Yield each online node with its resource histories (possibly none), in the order of the CIB's status section.
 
-    Without `operations`, include only resources that have failed.
+    Without `with_operations`, include only resources that have failed.
     """
     for state in status.cib.iterfind("status/node_state"):
         node = status.ws.node_by_name.get(state.get("uname", "")) or status.ws.node_by_id.get(state.get("id", ""))
@@ -294,50 +296,50 @@ def histories(status: ClusterStatus, *, operations: bool) -> Iterator[tuple[Node
             continue
         node_histories = []
         for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):
-            history = _history(status, node, entry, operations)
+            history = _history(status, node, entry, with_operations)
             if history is not None:
                 node_histories.append(history)
         yield node, node_histories
 
 
-def _history(status: ClusterStatus, node: Node, entry: etree._Element, operations: bool) -> ResourceHistory | None:
+def _history(status: ClusterStatus, node: Node, entry: etree._Element, with_operations: bool) -> ResourceHistory | None:
     name = entry.get("id", "")
-    rsc = find_by_history(status.ws, name, node)
-    if not status.shows_resource(rsc, name) and (rsc is None or not _is_shown_with_others(status, rsc)):
+    rsc = find_resource_by_history_id(status.ws, name, node)
+    if not status.shows_resource(rsc, name) and (rsc is None or not _is_in_shown_clone_or_bundle(status, rsc)):
         return None
-    shown_operations = tuple(_operations(entry)) if operations else ()
-    count, last_failure = fail_count(node, name, status.cib.get("crm_feature_set"))
-    if operations and not shown_operations or not operations and (count <= 0 or rsc is None):
+    shown_operations = tuple(_operations(entry)) if with_operations else ()
+    count, last_failure = fail_count_and_last_failure(node, name, status.cib.get("crm_feature_set"))
+    if with_operations and not shown_operations or not with_operations and (count <= 0 or rsc is None):
         return None
     return ResourceHistory(
         id=display_id(rsc) if rsc is not None else name,
         resource=rsc,
-        threshold=rsc.migration_threshold if rsc is not None else 0,
+        migration_threshold=rsc.migration_threshold if rsc is not None else 0,
         fail_count=count,
         last_failure=last_failure,
         operations=shown_operations,
     )
 
 
-def _is_shown_with_others(status: ClusterStatus, rsc: Resource) -> bool:
+def _is_in_shown_clone_or_bundle(status: ClusterStatus, rsc: Resource) -> bool:
     """Return whether the resource is shown because another part of its clone or bundle passes the filter.
 
     Members of a plain group are not shown this way.
     """
     top = rsc.top_with_bundle
-    return top.kind is not ResourceVariant.GROUP and status.shows_any_of(top)
+    return top.kind is not ResourceVariant.GROUP and status.shows_any_part_of(top)
 
 
-def find_by_history(ws: WorkingSet, name: str, node: Node | None = None) -> Resource | None:
+def find_resource_by_history_id(ws: WorkingSet, history_id: str, node: Node | None = None) -> Resource | None:
     """Return the resource that a history id refers to, preferring the clone instance that runs on `node`."""
-    exact_match = ws.resource_by_id.get(name)
+    exact_match = ws.resource_by_id.get(history_id)
     candidates = (
         [exact_match]
         if exact_match is not None
         else [
             r
             for r in ws.all_resources
-            if r.kind is ResourceVariant.PRIMITIVE and name in (r.history_id, r.xml.get("id"))
+            if r.kind is ResourceVariant.PRIMITIVE and history_id in (r.history_id, r.xml.get("id"))
         ]
     )
     if node is not None:
@@ -372,7 +374,7 @@ def _operations(entry: etree._Element) -> list[HistoryOperation]:
     return operations
 
 
-def fail_count(node: Node, name: str, feature_set: str | None = None) -> tuple[int, int]:
+def fail_count_and_last_failure(node: Node, name: str, feature_set: str | None = None) -> tuple[int, int]:
     """Return a resource's fail count (summed over its operations) and the time of its last failure.
 
     Both come from node attributes, whether expired or not. Clusters up to feature set 3.0.12 counted per resource, so
@@ -405,16 +407,16 @@ def _parse_optional_int(text: str | None) -> int | None:
     return None if text is None else parse_integer(text)
 
 
-def failures(status: ClusterStatus) -> list[ShownFailure]:
+def failed_actions(status: ClusterStatus) -> list[ShownFailure]:
     """Return the failed actions on online nodes that pass the filters, one per operation and node."""
     shown_failures = []
     seen: set[tuple[str, str]] = set()
     for operation in status.ws.failures:
         xml, node = operation.xml, operation.node
-        if masked_code(xml) is not None or not node.online:
+        if masked_probe_exit_code(xml) is not None or not node.online:
             continue
         key = xml.get("operation_key") or operation.key or operation.id
-        rsc = find_by_history(status.ws, operation.history_id)
+        rsc = find_resource_by_history_id(status.ws, operation.history_id)
         if not status.shows_node(node.name) or not status.shows_resource(rsc, operation.history_id):
             continue
         if (key, node.name) in seen:
@@ -455,7 +457,7 @@ def _resource_from_key(key: str, fallback: str) -> str:
     return head.rpartition("_")[0] or fallback
 
 
-def bans(status: ClusterStatus) -> list[Ban]:
+def location_bans(status: ClusterStatus) -> list[LocationBan]:
     """Return the location constraints that ban a resource from a node, in reverse configuration order (as crm_mon
     does).
     """
@@ -464,18 +466,18 @@ def bans(status: ClusterStatus) -> list[Ban]:
     for location in reversed(constraints):
         if not location.get("id", "").startswith(status.options.ban_prefix):
             continue
-        for rsc in reversed(located_resources(status.ws, location)):
+        for rsc in reversed(constrained_resources(status.ws, location)):
             if not status.shows_resource(rsc):
                 continue
-            for id, node, weight, promoted_only in reversed(list(weights_of(status.ws, location))):
+            for id, node, weight, promoted_only in reversed(list(location_scores(status.ws, location))):
                 if weight < 0:
                     shown_bans.append(
-                        Ban(id=id, resource=rsc.id, node=node.name, weight=weight, promoted_only=promoted_only)
+                        LocationBan(id=id, resource=rsc.id, node=node.name, weight=weight, promoted_only=promoted_only)
                     )
     return shown_bans
 
 
-def tickets(ws: WorkingSet) -> list[Ticket]:
+def all_tickets(ws: WorkingSet) -> list[Ticket]:
     """Return the tickets that have a state, followed by those that only constraints name, which count as revoked."""
     ticket_names = [
         str(constraint.get("ticket"))
@@ -485,7 +487,7 @@ def tickets(ws: WorkingSet) -> list[Ticket]:
     return [*ws.tickets.values(), *(Ticket(id=name) for name in dict.fromkeys(ticket_names) if name not in ws.tickets)]
 
 
-def located_resources(ws: WorkingSet, location: etree._Element) -> list[Resource]:
+def constrained_resources(ws: WorkingSet, location: etree._Element) -> list[Resource]:
     """Return the resources that a location constraint applies to, with patterns, tags and templates expanded."""
     names = [location.get("rsc")] if location.get("rsc") else []
     names += [ref.get("id") for ref in location.iterfind("resource_set/resource_ref")]
@@ -506,7 +508,7 @@ def located_resources(ws: WorkingSet, location: etree._Element) -> list[Resource
     return resources
 
 
-def weights_of(ws: WorkingSet, location: etree._Element) -> Iterator[tuple[str, Node, int, bool]]:
+def location_scores(ws: WorkingSet, location: etree._Element) -> Iterator[tuple[str, Node, int, bool]]:
     """Yield (constraint or rule id, node, score, promoted only) for each node that a location constraint scores.
 
     The constraint either names its node or has rules, which are evaluated for the current time.
@@ -537,7 +539,7 @@ def _rule_attributes(node: Node) -> dict[str, str]:
     }
 
 
-def all_fences(status: ClusterStatus) -> list[protocol.FenceRecord]:
+def shown_fence_records(status: ClusterStatus) -> list[protocol.FenceRecord]:
     """Return the fencing events, newest first. Below fence history level 3, keep only the latest of each kind."""
     records = newest_first(r for r in (status.reply.fences if status.reply else ()) if status.shows_node(r.target))
     if status.options.fence_level >= 3:
@@ -548,11 +550,11 @@ def all_fences(status: ClusterStatus) -> list[protocol.FenceRecord]:
     return list(latest.values())
 
 
-def fences_by_state(
+def fence_records_by_state(
     status: ClusterStatus,
 ) -> tuple[list[protocol.FenceRecord], list[protocol.FenceRecord], list[protocol.FenceRecord]]:
     """Return the failed, pending and successful fencing events, each list newest first."""
     by_state: dict[str, list[protocol.FenceRecord]] = {"failed": [], "pending": [], "success": []}
-    for record in all_fences(status):
+    for record in shown_fence_records(status):
         by_state.setdefault(record.state, []).append(record)
     return by_state["failed"], by_state["pending"], by_state["success"]

@@ -20,14 +20,14 @@ import msgspec
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Node, Resource, Role
 from quorate.model.storage_health import degraded_reason
-from quorate.model.storage_sets import Share, StorageSet, storage_of
+from quorate.model.storage_sets import NfsShare, StorageSet, storage_of
 
 
-class SetLocation(enum.Enum):
+class StorageSetLocation(enum.Enum):
     """Where a storage set runs, relative to its home node."""
 
     HOME = "home"
-    AWAY = "away"  # taken over by another controller
+    FAILED_OVER = "away"  # taken over by another controller
     NO_HOME = "no-home"  # running, but no home node is configured
     MULTIPLE_ACTIVE = "twice"  # active on more than one node
     STOPPED = "stopped"
@@ -54,15 +54,15 @@ class VolumePath(msgspec.Struct, frozen=True, kw_only=True):
     degraded_reason: str = ""  # why the path does not work at the moment, or ""
 
 
-class SetState(msgspec.Struct, frozen=True, kw_only=True):
+class StorageSetState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of one storage set."""
 
     storage_set: StorageSet  # the set as configured
-    location: SetLocation
+    location: StorageSetLocation
     node: str = ""  # where the set runs or was last seen; "" for nowhere
     pending_task: str = ""  # "Starting" or "Stopping" while that action is in flight
     # interface -> node -> has link; None if not checked yet
-    ports: Mapping[str, Mapping[str, bool | None]] = {}
+    port_links: Mapping[str, Mapping[str, bool | None]] = {}
     paths: Mapping[str, tuple[VolumePath, ...]] = {}  # by volume name
     # by NFS share name: the resources that clients need and that are not running
     missing_resources: Mapping[str, tuple[str, ...]] = {}
@@ -72,7 +72,7 @@ class SetState(msgspec.Struct, frozen=True, kw_only=True):
     degraded_reason: str | None = None
 
     @property
-    def cache(self) -> CacheMode:
+    def cache_mode(self) -> CacheMode:
         if not self.storage_set.journal:
             return CacheMode.NONE
         return (
@@ -86,24 +86,24 @@ class SetState(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def location_text(self) -> str:
         """The set's location as a phrase, without the set's name."""
-        home, node = self.storage_set.home, self.node
+        home, node = self.storage_set.home_node, self.node
         match self.location:
-            case SetLocation.HOME:
+            case StorageSetLocation.HOME:
                 text = f"on {node}, its home"
-            case SetLocation.AWAY:
+            case StorageSetLocation.FAILED_OVER:
                 text = f"on {node}, taken over from {home}, not given back"
-            case SetLocation.NO_HOME:
+            case StorageSetLocation.NO_HOME:
                 text = f"on {node}; it has no home"
-            case SetLocation.MULTIPLE_ACTIVE:
+            case StorageSetLocation.MULTIPLE_ACTIVE:
                 text = f"on {node} at once, which damages data"
-            case SetLocation.STOPPED:
+            case StorageSetLocation.STOPPED:
                 text = "runs nowhere"
-            case SetLocation.UNKNOWN:
+            case StorageSetLocation.UNKNOWN:
                 text = f"not known: {node} does not answer and is not fenced yet"
         return f"{text} ({self.pending_task.lower()})" if self.pending_task else text
 
 
-def storage_set_states(ws: WorkingSet) -> list[SetState]:
+def storage_set_states(ws: WorkingSet) -> list[StorageSetState]:
     """Return the states of all storage sets, sorted by name."""
     return [
         _set_state(ws, storage_set)
@@ -111,28 +111,30 @@ def storage_set_states(ws: WorkingSet) -> list[SetState]:
     ]
 
 
-def _set_state(ws: WorkingSet, storage_set: StorageSet) -> SetState:
+def _set_state(ws: WorkingSet, storage_set: StorageSet) -> StorageSetState:
     resource = ws.resource_by_id.get(storage_set.resource)
     active_nodes = resource.running_on if resource is not None else []
     location, node = _locate_set(ws, storage_set, active_nodes)
-    paths = {volume.name: _paths(ws, volume.front) for volume in storage_set.volumes}
+    paths = {volume.name: _paths(ws, volume.export_resource) for volume in storage_set.volumes}
     missing_resources = {share.name: _missing_resources(ws, share) for share in storage_set.shares}
     uncertain_volumes = {
-        volume.name for volume in storage_set.volumes if _is_reachability_unknown(ws, volume.front, paths[volume.name])
+        volume.name
+        for volume in storage_set.volumes
+        if _is_reachability_unknown(ws, volume.export_resource, paths[volume.name])
     }
     uncertain_volumes |= {
         share.name
         for share in storage_set.shares
         if not missing_resources[share.name] and _inactive_resources(ws, share)
     }
-    return SetState(
+    return StorageSetState(
         storage_set=storage_set,
         location=location,
         node=node,
         pending_task=(resource.pending_task or "")
         if resource is not None and resource.pending_task in ("Starting", "Stopping")
         else "",
-        ports={
+        port_links={
             port.interface: {node.name: _has_link(node, port.attribute) for node in controllers(ws)}
             for port in storage_set.ports
         },
@@ -147,22 +149,24 @@ def controllers(ws: WorkingSet) -> list[Node]:
     return [node for node in ws.nodes if not node.is_remote_or_guest]
 
 
-def _locate_set(ws: WorkingSet, storage_set: StorageSet, active_nodes: list[Node]) -> tuple[SetLocation, str]:
+def _locate_set(ws: WorkingSet, storage_set: StorageSet, active_nodes: list[Node]) -> tuple[StorageSetLocation, str]:
     lost_nodes = [node.name for node in active_nodes if _is_lost(node)]
     if lost_nodes:
-        return SetLocation.UNKNOWN, lost_nodes[0]
+        return StorageSetLocation.UNKNOWN, lost_nodes[0]
     if len(active_nodes) > 1:
-        return SetLocation.MULTIPLE_ACTIVE, " and ".join(sorted(node.name for node in active_nodes))
+        return StorageSetLocation.MULTIPLE_ACTIVE, " and ".join(sorted(node.name for node in active_nodes))
     if not active_nodes:
         lost_controllers = [node.name for node in controllers(ws) if _is_lost(node)]
-        return (SetLocation.UNKNOWN, lost_controllers[0]) if lost_controllers else (SetLocation.STOPPED, "")
+        return (
+            (StorageSetLocation.UNKNOWN, lost_controllers[0]) if lost_controllers else (StorageSetLocation.STOPPED, "")
+        )
     node = active_nodes[0].name
     return (
-        SetLocation.NO_HOME
-        if not storage_set.home
-        else SetLocation.HOME
-        if node == storage_set.home
-        else SetLocation.AWAY
+        StorageSetLocation.NO_HOME
+        if not storage_set.home_node
+        else StorageSetLocation.HOME
+        if node == storage_set.home_node
+        else StorageSetLocation.FAILED_OVER
     ), node
 
 
@@ -171,11 +175,11 @@ def _is_lost(node: Node) -> bool:
     return node.unclean and not node.online
 
 
-def _may_run(ws: WorkingSet, rsc: Resource | None) -> bool:
+def _may_run_on_lost_controller(ws: WorkingSet, rsc: Resource | None) -> bool:
     """Return whether a resource may still be running on a lost controller."""
     # `unseen` means that the status section has no entry for the node, so anything may be running there
     return rsc is not None and any(
-        _is_lost(node) and (node.unseen or node in rsc.running_on) for node in controllers(ws)
+        _is_lost(node) and (node.lacks_status_entry or node in rsc.running_on) for node in controllers(ws)
     )
 
 
@@ -214,15 +218,21 @@ def _is_reachability_unknown(ws: WorkingSet, export_id: str, paths: tuple[Volume
     This is not the case if an online controller has the direct path, because the other controller forwards all I/O to
     that one.
     """
-    return not any(path.is_direct for path in paths) and any(_may_run(ws, rsc) for rsc in _instances(ws, export_id))
+    return not any(path.is_direct for path in paths) and any(
+        _may_run_on_lost_controller(ws, rsc) for rsc in _instances(ws, export_id)
+    )
 
 
-def _inactive_resources(ws: WorkingSet, share: Share) -> list[str]:
+def _inactive_resources(ws: WorkingSet, share: NfsShare) -> list[str]:
     """Return the ids of the share's resources that run on no online controller."""
     required_resources = [(name, ws.resource_by_id.get(name)) for name in (share.mount, share.export, *share.addresses)]
     return [name for name, rsc in required_resources if rsc is None or not any(node.online for node in rsc.running_on)]
 
 
-def _missing_resources(ws: WorkingSet, share: Share) -> tuple[str, ...]:
+def _missing_resources(ws: WorkingSet, share: NfsShare) -> tuple[str, ...]:
     """Return the ids of the share's resources that are known not to be running."""
-    return tuple(name for name in _inactive_resources(ws, share) if not _may_run(ws, ws.resource_by_id.get(name)))
+    return tuple(
+        name
+        for name in _inactive_resources(ws, share)
+        if not _may_run_on_lost_controller(ws, ws.resource_by_id.get(name))
+    )

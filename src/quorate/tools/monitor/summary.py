@@ -13,7 +13,7 @@ from .resources import bundle_parts, is_disabled
 from .status import ClusterStatus, is_mixed_version
 
 
-class Summary(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterSummary(msgspec.Struct, frozen=True, kw_only=True):
     """The values that crm_mon shows under "Cluster Summary"."""
 
     stack: str
@@ -32,17 +32,17 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     blocked_count: int
 
 
-def summarize(status: ClusterStatus) -> Summary:
+def summarize_cluster(status: ClusterStatus) -> ClusterSummary:
     ws, root = status.ws, status.cib
     is_live = status.reply is not None
     dc = ws.dc
     if status.reply is not None:
         dc = ws.node_by_name.get(status.reply.dc or "")
     has_quorum = status.reply.quorate if status.reply is not None else is_true(root.get("have-quorum"))
-    counts = _Counts(blocked_by_ticket=status.blocked_by_ticket)
+    counts = _InstanceCounts(blocked_by_ticket=status.blocked_by_ticket)
     for rsc in ws.resources:
         counts.add(rsc)
-    return Summary(
+    return ClusterSummary(
         stack=(status.reply.engine if status.reply is not None else "")
         or ws.options.cluster_infrastructure
         or "unknown",
@@ -63,7 +63,7 @@ def summarize(status: ClusterStatus) -> Summary:
     )
 
 
-class _Counts(msgspec.Struct):
+class _InstanceCounts(msgspec.Struct):
     blocked_by_ticket: frozenset[str]  # ids of resources blocked by a lost ticket, which are not counted as blocked
     instances: int = 0
     disabled: int = 0

@@ -21,7 +21,7 @@ from .formatting import (
     format_ctime,
     format_interval,
     format_iso_time,
-    format_later_resolution,
+    format_resolved_suffix,
     newest_first,
     rc_text,
     status_text,
@@ -33,19 +33,19 @@ from .status import (
     HistoryOperation,
     ResourceHistory,
     ShownFailure,
+    all_tickets,
     attributes_of,
-    bans,
     display_name,
-    expected_pingd,
-    failures,
+    expected_ping_value,
+    failed_actions,
     feature_set_of,
-    fences_by_state,
-    histories,
+    fence_records_by_state,
+    location_bans,
+    resource_histories_by_node,
     shown_nodes,
     sorted_nodes,
-    tickets,
 )
-from .summary import summarize
+from .summary import summarize_cluster
 
 BANNER_PREFIX = "!!"
 RECENT_FENCING_S = 24 * 3600  # how long a fencing caused by a failed resource is shown by default
@@ -53,32 +53,32 @@ RECENT_FENCING_S = 24 * 3600  # how long a fencing caused by a failed resource i
 
 def render(status: ClusterStatus) -> str:
     """Return the status as text: the banners first, then the sections in crm_mon's order."""
-    lines = ListWriter()
+    writer = ListWriter()
     for banner in status.top_lines:
-        lines.add_line(f"{BANNER_PREFIX} {banner}")
+        writer.add_line(f"{BANNER_PREFIX} {banner}")
     options = status.options
-    if options.has_summary or summarize(status).dc is None:
-        _write_summary(status, lines)
+    if options.has_summary or summarize_cluster(status).dc is None:
+        _write_summary(status, writer)
     if options.has_section("nodes"):
-        _write_nodes(status, lines)
+        _write_nodes(status, writer)
     if options.has_section("resources"):
-        _resource_writer(status, lines).write_list()
-        resource_text.write_storage_sets(status, lines)
+        _resource_writer(status, writer).write_list()
+        resource_text.write_storage_sets(status, writer)
     if options.has_section("attributes"):
-        _write_attributes(status, lines)
+        _write_attributes(status, writer)
     if options.has_section("operations") or options.has_section("failcounts"):
-        _write_histories(status, lines)
+        _write_histories(status, writer)
     if options.has_section("failures"):
-        _write_failures(status, lines)
-    failed_fencings, pending_fencings, successful_fencings = fences_by_state(status)
+        _write_failures(status, writer)
+    failed_fencings, pending_fencings, successful_fencings = fence_records_by_state(status)
     if options.fence_level and options.has_section("fencing-failed") and failed_fencings:
-        _write_fencing(status, lines, "Failed Fencing Actions", failed_fencings)
+        _write_fencing(status, writer, "Failed Fencing Actions", failed_fencings)
     if options.has_section("tickets"):
-        _write_tickets(status, lines)
+        _write_tickets(status, writer)
     if options.has_section("bans"):
-        _write_bans(status, lines)
+        _write_bans(status, writer)
     if options.fence_level and options.has_section("fencing-pending") and pending_fencings:
-        _write_fencing(status, lines, "Pending Fencing Actions", pending_fencings)
+        _write_fencing(status, writer, "Pending Fencing Actions", pending_fencings)
     if options.fence_level == 1:
         successful_fencings = [
             record for record in successful_fencings if _is_recent_failure_fencing(record, status.now)
@@ -88,55 +88,55 @@ def render(status: ClusterStatus) -> str:
         and options.has_section("fencing-succeeded" if options.fence_level > 1 else "fencing-failed")
         and successful_fencings
     ):
-        _write_fencing(status, lines, "Fencing History", successful_fencings)
-    return lines.text
+        _write_fencing(status, writer, "Fencing History", successful_fencings)
+    return writer.text
 
 
-def _resource_writer(status: ClusterStatus, lines: ListWriter) -> ResourceListWriter:
+def _resource_writer(status: ClusterStatus, writer: ListWriter) -> ResourceListWriter:
     return ResourceListWriter(
-        status.ws, lines, status.options, only_nodes=status.node_names, only_resources=status.resource_names
+        status.ws, writer, status.options, only_nodes=status.node_names, only_resources=status.resource_names
     )
 
 
-def _write_summary(status: ClusterStatus, lines: ListWriter) -> None:
-    options, summary = status.options, summarize(status)
-    lines.begin_section("Cluster Summary")
+def _write_summary(status: ClusterStatus, writer: ListWriter) -> None:
+    options, summary = status.options, summarize_cluster(status)
+    writer.begin_section("Cluster Summary")
     if options.has_section("stack"):
         running_text = " (Pacemaker is running)" if summary.pacemaker_running else ""
-        lines.add_item(f"Stack: {summary.stack}{running_text}")
+        writer.add_item(f"Stack: {summary.stack}{running_text}")
     if summary.dc is None:  # never hidden
-        lines.add_item("Current DC: NONE")
+        writer.add_item("Current DC: NONE")
     elif options.has_section("dc"):
         quorum = "with" if summary.has_quorum else "WITHOUT"
         name = display_name(summary.dc, detail=options.detail)
         mixed_text = "MIXED-VERSION " if summary.mixed_version else ""
-        lines.add_item(f"Current DC: {name} (version {summary.dc_version}) - {mixed_text}partition {quorum} quorum")
+        writer.add_item(f"Current DC: {name} (version {summary.dc_version}) - {mixed_text}partition {quorum} quorum")
     if options.has_section("times"):
         node_text = f" on {status.reply.node}" if status.reply is not None and status.reply.node else ""
-        lines.add_item(f"Last updated: {format_ctime(status.now)}{node_text}")
+        writer.add_item(f"Last updated: {format_ctime(status.now)}{node_text}")
         change_details = [
             (" by ", summary.change_user),
             (" via ", summary.change_client),
             (" on ", summary.change_origin),
         ]
-        lines.add_item(
+        writer.add_item(
             f"Last change:  {summary.last_change}{''.join(preposition + value for preposition, value in change_details if value)}"
         )
     if options.has_section("counts"):
-        lines.add_item(f"{format_count(summary.node_count, 'node')} configured")
-        lines.add_item(
+        writer.add_item(f"{format_count(summary.node_count, 'node')} configured")
+        writer.add_item(
             f"{format_count(summary.instance_count, 'resource instance')} "
             f"configured{_format_inactive_counts(summary.disabled_count, summary.blocked_count)}"
         )
     if options.has_section("stack") and status.reply is not None:
         # a promise is a node's commitment to self-fence
         for sentence in summarize_promises(status.reply.promises):
-            lines.add_item(f"Self-fencing: {in_words(sentence)}")
+            writer.add_item(f"Self-fencing: {in_words(sentence)}")
     if options.has_section("options"):
-        _write_options(status, lines)
-    lines.end_section()
+        _write_options(status, writer)
+    writer.end_section()
     if options.has_section("maint-mode"):
-        _write_maintenance_notice(status, lines)
+        _write_maintenance_notice(status, writer)
 
 
 def _format_inactive_counts(disabled: int, blocked: int) -> str:
@@ -145,7 +145,7 @@ def _format_inactive_counts(disabled: int, blocked: int) -> str:
     return f" ({', '.join(parts)})" if parts else ""
 
 
-def _write_options(status: ClusterStatus, lines: ListWriter) -> None:
+def _write_options(status: ClusterStatus, writer: ListWriter) -> None:
     ws = status.ws
     policy_labels = {
         "ignore": "Ignore",
@@ -155,20 +155,20 @@ def _write_options(status: ClusterStatus, lines: ListWriter) -> None:
         "fence": "Fence",
         "suicide": "Suicide",
     }
-    lines.add_item(f"STONITH of failed nodes {'enabled' if ws.fencing_enabled else 'disabled'}")
-    lines.add_item(f"Cluster is {'symmetric' if ws.symmetric else 'asymmetric'}")
-    lines.add_item(f"No quorum policy: {policy_labels.get(ws.quorum_policy.value, ws.quorum_policy.value)}")
+    writer.add_item(f"STONITH of failed nodes {'enabled' if ws.fencing_enabled else 'disabled'}")
+    writer.add_item(f"Cluster is {'symmetric' if ws.symmetric else 'asymmetric'}")
+    writer.add_item(f"No quorum policy: {policy_labels.get(ws.quorum_policy.value, ws.quorum_policy.value)}")
 
 
-def _write_maintenance_notice(status: ClusterStatus, lines: ListWriter) -> None:
+def _write_maintenance_notice(status: ClusterStatus, writer: ListWriter) -> None:
     if status.ws.maintenance_mode:
-        lines.add_line("")
-        lines.add_line("              *** Resource management is DISABLED ***")
-        lines.add_line("  The cluster will not attempt to start, stop or recover services")
+        writer.add_line("")
+        writer.add_line("              *** Resource management is DISABLED ***")
+        writer.add_line("  The cluster will not attempt to start, stop or recover services")
     elif status.ws.stop_all:
-        lines.add_line("")
-        lines.add_line("    *** Resource management is DISABLED ***")
-        lines.add_line("  The cluster will keep all resources stopped")
+        writer.add_line("")
+        writer.add_line("    *** Resource management is DISABLED ***")
+        writer.add_line("  The cluster will keep all resources stopped")
 
 
 def format_node_state(node: Node) -> str:
@@ -182,13 +182,13 @@ def format_node_state(node: Node) -> str:
     if node.standby:
         if not node.online:
             return "OFFLINE (standby)"
-        return "standby (with active resources)" if node.running else "standby"
+        return "standby (with active resources)" if node.running_resources else "standby"
     if node.maintenance:
         return "maintenance" if node.online else "OFFLINE (maintenance)"
     return "online" if node.online else "OFFLINE"
 
 
-def health_of(ws: WorkingSet, node: Node) -> str:
+def node_health(ws: WorkingSet, node: Node) -> str:
     """Return the worst of the node's health attributes, or "green" if node-health-strategy is "none"."""
     worst = "green"
     if ws.options.node_health_strategy == "none":
@@ -207,15 +207,15 @@ def node_kind(node: Node) -> str:
     return "GuestNode" if node.is_guest else "RemoteNode" if node.is_remote else "Node"
 
 
-def _write_nodes(status: ClusterStatus, lines: ListWriter) -> None:
+def _write_nodes(status: ClusterStatus, writer: ListWriter) -> None:
     options = status.options
     names_by_state: dict[str, list[str]] = {}
     nodes = shown_nodes(status)
     if not nodes:
         return
-    lines.begin_section("Node List")
+    writer.begin_section("Node List")
     for node in nodes:
-        health = health_of(status.ws, node)
+        health = node_health(status.ws, node)
         needs_own_line = (
             node.unclean
             or node.pending
@@ -227,7 +227,7 @@ def _write_nodes(status: ClusterStatus, lines: ListWriter) -> None:
             or health != "green"
         )
         if needs_own_line:
-            _write_node(status, lines, node, health)
+            _write_node(status, writer, node, health)
         elif node.online:
             key = "GuestOnline" if node.is_guest else "RemoteOnline" if node.is_remote else "Online"
             names_by_state.setdefault(key, []).append(node.name)
@@ -235,11 +235,11 @@ def _write_nodes(status: ClusterStatus, lines: ListWriter) -> None:
             names_by_state.setdefault("RemoteOFFLINE" if node.is_remote else "OFFLINE", []).append(node.name)
     for key in ("Online", "OFFLINE", "RemoteOnline", "RemoteOFFLINE", "GuestOnline"):
         if key in names_by_state:
-            lines.add_item(f"{key}: [ {' '.join(names_by_state[key])} ]")
-    lines.end_section()
+            writer.add_item(f"{key}: [ {' '.join(names_by_state[key])} ]")
+    writer.end_section()
 
 
-def _write_node(status: ClusterStatus, lines: ListWriter, node: Node, health: str) -> None:
+def _write_node(status: ClusterStatus, writer: ListWriter, node: Node, health: str) -> None:
     options = status.options
     text = f"{node_kind(node)} {display_name(node, detail=options.detail)}: {format_node_state(node)}"
     if health != "green":
@@ -248,70 +248,70 @@ def _write_node(status: ClusterStatus, lines: ListWriter, node: Node, health: st
     if options.detail and node.online and feature_set:
         text += f", feature set {feature_set}"
     if not options.by_node:
-        lines.add_item(text)
+        writer.add_item(text)
         return
-    running_resources = [r for r in node.running if status.shows_any_of(r.top_with_bundle)]
+    running_resources = [r for r in node.running_resources if status.shows_any_part_of(r.top_with_bundle)]
     if options.brief and not running_resources:
         return
-    lines.begin_list(f"{text}:")
-    lines.begin_list("Resources:")
+    writer.begin_list(f"{text}:")
+    writer.begin_list("Resources:")
     if options.brief:
-        _resource_writer(status, lines).write_brief(running_resources, by_node=True)
+        _resource_writer(status, writer).write_brief(running_resources, by_node=True)
     else:
         for rsc in (r for r in running_resources if not is_bundle_connection(r)):
-            lines.add_item(format_primitive(status.ws, rsc, display_id(rsc), None, with_node=False))
-    lines.end_list()
-    lines.end_list()
+            writer.add_item(format_primitive(status.ws, rsc, display_id(rsc), None, with_node=False))
+    writer.end_list()
+    writer.end_list()
 
 
-def _write_attributes(status: ClusterStatus, lines: ListWriter) -> None:
+def _write_attributes(status: ClusterStatus, writer: ListWriter) -> None:
     attributes_by_node = [(n, a) for n in shown_nodes(status) if n.online and (a := attributes_of(n))]
     if not attributes_by_node:
         return
-    lines.begin_section("Node Attributes")
+    writer.begin_section("Node Attributes")
     for node, attributes in attributes_by_node:
-        lines.begin_list(f"Node: {display_name(node, detail=status.options.detail)}:")
+        writer.begin_list(f"Node: {display_name(node, detail=status.options.detail)}:")
         for name, value in attributes:
             text = f"{name:<32}\t: {value:<10}"
-            expected = expected_pingd(status, node, name)
-            if expected is not None:
+            expected_value = expected_ping_value(status, node, name)
+            if expected_value is not None:
                 number = parse_digits(value) if value.isdecimal() else 0
                 if number <= 0:
                     text += "\t: Connectivity is lost"
-                elif number < expected:
-                    text += f"\t: Connectivity is degraded (Expected={expected})"
-            lines.add_item(text)
-        lines.end_list()
-    lines.end_section()
+                elif number < expected_value:
+                    text += f"\t: Connectivity is degraded (Expected={expected_value})"
+            writer.add_item(text)
+        writer.end_list()
+    writer.end_section()
 
 
-def _write_histories(status: ClusterStatus, lines: ListWriter) -> None:
+def _write_histories(status: ClusterStatus, writer: ListWriter) -> None:
     with_operations = status.options.has_section("operations")
-    node_histories = list(histories(status, operations=with_operations))
+    node_histories = list(resource_histories_by_node(status, with_operations=with_operations))
     if not node_histories:
         return
-    lines.begin_section("Operations" if with_operations else "Migration Summary")
+    writer.begin_section("Operations" if with_operations else "Migration Summary")
     for node, entries in node_histories:
         if not entries:
             continue
-        lines.begin_list(f"Node: {display_name(node, detail=status.options.detail)}:")
+        writer.begin_list(f"Node: {display_name(node, detail=status.options.detail)}:")
         for entry in entries:
             heading = _format_history_heading(entry)
             if not entry.operations:
-                lines.add_item(heading)
+                writer.add_item(heading)
                 continue
-            lines.begin_list(f"{heading}:")
+            writer.begin_list(f"{heading}:")
             for operation in entry.operations:
-                lines.add_item(_format_operation(operation, timing=status.options.timing))
-            lines.end_list()
-        lines.end_list()
-    lines.end_section()
+                writer.add_item(_format_operation(operation, timing=status.options.show_timing))
+            writer.end_list()
+        writer.end_list()
+    writer.end_section()
 
 
 def _format_history_heading(entry: ResourceHistory) -> str:
     if entry.resource is None:
         return f"{entry.id}: orphan"
-    text = f"{entry.id}: migration-threshold={entry.threshold}"
+    text = f"{entry.id}: migration-threshold={entry.migration_threshold}"
     if entry.fail_count > 0:
         text += f" fail-count={entry.fail_count}"
     if entry.last_failure > 0:
@@ -334,14 +334,14 @@ def _format_operation(operation: HistoryOperation, *, timing: bool) -> str:
     return f"{text} rc={operation.rc} ({rc_text(operation.rc)})"
 
 
-def _write_failures(status: ClusterStatus, lines: ListWriter) -> None:
-    shown_failures = failures(status)
+def _write_failures(status: ClusterStatus, writer: ListWriter) -> None:
+    shown_failures = failed_actions(status)
     if not shown_failures:
         return
-    lines.begin_section("Failed Resource Actions")
+    writer.begin_section("Failed Resource Actions")
     for failure in shown_failures:
-        lines.add_item(format_failure_detail(failure) if status.options.detail else format_failure(failure))
-    lines.end_section()
+        writer.add_item(format_failure_detail(failure) if status.options.detail else format_failure(failure))
+    writer.end_section()
 
 
 def format_failure(failure: ShownFailure) -> str:
@@ -426,42 +426,42 @@ def format_fencing_detail(record: protocol.FenceRecord) -> str:
     return f"{record.action} of {record.target} {state_labels.get(record.state, 'pending')}: {', '.join(parts)}"
 
 
-def _write_fencing(status: ClusterStatus, lines: ListWriter, title: str, records: list[protocol.FenceRecord]) -> None:
-    lines.begin_section(title)
+def _write_fencing(status: ClusterStatus, writer: ListWriter, title: str, records: list[protocol.FenceRecord]) -> None:
+    writer.begin_section(title)
     history = newest_first(status.reply.fences) if status.reply else []
     for record in records:
-        resolution = format_later_resolution(record, history)
-        lines.add_item(
+        resolution = format_resolved_suffix(record, history)
+        writer.add_item(
             format_fencing_detail(record) + resolution if status.options.detail else format_fencing(record, resolution)
         )
-    lines.end_section()
+    writer.end_section()
 
 
-def _write_tickets(status: ClusterStatus, lines: ListWriter) -> None:
-    if not tickets(status.ws):
+def _write_tickets(status: ClusterStatus, writer: ListWriter) -> None:
+    if not all_tickets(status.ws):
         return
-    lines.begin_section("Tickets")
-    for ticket in tickets(status.ws):
+    writer.begin_section("Tickets")
+    for ticket in all_tickets(status.ws):
         text = f"{ticket.id}: {'granted' if ticket.granted else 'revoked'}{' [standby]' if ticket.standby else ''}"
         if ticket.last_granted is not None and ticket.last_granted >= 0:
             text += f' last-granted="{format_ctime(ticket.last_granted)}"'
-        lines.add_item(text)
-    lines.end_section()
+        writer.add_item(text)
+    writer.end_section()
 
 
-def _write_bans(status: ClusterStatus, lines: ListWriter) -> None:
-    shown_bans = bans(status)
+def _write_bans(status: ClusterStatus, writer: ListWriter) -> None:
+    shown_bans = location_bans(status)
     if not shown_bans:
         return
-    lines.begin_section("Negative Location Constraints")
+    writer.begin_section("Negative Location Constraints")
     for ban in shown_bans:
         node = status.ws.node_by_name[ban.node]
         role_text = "as promoted " if ban.promoted_only else ""
-        lines.add_item(
+        writer.add_item(
             f"{ban.id}\tprevents {ban.resource} from running {role_text}on "
             f"{display_name(node, detail=status.options.detail)}"
         )
-    lines.end_section()
+    writer.end_section()
 
 
 def format_simple_status(status: ClusterStatus) -> str:
@@ -471,7 +471,7 @@ def format_simple_status(status: ClusterStatus) -> str:
     ws = status.ws
     has_node_states = status.reply is None or ws.cib.find("status/node_state") is not None
     offline_names = [node.name for node in sorted_nodes(ws) if not node.online and has_node_states]
-    problems = ["No DC"] * (summarize(status).dc is None)
+    problems = ["No DC"] * (summarize_cluster(status).dc is None)
     if offline_names:
         problems.append(" ".join(f"offline node: {name}" for name in offline_names))
     problems += status.outages
@@ -483,5 +483,5 @@ def format_simple_status(status: ClusterStatus) -> str:
     parts = [f"{format_count(len(online_nodes) - standby_count - maintenance_count, 'node')} online"]
     parts += [format_count(standby_count, "standby node")] * bool(standby_count)
     parts += [format_count(maintenance_count, "maintenance node")] * bool(maintenance_count)
-    parts.append(f"{format_count(summarize(status).instance_count, 'resource instance')} configured")
+    parts.append(f"{format_count(summarize_cluster(status).instance_count, 'resource instance')} configured")
     return f"CLUSTER OK: {', '.join(parts)}\n"

@@ -13,12 +13,12 @@ from quorate.model.cib.failures import failed_resource
 from quorate.model.messages import protocol
 
 from .formatting import format_ctime, format_iso_time, rc_text, status_text
-from .output_schema import FENCING_VERSION, MAINTENANCE_VERSION, REMOVED_VERSION, has_feature
+from .output_schema import FENCING_VERSION, MAINTENANCE_VERSION, REMOVED_VERSION, installed_schema_supports
 from .resources import (
     display_id,
     is_active,
     is_disabled,
-    pending_text,
+    pending_monitor_text,
     replica_parts,
     runs_on_any,
     shown_state,
@@ -26,18 +26,18 @@ from .resources import (
 )
 from .status import (
     ClusterStatus,
-    all_fences,
+    all_tickets,
     attributes_of,
-    bans,
-    expected_pingd,
-    failures,
+    expected_ping_value,
+    failed_actions,
     feature_set_of,
-    histories,
+    location_bans,
+    resource_histories_by_node,
+    shown_fence_records,
     shown_nodes,
-    tickets,
 )
-from .summary import summarize
-from .text import health_of
+from .summary import summarize_cluster
+from .text import node_health
 
 Element = etree._Element
 
@@ -49,7 +49,7 @@ def add_status_sections(root: Element, status: ClusterStatus) -> None:
         etree.SubElement(
             root, "pacemakerd", sys_from="pacemakerd", state="running", last_updated=format_iso_time(status.now)
         )
-    if options.has_summary or summarize(status).dc is None:
+    if options.has_summary or summarize_cluster(status).dc is None:
         _add_summary(root, status)
     if options.has_section("nodes"):
         _add_nodes(root, status)
@@ -82,13 +82,13 @@ def _add_child(parent: Element, tag: str, **attributes: str) -> Element:
 
 
 def _add_summary(root: Element, status: ClusterStatus) -> None:
-    shown, summary, ws = status.options, summarize(status), status.ws
+    display_options, summary, ws = status.options, summarize_cluster(status), status.ws
     section = _add_child(root, "summary")
-    if shown.has_section("stack"):
+    if display_options.has_section("stack"):
         _add_child(section, "stack", type=summary.stack)
     if summary.dc is None:  # never hidden
         _add_child(section, "current_dc", present="false")
-    elif shown.has_section("dc"):
+    elif display_options.has_section("dc"):
         _add_child(
             section,
             "current_dc",
@@ -99,7 +99,7 @@ def _add_summary(root: Element, status: ClusterStatus) -> None:
             with_quorum=_format_bool(summary.has_quorum),
             mixed_version=_format_bool(summary.mixed_version),
         )
-    if shown.has_section("times"):
+    if display_options.has_section("times"):
         _add_child(section, "last_update", time=format_ctime(status.now))
         _add_child(
             section,
@@ -109,7 +109,7 @@ def _add_summary(root: Element, status: ClusterStatus) -> None:
             client=summary.change_client,
             origin=summary.change_origin,
         )
-    if shown.has_section("counts"):
+    if display_options.has_section("counts"):
         _add_child(section, "nodes_configured", number=str(summary.node_count))
         _add_child(
             section,
@@ -118,9 +118,9 @@ def _add_summary(root: Element, status: ClusterStatus) -> None:
             disabled=str(summary.disabled_count),
             blocked=str(summary.blocked_count),
         )
-    if shown.has_section("options"):
+    if display_options.has_section("options"):
         policy = ws.quorum_policy.value
-        options = {
+        cluster_options = {
             "stonith-enabled": _format_bool(ws.fencing_enabled),
             "symmetric-cluster": _format_bool(ws.symmetric),
             "no-quorum-policy": "suicide" if policy == "fence" else policy,
@@ -129,12 +129,12 @@ def _add_summary(root: Element, status: ClusterStatus) -> None:
             "stonith-timeout-ms": str(ws.fencing_timeout_ms),
             "priority-fencing-delay-ms": str(ws.priority_fencing_delay_ms),
         }
-        if has_feature(FENCING_VERSION):
-            options |= {
-                "fencing-enabled": options["stonith-enabled"],
-                "fencing-timeout-ms": options["stonith-timeout-ms"],
+        if installed_schema_supports(FENCING_VERSION):
+            cluster_options |= {
+                "fencing-enabled": cluster_options["stonith-enabled"],
+                "fencing-timeout-ms": cluster_options["stonith-timeout-ms"],
             }
-        etree.SubElement(section, "cluster_options", options)
+        etree.SubElement(section, "cluster_options", cluster_options)
 
 
 def _add_nodes(root: Element, status: ClusterStatus) -> None:
@@ -142,8 +142,8 @@ def _add_nodes(root: Element, status: ClusterStatus) -> None:
     for node in shown_nodes(status):
         element = add_node_element(section, status.ws, node)
         if status.options.by_node:
-            for rsc in node.running:
-                if status.shows_any_of(rsc.top_with_bundle):
+            for rsc in node.running_resources:
+                if status.shows_any_part_of(rsc.top_with_bundle):
                     _add_primitive(element, rsc, with_description=True)
 
 
@@ -159,7 +159,7 @@ def add_node_element(parent: Element, ws: WorkingSet, node: Node) -> Element:
         maintenance=_format_bool(node.maintenance),
         pending=_format_bool(node.pending),
         unclean=_format_bool(node.unclean),
-        health=health_of(ws, node),
+        health=node_health(ws, node),
     )
     feature_set = feature_set_of(node)
     if feature_set is not None and node.online:
@@ -167,7 +167,7 @@ def add_node_element(parent: Element, ws: WorkingSet, node: Node) -> Element:
     element.set("shutdown", _format_bool(node.shutdown))
     element.set("expected_up", _format_bool(node.expected_up))
     element.set("is_dc", _format_bool(node.is_dc))
-    element.set("resources_running", str(len(node.running)))
+    element.set("resources_running", str(len(node.running_resources)))
     element.set("type", node.kind.value)
     if node.is_guest and node.remote_resource is not None and node.remote_resource.container is not None:
         element.set("id_as_resource", node.remote_resource.container.id)
@@ -193,7 +193,7 @@ def add_resources(root: Element, status: ClusterStatus) -> Element | None:
             continue
         any_listed = True
         add_resource_element(
-            section, rsc, status.resource_names, status.node_names, with_description=options.description
+            section, rsc, status.resource_names, status.node_names, with_description=options.show_descriptions
         )
     if any_listed:  # even if the resource filter has left the list empty
         root.append(section)
@@ -265,7 +265,7 @@ def _set_managed(element: Element, rsc: Resource) -> None:
     Schema 2.28 added `maintenance` as optional. It is left out when possible, so that older programs get a document
     that they know.
     """
-    if rsc.maintenance and has_feature(MAINTENANCE_VERSION, by_default=True):
+    if rsc.maintenance and installed_schema_supports(MAINTENANCE_VERSION, by_default=True):
         element.set("maintenance", "true")
     element.set("managed", _format_bool(rsc.managed))
 
@@ -318,14 +318,14 @@ def _add_primitive(parent: Element, rsc: Resource, *, with_description: bool) ->
         element.set("target_role", target_role)
     element.set("active", _format_bool(is_active(rsc, fully=True)))
     element.set("orphaned", _format_bool(rsc.removed))
-    if has_feature(REMOVED_VERSION):
+    if installed_schema_supports(REMOVED_VERSION):
         element.set("removed", _format_bool(rsc.removed))
     element.set("blocked", _format_bool(rsc.blocked))
     _set_managed(element, rsc)
     element.set("failed", _format_bool(rsc.failed))
     element.set("failure_ignored", _format_bool(rsc.failure_ignored))
     element.set("nodes_running_on", str(len(rsc.running_on)))
-    pending = pending_text(rsc)
+    pending = pending_monitor_text(rsc)
     if pending is not None:
         element.set("pending", pending)
     _set_description(element, rsc, with_description)
@@ -342,9 +342,9 @@ def _add_attributes(root: Element, status: ClusterStatus) -> None:
         element = _add_child(section, "node", name=node.name)
         for name, value in attributes:
             attribute = _add_child(element, "attribute", name=name, value=value)
-            expected = expected_pingd(status, node, name)
-            if expected is not None:
-                attribute.set("expected", str(expected))
+            expected_value = expected_ping_value(status, node, name)
+            if expected_value is not None:
+                attribute.set("expected", str(expected_value))
     if len(section):
         root.append(section)
 
@@ -352,7 +352,7 @@ def _add_attributes(root: Element, status: ClusterStatus) -> None:
 def _add_histories(root: Element, status: ClusterStatus) -> None:
     section = etree.Element("node_history")
     has_nodes = False
-    for node, entries in histories(status, operations=status.options.has_section("operations")):
+    for node, entries in resource_histories_by_node(status, with_operations=status.options.has_section("operations")):
         has_nodes = True
         if not entries:
             continue
@@ -360,10 +360,10 @@ def _add_histories(root: Element, status: ClusterStatus) -> None:
         for entry in entries:
             history = _add_child(element, "resource_history", id=entry.id)
             history.set("orphan", _format_bool(entry.resource is None))
-            if has_feature(REMOVED_VERSION):
+            if installed_schema_supports(REMOVED_VERSION):
                 history.set("removed", _format_bool(entry.resource is None))
             if entry.resource is not None:
-                history.set("migration-threshold", str(entry.threshold))
+                history.set("migration-threshold", str(entry.migration_threshold))
                 if entry.fail_count > 0:
                     history.set("fail-count", str(entry.fail_count))
                 if entry.last_failure > 0:
@@ -390,7 +390,7 @@ def _add_histories(root: Element, status: ClusterStatus) -> None:
 
 
 def _add_failures(root: Element, status: ClusterStatus) -> None:
-    shown_failures = failures(status)
+    shown_failures = failed_actions(status)
     if not shown_failures:
         return
     section = _add_child(root, "failures")
@@ -417,7 +417,7 @@ def _add_failures(root: Element, status: ClusterStatus) -> None:
 
 
 def _add_fence_history(root: Element, status: ClusterStatus) -> None:
-    if not (records := all_fences(status)):
+    if not (records := shown_fence_records(status)):
         return
     section = _add_child(root, "fence_history")
     for record in records:
@@ -449,10 +449,10 @@ def add_fence_element(parent: Element, record: protocol.FenceRecord) -> Element:
 
 
 def _add_tickets(root: Element, status: ClusterStatus) -> None:
-    if not tickets(status.ws):
+    if not all_tickets(status.ws):
         return
     section = _add_child(root, "tickets")
-    for ticket in tickets(status.ws):
+    for ticket in all_tickets(status.ws):
         element = _add_child(
             section,
             "ticket",
@@ -465,7 +465,7 @@ def _add_tickets(root: Element, status: ClusterStatus) -> None:
 
 
 def _add_bans(root: Element, status: ClusterStatus) -> None:
-    shown_bans = bans(status)
+    shown_bans = location_bans(status)
     if not shown_bans:
         return
     section = _add_child(root, "bans")

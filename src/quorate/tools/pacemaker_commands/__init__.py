@@ -1,7 +1,7 @@
 """Dispatches the Pacemaker-compatible commands by name. `execute` runs one and turns its errors into an exit code.
 
 A command is a module in this package with a function `main(call) -> int`, where `call` is an `Invocation`. Its name is
-listed in `COMMANDS`. Modules are imported on first use; `tools/preloaded` imports the most frequently used ones in
+listed in `COMPAT_COMMANDS`. Modules are imported on first use; `tools/preloaded` imports the most frequently used ones in
 advance.
 
 The crm shell and the reports also run commands. They are in a lower layer and cannot import this package, so `execute`
@@ -20,7 +20,7 @@ from types import ModuleType
 from quorate.model.escaping import format_invisible_warning
 
 from ..failure import CommandFailed, Exit
-from ..invocation import COMMANDS, DAEMONS, Invocation
+from ..invocation import COMPAT_COMMANDS, PACEMAKER_DAEMONS, Invocation
 
 LONG_RUNNING_OPTIONS = (
     "wait",
@@ -43,7 +43,9 @@ WATCH_OPTIONS = {"corosync-quorumtool": "m", "corosync-cmapctl": "tT"}
 
 def command_module(name: str) -> ModuleType:
     """Import and return the module that implements one of the COMMANDS or DAEMONS."""
-    return importlib.import_module(f"{__name__}.{'pacemaker_daemon' if name in DAEMONS else name.replace('-', '_')}")
+    return importlib.import_module(
+        f"{__name__}.{'pacemaker_daemon' if name in PACEMAKER_DAEMONS else name.replace('-', '_')}"
+    )
 
 
 def execute(call: Invocation) -> int:
@@ -60,8 +62,8 @@ def execute(call: Invocation) -> int:
 
 def _execute(call: Invocation) -> int:
     name = os.path.basename(call.name).removesuffix(".cgi")
-    if name not in COMMANDS and name not in DAEMONS:
-        call.print_error(f"{call.name}: unknown command; the commands are {', '.join(sorted(COMMANDS))}")
+    if name not in COMPAT_COMMANDS and name not in PACEMAKER_DAEMONS:
+        call.print_error(f"{call.name}: unknown command; the commands are {', '.join(sorted(COMPAT_COMMANDS))}")
         return Exit.USAGE
     try:
         return int(command_module(name).main(call))

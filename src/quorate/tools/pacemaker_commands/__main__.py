@@ -12,7 +12,7 @@ import sys
 
 from quorate.model.escaping import set_output_encoding
 
-from ..invocation import from_process
+from ..invocation import invocation_from_process
 from . import execute
 
 TERMINATION_SIGNALS = (signal.SIGTERM, signal.SIGHUP)
@@ -29,7 +29,7 @@ def main() -> int:
             signal.signal(number, _on_termination_signal)
     set_output_encoding(sys.stdout, sys.stderr)
     try:
-        code = execute(from_process(sys.argv[1], sys.argv[2:]))
+        code = execute(invocation_from_process(sys.argv[1], sys.argv[2:]))
         sys.stdout.flush()
     except KeyboardInterrupt:
         return 130

@@ -6,12 +6,12 @@ from contextlib import closing
 
 from ..backends import Backend, open_backend
 from ..commands import attributes
-from ..commands.attributes import Selection
+from ..commands.attributes import AttributeSelection
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
-from .output import Output, with_output
-from .times import option_ms
+from .output import CommandOutput, with_output
+from .times import duration_option_ms
 
 _COMMAND_GROUP, _ADDITIONAL_GROUP = "Command", "Additional Options"
 TABLE = OptionTable(
@@ -71,7 +71,7 @@ TABLE = OptionTable(
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     command = parsed.last_of("update", "v", "update-both", "update-delay", "query", "delete", "refresh")
     if command is None:
         raise CommandFailed(Exit.USAGE, "Must specify a command: one of -U, -B, -Y, -Q, -D or -R")
@@ -94,7 +94,9 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
             backend.status(cib=False)
             return 0
         if not name and action != "delete":
-            attributes.set_value(backend, Selection(section="status", node=node, pattern=pattern), value)
+            attributes.set_attribute_value(
+                backend, AttributeSelection(section="status", node=node, pattern=pattern), value
+            )
             return 0
         backend.set_attribute(
             str(name or pattern),
@@ -110,10 +112,10 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
 
 
 def _delay_ms(parsed: ParsedArgs) -> int | None:
-    return option_ms(parsed, "delay") if "delay" in parsed else None
+    return duration_option_ms(parsed, "delay") if "delay" in parsed else None
 
 
-def _query(parsed: ParsedArgs, output: Output, name: str, node: str | None, backend: Backend) -> int:
+def _query(parsed: ParsedArgs, output: CommandOutput, name: str, node: str | None, backend: Backend) -> int:
     values = backend.attributes(name, node=node)
     if not values:
         raise CommandFailed(Exit.CONFIG, f"Could not query value of {name}: attribute does not exist")

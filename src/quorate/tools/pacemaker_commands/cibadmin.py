@@ -14,16 +14,16 @@ from quorate.model.cib.acl import UNRESTRICTED_USERS, Access, Permissions, permi
 from quorate.model.cib.document import attributes_of
 from quorate.model.cib.operations import xpath_elements
 from quorate.model.cib.patchset import strip_root_versions
-from quorate.model.cib.paths import is_quick
-from quorate.model.escaping import invisible_names
+from quorate.model.cib.paths import is_quick_search
+from quorate.model.escaping import invisible_character_names
 
 from ..backends import Backend, groups_of, open_backend
 from ..commands import cib
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
-from .output import Output, run_with_output
-from .times import check_times
+from .output import CommandOutput, run_with_output
+from .times import check_duration_options
 
 # Rendering for `cibadmin --show-access`: the configuration, annotated with what a user may read and write. An
 # annotation appears where the access changes; the content of an element inherits the element's access.
@@ -37,21 +37,23 @@ _RESET_COLOR = "\033[0m"
 _NAMESPACE_PREFIX = "http://clusterlabs.org/ns/pacemaker/access/"
 
 
-def _format_access(top: etree._Element, permissions: Permissions, form: str) -> str:
-    """Format the subtree `top` with annotations that show a user's access to each part. `form` is color, text or
+def _format_access(subtree: etree._Element, permissions: Permissions, access_format: str) -> str:
+    """Format the subtree `subtree` with annotations that show a user's access to each part. `access_format` is color, text or
     namespace.
     """
-    if form == "namespace":
-        annotated_copy = _copy_with_namespaces(top, permissions, "")
+    if access_format == "namespace":
+        annotated_copy = _copy_with_namespaces(subtree, permissions, "")
         text: str = etree.tostring(annotated_copy, encoding="unicode", pretty_print=True)
         return text
     lines = (
-        _lines_with_colors(top, permissions, "") if form == "color" else _lines_with_headings(top, permissions, "", "")
+        _lines_with_colors(subtree, permissions, "")
+        if access_format == "color"
+        else _lines_with_headings(subtree, permissions, "", "")
     )
     return "".join(f"{line}\n" for line in lines)
 
 
-def _access(element: etree._Element, permissions: Permissions) -> str:
+def _access_name(element: etree._Element, permissions: Permissions) -> str:
     return _ACCESS_NAMES.get(permissions.access(element), "denied")
 
 
@@ -70,7 +72,7 @@ def _lines_with_headings(
     element: etree._Element, permissions: Permissions, indent: str, parent_access: str
 ) -> Iterator[str]:
     opening_tag, closing_tag = _format_tags(element)
-    access = _access(element, permissions) if isinstance(element.tag, str) else parent_access
+    access = _access_name(element, permissions) if isinstance(element.tag, str) else parent_access
     if access != parent_access:
         yield f"{indent}vvv---[ {_HEADINGS[access]} ]---vvv"
     yield indent + opening_tag
@@ -82,7 +84,7 @@ def _lines_with_headings(
 
 def _lines_with_colors(element: etree._Element, permissions: Permissions, indent: str) -> Iterator[str]:
     opening_tag, closing_tag = _format_tags(element)
-    color = _COLORS[_access(element, permissions)]
+    color = _COLORS[_access_name(element, permissions)]
     yield f"{indent}{color}{opening_tag}" + ("" if closing_tag else _RESET_COLOR)
     for child in element:
         yield from _lines_with_colors(child, permissions, indent + "  ")
@@ -93,7 +95,7 @@ def _lines_with_colors(element: etree._Element, permissions: Permissions, indent
 def _copy_with_namespaces(element: etree._Element, permissions: Permissions, parent_access: str) -> etree._Element:
     if not isinstance(element.tag, str):
         return etree.Comment(element.text or "")
-    access = _access(element, permissions)
+    access = _access_name(element, permissions)
     tag = element.tag if access == parent_access else f"{{{_NAMESPACE_PREFIX}{access}}}{element.tag}"
     namespaces = {f"pcmk-access-{name}": _NAMESPACE_PREFIX + name for name in _HEADINGS}
     annotated = etree.Element(tag, dict(attributes_of(element)), nsmap=namespaces)
@@ -215,10 +217,10 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     if parsed.positionals:
         call.err.write(TABLE.format_help())
         return Exit.USAGE
-    kind, _ = parsed.last_of(*_COMMAND_OPTIONS) or ("query", "")
+    command, _ = parsed.last_of(*_COMMAND_OPTIONS) or ("query", "")
     try:
-        check_times(parsed, "timeout")
-        return run_with_output(call, parsed, lambda output: _run_and_wrap_output(output, parsed, kind))
+        check_duration_options(parsed, "timeout")
+        return run_with_output(call, parsed, lambda output: _run_and_wrap_output(output, parsed, command))
     except CommandFailed as failure:
         if failure.output:
             call.out.write(failure.output)
@@ -232,43 +234,43 @@ def has_slow_xpath(args: list[str]) -> bool:
         xpath = TABLE.parse(args).get("xpath")
     except CommandFailed:
         return False
-    return xpath is not None and not is_quick(xpath)
+    return xpath is not None and not is_quick_search(xpath)
 
 
-def _run_and_wrap_output(output: Output, parsed: ParsedArgs, kind: str) -> int:
+def _run_and_wrap_output(output: CommandOutput, parsed: ParsedArgs, command: str) -> int:
     """Run the command. With `--output-as=xml`, wrap everything it prints in a single <output> element."""
     if not output.is_xml:
-        return _run(output.call, parsed, kind)
+        return _run(output.call, parsed, command)
     text = io.StringIO()
-    code = _run(output.call.for_command(output.call.name, output.call.args, out=text), parsed, kind)
+    code = _run(output.call.for_command(output.call.name, output.call.args, out=text), parsed, command)
     if text.getvalue():
         output.add_element("output").text = etree.CDATA(text.getvalue())
     return code
 
 
-def _run(call: Invocation, parsed: ParsedArgs, kind: str) -> int:
-    if kind == "empty":
-        call.out.write(cib.empty(parsed.get("empty")))
+def _run(call: Invocation, parsed: ParsedArgs, command: str) -> int:
+    if command == "empty":
+        call.out.write(cib.empty_cib_xml(parsed.get("empty")))
         return 0
     if "show-access" in parsed and "user" not in parsed:
         raise CommandFailed(Exit.USAGE, "The supplied command requires -U user specified.")
     xml = _read_input(call, parsed)
-    if kind in ("md5-sum", "md5-sum-versioned"):
-        return _print_digest(call, kind, xml)
+    if command in ("md5-sum", "md5-sum-versioned"):
+        return _print_digest(call, command, xml)
     if "user" in parsed and "show-access" not in parsed:
         call.environ = {**call.environ, "CIB_user": parsed.get_text("user")}
     with closing(open_backend(call)) as backend:
-        if kind == "query":
+        if command == "query":
             return _query(call, parsed, backend)
-        if xml is None and kind not in ("upgrade", "erase", "bump") and parsed.get("xpath") is None:
+        if xml is None and command not in ("upgrade", "erase", "bump") and parsed.get("xpath") is None:
             raise CommandFailed(
-                Exit.SOFTWARE, f"{_error_prefix(backend, kind)}: Invalid argument (give XML with -x, -X or -p)"
+                Exit.SOFTWARE, f"{_error_prefix(backend, command)}: Invalid argument (give XML with -x, -X or -p)"
             )
-        return _apply_change(parsed, backend, kind, xml)
+        return _apply_change(parsed, backend, command, xml)
 
 
-def _error_prefix(backend: Backend, kind: str) -> str:
-    return f"Call cib_{kind.replace('-all', '')} failed" if backend.live else "Call failed"
+def _error_prefix(backend: Backend, command: str) -> str:
+    return f"Call cib_{command.replace('-all', '')} failed" if backend.live else "Call failed"
 
 
 def _read_input(call: Invocation, parsed: ParsedArgs) -> bytes | None:
@@ -292,16 +294,16 @@ def _read_input(call: Invocation, parsed: ParsedArgs) -> bytes | None:
     try:
         parse_fragment(data)
     except CibError as error:
-        names = invisible_names(data.decode(errors="replace"))
+        names = invisible_character_names(data.decode(errors="replace"))
         invisible_hint = f"; nobody can see {', '.join(names)} in it" if names else ""
         raise CommandFailed(Exit.CONFIG, f"Couldn't parse input from {source}. ({error}{invisible_hint})") from None
     return data
 
 
-def _print_digest(call: Invocation, kind: str, xml: bytes | None) -> int:
+def _print_digest(call: Invocation, command: str, xml: bytes | None) -> int:
     if xml is None:
         raise CommandFailed(Exit.USAGE, "Please supply XML to process with -X, -x or -p")
-    if kind == "md5-sum":
+    if command == "md5-sum":
         call.err.write("Digest: ")  # the label goes to stderr, so that scripts read only the digest
         call.print(cib.disk_digest(xml))
     else:
@@ -317,10 +319,12 @@ def _query(call: Invocation, parsed: ParsedArgs, backend: Backend) -> int:
         if "show-access" in parsed:
             return _show_access(call, parsed, backend)
         if xpath is not None and "node-path" in parsed:
-            for path in cib.paths(backend, xpath):
+            for path in cib.matching_element_paths(backend, xpath):
                 call.print(path)
             return 0
-        call.out.write(cib.read(backend, section=parsed.get("scope"), xpath=xpath, no_children="no-children" in parsed))
+        call.out.write(
+            cib.read_cib(backend, section=parsed.get("scope"), xpath=xpath, no_children="no-children" in parsed)
+        )
     except CommandFailed as failure:
         if failure.code in (Exit.NOSUCH, Exit.INSUFFICIENT_PRIV):
             raise CommandFailed(failure.code, _format_failure(backend, "query", failure)) from None
@@ -328,23 +332,23 @@ def _query(call: Invocation, parsed: ParsedArgs, backend: Backend) -> int:
     return 0
 
 
-def _format_failure(backend: Backend, kind: str, failure: CommandFailed) -> str:
+def _format_failure(backend: Backend, command: str, failure: CommandFailed) -> str:
     """Format a failure as the C library's error text, which scripts expect, followed by any details."""
     error_text = errno_text(failure.code)
     detail = failure.message
     for prefix in (error_text, "File exists", "No such device or address"):
         detail = detail.removeprefix(prefix).removeprefix(": ").strip()
-    message = f"{_error_prefix(backend, kind)}: {error_text}"
+    message = f"{_error_prefix(backend, command)}: {error_text}"
     return f"{message} ({detail})" if detail else message
 
 
 def _show_access(call: Invocation, parsed: ParsedArgs, backend: Backend) -> int:
     """Print the configuration, annotated with the access that the user named by --user has."""
-    user, form = parsed.get_text("user"), parsed.get_text("show-access") or "auto"
-    if form not in ACCESS_FORMATS:
-        raise CommandFailed(Exit.USAGE, f"--show-access={form}: choose one of {', '.join(ACCESS_FORMATS)}")
-    if form == "auto":
-        form = "color" if call.uses_colour else "text"
+    user, access_format = parsed.get_text("user"), parsed.get_text("show-access") or "auto"
+    if access_format not in ACCESS_FORMATS:
+        raise CommandFailed(Exit.USAGE, f"--show-access={access_format}: choose one of {', '.join(ACCESS_FORMATS)}")
+    if access_format == "auto":
+        access_format = "color" if call.uses_colour else "text"
     if user in UNRESTRICTED_USERS:
         raise CommandFailed(Exit.CONFIG, f"Access control lists do not restrict the user {user}")
     document = backend.cib()
@@ -356,7 +360,7 @@ def _show_access(call: Invocation, parsed: ParsedArgs, backend: Backend) -> int:
     except ValueError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
     permissions = Permissions(document, permissions_of(document, user, groups_of(user)))
-    texts = [_format_access(top, permissions, form) for top in subtrees if top is not None]
+    texts = [_format_access(subtree, permissions, access_format) for subtree in subtrees if subtree is not None]
     if not texts:
         raise CommandFailed(Exit.NOSUCH, errno_text(Exit.NOSUCH))
     call.print(f"<!-- ACLs as evaluated for user {re.sub('-(?=-)', '- ', user)} -->")
@@ -364,21 +368,21 @@ def _show_access(call: Invocation, parsed: ParsedArgs, backend: Backend) -> int:
     return 0
 
 
-def _apply_change(parsed: ParsedArgs, backend: Backend, kind: str, xml: bytes | None) -> int:
+def _apply_change(parsed: ParsedArgs, backend: Backend, command: str, xml: bytes | None) -> int:
     xpath = parsed.get("xpath")
-    if kind == "delete" and xpath is not None and "delete-all" in parsed:
-        kind = "delete-all"
-    if kind == "delete-all" and "force" not in parsed:
+    if command == "delete" and xpath is not None and "delete-all" in parsed:
+        command = "delete-all"
+    if command == "delete-all" and "force" not in parsed:
         raise CommandFailed(Exit.UNSAFE, cib.UNSAFE_MESSAGE)
-    if kind == "patch" and xml is not None:
+    if command == "patch" and xml is not None:
         xml = strip_root_versions(xml)
     try:
-        if kind == "upgrade" and "force" in parsed:
-            cib.upgrade(backend)
+        if command == "upgrade" and "force" in parsed:
+            cib.upgrade_schema(backend)
             return 0
-        cib.change(
+        cib.change_cib(
             backend,
-            kind,
+            command,
             section=parsed.get("scope"),
             xpath=xpath,
             xml=xml,
@@ -388,6 +392,8 @@ def _apply_change(parsed: ParsedArgs, backend: Backend, kind: str, xml: bytes | 
     except CommandFailed as failure:
         if failure.code in (Exit.UNSAFE, Exit.DISCONNECT):
             raise
-        output = cib.failed_document(kind, xml) if failure.code == Exit.EXISTS and xml is not None else ""
-        raise CommandFailed(failure.code, _format_failure(backend, kind, failure), output=output) from None
+        output = (
+            cib.format_already_exists_failure(command, xml) if failure.code == Exit.EXISTS and xml is not None else ""
+        )
+        raise CommandFailed(failure.code, _format_failure(backend, command, failure), output=output) from None
     return 0

@@ -60,10 +60,10 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
             case "set":
                 return secret_parameter.set(_decode_secret(call.read_input()) if args[2] == "-" else args[2])
             case "get":
-                call.print(secret_parameter.read_local())
+                call.print(secret_parameter.read_local_value())
                 return 0
             case "check":
-                secret_parameter.read_local()
+                secret_parameter.read_local_value()
                 return 0
             case "stash":
                 return secret_parameter.stash()
@@ -116,17 +116,17 @@ class _SecretParameter:
         assert self.backend is not None
         parameters.set_parameter(self.backend, self.resource, self.parameter, value, kind=resources.INSTANCE)
 
-    def read_local(self) -> str:
+    def read_local_value(self) -> str:
         """Return the verified value stored on this node. A missing value causes CommandFailed(105), a corrupt one
         CommandFailed(104).
         """
         node = _local_node_name(self.call)
         answer = _send_request(
-            self.call, peer_requests.ReadSecret(resource=self.resource, parameter=self.parameter), (node,)
+            self.call, peer_requests.ReadSecretRequest(resource=self.resource, parameter=self.parameter), (node,)
         ).answers[node]
         if answer.problem:
             # ALTERED means that the stored value is corrupt
-            raise CommandFailed(Exit.DIGEST if answer.reason == ALTERED else Exit.NOSUCH, answer.problem)
+            raise CommandFailed(Exit.DIGEST if answer.message_code == ALTERED else Exit.NOSUCH, answer.problem)
         return decode_msgpack(answer.data, str)
 
     def distribute(self, value: str | None) -> int:
@@ -134,7 +134,7 @@ class _SecretParameter:
         secret = Secret(resource=self.resource, parameter=self.parameter, value=value, changed_at=0)
         if (problem := validate_secret(secret)) is not None:
             raise CommandFailed(Exit.DATAERR, in_words(problem))
-        return _replicate(self.call, [secret])
+        return _replicate_secrets(self.call, [secret])
 
     def set(self, value: str) -> int:
         cib_value = self._cib_value() if self.backend is not None else MARK
@@ -168,7 +168,7 @@ class _SecretParameter:
             raise CommandFailed(
                 Exit.NOSUCH, f"{self.parameter} of {self.resource} is not a secret in the CIB: nothing to unstash"
             )
-        self._write_to_cib(self.read_local())
+        self._write_to_cib(self.read_local_value())
         return self.distribute(None)
 
     def delete(self) -> int:
@@ -179,18 +179,18 @@ class _SecretParameter:
 
 def _sync(call: Invocation) -> int:
     node = _local_node_name(call)
-    answer = _send_request(call, peer_requests.AllSecrets(), (node,)).answers[node]
+    answer = _send_request(call, peer_requests.ListSecretsRequest(), (node,)).answers[node]
     if answer.problem:
         raise CommandFailed(Exit.ERROR, answer.problem)
     local_secrets = decode_msgpack(answer.data, list[Secret])
     resource_secrets = [
         secret for secret in local_secrets if ":" not in secret.resource
     ]  # the cluster's own secrets (with ":" in the resource name) are not synced by this command
-    return _replicate(call, resource_secrets)
+    return _replicate_secrets(call, resource_secrets)
 
 
 def _send_request(
-    call: Invocation, request: peer_requests.Work, nodes: tuple[str, ...] | None
+    call: Invocation, request: peer_requests.PeerTask, nodes: tuple[str, ...] | None
 ) -> peer_requests.PeerAnswers:
     """Send a request to `nodes`. If no cluster is running, fail with the exit code that Pacemaker's cibsecret uses."""
     try:
@@ -207,10 +207,10 @@ def _local_node_name(call: Invocation) -> str:
     Every reply names the node that handled the request, so it is enough to send a request with an empty list of
     recipients.
     """
-    return _send_request(call, peer_requests.AllSecrets(), ()).node
+    return _send_request(call, peer_requests.ListSecretsRequest(), ()).node
 
 
-def _replicate(call: Invocation, secrets: list[Secret]) -> int:
+def _replicate_secrets(call: Invocation, secrets: list[Secret]) -> int:
     """Send secrets to all online nodes, and print a notice for each offline node, which receives them later."""
     offline_nodes: set[str] = set()
     errors_by_node: dict[str, str] = {}
@@ -218,7 +218,7 @@ def _replicate(call: Invocation, secrets: list[Secret]) -> int:
         if outcome.problem:
             raise CommandFailed(Exit.ERROR, outcome.problem)
         for node, answer in outcome.answers.items():
-            if answer.reason == peer_requests.NOT_UP.code:
+            if answer.message_code == peer_requests.NODE_OFFLINE_PROBLEM.code:
                 offline_nodes.add(node)
             elif answer.problem:
                 errors_by_node[node] = answer.problem

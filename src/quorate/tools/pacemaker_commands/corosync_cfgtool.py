@@ -71,10 +71,13 @@ def _format_header(facts: GroupFacts) -> str:
 def format_links(facts: GroupFacts, brief: bool) -> str:
     lines = [_format_header(facts)]
     for number, link in enumerate(facts.settings.my_links):
-        lines += [f"LINK ID {number} {link.kind}", f"\taddr\t= {group_facts.address(link, facts.settings.node)}"]
+        lines += [
+            f"LINK ID {number} {link.kind}",
+            f"\taddr\t= {group_facts.node_link_address(link, facts.settings.node)}",
+        ]
         status_chars, rows = "", []
         for node in facts.settings.nodes:
-            if group_facts.address(link, node.name) is None:
+            if group_facts.node_link_address(link, node.name) is None:
                 continue
             is_local = node.name == facts.settings.node
             is_up = facts.is_connected(node.name, link.name)
@@ -94,13 +97,13 @@ def format_nodes(facts: GroupFacts) -> str:
         rows = []
         is_reachable = False
         for number, link in enumerate(facts.settings.my_links):
-            peer_address = group_facts.address(link, node.name)
+            peer_address = group_facts.node_link_address(link, node.name)
             if peer_address is None or node.name == local_node:
                 continue
             is_up = facts.is_connected(node.name, link.name)
             is_reachable |= is_up
             mtu = group_facts.MTU.get(link.kind, group_facts.MTU_DEFAULT)
-            path = f"({group_facts.address(link, local_node)}->{peer_address})"
+            path = f"({group_facts.node_link_address(link, local_node)}->{peer_address})"
             rows.append(f"   LINK: {number} {link.kind} {path} enabled{' connected' if is_up else ''} mtu: {mtu}\n")
         if is_reachable:
             text += f"nodeid: {node.id} reachable\n" + "".join(rows) + "\n"

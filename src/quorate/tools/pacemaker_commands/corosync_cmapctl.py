@@ -66,7 +66,7 @@ def main(call: Invocation) -> int:
     if facts is None:
         call.print_error("Failed to initialize the cmap API. Error CS_ERR_LIBRARY")
         return 1
-    entries = group_facts.cmap_keys(facts) if map_name == "icmap" else group_facts.statistics(facts)
+    entries = group_facts.cmap_keys(facts) if map_name == "icmap" else group_facts.stats_map_keys(facts)
     return (
         _print_keys(call, entries, key_names, "-q" in options)
         if "-g" in options

@@ -112,14 +112,16 @@ def format_members(facts: GroupFacts, options: dict[str, str]) -> str:
     members = facts.member_nodes
     if options.get("-o") == "n":
         members = sorted(members, key=lambda node: node.name)
-    device = "    Qdevice" if "-p" in options else ""
-    lines = ["Membership information", "----------------------", f"    Nodeid      Votes{device} Name"]
+    qdevice_column = "    Qdevice" if "-p" in options else ""
+    lines = ["Membership information", "----------------------", f"    Nodeid      Votes{qdevice_column} Name"]
     for node in members:
         names = facts.addresses(node.name) if "-i" in options else [node.name]
         label = ", ".join(names) if "-a" in options else names[0]
         local_suffix = " (local)" if node.id == facts.status.node_id else ""
-        device = f"{'NR':>11}" if "-p" in options else ""
-        lines.append(f"{_format_node_id(node.id, '-H' in options):>10} {node.votes:>10}{device} {label}{local_suffix}")
+        qdevice_column = f"{'NR':>11}" if "-p" in options else ""
+        lines.append(
+            f"{_format_node_id(node.id, '-H' in options):>10} {node.votes:>10}{qdevice_column} {label}{local_suffix}"
+        )
     return "\n".join(lines) + "\n"
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..invocation import Invocation
 from ..shell import main as shell
-from ..shell.levels import full_name, is_level, top_levels
+from ..shell.levels import expand_level_name, is_level, top_levels
 from . import execute
 
 # These commands prompt or start an editor, so they need the terminal, which only the caller's own process has.
@@ -28,7 +28,7 @@ def needs_caller(args: list[str]) -> bool:
     if command_line.help or command_line.version:
         return False
     words = [
-        full_name(word, top_levels()) or word for word in command_line.command_args[:1]
+        expand_level_name(word, top_levels()) or word for word in command_line.command_args[:1]
     ] + command_line.command_args[1:]
     if command_line.options.wait or all(is_level(word) for word in words):
         return command_line.file is None or command_line.options.wait

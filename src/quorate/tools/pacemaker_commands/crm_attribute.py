@@ -6,11 +6,11 @@ from contextlib import closing
 
 from ..backends import Backend, open_backend
 from ..commands import attributes
-from ..commands.attributes import MatchedAttribute, Selection
+from ..commands.attributes import AttributeSelection, MatchedAttribute
 from ..failure import CommandFailed, Exit, NoSuchNode, errno_text
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
-from .output import Output, with_output
+from .output import CommandOutput, with_output
 
 _SELECTION_GROUP, _COMMAND_GROUP, _ADDITIONAL_GROUP = "Selecting attributes", "Commands", "Additional options"
 TABLE = OptionTable(
@@ -97,14 +97,14 @@ TABLE = OptionTable(
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     if (option_type := parsed.get("list-options")) is not None:
         if option_type != "cluster":
             raise CommandFailed(Exit.USAGE, f"Invalid --list-options value '{option_type}'. Allowed values: cluster")
         from . import option_lists  # imported late, so that calls from agents do not load the option tables
 
         return option_lists.print_option_list(output, option_type, show_all="all" in parsed)
-    selection = _selection(call, parsed)
+    selection = _build_selection(call, parsed)
     command = parsed.last_of("query", "update", "delete")
     if (
         command is not None
@@ -123,13 +123,13 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
         if command[0] == "update":
             return _update(call, backend, selection, command[1])
         kind = "option" if selection.section in attributes.OPTION_SECTIONS else "attribute"
-        for attribute in attributes.delete(backend, selection):
+        for attribute in attributes.delete_attributes(backend, selection):
             if "quiet" not in parsed and "Q" not in parsed and not output.is_xml:
                 output.print_line(f"Deleted {selection.section} {kind}: id={attribute.id} name={attribute.name}")
         return 0
 
 
-def _warn_about_option(call: Invocation, backend: Backend, name: str, value: str, set_id: str | None) -> None:
+def _warn_about_cluster_option(call: Invocation, backend: Backend, name: str, value: str, set_id: str | None) -> None:
     """Warn about a suspicious name or value of a cluster option.
 
     As with Pacemaker, a script may set any value, so the warning only says how it will be interpreted. An unknown name
@@ -138,53 +138,53 @@ def _warn_about_option(call: Invocation, backend: Backend, name: str, value: str
     from quorate.model.cib.nvpairs import BOOTSTRAP_SET_ID
 
     # imported late: calls from agents do not need it
-    from quorate.model.options import CLUSTER_BY_NAME, check_cluster_option
-    from quorate.model.options.lookup import overruled_options, truncation_warning
+    from quorate.model.options import CLUSTER_OPTIONS_BY_NAME, check_cluster_option
+    from quorate.model.options.lookup import overruled_option_warnings, truncation_warning
     from quorate.model.reports import Severity
     from quorate.model.words import in_words
 
-    if set_id not in (None, BOOTSTRAP_SET_ID) and name not in CLUSTER_BY_NAME:
+    if set_id not in (None, BOOTSTRAP_SET_ID) and name not in CLUSTER_OPTIONS_BY_NAME:
         return
     report = check_cluster_option(name, value)
     if report is not None:
         call.print_error(
             f"warning: {report.message}" + (f"; {in_words(report.remedy)}" if report.severity is Severity.ERROR else "")
         )
-    if (partial_value_warning := truncation_warning(CLUSTER_BY_NAME, name, value)) is not None:
+    if (partial_value_warning := truncation_warning(CLUSTER_OPTIONS_BY_NAME, name, value)) is not None:
         call.print_error(f"warning: {in_words(partial_value_warning)}")
-    if name in CLUSTER_BY_NAME and len(CLUSTER_BY_NAME[name].names) > 1:
-        for overruled_option in overruled_options(backend.cib().root):
+    if name in CLUSTER_OPTIONS_BY_NAME and len(CLUSTER_OPTIONS_BY_NAME[name].names) > 1:
+        for overruled_option in overruled_option_warnings(backend.cib().root):
             call.print_error(f"warning: {overruled_option.message}")
 
 
 def _warn_about_default(call: Invocation, name: str, value: str) -> None:
-    from quorate.model.options import OPERATION_BY_NAME, RESOURCE_BY_NAME
+    from quorate.model.options import OPERATION_OPTIONS_BY_NAME, RESOURCE_OPTIONS_BY_NAME
     from quorate.model.options.lookup import misspelling_hint, truncation_warning
     from quorate.model.words import in_words
 
-    known_options = RESOURCE_BY_NAME | OPERATION_BY_NAME
+    known_options = RESOURCE_OPTIONS_BY_NAME | OPERATION_OPTIONS_BY_NAME
     for warning in filter(
         None, (misspelling_hint(name, known_options), truncation_warning(known_options, name, value))
     ):
         call.print_error(f"warning: {in_words(warning)}")
 
 
-def _update(call: Invocation, backend: Backend, selection: Selection, value: str) -> int:
+def _update(call: Invocation, backend: Backend, selection: AttributeSelection, value: str) -> int:
     try:
-        attributes.set_value(backend, selection, value)
+        attributes.set_attribute_value(backend, selection, value)
     except CommandFailed as failure:
         if failure.code == Exit.NOSUCH and not isinstance(failure, NoSuchNode):
             call.print_error(f"Error setting {selection.name}={value} (section={selection.section}): {failure.message}")
             raise CommandFailed(failure.code, f"Error performing operation: {errno_text(failure.code)}") from None
         raise
     if selection.section == "crm_config" and selection.name:
-        _warn_about_option(call, backend, selection.name, value, selection.set_id)
+        _warn_about_cluster_option(call, backend, selection.name, value, selection.set_id)
     if selection.section in ("rsc_defaults", "op_defaults") and selection.name:
         _warn_about_default(call, selection.name, value)
     return 0
 
 
-def _selection(call: Invocation, parsed: ParsedArgs) -> Selection:
+def _build_selection(call: Invocation, parsed: ParsedArgs) -> AttributeSelection:
     """Build the selection of attributes from the command line and the agent's environment."""
     name = parsed.get("name")
     lifetime = parsed.get("lifetime")
@@ -200,7 +200,7 @@ def _selection(call: Invocation, parsed: ParsedArgs) -> Selection:
     section = _section(parsed, node, lifetime, "promotion" in parsed)
     if section in ("nodes", "status") and node is None:
         node = call.default_attribute_node or call.environ.get("CRM_meta_on_node")
-    return Selection(
+    return AttributeSelection(
         section=section,
         node=node,
         name=name,
@@ -227,9 +227,9 @@ def _section(parsed: ParsedArgs, node: str | None, lifetime: str | None, promoti
     return section
 
 
-def _query(parsed: ParsedArgs, output: Output, backend: Backend, selection: Selection) -> int:
+def _query(parsed: ParsedArgs, output: CommandOutput, backend: Backend, selection: AttributeSelection) -> int:
     try:
-        matches = attributes.find(backend, selection)
+        matches = attributes.find_attributes(backend, selection)
     except CommandFailed as failure:
         if failure.code != Exit.NOSUCH or parsed.get("default") is None or isinstance(failure, NoSuchNode):
             raise
@@ -253,7 +253,12 @@ def _query(parsed: ParsedArgs, output: Output, backend: Backend, selection: Sele
 
 
 def _print_attribute(
-    parsed: ParsedArgs, output: Output, selection: Selection, attribute: MatchedAttribute, *, with_host: bool = False
+    parsed: ParsedArgs,
+    output: CommandOutput,
+    selection: AttributeSelection,
+    attribute: MatchedAttribute,
+    *,
+    with_host: bool = False,
 ) -> None:
     if output.is_xml:
         element = output.add_element("attribute", name=attribute.name, value=attribute.value, scope=selection.section)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.model.cib import Cib, CibError, diff, parse_fragment, patch
+from quorate.model.cib import Cib, CibError, apply_patchset, create_patchset, parse_fragment
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
@@ -53,14 +53,14 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     if "patch" in parsed:
         if "no-version" in parsed:
             call.print_error("warning: -u/--no-version ignored with -p/--patch")
-        return _patch(call, original, _read_input(call, parsed, "patch"), versioned="cib" in parsed)
+        return _apply_patch(call, original, _read_input(call, parsed, "patch"), versioned="cib" in parsed)
     new_cib = _read_cib(call, parsed, "new", "Could not parse the second XML fragment")
     omit_version = "no-version" in parsed
     if omit_version:  # make the versions equal, so that they do not count as a difference
         for name in ("admin_epoch", "epoch", "num_updates"):
             if (value := original.root.get(name)) is not None:
                 new_cib.root.set(name, value)
-    patchset = parse_fragment(diff(original, new_cib, with_digest="cib" in parsed, all_moves=True))
+    patchset = parse_fragment(create_patchset(original, new_cib, with_digest="cib" in parsed, all_moves=True))
     if patchset.find("change") is None:
         return 0
     if omit_version and (version := patchset.find("version")) is not None:
@@ -95,8 +95,8 @@ def _read_cib(call: Invocation, parsed: ParsedArgs, option: str, error_prefix: s
         raise CommandFailed(Exit.DATAERR, f"{error_prefix} ({error})") from None
 
 
-def _patch(call: Invocation, original: Cib, data: bytes, *, versioned: bool) -> int:
-    outcome = patch(original, data, check_version=versioned, takes_version=False)
+def _apply_patch(call: Invocation, original: Cib, patchset_xml: bytes, *, versioned: bool) -> int:
+    outcome = apply_patchset(original, patchset_xml, check_version=versioned, adopt_target_version=False)
     if outcome.rc:
         raise CommandFailed(outcome.rc, f"Could not apply patch: {outcome.message}")
     call.out.write(original.serialize(pretty=True).decode())

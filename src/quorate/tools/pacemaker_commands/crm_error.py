@@ -16,7 +16,7 @@ from quorate.model.reports import EXIT_DESCRIPTIONS, exit_name
 from ..failure import CommandFailed, Exit, exit_description
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
-from .output import Output, with_output
+from .output import CommandOutput, with_output
 
 TABLE = OptionTable(
     "crm_error",
@@ -34,9 +34,9 @@ TABLE = OptionTable(
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
-    kind = parsed.last_of("exit", "rc")
-    meanings, fallback = _MEANINGS_BY_OPTION["" if kind is None else kind[0]]
+def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
+    code_type_option = parsed.last_of("exit", "rc")
+    meanings, fallback = _MEANINGS_BY_OPTION["" if code_type_option is None else code_type_option[0]]
     is_listing = "list" in parsed or not parsed.positionals
     for code in sorted(meanings) if is_listing else _parse_codes(parsed.positionals):
         name, text = meanings.get(code) or fallback(code)

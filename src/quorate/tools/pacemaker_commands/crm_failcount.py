@@ -9,7 +9,7 @@ from quorate.model.values import parse_integer
 
 from ..backends import Backend, open_backend
 from ..commands import attributes
-from ..commands.attributes import Selection
+from ..commands.attributes import AttributeSelection
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
@@ -46,29 +46,29 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     resource = parsed.get("resource")
     if not resource:
         raise CommandFailed(Exit.USAGE, "resource name required")
-    interval = parse_interval_ms(parsed.get_text("interval", "0"))
-    if interval is None:
+    interval_ms = parse_interval_ms(parsed.get_text("interval", "0"))
+    if interval_ms is None:
         raise CommandFailed(Exit.USAGE, f"--interval {parsed.get_text('interval')!r} is not a time")
     with closing(open_backend(call)) as backend:
         node = parsed.get("node") or parsed.get("U") or backend.local_node()
         if command[0] == "query":
-            return _query(call, parsed, backend, node, resource, interval)
+            return _query(call, parsed, backend, node, resource, interval_ms)
     args = ["--cleanup", "-N", node, "-r", resource]
     if (operation := parsed.get("operation")) is not None:
-        args += ["-n", operation, "-I", f"{interval}ms"]
+        args += ["-n", operation, "-I", f"{interval_ms}ms"]
     return crm_resource.main(call.for_command("crm_resource", args))
 
 
-def _query(call: Invocation, parsed: ParsedArgs, backend: Backend, node: str, resource: str, interval: int) -> int:
-    base = f"fail-count-{resource}"
+def _query(call: Invocation, parsed: ParsedArgs, backend: Backend, node: str, resource: str, interval_ms: int) -> int:
+    name_prefix = f"fail-count-{resource}"
     operation = parsed.get("operation")
-    attribute_name = f"{base}#{operation}_{interval}" if operation is not None else base
+    attribute_name = f"{name_prefix}#{operation}_{interval_ms}" if operation is not None else name_prefix
     total = 0
-    for attribute in attributes.find(backend, Selection(section="status", node=node)):
+    for attribute in attributes.find_attributes(backend, AttributeSelection(section="status", node=node)):
         is_match = (
             attribute.name == attribute_name
             if operation is not None
-            else attribute.name.startswith(f"{base}#") or attribute.name == base
+            else attribute.name.startswith(f"{name_prefix}#") or attribute.name == name_prefix
         )
         if is_match:
             total += INFINITY if attribute.value in ("INFINITY", "+INFINITY") else _parse_int_or_zero(attribute.value)

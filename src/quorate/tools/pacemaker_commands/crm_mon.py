@@ -20,12 +20,12 @@ from ..backends import is_offline, open_backend
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..monitor import html, json, options, text, xml
-from ..monitor.options import TEXT_DEFAULT, XML_DEFAULT, DisplayOptions, apply_section_option
+from ..monitor.options import DEFAULT_TEXT_SECTIONS, DEFAULT_XML_SECTIONS, DisplayOptions, apply_section_option
 from ..monitor.status import ClusterStatus, build_status
 from ..options import APPLICATION_OPTIONS, PACEMAKER_VERSION, OptionTable, ParsedArgs, opt, with_options
-from ..terminal import ALARM, BOLD, GREEN, RED, YELLOW, colourize, make_colour_rule
-from .output import FileSink, finish_result, new_result, serialize
-from .times import check_times
+from ..terminal import BOLD, BOLD_RED, GREEN, RED, YELLOW, colourize, make_colour_rule
+from .output import FileSink, finish_result_document, new_result_document, serialize
+from .times import check_duration_options
 
 # Colours of the status lines: red marks failures; yellow marks what an operator has disabled and what is in progress.
 
@@ -34,12 +34,12 @@ _STATE_PREFIX = r"\t\(\S+\):\t "  # precedes the state of a single resource, aft
 _NODE_LIST = r"(?: \([^)]*\))?: \[.*"  # the nodes that follow a state of a clone
 
 _COLOUR_RULES = (
-    make_colour_rule(r"^!! .*", ALARM),
-    make_colour_rule(r"^Failed .*:$", ALARM),
+    make_colour_rule(r"^!! .*", BOLD_RED),
+    make_colour_rule(r"^Failed .*:$", BOLD_RED),
     make_colour_rule(r"^\S.*:$", BOLD),
     make_colour_rule(r"^ +\*{3} .*", YELLOW),
-    make_colour_rule(r"partition (WITHOUT quorum)$", ALARM),
-    make_colour_rule(r"Current DC: (NONE)$", ALARM),
+    make_colour_rule(r"partition (WITHOUT quorum)$", BOLD_RED),
+    make_colour_rule(r"Current DC: (NONE)$", BOLD_RED),
     make_colour_rule(r"^ *\* (?:Guest|Remote)?Node [^:]*: ((?:UNCLEAN|OFFLINE).*?):?$", RED),
     make_colour_rule(r"^ *\* (?:Guest|Remote)?Node [^:]*: ((?:standby|maintenance|pending).*?):?$", YELLOW),
     make_colour_rule(r"^ *\* (?:Guest|Remote)?Node [^:]*: (online.*?):?$", GREEN),
@@ -155,8 +155,8 @@ TABLE = OptionTable(
 
 _ONE_SHOT_OPTIONS = ("one-shot", "web-cgi", "html-cgi")
 _CLEAR_SCREEN = "\033[2J\033[H"
-_KEY_TEXTS = {option.names[0]: option.help_text for option in TABLE.options}
-REFRESH_MS = 5_000
+_HELP_BY_KEY = {option.names[0]: option.help_text for option in TABLE.options}
+DEFAULT_REFRESH_MS = 5_000
 
 
 def main(call: Invocation) -> int:
@@ -169,14 +169,14 @@ def main(call: Invocation) -> int:
 def _run(call: Invocation, parsed: ParsedArgs) -> int:
     if parsed.positionals:
         raise CommandFailed(Exit.USAGE, f"'{parsed.positionals[0]}' is not an option; see --help")
-    check_times(parsed, "interval")
+    check_duration_options(parsed, "interval")
     output_format = _output_format(parsed)
     try:
         display_options = _display_options(parsed, output_format)
     except CommandFailed as failure:
         if output_format != "xml":
             raise
-        return _report_unreachable(call, output_format, failure)
+        return _report_failure(call, output_format, failure)
     can_refresh = call.interactive and not is_offline(call)
     is_one_shot = (
         not can_refresh
@@ -213,9 +213,12 @@ def _output_format(parsed: ParsedArgs) -> str:
 def _display_options(parsed: ParsedArgs, output_format: str) -> DisplayOptions:
     """Return the sections and details of the status that the command line selects."""
     is_structured = output_format in ("xml", "old-xml", "json")
-    default = XML_DEFAULT if is_structured else TEXT_DEFAULT
+    default_sections = DEFAULT_XML_SECTIONS if is_structured else DEFAULT_TEXT_SECTIONS
     display_options = DisplayOptions(
-        sections=set(default), inactive=is_structured, timing=is_structured, fence_level=3 if is_structured else 1
+        sections=set(default_sections),
+        inactive=is_structured,
+        show_timing=is_structured,
+        fence_level=3 if is_structured else 1,
     )
     section_by_option = {
         "failcounts": "failcounts",
@@ -226,20 +229,20 @@ def _display_options(parsed: ParsedArgs, output_format: str) -> DisplayOptions:
     for key, value in parsed.items:
         if key in ("include", "exclude"):
             if value == "list":
-                raise CommandFailed(Exit.USAGE, "sections: " + ", ".join(sorted(XML_DEFAULT)))
-            apply_section_option(display_options.sections, value, include=key == "include", default=default)
+                raise CommandFailed(Exit.USAGE, "sections: " + ", ".join(sorted(DEFAULT_XML_SECTIONS)))
+            apply_section_option(display_options.sections, value, include=key == "include", default=default_sections)
         elif key in section_by_option:
             display_options.sections.add(section_by_option[key])
         elif key == "timing-details":
-            display_options.timing = True
+            display_options.show_timing = True
             display_options.sections.add("operations")
         elif key == "neg-locations":
             display_options.sections.add("bans")
             display_options.ban_prefix = value
         elif key == "hide-headers":
-            apply_section_option(display_options.sections, "summary", include=False, default=default)
+            apply_section_option(display_options.sections, "summary", include=False, default=default_sections)
         elif key == "quiet":
-            apply_section_option(display_options.sections, "times", include=False, default=default)
+            apply_section_option(display_options.sections, "times", include=False, default=default_sections)
         elif key == "fence-history":
             display_options.fence_level = _fence_level(value)
             display_options.sections |= {"fencing-failed", "fencing-pending", "fencing-succeeded"}
@@ -247,7 +250,7 @@ def _display_options(parsed: ParsedArgs, output_format: str) -> DisplayOptions:
     display_options.inactive = display_options.inactive or "inactive" in parsed
     display_options.detail = "show-detail" in parsed
     display_options.brief = "brief" in parsed
-    display_options.description = "show-description" in parsed
+    display_options.show_descriptions = "show-description" in parsed
     display_options.only_node = parsed.get("node")
     display_options.only_resource = parsed.get("resource")
     return display_options
@@ -276,9 +279,9 @@ def _fetch_status(call: Invocation, display_options: DisplayOptions) -> ClusterS
 
 def _render(call: Invocation, parsed: ParsedArgs, output_format: str, status: ClusterStatus) -> str:
     if output_format == "xml":
-        root = new_result(call)
+        root = new_result_document(call)
         xml.add_status_sections(root, status)
-        return finish_result(root, 0)
+        return finish_result_document(root, 0)
     if output_format == "old-xml":
         root = etree.Element("crm_mon", version=PACEMAKER_VERSION)
         xml.add_status_sections(root, status)
@@ -303,7 +306,7 @@ def _show_once(call: Invocation, parsed: ParsedArgs, output_format: str, display
     try:
         status = _fetch_status(call, display_options)
     except CommandFailed as failure:
-        return _report_unreachable(call, output_format, failure)
+        return _report_failure(call, output_format, failure)
     output = _render(call, parsed, output_format, status)
     destination = parsed.get("output-to") or parsed.get("as-html")
     if destination and destination != "-":
@@ -317,14 +320,14 @@ def _show_once(call: Invocation, parsed: ParsedArgs, output_format: str, display
     return 0
 
 
-def _report_unreachable(call: Invocation, output_format: str, failure: CommandFailed) -> int:
+def _report_failure(call: Invocation, output_format: str, failure: CommandFailed) -> int:
     """Report a failure, usually that the cluster cannot be reached, and return its exit code.
 
     The xml format still gets a result document. The simple format gets the status line that monitoring systems expect.
     """
     if output_format == "xml":
-        root = new_result(call)
-        call.out.write(finish_result(root, failure.code, (f"{call.name}: {failure.message}",)))
+        root = new_result_document(call)
+        call.out.write(finish_result_document(root, failure.code, (f"{call.name}: {failure.message}",)))
     elif output_format == "simple":
         call.print(f"CLUSTER CRIT: {failure.message}")
     else:
@@ -334,7 +337,7 @@ def _report_unreachable(call: Invocation, output_format: str, failure: CommandFa
 
 def _interval_ms(parsed: ParsedArgs) -> int:
     interval_text = parsed.get("interval")
-    milliseconds = parse_interval_ms(interval_text, None) if interval_text is not None else REFRESH_MS
+    milliseconds = parse_interval_ms(interval_text, None) if interval_text is not None else DEFAULT_REFRESH_MS
     if milliseconds is None or milliseconds < 100:
         raise CommandFailed(Exit.USAGE, f"Invalid value for -i: {interval_text}; give a time such as 5 or 2s")
     return milliseconds
@@ -369,7 +372,7 @@ def _colorize(call: Invocation, output: str, output_format: str) -> str:
 
 def _refresh_forever(call: Invocation, parsed: ParsedArgs, output_format: str, display_options: DisplayOptions) -> int:
     """Refresh the status until the command is interrupted or the user presses q."""
-    seconds = _interval_ms(parsed) / 1000
+    interval_seconds = _interval_ms(parsed) / 1000
     output_path = parsed.get("output-to") or parsed.get("as-html")
 
     def render_page() -> str:
@@ -378,7 +381,7 @@ def _refresh_forever(call: Invocation, parsed: ParsedArgs, output_format: str, d
         except CommandFailed as failure:
             if failure.code != Exit.DISCONNECT:
                 raise
-            return f"{call.name}: {failure.message}\nRetrying every {seconds:g} s\n"
+            return f"{call.name}: {failure.message}\nRetrying every {interval_seconds:g} s\n"
 
     if (
         call.out_is_tty
@@ -386,7 +389,9 @@ def _refresh_forever(call: Invocation, parsed: ParsedArgs, output_format: str, d
         and output_path in (None, "-")
         and call.environ.get("TERM", "dumb") != "dumb"
     ):
-        return _run_interactive(lambda: _colorize(call, render_page(), output_format), display_options, seconds)
+        return _run_interactive(
+            lambda: _colorize(call, render_page(), output_format), display_options, interval_seconds
+        )
     while True:
         if output_path and output_path != "-":
             _replace_file(call.resolve_path(output_path), render_page())
@@ -394,17 +399,17 @@ def _refresh_forever(call: Invocation, parsed: ParsedArgs, output_format: str, d
             sys.stdout.write(_CLEAR_SCREEN if call.uses_colour else "")
             call.out.write(_colorize(call, render_page(), output_format))
             sys.stdout.flush()
-        time.sleep(seconds)
+        time.sleep(interval_seconds)
 
 
-def _run_interactive(render_page: Callable[[], str], display_options: DisplayOptions, seconds: float) -> int:
+def _run_interactive(render_page: Callable[[], str], display_options: DisplayOptions, interval_seconds: float) -> int:
     from ..monitor.screen import TERMINAL_CLOSED, Screen  # imported late: no other command needs the terminal modules
 
     is_help_shown = False
     with Screen() as screen:
         while True:
-            screen.show(options.format_help_page(display_options, _KEY_TEXTS) if is_help_shown else render_page())
-            key = screen.read_key(None if is_help_shown else seconds)
+            screen.show(options.format_help_page(display_options, _HELP_BY_KEY) if is_help_shown else render_page())
+            key = screen.read_key(None if is_help_shown else interval_seconds)
             if key in (options.QUIT_KEY, TERMINAL_CLOSED):
                 return 0
             if key is not None:

@@ -13,7 +13,7 @@ from ..commands import nodes
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
-from .output import Output, run_with_output
+from .output import CommandOutput, run_with_output
 
 API_VERSION = "2.32"  # the first version of the XML output schema that covers this command
 _COMMAND_GROUP, _ADDITIONAL_GROUP = "Commands", "Additional Options"
@@ -53,26 +53,26 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     if command is None:
         call.err.write(TABLE.format_help())
         return Exit.USAGE
-    kind, value = command
-    return run_with_output(call, parsed, lambda output: _dispatch(call, parsed, output, kind, value))
+    operation, value = command
+    return run_with_output(call, parsed, lambda output: _dispatch(call, parsed, output, operation, value))
 
 
-def _dispatch(call: Invocation, parsed: ParsedArgs, output: Output, kind: str, value: str) -> int:
+def _dispatch(call: Invocation, parsed: ParsedArgs, output: CommandOutput, operation: str, value: str) -> int:
     if output.root is not None:
         output.root.set("api-version", API_VERSION)
-    if kind == "name" and (name := _node_name_from_environment(call)):
+    if operation == "name" and (name := _node_name_from_environment(call)):
         return _print_name(output, name)
-    if kind == "name-for-id" and (not value.isdecimal() or parse_digits(value) == 0):
+    if operation == "name-for-id" and (not value.isdecimal() or parse_digits(value) == 0):
         raise CommandFailed(Exit.USAGE, f"Invalid node ID '{value}'")
     with closing(open_backend(call)) as backend:
-        if not backend.live and kind != "name":
+        if not backend.live and operation != "name":
             return _report_error(output, "error: Could not connect to controller: Connection refused", Exit.DISCONNECT)
-        return _run(call, parsed, output, backend, kind, value)
+        return _run(call, parsed, output, backend, operation, value)
 
 
-def _report_error(output: Output, text: str, code: int) -> int:
+def _report_error(output: CommandOutput, text: str, code: int) -> int:
     if output.is_xml:
-        output.note_error(text)
+        output.record_error(text)
     else:
         output.call.print_error(text)
     return code
@@ -83,36 +83,38 @@ def _node_name_from_environment(call: Invocation) -> str | None:
     return call.environ.get("OCF_RESKEY_CRM_meta_on_node") or call.environ.get("OCF_RESKEY_CRM_meta_physical_host")
 
 
-def _run(call: Invocation, parsed: ParsedArgs, output: Output, backend: Backend, kind: str, value: str) -> int:
-    if kind == "name":
+def _run(
+    call: Invocation, parsed: ParsedArgs, output: CommandOutput, backend: Backend, operation: str, value: str
+) -> int:
+    if operation == "name":
         return _print_name(output, backend.local_node())
-    if kind in ("list", "partition"):
-        return _print_members(output, nodes.members(backend), partition_only=kind == "partition")
-    if kind == "quorum":
+    if operation in ("list", "partition"):
+        return _print_members(output, nodes.list_members(backend), partition_only=operation == "partition")
+    if operation == "quorum":
         has_quorum = backend.status(cib=False).quorate
         if output.is_xml:
             output.add_element("cluster-info", quorum="true" if has_quorum else "false")
         else:
             output.print_line("1" if has_quorum else "0")
-    elif kind == "cluster-id":
+    elif operation == "cluster-id":
         node_id = str(backend.status(cib=False).node_id)
         if output.is_xml:
             output.add_element("node-info", nodeid=node_id)
         else:
             output.print_line(node_id)
-    elif kind == "name-for-id":
+    elif operation == "name-for-id":
         try:
-            return _print_name(output, nodes.name_for_id(backend, value))
+            return _print_name(output, nodes.node_name_for_id(backend, value))
         except CommandFailed as failure:
             return _report_error(output, failure.message, failure.code)
     else:
-        nodes.remove(backend, value, forced="force" in parsed)
-        if any(member.name == value for member in nodes.members(backend)):  # a remote node is never a member
+        nodes.remove_node(backend, value, forced="force" in parsed)
+        if any(member.name == value for member in nodes.list_members(backend)):  # a remote node is never a member
             call.print_error(f"{value} still has its vote; to remove it permanently: quorate node remove {value}")
     return 0
 
 
-def _print_name(output: Output, name: str) -> int:
+def _print_name(output: CommandOutput, name: str) -> int:
     if output.is_xml:
         output.add_element("node-info", nodeid="0", uname=name)  # Pacemaker never fills in the id here
     else:
@@ -120,7 +122,7 @@ def _print_name(output: Output, name: str) -> int:
     return 0
 
 
-def _print_members(output: Output, members: list[nodes.MemberEntry], *, partition_only: bool) -> int:
+def _print_members(output: CommandOutput, members: list[nodes.MemberEntry], *, partition_only: bool) -> int:
     """Print all known nodes or, with `partition_only`, only the members of this partition."""
     shown_members = [member for member in members if member.state == "member" or not partition_only]
     if output.is_xml:

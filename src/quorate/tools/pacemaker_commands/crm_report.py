@@ -21,7 +21,7 @@ from quorate.model.files import is_contained_path
 from quorate.model.messages import peer_requests
 from quorate.model.untrusted import decode_msgpack
 from quorate.tools.report import collection
-from quorate.tools.report.collection import MASKED_NAMES_FILE, masked_names, merge_logs
+from quorate.tools.report.collection import MASKED_NAMES_FILE, masked_counts_by_name, merge_logs
 from quorate.tools.times import parse_time
 
 from ..failure import CommandFailed, Exit
@@ -35,10 +35,10 @@ from . import execute
 # contents.
 
 
-FINDINGS_MAX = 2000  # the most notable log lines that analysis.txt lists
+NOTABLE_LINES_MAX = 2000  # the most notable log lines that analysis.txt lists
 MASKED_NAMES_SHOWN_MAX = 30
 DEFAULT_NOTABLE_PATTERNS = (r"\bcritical\b", r"\berror\b", "CRIT:", "ERROR:")
-Files = dict[str, bytes]
+ContentByFileName = dict[str, bytes]
 
 
 def assemble_report(
@@ -49,13 +49,13 @@ def assemble_report(
     until: int,
     local_node: str,
     patterns: Sequence[str] = (),
-) -> Files:
+) -> ContentByFileName:
     """Return the files of the whole report, as a mapping from name to content.
 
     `problems` maps each node that sent nothing to the reason. A node's "recording", which report.txt mentions, is its
     record of events for `quorate replay`.
     """
-    files: Files = {
+    files: ContentByFileName = {
         f"{node}/{name}": data for node, node_files in files_by_node.items() for name, data in node_files.items()
     }
     for node, problem in problems.items():
@@ -64,8 +64,8 @@ def assemble_report(
     lines = merge_logs(logs)
     files["log.txt"] = "".join(f"{line}\n" for _, _, line in lines).encode()
     notable_pattern = re.compile("|".join((*DEFAULT_NOTABLE_PATTERNS, *patterns)))
-    findings = [line for _, _, line in lines if notable_pattern.search(line)]
-    files["analysis.txt"] = _format_analysis(files_by_node, problems, findings).encode()
+    notable_lines = [line for _, _, line in lines if notable_pattern.search(line)]
+    files["analysis.txt"] = _format_analysis(files_by_node, problems, notable_lines).encode()
     files["report.txt"] = (
         f"Report of {_format_time(since)} to {_format_time(until)}, made on {local_node}.\n"
         f"Nodes: {', '.join(sorted(files_by_node)) or 'none'}\n"
@@ -85,7 +85,7 @@ def format_masked_summary(files_by_node: Mapping[str, Mapping[str, bytes]]) -> s
     counts: Counter[str] = Counter()
     unreported_nodes = []
     for node, node_files in sorted(files_by_node.items()):
-        names = masked_names(node_files)
+        names = masked_counts_by_name(node_files)
         if names is None:
             unreported_nodes.append(node)
         else:
@@ -99,7 +99,7 @@ def format_masked_summary(files_by_node: Mapping[str, Mapping[str, bytes]]) -> s
 
 
 def _format_analysis(
-    files_by_node: Mapping[str, Mapping[str, bytes]], problems: Mapping[str, str], findings: list[str]
+    files_by_node: Mapping[str, Mapping[str, bytes]], problems: Mapping[str, str], notable_lines: list[str]
 ) -> str:
     lines = [f"{node} sent nothing: {problem}" for node, problem in sorted(problems.items())]
     for file_name in ("cib.xml", "members.txt", "crm_verify.txt"):
@@ -111,17 +111,17 @@ def _format_analysis(
         elif files_by_node:
             lines.append(f"{file_name} is the same on all nodes")
     lines.append(
-        f"\n{len(findings)} lines of the logs stand out"
-        + (f"; the first {FINDINGS_MAX}:" if len(findings) > FINDINGS_MAX else ":")
+        f"\n{len(notable_lines)} lines of the logs stand out"
+        + (f"; the first {NOTABLE_LINES_MAX}:" if len(notable_lines) > NOTABLE_LINES_MAX else ":")
     )
-    return "\n".join([*lines, *findings[:FINDINGS_MAX]]) + "\n"
+    return "\n".join([*lines, *notable_lines[:NOTABLE_LINES_MAX]]) + "\n"
 
 
-def _format_time(at: int) -> str:
-    return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(at))
+def _format_time(timestamp: int) -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(timestamp))
 
 
-def _write_directory(path: str, files: Files) -> None:
+def _write_directory(path: str, files: ContentByFileName) -> None:
     """Write the files into a new directory. Raises OSError (FileExistsError if the directory exists)."""
     os.mkdir(path, 0o700)
     for name, data in sorted(files.items()):
@@ -131,14 +131,14 @@ def _write_directory(path: str, files: Files) -> None:
             file.write(data)
 
 
-def write_archive(path: str, files: Files, at: int) -> None:
+def write_archive(path: str, files: ContentByFileName, mtime: int) -> None:
     """Write the files to a new archive that only its owner can read. `path` must end in .tar.bz2. Raises OSError."""
     top_directory = os.path.basename(path).removesuffix(".tar.bz2")
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     with os.fdopen(descriptor, "wb") as file, tarfile.open(fileobj=file, mode="w:bz2") as archive:
         for name, data in sorted(files.items()):
             entry = tarfile.TarInfo(f"{top_directory}/{name}")
-            entry.size, entry.mtime, entry.mode = len(data), at, 0o600
+            entry.size, entry.mtime, entry.mode = len(data), mtime, 0o600
             archive.addfile(entry, io.BytesIO(data))
 
 
@@ -194,12 +194,12 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     if since > until:
         raise CommandFailed(Exit.USAGE, "the end time is before the start time")
     path = _destination(call, parsed, now)
-    request = peer_requests.Collect(
+    request = peer_requests.CollectFilesRequest(
         since=since,
         until=until,
-        masks=tuple(parsed.get_all("p")),
+        mask_patterns=tuple(parsed.get_all("p")),
         logs=tuple(parsed.get_all("logfile")),
-        parts=_PARTS_WITHOUT_LOGS if "M" in parsed else (),
+        name_prefixes=_PARTS_WITHOUT_LOGS if "M" in parsed else (),
     )
     files_by_node, problems, local_node = _collect_from_nodes(call, parsed, request)
     files = assemble_report(
@@ -253,7 +253,7 @@ def _destination(call: Invocation, parsed: ParsedArgs, now: float) -> str:
 
 
 def _collect_from_nodes(
-    call: Invocation, parsed: ParsedArgs, request: peer_requests.Collect
+    call: Invocation, parsed: ParsedArgs, request: peer_requests.CollectFilesRequest
 ) -> tuple[dict[str, dict[str, bytes]], dict[str, str], str]:
     """Collect the data of the selected nodes.
 
@@ -284,10 +284,10 @@ def _collect_from_nodes(
 
 
 def _collect_locally(
-    call: Invocation, request: peer_requests.Collect
+    call: Invocation, request: peer_requests.CollectFilesRequest
 ) -> tuple[dict[str, dict[str, bytes]], dict[str, str]]:
     try:
-        return {_local_node_name(call): collection.collect(config_file(call.environ), request, execute)}, {}
+        return {_local_node_name(call): collection.collect_node_report(config_file(call.environ), request, execute)}, {}
     except MaskError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
 

@@ -14,17 +14,17 @@ from quorate.model.time import parse_interval_ms
 
 from ..backends import open_backend
 from ..commands import constraints, parameters, resources
-from ..commands.agent_actions import TASKS
+from ..commands.agent_actions import AGENT_ACTION_BY_OPTION
 from ..commands.resources import META
 from ..failure import CommandFailed, Exit, NotFound, exit_description
 from ..invocation import Invocation
-from ..monitor.resources import bundle_parts, nodes_of
+from ..monitor.resources import active_nodes_of, bundle_parts
 from ..options import ParsedArgs, with_options
 from . import resource_agents, resource_changes, resource_lists
-from .output import Output, run_with_output
+from .output import CommandOutput, run_with_output
 from .resource_changes import clear_all_history, clear_failures
 from .resource_request import TABLE, OperationContext
-from .times import check_times, option_ms
+from .times import check_duration_options, duration_option_ms
 
 _OPERATIONS = (
     "list", "list-raw", "list-cts", "list-operations", "list-all-operations", "list-options", "list-standards", "list-ocf-providers",
@@ -53,8 +53,8 @@ _OPERATIONS_WITHOUT_RESOURCE = frozenset(
         "validate",
     }
 )
-# The operations that accept NAME=VALUE arguments. `TASKS` holds those that run an agent action by hand.
-_OPERATIONS_WITH_OVERRIDES = frozenset({"digests", *TASKS})
+# The operations that accept NAME=VALUE arguments. `AGENT_ACTION_BY_OPTION` holds those that run an agent action by hand.
+_OPERATIONS_WITH_OVERRIDES = frozenset({"digests", *AGENT_ACTION_BY_OPTION})
 _AGENT_OPTIONS = ("class", "provider", "agent")  # options that describe a resource on the command line
 DEFAULT_TIMEOUT_MS = 3_600_000
 # Option spellings that old articles use and that current Pacemaker rejects. They work here, with a note that gives the
@@ -70,7 +70,7 @@ _OLD_SPELLINGS = {
 
 @with_options(TABLE)
 def main(call: Invocation, parsed: ParsedArgs) -> int:
-    check_times(parsed, "timeout")
+    check_duration_options(parsed, "timeout")
     for arg in call.args:
         option_name = arg.partition("=")[0]
         if option_name in _OLD_SPELLINGS:
@@ -83,42 +83,42 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
 
 
-def _run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+def _run(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     command = parsed.last_of(*_OPERATIONS) or ("list", "")
-    kind, value = command
-    name = parsed.get_text("resource")
-    if parsed.positionals and kind not in _OPERATIONS_WITH_OVERRIDES:
+    operation, value = command
+    resource_id = parsed.get_text("resource")
+    if parsed.positionals and operation not in _OPERATIONS_WITH_OVERRIDES:
         listing = "".join(
             f"\n[{position} of {len(parsed.positionals)}] {arg}" for position, arg in enumerate(parsed.positionals, 1)
         )
         raise CommandFailed(Exit.USAGE, f"non-option ARGV-elements:{listing}")
     if any(option in parsed for option in _AGENT_OPTIONS):
-        if name:
+        if resource_id:
             raise CommandFailed(Exit.USAGE, "--resource cannot be used with --class, --agent, and --provider")
-        if kind not in ("validate", *TASKS):
+        if operation not in ("validate", *AGENT_ACTION_BY_OPTION):
             raise CommandFailed(
                 Exit.USAGE, "--class, --agent, and --provider can only be used with --validate and --force-*"
             )
-    if kind == "clear" and not name and "expired" in parsed:
-        return resource_changes.clear_expired(call, output, parsed.get("node"))
-    if not name and kind not in _OPERATIONS_WITHOUT_RESOURCE:
+    if operation == "clear" and not resource_id and "expired" in parsed:
+        return resource_changes.clear_expired_moves_and_bans(call, output, parsed.get("node"))
+    if not resource_id and operation not in _OPERATIONS_WITHOUT_RESOURCE:
         raise CommandFailed(Exit.USAGE, "Must supply a resource id with -r")
-    if kind in ("list-standards", "list-ocf-providers", "list-agents", "list-ocf-alternatives", "show-metadata"):
-        return resource_agents.show_agent_info(call, output, kind, value)
-    if kind == "list-options":
+    if operation in ("list-standards", "list-ocf-providers", "list-agents", "list-ocf-alternatives", "show-metadata"):
+        return resource_agents.show_agent_info(call, output, operation, value)
+    if operation == "list-options":
         from . import option_lists
 
         return option_lists.print_option_list(output, value, show_all="all" in parsed)
-    if kind == "set-property":
+    if operation == "set-property":
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, "--set-property is not available: use cibadmin --modify")
-    if kind == "validate" and not name:
+    if operation == "validate" and not resource_id:
         return resource_agents.validate_agent(call, parsed, output)
     backend = open_backend(call)
     context = OperationContext(
-        call=call, parsed=parsed, output=output, backend=backend, argument=value, resource_id=name
+        call=call, parsed=parsed, output=output, backend=backend, argument=value, resource_id=resource_id
     )
     try:
-        return _HANDLERS[kind](context)
+        return _HANDLERS[operation](context)
     except CommandFailed as failure:
         if isinstance(failure, NotFound):
             failure.message += f"\nError performing operation: {exit_description(failure.code)}"
@@ -142,7 +142,7 @@ def _clear_history(context: OperationContext) -> int:
     ws = context.load_working_set()
     name, node = context.resource_id or None, context.node
     if name is not None:
-        rsc = resources.require(ws, name)
+        rsc = resources.require_resource(ws, name)
         if "force" not in context.parsed:
             rsc = rsc.top_with_bundle
         targets: list[str | None] = [*sorted({r.history_id for r in _primitives(rsc)})]
@@ -195,27 +195,27 @@ def _report_cleanup(context: OperationContext, ws: WorkingSet, targets: list[str
 def _fail_resource(context: OperationContext) -> int:
     if context.node is None and not context.backend.live:
         raise CommandFailed(Exit.USAGE, "Must supply a node name with -N")
-    ws = context.load_with_state()
-    rsc = resources.require(ws, context.resource_id)
+    ws = context.load_working_set_with_state()
+    rsc = resources.require_resource(ws, context.resource_id)
     node = context.node
     if node is None:
-        active_nodes = nodes_of(rsc)
+        active_nodes = active_nodes_of(rsc)
         if len(active_nodes) != 1:
             raise CommandFailed(
                 Exit.USAGE, f"{context.resource_id} is active on {len(active_nodes)} nodes: name one with --node"
             )
         node = active_nodes[0].name
     node = constraints.require_node(ws, node)
-    resources.fail(context.backend, context.resource_id, node)
+    resources.fail_resource(context.backend, context.resource_id, node)
     return 0
 
 
 def _timeout_ms(context: OperationContext) -> int:
-    return option_ms(context.parsed, "timeout", DEFAULT_TIMEOUT_MS)
+    return duration_option_ms(context.parsed, "timeout", DEFAULT_TIMEOUT_MS)
 
 
 def _wait(context: OperationContext) -> int:
-    resources.wait(context.backend, _timeout_ms(context))
+    resources.wait_until_idle(context.backend, _timeout_ms(context))
     return 0
 
 
@@ -225,9 +225,9 @@ def _restart(context: OperationContext) -> int:
 
     The instance of a clone on one node is restarted with a temporary ban instead.
     """
-    ws = context.load_with_state()
-    rsc = resources.require_whole(ws, context.resource_id)
-    active_nodes = [node.name for node in nodes_of(rsc)]
+    ws = context.load_working_set_with_state()
+    rsc = resources.require_whole_resource(ws, context.resource_id)
+    active_nodes = [node.name for node in active_nodes_of(rsc)]
     if not active_nodes or (context.node is not None and context.node not in active_nodes):
         location = f"on {context.node}" if context.node is not None else "anywhere"
         raise CommandFailed(Exit.NOSUCH, f"{context.resource_id} is not running {location} and so cannot be restarted")
@@ -257,17 +257,21 @@ def _restart(context: OperationContext) -> int:
 
 
 def _restart_on_node(context: OperationContext, ws: WorkingSet, clone: Resource, node: str) -> int:
-    ban = constraints.ban(context.backend, ws, clone, node)
+    ban = constraints.ban_resource(context.backend, ws, clone, node)
     try:
         _wait_until(
             context,
-            lambda now, _: all(active_node.name != node for active_node in resources.running_nodes(now, clone.id)),
+            lambda current_ws, _: all(
+                active_node.name != node for active_node in resources.running_nodes(current_ws, clone.id)
+            ),
             f"stopped on {node}",
         )
     finally:
-        constraints.clear(context.backend, ws, ban.resource, node=node)
+        constraints.clear_move_constraints(context.backend, ws, ban.resource, node=node)
     _wait_until(
-        context, lambda now, is_idle: resources.is_running_again(now, ws, clone.id, is_idle=is_idle), "started again"
+        context,
+        lambda current_ws, is_idle: resources.is_running_again(current_ws, ws, clone.id, is_idle=is_idle),
+        "started again",
     )
     return 0
 
@@ -276,16 +280,16 @@ def _wait_until(context: OperationContext, is_reached: Callable[[WorkingSet, boo
     """Wait until `is_reached(working_set, is_cluster_idle)` is true. On a timeout, fail with a message that names
     `goal`.
     """
-    if not resources.wait_for(context.backend, is_reached, _timeout_ms(context), context.call.now):
+    if not resources.wait_for_condition(context.backend, is_reached, _timeout_ms(context), context.call.now):
         message = f"{context.resource_id} has not {goal}; `quorate explain {context.resource_id}` and crm_mon say more"
         raise CommandFailed(Exit.TIMEOUT, message)
 
 
-def _agent_handler(kind: str) -> Callable[[OperationContext], int]:
+def _agent_handler(operation: str) -> Callable[[OperationContext], int]:
     def handle(context: OperationContext) -> int:
         node = context.node or context.backend.local_node()
         return resource_agents.run_for_resource(
-            context.call, context.parsed, context.output, context.load_working_set(), kind, context.argument, node
+            context.call, context.parsed, context.output, context.load_working_set(), operation, context.argument, node
         )
 
     return handle
@@ -301,25 +305,27 @@ def _show_digests(context: OperationContext) -> int:
 
 
 _HANDLERS: dict[str, Callable[[OperationContext], int]] = {
-    **{kind: _agent_handler(kind) for kind in TASKS},
+    **{kind: _agent_handler(kind) for kind in AGENT_ACTION_BY_OPTION},
     "digests": _show_digests,
-    "list": lambda c: resource_lists.show_all(c.output, c.load_with_state()),
-    "list-raw": lambda c: resource_lists.show_raw(c.output, c.load_working_set()),
-    "list-cts": lambda c: resource_lists.show_cts(c.output, c.load_with_state()),
+    "list": lambda c: resource_lists.show_resource_list(c.output, c.load_working_set_with_state()),
+    "list-raw": lambda c: resource_lists.show_resource_ids(c.output, c.load_working_set()),
+    "list-cts": lambda c: resource_lists.show_cts(c.output, c.load_working_set_with_state()),
     "list-operations": lambda c: resource_lists.show_operations(
-        c.output, c.load_with_state(), c.resource_id, c.node, active_only=True
+        c.output, c.load_working_set_with_state(), c.resource_id, c.node, active_only=True
     ),
     "list-all-operations": lambda c: resource_lists.show_operations(
-        c.output, c.load_with_state(), c.resource_id, c.node, active_only=False
+        c.output, c.load_working_set_with_state(), c.resource_id, c.node, active_only=False
     ),
     "query-xml": lambda c: resource_lists.show_xml(c.output, c.load_working_set(), c.backend, c.resource_id, raw=False),
     "query-xml-raw": lambda c: resource_lists.show_xml(
         c.output, c.load_working_set(), c.backend, c.resource_id, raw=True
     ),
     "get-parameter": lambda c: resource_lists.show_parameter(
-        c.output, c.load_narrowed(), c.resource_id, c.argument, c.parameter_kind
+        c.output, c.load_narrowed_working_set(), c.resource_id, c.argument, c.parameter_kind
     ),
-    "get-property": lambda c: resource_lists.show_property(c.output, c.load_narrowed(), c.resource_id, c.argument),
+    "get-property": lambda c: resource_lists.show_property(
+        c.output, c.load_narrowed_working_set(), c.resource_id, c.argument
+    ),
     "locate": lambda c: resource_lists.show_locations(
         c.output, c.load_narrowed_with_state(), c.resource_id, quiet="quiet" in c.parsed
     ),
@@ -329,15 +335,17 @@ _HANDLERS: dict[str, Callable[[OperationContext], int]] = {
     "stack": lambda c: resource_lists.show_constraints(
         c.output, c.load_working_set(), c.resource_id, recursive=True, force="force" in c.parsed
     ),
-    "why": lambda c: resource_lists.show_why(c.output, c.load_with_state(), c.resource_id, c.node),
+    "why": lambda c: resource_lists.show_state_reasons(
+        c.output, c.load_working_set_with_state(), c.resource_id, c.node
+    ),
     "cleanup": _clear_history,
     "refresh": _clear_history,
     "set-parameter": resource_changes.set_parameter,
     "delete-parameter": resource_changes.delete_parameter,
-    "move": resource_changes.move,
-    "ban": resource_changes.ban,
-    "clear": resource_changes.clear,
-    "delete": resource_changes.delete,
+    "move": resource_changes.move_resource,
+    "ban": resource_changes.ban_resource,
+    "clear": resource_changes.clear_moves_and_bans,
+    "delete": resource_changes.delete_resource,
     "fail": _fail_resource,
     "wait": _wait,
     "restart": _restart,

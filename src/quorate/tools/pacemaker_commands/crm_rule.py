@@ -16,7 +16,7 @@ from ..backends import open_backend
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
-from .output import Output, with_output
+from .output import CommandOutput, with_output
 
 TABLE = OptionTable(
     "crm_rule",
@@ -35,22 +35,22 @@ TABLE = OptionTable(
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     if "check" not in parsed:
         raise CommandFailed(Exit.USAGE, "No mode operation given: use --check")
-    ids = parsed.get_all("rule")
-    if not ids:
+    rule_ids = parsed.get_all("rule")
+    if not rule_ids:
         raise CommandFailed(Exit.USAGE, "--check requires use of --rule=")
     root = _load_cib(call, parsed, output)
     now = _evaluation_time(call, parsed)
     exit_code = 0  # the exit code of the last rule that is not in effect
-    for id in ids:
-        code, text = check_rule(root, id, now)
+    for rule_id in rule_ids:
+        code, text = check_rule(root, rule_id, now)
         is_conclusive = code in (0, Exit.EXPIRED, Exit.NOT_YET_IN_EFFECT, Exit.UNSATISFIED)
         if output.is_xml:
-            output.add_element("rule-check", **{"rule-id": id, "rc": str(int(code))})
+            output.add_element("rule-check", **{"rule-id": rule_id, "rc": str(int(code))})
             if not is_conclusive:
-                output.note_error(text)
+                output.record_error(text)
         elif is_conclusive:
             output.print_line(text)
         else:
@@ -59,7 +59,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     return exit_code
 
 
-def _load_cib(call: Invocation, parsed: ParsedArgs, output: Output) -> etree._Element:
+def _load_cib(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> etree._Element:
     text = parsed.get("xml-text")
     if text is None:
         with closing(open_backend(call)) as backend:
@@ -87,38 +87,43 @@ def _evaluation_time(call: Invocation, parsed: ParsedArgs) -> LocalTime:
         raise CommandFailed(Exit.DATAERR, f"Invalid date {text!r}: {error}") from None
 
 
-def check_rule(root: etree._Element, id: str, now: LocalTime) -> tuple[int, str]:
+def check_rule(root: etree._Element, rule_id: str, now: LocalTime) -> tuple[int, str]:
     """Evaluate one rule and return its exit code and message. Only a rule that consists of exactly one date expression
     is supported.
     """
-    matches = [e for e in root.iter("rule") if e.get("id") == id]
+    matches = [e for e in root.iter("rule") if e.get("id") == rule_id]
     if not matches:
-        return Exit.NOSUCH, f"Could not determine whether rule {id} is in effect: Rule not found"
+        return Exit.NOSUCH, f"Could not determine whether rule {rule_id} is in effect: Rule not found"
     rule = matches[0]
-    dates = rule.findall("date_expression")
-    if len(dates) != 1 or len(rule) != 1:
-        reason = "does not have a date expression" if not dates else "has more than one date expression"
-        if len(dates) == 1:
+    date_expressions = rule.findall("date_expression")
+    if len(date_expressions) != 1 or len(rule) != 1:
+        reason = "does not have a date expression" if not date_expressions else "has more than one date expression"
+        if len(date_expressions) == 1:
             reason = "has other expressions beside the date expression"
-        return Exit.UNIMPLEMENT_FEATURE, f"Could not determine whether rule {id} is in effect: Rule {reason}"
-    date = dates[0]
-    operation = date.get("operation") or "in_range"
+        return Exit.UNIMPLEMENT_FEATURE, f"Could not determine whether rule {rule_id} is in effect: Rule {reason}"
+    date_expression = date_expressions[0]
+    operation = date_expression.get("operation") or "in_range"
     is_in_effect = evaluate_rule(rule, RuleInput(now=now))
     try:
         position = (
-            _position_in_spec(date, now)
+            _position_in_spec(date_expression, now)
             if operation == "date_spec"
-            else _position_in_range(operation, date_limits(date, now, now.zone), now)
+            else _position_in_range(operation, date_limits(date_expression, now, now.zone), now)
         )
     except ValueError:  # a rule with an invalid date is never in effect
         position = 0
     if is_in_effect:
-        return 0, f"Rule {id} satisfies conditions" if operation == "date_spec" else f"Rule {id} is still in effect"
+        return (
+            0,
+            f"Rule {rule_id} satisfies conditions"
+            if operation == "date_spec"
+            else f"Rule {rule_id} is still in effect",
+        )
     if position < 0:
-        return Exit.NOT_YET_IN_EFFECT, f"Rule {id} has not yet taken effect"
+        return Exit.NOT_YET_IN_EFFECT, f"Rule {rule_id} has not yet taken effect"
     if position > 0:
-        return Exit.EXPIRED, f"Rule {id} is expired"
-    return Exit.UNSATISFIED, f"Rule {id} is not in effect"
+        return Exit.EXPIRED, f"Rule {rule_id} is expired"
+    return Exit.UNSATISFIED, f"Rule {rule_id} is not in effect"
 
 
 def _position_in_range(operation: str, limits: tuple[int | None, int | None], now: int) -> int:
@@ -129,9 +134,9 @@ def _position_in_range(operation: str, limits: tuple[int | None, int | None], no
     return 1 if operation in ("in_range", "lt") and end is not None and now >= end else 0
 
 
-def _position_in_spec(date: etree._Element, now: LocalTime) -> int:
+def _position_in_spec(date_expression: etree._Element, now: LocalTime) -> int:
     """Like `_position_in_range`, for a date_spec. One without `years` recurs forever, so the result is 0."""
-    spec = date.find("date_spec")
+    spec = date_expression.find("date_spec")
     if spec is None or spec.get("years") is None:
         return 0
-    return compare_to_spec(((str(name), str(text)) for name, text in spec.attrib.items()), now, now.clock)
+    return compare_to_spec(((str(name), str(text)) for name, text in spec.attrib.items()), now, now.display_zone)

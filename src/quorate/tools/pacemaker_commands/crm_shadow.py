@@ -14,15 +14,15 @@ from typing import NoReturn
 
 from lxml import etree
 
-from quorate.model.cib import Cib, CibError, diff, parse_fragment
+from quorate.model.cib import Cib, CibError, create_patchset, parse_fragment
 from quorate.model.escaping import escape_one_line, escape_xml
 
 from ..backends import Backend, open_backend, shadow_path
 from ..commands import cib as cib_commands
 from ..failure import CommandFailed, Exit, errno_text
-from ..invocation import Invocation, read_bounded, write_private
+from ..invocation import Invocation, read_bounded, write_private_file
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
-from .output import Output, serialize, with_output
+from .output import CommandOutput, serialize, with_output
 
 _QUERY_GROUP, _COMMAND_GROUP, _ADDITIONAL_GROUP = "Queries", "Commands", "Additional Options"
 TABLE = OptionTable(
@@ -76,40 +76,40 @@ _COMMANDS = (
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     command = parsed.last_of(*_COMMANDS)
     if command is None:
         raise CommandFailed(Exit.USAGE, "Must specify a query or command option: see --help")
     if parsed.positionals:
         raise CommandFailed(Exit.USAGE, f"Unexpected arguments: {' '.join(parsed.positionals)}")
-    kind, value = command
-    if kind in ("which", "display", "diff", "file", "edit"):
-        return _run_on_active(call, kind, output)
-    path = shadow_path(call, value)
-    if kind in ("create", "create-empty", "reset"):
+    operation, shadow_name = command
+    if operation in ("which", "display", "diff", "file", "edit"):
+        return _run_on_active_shadow(call, operation, output)
+    path = shadow_path(call, shadow_name)
+    if operation in ("create", "create-empty", "reset"):
         return _create(call, parsed, output, path)
-    if kind == "switch":
-        _check_exists(path, value)
-        return _enter_shadow(call, parsed, output, value, "To switch to the named shadow instance")
-    if kind == "delete":
-        return _delete(call, parsed, output, value, path)
-    return _commit(call, parsed, output, value, path)
+    if operation == "switch":
+        _check_exists(path, shadow_name)
+        return _enter_shadow(call, parsed, output, shadow_name, "To switch to the named shadow instance")
+    if operation == "delete":
+        return _delete(call, parsed, output, shadow_name, path)
+    return _commit(call, parsed, output, shadow_name, path)
 
 
-def _run_on_active(call: Invocation, kind: str, output: Output) -> int:
+def _run_on_active_shadow(call: Invocation, operation: str, output: CommandOutput) -> int:
     """Run a query, or --edit, on the active shadow copy, which CIB_shadow names."""
     name = call.environ.get("CIB_shadow")
     if not name:
         raise CommandFailed(Exit.NOSUCH, "No active shadow configuration defined")
     path = shadow_path(call, name)
-    if kind == "which":
+    if operation == "which":
         _print_result(output, name, name)
-    elif kind == "file":
+    elif operation == "file":
         _print_result(output, path, name, file=path)
-    elif kind == "display":
-        text = _load(path, name).serialize(pretty=True).decode()
+    elif operation == "display":
+        text = _load_shadow(path, name).serialize(pretty=True).decode()
         _print_result(output, text.rstrip("\n"), name, embedded_xml=("content", text))
-    elif kind == "diff":
+    elif operation == "diff":
         return _diff(call, output, name, path)
     else:
         _check_exists(path, name)
@@ -119,9 +119,9 @@ def _run_on_active(call: Invocation, kind: str, output: Output) -> int:
     return 0
 
 
-def _diff(call: Invocation, output: Output, name: str, path: str) -> int:
-    shadow = _load(path, name)
-    patchset = parse_fragment(diff(Cib.parse(_live_cib(call, output).encode()), shadow))
+def _diff(call: Invocation, output: CommandOutput, name: str, path: str) -> int:
+    shadow = _load_shadow(path, name)
+    patchset = parse_fragment(create_patchset(Cib.parse(_live_cib_text(call, output).encode()), shadow))
     if patchset.find("change") is None:
         _print_result(output, "", name)
         return 0
@@ -130,7 +130,7 @@ def _diff(call: Invocation, output: Output, name: str, path: str) -> int:
 
 
 def _print_result(
-    output: Output, text: str, name: str, *, embedded_xml: tuple[str, str] | None = None, **attributes: str
+    output: CommandOutput, text: str, name: str, *, embedded_xml: tuple[str, str] | None = None, **attributes: str
 ) -> None:
     """Print `text` or, for XML output, add a <shadow> element. `embedded_xml` is the tag of an optional child and the
     XML to embed in it as text.
@@ -146,7 +146,7 @@ def _print_result(
         child.text = etree.CDATA(xml) if "]]>" not in xml else xml
 
 
-def _print_instruction(output: Output, text: str) -> None:
+def _print_instruction(output: CommandOutput, text: str) -> None:
     if output.is_xml:
         output.add_element("instruction").text = text
     else:
@@ -158,7 +158,7 @@ def _check_exists(path: str, name: str) -> None:
         raise CommandFailed(Exit.NOSUCH, f"Could not access shadow instance '{name}': No such file or directory")
 
 
-def _load(path: str, name: str) -> Cib:
+def _load_shadow(path: str, name: str) -> Cib:
     _check_exists(path, name)
     try:
         with open(path, "rb") as file:
@@ -167,7 +167,7 @@ def _load(path: str, name: str) -> Cib:
         raise CommandFailed(Exit.CONFIG, f"{path}: {error}") from None
 
 
-def _open_live_backend(call: Invocation, output: Output) -> Backend:
+def _open_live_backend(call: Invocation, output: CommandOutput) -> Backend:
     """Open the backend for the cluster itself (or CIB_file), ignoring any active shadow copy."""
     file = call.environ.get("CIB_file")
     if file and file != "-" and not os.path.exists(call.resolve_path(file)):
@@ -178,29 +178,29 @@ def _open_live_backend(call: Invocation, output: Output) -> Backend:
     return open_backend(call_without_shadow)
 
 
-def _live_cib(call: Invocation, output: Output) -> str:
+def _live_cib_text(call: Invocation, output: CommandOutput) -> str:
     backend = _open_live_backend(call, output)
     try:
-        return cib_commands.read(backend)
+        return cib_commands.read_cib(backend)
     finally:
         backend.close()
 
 
-def _create(call: Invocation, parsed: ParsedArgs, output: Output, path: str) -> int:
-    kind, name = parsed.last_of(*_COMMANDS) or ("", "")
+def _create(call: Invocation, parsed: ParsedArgs, output: CommandOutput, path: str) -> int:
+    operation, name = parsed.last_of(*_COMMANDS) or ("", "")
     if "force" not in parsed:
-        if kind == "reset":
+        if operation == "reset":
             _check_exists(path, name)
         elif os.path.exists(path):
             _fail_without_force(Exit.CANTCREAT, f"A shadow instance '{name}' already exists", "shadow file")
-    if kind == "create-empty":
-        text = cib_commands.empty(parsed.get("validate-with"))
+    if operation == "create-empty":
+        text = cib_commands.empty_cib_xml(parsed.get("validate-with"))
         if not output.is_xml:
             output.print_line(f"Created new {parse_fragment(text.encode()).get('validate-with')} configuration")
     else:
-        text = _live_cib(call, output)
+        text = _live_cib_text(call, output)
     os.makedirs(os.path.dirname(path), mode=0o750, exist_ok=True)
-    write_private(path, text)
+    write_private_file(path, text)
     return _enter_shadow(call, parsed, output, name, "A new shadow instance was created. To begin using it")
 
 
@@ -222,7 +222,7 @@ def _prompt(name: str) -> str:
     return f"shadow[{name[:40]}] # "
 
 
-def _enter_shadow(call: Invocation, parsed: ParsedArgs, output: Output, name: str, intro: str) -> int:
+def _enter_shadow(call: Invocation, parsed: ParsedArgs, output: CommandOutput, name: str, intro: str) -> int:
     """Start a shell in which the shadow copy is active or, in batch mode, print how to activate it."""
     if call.environ.get("CIB_shadow") == name and call.environ.get("PS1") == _prompt(name):
         return 0  # the command already runs in that shell
@@ -239,7 +239,7 @@ def _enter_shadow(call: Invocation, parsed: ParsedArgs, output: Output, name: st
     return subprocess.run([shell, *shell_flags], env=environ, check=False).returncode
 
 
-def _delete(call: Invocation, parsed: ParsedArgs, output: Output, name: str, path: str) -> int:
+def _delete(call: Invocation, parsed: ParsedArgs, output: CommandOutput, name: str, path: str) -> int:
     if "force" not in parsed:
         reason = f"The delete command removes the specified shadow file{_format_mismatch_note(call, name)}"
         _fail_without_force(Exit.USAGE, reason, "shadow file")
@@ -257,11 +257,11 @@ def _delete(call: Invocation, parsed: ParsedArgs, output: Output, name: str, pat
     return 0
 
 
-def _commit(call: Invocation, parsed: ParsedArgs, output: Output, name: str, path: str) -> int:
+def _commit(call: Invocation, parsed: ParsedArgs, output: CommandOutput, name: str, path: str) -> int:
     if "force" not in parsed:
         reason = f"The commit command overwrites the active cluster configuration{_format_mismatch_note(call, name)}"
         _fail_without_force(Exit.USAGE, reason, "cluster")
-    shadow = _load(path, name)
+    shadow = _load_shadow(path, name)
     backend = _open_live_backend(call, output)
     try:
         if "all" in parsed:

@@ -27,9 +27,9 @@ from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..simulate import summary as simulate_summary
 from ..simulate import xml as simulate_xml
-from ..simulate.execution import Execution
-from ..simulate.injection import inject, parse_failure
-from .output import Output, run_with_output
+from ..simulate.execution import TransitionSimulator
+from ..simulate.injection import inject_events, parse_operation_spec
+from .output import CommandOutput, run_with_output
 
 _OPERATION_GROUP, _EVENT_GROUP, _ARTIFACT_GROUP, _DATA_GROUP = (
     "Operations",
@@ -123,15 +123,15 @@ class _Simulation(msgspec.Struct):
     time_notice: str | None  # the line that announces the simulated time
     quiet: bool
 
-    document: etree._Element | None = None  # with --output-as=xml, all output goes here instead of to text
+    xml_result: etree._Element | None = None  # with --output-as=xml, all output goes here instead of to text
 
     @property
     def is_verbose(self) -> bool:
         """Return whether to produce the full output. As in Pacemaker, XML output is complete even with --quiet."""
-        return self.document is not None or not self.quiet
+        return self.xml_result is not None or not self.quiet
 
     def print_line(self, text: str = "") -> None:
-        if not self.quiet and self.document is None:
+        if not self.quiet and self.xml_result is None:
             self.call.print_line(text)
 
 
@@ -145,10 +145,10 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     return run_with_output(call, parsed, lambda output: _load_and_run(call, parsed, output))
 
 
-def _load_and_run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+def _load_and_run(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     root = _read_cib(call, parsed)
-    now, notice = _simulated_time(call, parsed, root)
-    return _run(_Simulation(call, parsed, root, now, notice, "quiet" in parsed or "json" in parsed, output.root))
+    now, time_notice = _simulated_time(call, parsed, root)
+    return _run(_Simulation(call, parsed, root, now, time_notice, "quiet" in parsed or "json" in parsed, output.root))
 
 
 def _read_cib(call: Invocation, parsed: ParsedArgs) -> etree._Element:
@@ -221,9 +221,9 @@ def _run(simulation: _Simulation) -> int:
         simulation.print_line(simulation.time_notice)
     if simulation.is_verbose:
         _print_status(simulation, unpack(root, simulation.now), "Current cluster status")
-    events = inject(parsed.items, root, simulation.now)
-    if simulation.document is not None:
-        simulate_xml.add_modifications(simulation.document, events)
+    events = inject_events(parsed.items, root, simulation.now)
+    if simulation.xml_result is not None:
+        simulate_xml.add_modifications(simulation.xml_result, events)
     elif events:
         simulation.print_line()
         simulation.print_line("Performing Requested Modifications:")
@@ -255,8 +255,8 @@ def _run(simulation: _Simulation) -> int:
         _write_file(call, parsed.get_text("save-dotfile"), text.encode())
     if "json" in parsed:
         call.print(msgspec.json.format(msgspec.json.encode(as_json(decisions)), indent=2).decode())
-    if simulation.document is not None:
-        simulate_xml.add_actions(simulation.document, ws)
+    if simulation.xml_result is not None:
+        simulate_xml.add_actions(simulation.xml_result, ws)
     elif simulation.is_verbose:
         simulation.print_line()
         simulation.print_line("Transition Summary:")
@@ -270,18 +270,18 @@ def _run(simulation: _Simulation) -> int:
 def _simulate(simulation: _Simulation, decisions: Schedule, show_status: bool) -> int:
     ws = decisions.working_set
     assert ws is not None
-    result = deepcopy(simulation.root)
+    resulting_cib = deepcopy(simulation.root)
     simulation.print_line()
     simulation.print_line("Executing Cluster Transition:")
-    failures = tuple(parse_failure(text) for key, text in simulation.parsed.items if key == "op-fail")
-    execution = Execution(result, ws, simulation.print_line, failures, simulation.now)
+    failures = tuple(parse_operation_spec(text) for key, text in simulation.parsed.items if key == "op-fail")
+    execution = TransitionSimulator(resulting_cib, ws, simulation.print_line, failures, simulation.now)
     is_complete = execution.run(decisions.graph)
-    if simulation.document is not None:
-        simulate_xml.add_transition(simulation.document, execution.events)
+    if simulation.xml_result is not None:
+        simulate_xml.add_transition(simulation.xml_result, execution.events)
     if simulation.parsed.get("save-output"):
-        _write_file(simulation.call, simulation.parsed.get_text("save-output"), etree.tostring(result))
+        _write_file(simulation.call, simulation.parsed.get_text("save-output"), etree.tostring(resulting_cib))
     if "in-place" in simulation.parsed and simulation.parsed.get("xml-file"):
-        _write_file(simulation.call, simulation.parsed.get_text("xml-file"), etree.tostring(result))
+        _write_file(simulation.call, simulation.parsed.get_text("xml-file"), etree.tostring(resulting_cib))
     if not is_complete and not failures:
         simulation.print_line("Transition failed: terminated")
         simulation.print_line("An invalid transition was produced")
@@ -289,7 +289,7 @@ def _simulate(simulation: _Simulation, decisions: Schedule, show_status: bool) -
         if simulation.time_notice:
             simulation.print_line(simulation.time_notice)
         simulation.print_line()
-        revised_ws = unpack(result, simulation.now)
+        revised_ws = unpack(resulting_cib, simulation.now)
         for rsc in revised_ws.all_resources:
             rsc.pending_task = None  # no action is pending after the simulation
         _print_status(simulation, revised_ws, "Revised Cluster Status")
@@ -307,17 +307,17 @@ def _print_status(simulation: _Simulation, ws: WorkingSet, title: str) -> None:
         "resources",
         *(name for name, option in option_by_section.items() if is_current and option in simulation.parsed),
     }
-    if simulation.document is not None:
+    if simulation.xml_result is not None:
         tag = "cluster_status" if is_current else "revised_cluster_status"
-        simulate_status.add_elements(simulation.document, ws, simulation.now, sections, tag)
+        simulate_status.add_status_xml(simulation.xml_result, ws, simulation.now, sections, tag)
         return
     for line in simulate_status.format_status(ws, simulation.now, sections, title, with_notices=is_current):
         simulation.print_line(line)
 
 
 def _print_scores(simulation: _Simulation, decisions: Schedule, show_scores: bool, show_utilization: bool) -> None:
-    if simulation.document is not None:
-        simulate_xml.add_scores(simulation.document, decisions, show_scores, show_utilization)
+    if simulation.xml_result is not None:
+        simulate_xml.add_scores(simulation.xml_result, decisions, show_scores, show_utilization)
         return
     if not simulation.quiet:
         titles = ["Assignment Scores"] * show_scores + ["Utilization Information"] * show_utilization
@@ -346,7 +346,7 @@ def as_json(decisions: Schedule) -> dict[str, object]:
             for synapse in decisions.graph.synapses
             for action in synapse.actions
         ],
-        "nodes": [in_words(node_change) for node_change in simulate_summary.node_changes(ws)],
+        "nodes": [in_words(node_change) for node_change in simulate_summary.fencing_messages(ws)],
         "resources": [
             {
                 "verb": change.verb,
@@ -370,9 +370,9 @@ def _write_file(call: Invocation, name: str, data: bytes) -> None:
 
 def _profile(call: Invocation, parsed: ParsedArgs) -> int:
     directory = call.resolve_path(parsed.get_text("profile"))
-    text = parsed.get_text("repeat", "1") or "1"
-    if not text.isdecimal() or not parse_digits(text):
-        raise CommandFailed(Exit.USAGE, f"--repeat: '{text}' is not a number of times")
+    repeat_text = parsed.get_text("repeat", "1") or "1"
+    if not repeat_text.isdecimal() or not parse_digits(repeat_text):
+        raise CommandFailed(Exit.USAGE, f"--repeat: '{repeat_text}' is not a number of times")
     call.print("Timings:")
     for name in sorted(os.listdir(directory)):
         if not name.endswith(".xml"):
@@ -383,7 +383,7 @@ def _profile(call: Invocation, parsed: ParsedArgs) -> int:
             call.print_error(f"{call.name}: {error}")
             continue
         start_time = time.process_time()
-        for _ in range(parse_digits(text)):
+        for _ in range(parse_digits(repeat_text)):
             schedule(root, call.now())
         call.print(
             f"  * Testing {os.path.join(parsed.get_text('profile'), name)} ... {time.process_time() - start_time:.2f} secs"

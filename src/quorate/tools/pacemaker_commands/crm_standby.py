@@ -42,26 +42,26 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     if parsed.positionals:
         raise CommandFailed(Exit.USAGE, f"unexpected '{parsed.positionals[0]}'")
     node = parsed.get("node") or parsed.get("U") or _local_node_name(call)
-    options = ["-N", node, "-n", "standby"]
+    selection_args = ["-N", node, "-n", "standby"]
     if "quiet" in parsed or "Q" in parsed:
-        options.append("--quiet")
+        selection_args.append("--quiet")
     if (id := parsed.get("id")) is not None:
-        options += ["--id", id]
+        selection_args += ["--id", id]
     command = parsed.last_of("query", "update", "delete") or ("query", "")
-    arguments = {"query": ["--query"], "update": ["--update", command[1]], "delete": ["--delete"]}[command[0]]
+    command_args = {"query": ["--query"], "update": ["--update", command[1]], "delete": ["--delete"]}[command[0]]
     lifetime = parsed.get("lifetime")
     if command[0] == "update" and not _confirm_standby(call, node, command[1], "force" in parsed):
         raise CommandFailed(Exit.UNSAFE, "nothing was changed")
     if lifetime is not None:
-        return _run_crm_attribute(call, [*options, *arguments, "-l", lifetime])
+        return _run_crm_attribute(call, [*selection_args, *command_args, "-l", lifetime])
     if command[0] == "update":
-        return _run_crm_attribute(call, [*options, *arguments, "-l", "forever"])
+        return _run_crm_attribute(call, [*selection_args, *command_args, "-l", "forever"])
     if command[0] == "delete":
-        _run_crm_attribute(call, [*options, *arguments, "-l", "forever"])
+        _run_crm_attribute(call, [*selection_args, *command_args, "-l", "forever"])
         if _may_be_set_until_reboot(call, node):
-            _run_crm_attribute(call, [*options, *arguments, "-l", "reboot"])
+            _run_crm_attribute(call, [*selection_args, *command_args, "-l", "reboot"])
         return 0
-    return _query(call, options)
+    return _query(call, selection_args)
 
 
 def _may_be_set_until_reboot(call: Invocation, node: str) -> bool:
@@ -90,10 +90,10 @@ def _ask_yes_no(question: str) -> bool:
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
 
-def _query(call: Invocation, options: list[str]) -> int:
+def _query(call: Invocation, selection_args: list[str]) -> int:
     """Print the permanent value if there is one, else the transient value, else "off"."""
     probe_call = call.for_command(
-        "crm_attribute", [*options, "--query", "-l", "forever"], out=io.StringIO(), err=io.StringIO()
+        "crm_attribute", [*selection_args, "--query", "-l", "forever"], out=io.StringIO(), err=io.StringIO()
     )
     try:
         is_permanent = crm_attribute.main(probe_call) == 0
@@ -101,8 +101,8 @@ def _query(call: Invocation, options: list[str]) -> int:
         if failure.code != Exit.NOSUCH or isinstance(failure, NoSuchNode):
             raise
         is_permanent = False
-    lifetime = ["-l", "forever"] if is_permanent else ["-l", "reboot", "-d", "off"]
-    return _run_crm_attribute(call, [*options, "--query", *lifetime])
+    lifetime_args = ["-l", "forever"] if is_permanent else ["-l", "reboot", "-d", "off"]
+    return _run_crm_attribute(call, [*selection_args, "--query", *lifetime_args])
 
 
 def _run_crm_attribute(call: Invocation, args: list[str]) -> int:

@@ -17,9 +17,9 @@ from quorate.tools.monitor.formatting import format_ctime
 from ..backends import Backend, open_backend
 from ..failure import CommandFailed, Exit, NotFound, errno_text
 from ..invocation import Invocation
-from ..monitor.status import tickets as monitored_tickets
+from ..monitor.status import all_tickets as monitored_tickets
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
-from .output import Output, serialize, with_output
+from .output import CommandOutput, serialize, with_output
 
 _QUERY_GROUP, _COMMAND_GROUP, _ADVANCED_GROUP, _ADDITIONAL_GROUP = (
     "Queries",
@@ -71,24 +71,26 @@ _ATTRIBUTE_BY_OPTION = {
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
-    kind, value = parsed.last_of(*_STANDALONE_COMMANDS) or ("", "")
+def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
+    command, attribute_name = parsed.last_of(*_STANDALONE_COMMANDS) or ("", "")
     update = parse_update(parsed)
     has_update = bool(update.values or update.deleted_names)
-    if not kind and not has_update:
+    if not command and not has_update:
         raise CommandFailed(Exit.USAGE, "Must supply a command")
-    if kind and has_update:
-        raise CommandFailed(Exit.USAGE, f"--{kind} cannot be combined with other changes; make them in a separate call")
+    if command and has_update:
+        raise CommandFailed(
+            Exit.USAGE, f"--{command} cannot be combined with other changes; make them in a separate call"
+        )
     ticket = parsed.get("ticket")
     with closing(open_backend(call)) as backend:
-        if kind in ("info", "details", "raw"):
-            return _show(call, output, backend, ticket, kind)
-        if kind == "query-xml":
+        if command in ("info", "details", "raw"):
+            return _show(call, output, backend, ticket, command)
+        if command == "query-xml":
             elements = [state for state in _ticket_states(backend) if ticket in (None, state.get("id"))]
             if not elements:
                 raise CommandFailed(Exit.NOSUCH, f"Could not query ticket XML: {errno_text(Exit.NOSUCH)}")
             return _print_states(output, elements, ticket)
-        if kind == "constraints":
+        if command == "constraints":
             elements = _ticket_constraints(backend, ticket)
             if not elements:
                 raise CommandFailed(Exit.NOSUCH, f"Could not show ticket constraints: {errno_text(Exit.NOSUCH)}")
@@ -99,18 +101,18 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
             )
         if not ticket:
             raise CommandFailed(Exit.USAGE, "Must supply a ticket ID with -t")
-        if kind:
-            return _get_attr_or_cleanup(output, parsed, backend, ticket, kind, value)
+        if command:
+            return _get_attr_or_cleanup(output, parsed, backend, ticket, command, attribute_name)
         return _apply_update(output, parsed, backend, ticket, update)
 
 
-def _show(call: Invocation, output: Output, backend: Backend, ticket: str | None, kind: str) -> int:
+def _show(call: Invocation, output: CommandOutput, backend: Backend, ticket: str | None, command: str) -> int:
     tickets_by_id = {entry.id: entry for entry in monitored_tickets(unpack(backend.cib().root, call.now()))}
     if ticket is not None and ticket not in tickets_by_id:
         raise NotFound(f"Ticket '{ticket}' not found")
     shown_tickets = [tickets_by_id[ticket]] if ticket is not None else list(tickets_by_id.values())
     format_ticket: Callable[[Ticket], str] = {"raw": _format_raw, "info": _format_info, "details": _format_details}[
-        kind
+        command
     ]
     parent = output.add_element("tickets") if output.is_xml else None
     for entry in shown_tickets:
@@ -128,30 +130,30 @@ def _show(call: Invocation, output: Output, backend: Backend, ticket: str | None
     return 0
 
 
-def _format_raw(entry: Ticket) -> str:
-    return entry.id
+def _format_raw(ticket: Ticket) -> str:
+    return ticket.id
 
 
-def _format_info(entry: Ticket) -> str:
+def _format_info(ticket: Ticket) -> str:
     return _format_line(
-        entry, f"last-granted='{format_ctime(entry.last_granted)}'" if entry.last_granted is not None else ""
+        ticket, f"last-granted='{format_ctime(ticket.last_granted)}'" if ticket.last_granted is not None else ""
     )
 
 
-def _format_details(entry: Ticket) -> str:
-    state = {name: value for name, value in entry.state.items() if name != "id"}
-    if entry.last_granted is not None:
-        state["last-granted"] = f"'{format_ctime(entry.last_granted)}'"
+def _format_details(ticket: Ticket) -> str:
+    state = {name: value for name, value in ticket.state.items() if name != "id"}
+    if ticket.last_granted is not None:
+        state["last-granted"] = f"'{format_ctime(ticket.last_granted)}'"
     attributes_text = ", ".join(f"{name}={value}" for name, value in sorted(state.items()))
-    return _format_line(entry, f"({attributes_text})" if attributes_text else "")
+    return _format_line(ticket, f"({attributes_text})" if attributes_text else "")
 
 
-def _format_line(entry: Ticket, details: str) -> str:
+def _format_line(ticket: Ticket, details: str) -> str:
     """Format a ticket's line, with the same columns as Pacemaker."""
-    return f"{entry.id}\t{'granted' if entry.granted else 'revoked'}{' [standby]' if entry.standby else '':10} {details}".rstrip()
+    return f"{ticket.id}\t{'granted' if ticket.granted else 'revoked'}{' [standby]' if ticket.standby else '':10} {details}".rstrip()
 
 
-def _print_states(output: Output, states: list[etree._Element], ticket: str | None) -> int:
+def _print_states(output: CommandOutput, states: list[etree._Element], ticket: str | None) -> int:
     """Print the stored ticket_state elements. In XML output they are named <ticket> instead."""
     if output.root is None:
         return _print_element(
@@ -169,7 +171,7 @@ def _wrap_elements(tag: str, elements: list[etree._Element]) -> etree._Element:
     return parent
 
 
-def _print_element(output: Output, title: str, element: etree._Element) -> int:
+def _print_element(output: CommandOutput, title: str, element: etree._Element) -> int:
     """Print an element below `title` or, for XML output, add it to the result document."""
     if output.root is not None:
         output.root.append(element)
@@ -180,17 +182,17 @@ def _print_element(output: Output, title: str, element: etree._Element) -> int:
 
 
 def _get_attr_or_cleanup(
-    output: Output, parsed: ParsedArgs, backend: Backend, ticket: str, kind: str, value: str
+    output: CommandOutput, parsed: ParsedArgs, backend: Backend, ticket: str, command: str, attribute_name: str
 ) -> int:
-    if kind == "get-attr":
+    if command == "get-attr":
         state = _ticket_state(backend, ticket)
-        attribute_value = state.get(value) if state is not None else None
+        attribute_value = state.get(attribute_name) if state is not None else None
         if attribute_value is None:
             attribute_value = parsed.get("default")
         if attribute_value is None:
-            raise CommandFailed(Exit.NOSUCH, f"Ticket '{ticket}' has no attribute '{value}'")
+            raise CommandFailed(Exit.NOSUCH, f"Ticket '{ticket}' has no attribute '{attribute_name}'")
         if output.is_xml:
-            output.add_element("attribute", name=value, value=attribute_value)
+            output.add_element("attribute", name=attribute_name, value=attribute_value)
         else:
             output.print_line(attribute_value)
         return 0
@@ -250,7 +252,9 @@ def parse_update(parsed: ParsedArgs) -> TicketUpdate:
     return update
 
 
-def _apply_update(output: Output, parsed: ParsedArgs, backend: Backend, ticket: str, update: TicketUpdate) -> int:
+def _apply_update(
+    output: CommandOutput, parsed: ParsedArgs, backend: Backend, ticket: str, update: TicketUpdate
+) -> int:
     if "force" not in parsed and update.has_grant_or_revoke:
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV,

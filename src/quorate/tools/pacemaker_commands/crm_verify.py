@@ -10,9 +10,9 @@ from lxml import etree
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib, CibError, validate
 from quorate.model.cib.acl import unsupported_xpaths
-from quorate.model.escaping import escape_one_line, invisible_names
+from quorate.model.escaping import escape_one_line, invisible_character_names
 from quorate.model.fencing.advice import fencing_findings
-from quorate.model.options.lookup import overruled_options, truncation_warnings
+from quorate.model.options.lookup import overruled_option_warnings, truncation_warnings
 from quorate.model.reports import Severity
 from quorate.model.words import in_words
 
@@ -21,7 +21,7 @@ from ..commands.retired import find_obsolete_settings
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
-from .output import Output, with_output
+from .output import CommandOutput, with_output
 
 # Scheduler messages that describe the cluster's current state rather than its configuration. They are not reported.
 _RUNTIME_CODES = frozenset(
@@ -51,7 +51,7 @@ TABLE = OptionTable(
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     data = _read_source(call, parsed)
     if (name := parsed.get("save-xml")) is not None:
         with open(call.resolve_path(name), "wb") as file:
@@ -65,7 +65,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
         ("notice", notices if show_findings else []),
     ):
         for text in texts:
-            output.note_error(f"{level}: {text}") if output.is_xml else call.print_error(f"{level}: {text}")
+            output.record_error(f"{level}: {text}") if output.is_xml else call.print_error(f"{level}: {text}")
     if not errors and not warnings:
         return 0
     summary = (
@@ -112,7 +112,7 @@ def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]
         (errors if report.severity is Severity.ERROR else warnings).append(str(report))
     for finding in find_obsolete_settings(cib.root):
         (errors if finding.is_error else warnings).append(finding.text)
-    warnings += map(str, overruled_options(cib.root))
+    warnings += map(str, overruled_option_warnings(cib.root))
     warnings += [f"{id}: {in_words(problem)}" for id, problem in unsupported_xpaths(cib.configuration)]
     if not errors:
         decisions = schedule(cib.root, int(now))
@@ -122,9 +122,11 @@ def verify_cib(data: bytes, now: float) -> tuple[list[str], list[str], list[str]
             if message.code in _RUNTIME_CODES or message.level == "info":
                 continue
             prefix = f"{message.object_id}: " if message.object_id and message.object_id not in message.text else ""
-            bucket = errors if message.level == "error" else notices if message.code in _NOTICE_CODES else warnings
-            if (text := f"{prefix}{message.text}") not in bucket:
-                bucket.append(text)
+            same_level_texts = (
+                errors if message.level == "error" else notices if message.code in _NOTICE_CODES else warnings
+            )
+            if (text := f"{prefix}{message.text}") not in same_level_texts:
+                same_level_texts.append(text)
         notices += dict.fromkeys(in_words(notice) for notice in truncation_warnings(cib.configuration))
         notices += _invisible_character_notices(cib)
         notices += map(in_words, fencing_findings(cib, int(now)))
@@ -144,7 +146,7 @@ def _invisible_character_notices(cib: Cib) -> Iterator[str]:
     path.
     """
     for pair in cib.configuration.iter("nvpair"):
-        if names := invisible_names(pair.get("value") or ""):
+        if names := invisible_character_names(pair.get("value") or ""):
             yield escape_one_line(
                 f"{pair.get('id')}: nobody can see {', '.join(names)} in the value of {pair.get('name')}"
             )

@@ -13,8 +13,8 @@ from ..commands import nodes, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
-from .output import Output, run_with_output
-from .times import check_times
+from .output import CommandOutput, run_with_output
+from .times import check_duration_options
 
 IDLE_PROBE_MS = 300  # an idle DC confirms that it is idle within this time
 _COMMAND_GROUP, _ADDITIONAL_GROUP = "Command Options", "Additional Options"
@@ -62,31 +62,31 @@ TABLE = OptionTable(
 
 @with_options(TABLE)
 def main(call: Invocation, parsed: ParsedArgs) -> int:
-    check_times(parsed, "timeout")
+    check_duration_options(parsed, "timeout")
     return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
 
 
-def _run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+def _run(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     command = parsed.last_of("status", "pacemakerd", "dc_lookup", "nodes", "kill", "health")
     if command is None:
         raise CommandFailed(Exit.USAGE, "No command given: see --help")
-    kind, value = command
+    operation, value = command
     with closing(open_backend(call)) as backend:
-        if kind == "nodes":
+        if operation == "nodes":
             return _print_nodes(parsed, output, backend, value)
         if not backend.live:
             raise CommandFailed(Exit.DISCONNECT, "This needs a running cluster; CIB_file or CIB_shadow is set")
-        if kind == "dc_lookup":
+        if operation == "dc_lookup":
             return _print_dc(parsed, output, backend)
-        if kind == "status":
+        if operation == "status":
             return _print_controller_state(parsed, output, backend, value)
-        if kind == "kill":
+        if operation == "kill":
             backend.request("shutdown", node=value)
             return 0
         return _print_daemon_status(call, output, backend)
 
 
-def _print_dc(parsed: ParsedArgs, output: Output, backend: Backend) -> int:
+def _print_dc(parsed: ParsedArgs, output: CommandOutput, backend: Backend) -> int:
     dc = backend.status(cib=False).dc
     if output.is_xml:
         element = output.add_element("dc")
@@ -101,13 +101,13 @@ def _print_dc(parsed: ParsedArgs, output: Output, backend: Backend) -> int:
     return 0
 
 
-def _print_controller_state(parsed: ParsedArgs, output: Output, backend: Backend, node: str) -> int:
+def _print_controller_state(parsed: ParsedArgs, output: CommandOutput, backend: Backend, node: str) -> int:
     status = backend.status(cib=False)
     member = next((n for n in status.nodes if n.name == node), None)
     if member is None:
         raise CommandFailed(Exit.NOSUCH, f"Node '{node}' is not known to the cluster")
     # the node is down, or its manager (the cluster daemon) is not a member
-    if not member.in_view or not member.manager:
+    if not member.in_view or not member.has_manager:
         raise CommandFailed(Exit.DISCONNECT, f"Controller on {node} does not answer: the node is not a member")
     if node == status.node:
         state = status.controller_state
@@ -130,7 +130,7 @@ def _remote_dc_state(backend: Backend) -> str:
     This node can only find out whether the DC is idle. That is enough for cluster shells, which wait for S_IDLE.
     """
     try:
-        resources.wait(backend, IDLE_PROBE_MS)
+        resources.wait_until_idle(backend, IDLE_PROBE_MS)
     except CommandFailed as failure:
         if failure.code != Exit.TIMEOUT:
             raise
@@ -138,7 +138,7 @@ def _remote_dc_state(backend: Backend) -> str:
     return "S_IDLE"
 
 
-def _print_daemon_status(call: Invocation, output: Output, backend: Backend) -> int:
+def _print_daemon_status(call: Invocation, output: CommandOutput, backend: Backend) -> int:
     backend.status(cib=False)  # only checks that the cluster answers
     timestamp = format_iso_time(call.wall_clock())
     if output.is_xml:
@@ -148,7 +148,7 @@ def _print_daemon_status(call: Invocation, output: Output, backend: Backend) -> 
     return 0
 
 
-def _print_nodes(parsed: ParsedArgs, output: Output, backend: Backend, kinds: str) -> int:
+def _print_nodes(parsed: ParsedArgs, output: CommandOutput, backend: Backend, kinds: str) -> int:
     selected_kinds = set(kinds.split(",")) if kinds and kinds != "all" else {"cluster", "guest", "remote"}
     unknown_kinds = selected_kinds - {"cluster", "guest", "remote", "all"}
     if unknown_kinds:

@@ -9,13 +9,20 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.model.time import Duration, add_duration, calendar_moment, format_utc_moment, parse_duration, parse_zoned
+from quorate.model.time import (
+    Duration,
+    add_duration,
+    calendar_moment,
+    format_utc_moment,
+    parse_duration,
+    parse_moment_with_zone,
+)
 from quorate.model.zones import UTC, Zone
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
-from .output import Output, with_output
+from .output import CommandOutput, with_output
 
 SECONDS_BEFORE_EPOCH = 62_135_596_800  # seconds from the first day of year 1 to 1970, as Pacemaker counts them
 EXIT_INVALID_INPUT = 2
@@ -56,17 +63,17 @@ TABLE = OptionTable(
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+def main(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     start = _requested_time(call, parsed)
     result_text = ""
     if start is not None:
         result_text = format_time(call, start[0], parsed)
         _print_result(output, "date", "Current date/time" if "now" in parsed else "Date", result_text)
     if (text := parsed.get("duration")) is not None:
-        span = _duration(text)
-        _print_result(output, "duration", "Duration", format_duration(span))
+        duration = _parse_duration_argument(text)
+        _print_result(output, "duration", "Duration", format_duration(duration))
         if start is not None:
-            end = time_after(*start, span)
+            end = time_after(*start, duration)
             result_text = format_time(call, end, parsed)
             _print_result(output, "duration_ends", "Duration ends at", format_time(call, end, parsed, start[1]))
     if (text := parsed.get("period")) is not None:
@@ -83,7 +90,7 @@ def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     return 0 if expected is None or expected == result_text else Exit.ERROR
 
 
-def _print_result(output: Output, tag: str, title: str, text: str) -> None:
+def _print_result(output: CommandOutput, tag: str, title: str, text: str) -> None:
     if output.root is None:
         output.print_line(f"{title}: {text}")
     else:
@@ -100,15 +107,15 @@ def _requested_time(call: Invocation, parsed: ParsedArgs) -> tuple[int, Zone] | 
 
 def parse_date(call: Invocation, text: str) -> tuple[int, Zone]:
     try:
-        return parse_zoned(text, call.now())
+        return parse_moment_with_zone(text, call.now())
     except ValueError as error:
         raise CommandFailed(EXIT_INVALID_INPUT, f"Invalid date/time specified: {text} ({error})") from None
 
 
-def time_after(moment: int, zone: Zone, span: Duration) -> int:
-    """Return the timestamp `span` after `moment`. Days and months follow the calendar in `zone`."""
+def time_after(timestamp: int, zone: Zone, duration: Duration) -> int:
+    """Return the timestamp `duration` after `timestamp`. Days and months follow the calendar in `zone`."""
     try:
-        end = add_duration(moment + zone.offset(moment), span)
+        end = add_duration(timestamp + zone.offset(timestamp), duration)
         calendar_moment(end)  # raises if the date is out of range
     except (ValueError, OverflowError):
         raise CommandFailed(EXIT_INVALID_INPUT, "That duration leaves the calendar: years are 1 to 9999") from None
@@ -124,31 +131,31 @@ def parse_period(call: Invocation, text: str) -> tuple[int, int]:
         )
     if start_text.startswith("P"):
         end = parse_date(call, end_text)
-        return time_after(*end, Duration(*(-part for part in _duration(start_text)))), end[0]
+        return time_after(*end, Duration(*(-part for part in _parse_duration_argument(start_text)))), end[0]
     start = parse_date(call, start_text)
-    return start[0], time_after(*start, _duration(end_text)) if end_text.startswith("P") else parse_date(
+    return start[0], time_after(*start, _parse_duration_argument(end_text)) if end_text.startswith("P") else parse_date(
         call, end_text
     )[0]
 
 
-def _duration(text: str) -> Duration:
+def _parse_duration_argument(text: str) -> Duration:
     try:
         return parse_duration(text)
     except ValueError as error:
         raise CommandFailed(EXIT_INVALID_INPUT, f"Invalid duration specified: {text} ({error})") from None
 
 
-def format_duration(span: Duration) -> str:
+def format_duration(duration: Duration) -> str:
     """Format a duration as Pacemaker does: years, months and days, then the time in seconds and spelled out."""
-    days = span.weeks * 7 + span.days
+    days = duration.weeks * 7 + duration.days
     text = ""
-    if span.years:
-        text += f"{span.years:4d} year{'s' if span.years != 1 else ''} "
-    if span.months:
-        text += f"{span.months:2d} month{'s' if span.months != 1 else ''} "
+    if duration.years:
+        text += f"{duration.years:4d} year{'s' if duration.years != 1 else ''} "
+    if duration.months:
+        text += f"{duration.months:2d} month{'s' if duration.months != 1 else ''} "
     if days:
         text += f"{days:2d} day{'s' if days != 1 else ''} "
-    seconds = span.hours * 3600 + span.minutes * 60 + span.seconds
+    seconds = duration.hours * 3600 + duration.minutes * 60 + duration.seconds
     if seconds:
         length = abs(seconds)
         parts = (("hour", length // 3600), ("minute", length // 60 % 60), ("second", length % 60))
@@ -158,18 +165,18 @@ def format_duration(span: Duration) -> str:
     return text
 
 
-def format_time(call: Invocation, moment: int, parsed: ParsedArgs, input_zone: Zone = UTC) -> str:
+def format_time(call: Invocation, timestamp: int, parsed: ParsedArgs, input_zone: Zone = UTC) -> str:
     """Format a timestamp according to the output options: in `input_zone` or, with --local, in the caller's zone."""
     if "seconds" in parsed:
-        return str(moment + SECONDS_BEFORE_EPOCH)
+        return str(timestamp + SECONDS_BEFORE_EPOCH)
     if "epoch" in parsed:
-        return str(moment)
-    offset = (call.zone() if "local" in parsed else input_zone).offset(moment)
+        return str(timestamp)
+    offset = (call.zone() if "local" in parsed else input_zone).offset(timestamp)
     minutes = abs(offset) // 60
     zone = f" {'-' if offset < 0 else '+'}{minutes // 60:02}:{minutes % 60:02}" if offset else "Z"
     if "ordinal" not in parsed and "week" not in parsed:
-        return format_utc_moment(moment + offset).removesuffix("Z") + zone
-    fields = calendar_moment(moment + offset)
+        return format_utc_moment(timestamp + offset).removesuffix("Z") + zone
+    fields = calendar_moment(timestamp + offset)
     clock = f"{fields.hours:02}:{fields.minutes:02}:{fields.seconds:02}{zone}"
     if "ordinal" in parsed:
         return f"{fields.years:04}-{fields.yeardays:03} {clock}"

@@ -16,13 +16,13 @@ from quorate.model.options import CLUSTER_OPTIONS, FENCING_OPTIONS, PRIMITIVE_OP
 from quorate.model.options.cluster import no_effect_options
 
 from ..options import PACEMAKER_VERSION
-from .output import Output
+from .output import CommandOutput
 
 
 class _OptionList(msgspec.Struct, frozen=True, kw_only=True):
     """One list of options, with its heading."""
 
-    agent: str  # the resource-agent name in the XML, which other tools rely on
+    agent_name: str  # the resource-agent name in the XML, which other tools rely on
     title: str
     description: str
     options: tuple[Option, ...]
@@ -45,33 +45,33 @@ def with_newer_names(options: Iterable[Option]) -> tuple[Option, ...]:
     )
 
 
-_LISTS = {
+_OPTION_LISTS = {
     "cluster": _OptionList(
-        agent="cluster-options",
+        agent_name="cluster-options",
         title="Cluster options",
         description="They apply to the whole cluster and are stored in crm_config, in a cluster_property_set. They "
         "are also called properties.",
         options=with_newer_names((*CLUSTER_OPTIONS, *no_effect_options())),
     ),
     "primitive": _OptionList(
-        agent="primitive-meta",
+        agent_name="primitive-meta",
         title="Meta attributes of primitive resources",
         description="They say what the cluster does with a resource. The agent does not need them.",
         options=with_newer_names(PRIMITIVE_OPTIONS),
     ),
     "fencing": _OptionList(
-        agent="fence-attributes",
+        agent_name="fence-attributes",
         title="Parameters of every fence device",
         description="Fence devices take them in addition to the parameters of their agents.",
         options=with_newer_names(FENCING_OPTIONS),
     ),
 }
-_TYPES = {ValueKind.TIME: "duration"}
+_TYPE_NAMES = {ValueKind.TIME: "duration"}
 
 
-def print_option_list(output: Output, kind: str, *, show_all: bool) -> int:
-    """Print a list of options. `kind` is a key of `_LISTS`."""
-    option_list = _LISTS[kind]
+def print_option_list(output: CommandOutput, kind: str, *, show_all: bool) -> int:
+    """Print a list of options. `kind` is a key of `_OPTION_LISTS`."""
+    option_list = _OPTION_LISTS[kind]
     if output.is_xml:
         _show_xml(output, option_list)
         return 0
@@ -88,7 +88,7 @@ def print_option_list(output: Output, kind: str, *, show_all: bool) -> int:
 
 
 def _type_name(option: Option) -> str:
-    return "string" if takes_time_or_keyword(option) else _TYPES.get(option.kind, option.kind.value)
+    return "string" if takes_time_or_keyword(option) else _TYPE_NAMES.get(option.kind, option.kind.value)
 
 
 def takes_time_or_keyword(option: Option) -> bool:
@@ -123,8 +123,8 @@ def _format_option(option: Option, indent: str) -> str:
     return "\n".join(indent + line for line in lines)
 
 
-def _show_xml(output: Output, option_list: _OptionList) -> None:
-    agent = output.add_element("resource-agent", name=option_list.agent, version=PACEMAKER_VERSION)
+def _show_xml(output: CommandOutput, option_list: _OptionList) -> None:
+    agent = output.add_element("resource-agent", name=option_list.agent_name, version=PACEMAKER_VERSION)
     etree.SubElement(agent, "version").text = "1.1"
     add_descriptions(agent, option_list.title, option_list.description)
     parameters = etree.SubElement(agent, "parameters")
@@ -142,6 +142,6 @@ def _show_xml(output: Output, option_list: _OptionList) -> None:
             etree.SubElement(content, "option", value=word)
 
 
-def add_descriptions(element: etree._Element, short: str, long: str) -> None:
-    etree.SubElement(element, "longdesc", lang="en").text = long or short
-    etree.SubElement(element, "shortdesc", lang="en").text = short
+def add_descriptions(element: etree._Element, short_description: str, long_description: str) -> None:
+    etree.SubElement(element, "longdesc", lang="en").text = long_description or short_description
+    etree.SubElement(element, "shortdesc", lang="en").text = short_description

@@ -17,7 +17,7 @@ from ..options import OptionTable, ParsedArgs, with_options
 API_VERSION = "2.25"  # the version of the output schema (api-result.rng) that is printed
 
 
-class Output:
+class CommandOutput:
     """A command's output: its format (`--output-as`), its destination (`--output-to`) and, for XML, the result
     document.
     """
@@ -33,7 +33,7 @@ class Output:
         self.root: etree._Element | None = None
         self.errors: list[str] = []
         if self.format == "xml":
-            self.root = new_result(call)
+            self.root = new_result_document(call)
 
     @property
     def is_xml(self) -> bool:
@@ -43,7 +43,7 @@ class Output:
         assert self.root is not None
         return etree.SubElement(self.root, tag, attributes)
 
-    def note_error(self, text: str) -> None:
+    def record_error(self, text: str) -> None:
         """Record an error message for the XML result, without making the command fail."""
         self.errors.append(text)
 
@@ -59,7 +59,7 @@ class Output:
         self.call.print_value(text)
 
 
-def new_result(call: Invocation) -> etree._Element:
+def new_result_document(call: Invocation) -> etree._Element:
     """Create the root element of a result document."""
     root = etree.Element("pacemaker-result")
     root.set("api-version", API_VERSION)
@@ -67,7 +67,7 @@ def new_result(call: Invocation) -> etree._Element:
     return root
 
 
-def finish_result(root: etree._Element, code: int, errors: tuple[str, ...] = ()) -> str:
+def finish_result_document(root: etree._Element, code: int, errors: tuple[str, ...] = ()) -> str:
     """Add the final status and any errors to a result document, and return it as text."""
     status = etree.SubElement(root, "status", code=str(int(code)), message=exit_description(code))
     if errors:
@@ -96,10 +96,14 @@ class FileSink:
 
 
 def run_with_output(
-    call: Invocation, parsed: ParsedArgs, body: Callable[[Output], int], *, formats: tuple[str, ...] = ("text", "xml")
+    call: Invocation,
+    parsed: ParsedArgs,
+    body: Callable[[CommandOutput], int],
+    *,
+    formats: tuple[str, ...] = ("text", "xml"),
 ) -> int:
     """Run `body`; with XML, failures become part of the document. With --output-to, text goes to that file."""
-    output = Output(call, parsed, formats=formats)
+    output = CommandOutput(call, parsed, formats=formats)
     file_sink: FileSink | None = None
     if output.destination and output.destination != "-":
         try:
@@ -112,11 +116,11 @@ def run_with_output(
             return body(output)
         try:
             code = body(output)
-            call.out.write(finish_result(output.root, code, tuple(output.errors)))
+            call.out.write(finish_result_document(output.root, code, tuple(output.errors)))
             return code
         except CommandFailed as failure:
             texts = (*output.errors, f"{call.name}: {failure.message}") if failure.message else tuple(output.errors)
-            call.out.write(finish_result(output.root, failure.code, texts))
+            call.out.write(finish_result_document(output.root, failure.code, texts))
             return failure.code
     finally:
         if file_sink is not None:
@@ -125,8 +129,8 @@ def run_with_output(
 
 def with_output(
     table: OptionTable,
-) -> Callable[[Callable[[Invocation, ParsedArgs, Output], int]], Callable[[Invocation], int]]:
-    """Like `with_options`, for a function that also takes an `Output`. The function runs under `run_with_output`."""
+) -> Callable[[Callable[[Invocation, ParsedArgs, CommandOutput], int]], Callable[[Invocation], int]]:
+    """Like `with_options`, for a function that also takes an `CommandOutput`. The function runs under `run_with_output`."""
     return lambda run: with_options(table)(
         lambda call, parsed: run_with_output(call, parsed, lambda output: run(call, parsed, output))
     )

@@ -45,14 +45,14 @@ _CONTROLD_OPTIONS = frozenset(
         "stonith-max-attempts",
     }
 )
-_TYPES = {ValueKind.SCORE: "string"}  # types that the schema does not know
+_SUBSTITUTE_TYPE_NAMES = {ValueKind.SCORE: "string"}  # types that the schema does not know
 
 
-class _Daemon(msgspec.Struct, frozen=True, kw_only=True):
+class _DaemonMetadata(msgspec.Struct, frozen=True, kw_only=True):
     """The short and long description of a daemon, and a function that returns its options."""
 
-    short: str
-    long: str
+    short_description: str
+    long_description: str
     options: Callable[[], tuple[Option, ...]]
 
 
@@ -61,24 +61,24 @@ def _cluster_options(is_selected: Callable[[str], bool]) -> tuple[Option, ...]:
 
 
 _DAEMONS = {
-    "pacemaker-based": _Daemon(
-        short="Options of the configuration",
-        long="Cluster options for access to the configuration",
+    "pacemaker-based": _DaemonMetadata(
+        short_description="Options of the configuration",
+        long_description="Cluster options for access to the configuration",
         options=lambda: _cluster_options(lambda name: name in _BASED_OPTIONS),
     ),
-    "pacemaker-controld": _Daemon(
-        short="Options of the controller",
-        long="Cluster options for how nodes join and execute decisions",
+    "pacemaker-controld": _DaemonMetadata(
+        short_description="Options of the controller",
+        long_description="Cluster options for how nodes join and execute decisions",
         options=lambda: _cluster_options(lambda name: name in _CONTROLD_OPTIONS),
     ),
-    "pacemaker-fenced": _Daemon(
-        short="Parameters of every fence device",
-        long="Fence devices take them in addition to the parameters of their agents.",
+    "pacemaker-fenced": _DaemonMetadata(
+        short_description="Parameters of every fence device",
+        long_description="Fence devices take them in addition to the parameters of their agents.",
         options=lambda: with_newer_names(FENCING_OPTIONS),
     ),
-    "pacemaker-schedulerd": _Daemon(
-        short="Options of the scheduler",
-        long="Cluster options for what runs where",
+    "pacemaker-schedulerd": _DaemonMetadata(
+        short_description="Options of the scheduler",
+        long_description="Cluster options for what runs where",
         options=lambda: _cluster_options(lambda name: name not in _BASED_OPTIONS | _CONTROLD_OPTIONS),
     ),
 }
@@ -107,7 +107,7 @@ def _format_metadata(name: str) -> str:
     daemon = _DAEMONS[name]
     agent = etree.Element("resource-agent", name=name, version=PACEMAKER_VERSION)
     etree.SubElement(agent, "version").text = "1.1"
-    add_descriptions(agent, daemon.short, daemon.long)
+    add_descriptions(agent, daemon.short_description, daemon.long_description)
     parameters = etree.SubElement(agent, "parameters")
     for option in daemon.options():
         element = etree.SubElement(parameters, "parameter", name=option.name)
@@ -115,7 +115,7 @@ def _format_metadata(name: str) -> str:
             etree.SubElement(element, "deprecated")
         prefix = _ADVANCED_PREFIX if option.advanced else ""
         add_descriptions(element, prefix + option.summary, prefix + (option.description or option.summary))
-        kind = "string" if takes_time_or_keyword(option) else _TYPES.get(option.kind, option.kind.value)
+        kind = "string" if takes_time_or_keyword(option) else _SUBSTITUTE_TYPE_NAMES.get(option.kind, option.kind.value)
         content = etree.SubElement(element, "content", type=kind)
         if option.default is not None:
             content.set("default", option.default)

@@ -19,17 +19,17 @@ from ..commands import agent_actions, agents, resources
 from ..commands.agent_actions import AgentCall, AgentResult
 from ..failure import CommandFailed, Exit, NotFound, exit_description
 from ..invocation import Invocation
-from ..monitor.resources import nodes_of
+from ..monitor.resources import active_nodes_of
 from ..options import ParsedArgs
-from .output import Output
-from .times import option_ms
+from .output import CommandOutput
+from .times import duration_option_ms
 
 DEFAULT_TIMEOUT_MS = 20_000
 
 
-def show_agent_info(call: Invocation, output: Output, kind: str, value: str) -> int:
+def show_agent_info(call: Invocation, output: CommandOutput, operation: str, value: str) -> int:
     """Print the result of --show-metadata or of one of the --list-* options for agents."""
-    if kind == "show-metadata":
+    if operation == "show-metadata":
         text = agents.metadata(call.environ, value)
         if output.is_xml:
             output.add_element("metadata").text = etree.CDATA(text)
@@ -37,22 +37,22 @@ def show_agent_info(call: Invocation, output: Output, kind: str, value: str) -> 
             call.out.write(text if text.endswith("\n") else text + "\n")
         return 0
     standard, _, provider = value.partition(":")
-    if kind == "list-standards":
-        names, title, not_found_text = agents.standards(), "standards", "No standards found"
-    elif kind == "list-ocf-providers":
-        names, title, not_found_text = agents.providers(call.environ), "providers", "No OCF providers found"
-    elif kind == "list-ocf-alternatives":
-        names, title = agents.providers(call.environ, value), "providers"
+    if operation == "list-standards":
+        names, title, not_found_text = agents.list_standards(), "standards", "No standards found"
+    elif operation == "list-ocf-providers":
+        names, title, not_found_text = agents.list_providers(call.environ), "providers", "No OCF providers found"
+    elif operation == "list-ocf-alternatives":
+        names, title = agents.list_providers(call.environ, value), "providers"
         not_found_text = f"No OCF providers found for {value}"
     else:
-        names, title = agents.agents(call.environ, standard, provider or None), "agents"
+        names, title = agents.list_agents(call.environ, standard, provider or None), "agents"
         not_found_text = f"No agents found for standard '{standard}'" + (
             f" and provider '{provider}'" if provider else ""
         )
     if not names:
-        code = Exit.NOSUCH if kind == "list-ocf-alternatives" else Exit.ERROR
+        code = Exit.NOSUCH if operation == "list-ocf-alternatives" else Exit.ERROR
         raise CommandFailed(code, f"{not_found_text}\nError performing operation: {exit_description(code)}")
-    if output.is_xml and kind == "list-standards":
+    if output.is_xml and operation == "list-standards":
         parent = output.add_element("list", name=title, count=str(len(names)))
         for name in names:
             etree.SubElement(parent, "item").text = name
@@ -61,7 +61,7 @@ def show_agent_info(call: Invocation, output: Output, kind: str, value: str) -> 
             "list-agents": {"standard": standard, "provider": provider},
             "list-ocf-providers": {"standard": "ocf"},
             "list-ocf-alternatives": {"for": value},
-        }[kind]
+        }[operation]
         parent = output.add_element(title, **{key: text for key, text in attributes.items() if text})
         for name in names:
             etree.SubElement(parent, title.rstrip("s")).text = name
@@ -82,7 +82,7 @@ def parse_overrides(args: list[str]) -> dict[str, str]:
     return values
 
 
-def validate_agent(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+def validate_agent(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     """Run --validate for an agent given by --class, --provider, --agent and --option, rather than for a configured
     resource.
     """
@@ -97,30 +97,38 @@ def validate_agent(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
         resource=None,
         parameters=parse_overrides(parsed.get_all("option")),
     )
-    return _run(call, parsed, output, agent_call, parsed.get_text("validate"))
+    return _run_agent_and_report(call, parsed, output, agent_call, parsed.get_text("validate"))
 
 
 def run_for_resource(
-    call: Invocation, parsed: ParsedArgs, output: Output, ws: WorkingSet, kind: str, level: str, node: str
+    call: Invocation,
+    parsed: ParsedArgs,
+    output: CommandOutput,
+    ws: WorkingSet,
+    operation: str,
+    check_level: str,
+    node: str,
 ) -> int:
     """Run an agent action by hand for a configured resource (--force-* and --validate)."""
-    rsc = resources.require(ws, parsed.get_text("resource"))
-    agent_call = agent_actions.build_agent_call(ws, rsc, kind, parse_overrides(parsed.positionals), node)
+    rsc = resources.require_resource(ws, parsed.get_text("resource"))
+    agent_call = agent_actions.build_agent_call(ws, rsc, operation, parse_overrides(parsed.positionals), node)
     if (
-        kind in ("force-start", "force-promote", "force-demote")
+        operation in ("force-start", "force-promote", "force-demote")
         and rsc.enclosing_clone is not None
         and "force" not in parsed
     ):
-        if any(n.name == node for n in nodes_of(rsc)):
+        if any(n.name == node for n in active_nodes_of(rsc)):
             raise CommandFailed(
-                Exit.UNSAFE, f"It is not safe to {kind} {rsc.id} here: the cluster claims it is already active"
+                Exit.UNSAFE, f"It is not safe to {operation} {rsc.id} here: the cluster claims it is already active"
             )
-    return _run(call, parsed, output, agent_call, level)
+    return _run_agent_and_report(call, parsed, output, agent_call, check_level)
 
 
-def _run(call: Invocation, parsed: ParsedArgs, output: Output, agent_call: AgentCall, level: str) -> int:
-    timeout_ms = option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS)
-    result = agent_actions.run_agent(agent_call, call.environ, timeout_s=timeout_ms / 1000, level=level)
+def _run_agent_and_report(
+    call: Invocation, parsed: ParsedArgs, output: CommandOutput, agent_call: AgentCall, check_level: str
+) -> int:
+    timeout_ms = duration_option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS)
+    result = agent_actions.run_agent(agent_call, call.environ, timeout_s=timeout_ms / 1000, check_level=check_level)
     if output.is_xml:
         _add_xml_result(output, agent_call, result)
     else:
@@ -130,7 +138,7 @@ def _run(call: Invocation, parsed: ParsedArgs, output: Output, agent_call: Agent
     return 0
 
 
-def _print_text_result(output: Output, agent_call: AgentCall, result: AgentResult) -> None:
+def _print_text_result(output: CommandOutput, agent_call: AgentCall, result: AgentResult) -> None:
     target = f" for {agent_call.resource} ({agent_call.spec})" if agent_call.resource else f" ({agent_call.spec})"
     if result.timed_out:
         output.print_line(f"Operation {agent_call.action}{target} could not be executed (Timed Out)")
@@ -141,7 +149,7 @@ def _print_text_result(output: Output, agent_call: AgentCall, result: AgentResul
             output.print_lines(part)
 
 
-def _add_xml_result(output: Output, agent_call: AgentCall, result: AgentResult) -> None:
+def _add_xml_result(output: CommandOutput, agent_call: AgentCall, result: AgentResult) -> None:
     element = output.add_element("resource-agent-action", action=agent_call.action)
     element.set("class", agent_call.standard)
     element.set("type", agent_call.agent)
@@ -160,13 +168,13 @@ def _add_xml_result(output: Output, agent_call: AgentCall, result: AgentResult) 
                 etree.SubElement(command, "output", source=source).text = part
 
 
-def show_digests(output: Output, ws: WorkingSet, name: str, node: str, overrides: dict[str, str]) -> int:
+def show_digests(output: CommandOutput, ws: WorkingSet, name: str, node: str, overrides: dict[str, str]) -> int:
     """Print the digests by which the cluster detects parameter changes, for a start of the resource on `node`.
 
     `overrides` replaces parameter values. If it sets CRM_meta_interval (in milliseconds), the digests are those of a
     recurring operation, which also include the timeout.
     """
-    rsc = resources.require(ws, name, anonymous=True)
+    rsc = resources.require_resource(ws, name, anonymous=True)
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, f"Digests exist for primitive resources only, not for {name}")
     if node not in ws.node_by_name:
@@ -176,7 +184,7 @@ def show_digests(output: Output, ws: WorkingSet, name: str, node: str, overrides
     private_names, restart_names = _recorded_parameter_sets(ws, rsc.history_id, node)
     if rsc.agent_class == "stonith":
         private_names |= {name for name in values if names_a_secret(name)}
-    rows = [
+    digest_entries = [
         ("all", "all parameters", operation_digest(values, interval_ms=interval_ms), values),
         (
             "nonprivate",
@@ -187,7 +195,7 @@ def show_digests(output: Output, ws: WorkingSet, name: str, node: str, overrides
     ]
     if restart_names is not None:
         included_values = {k: v for k, v in values.items() if k in restart_names}
-        rows.append(
+        digest_entries.append(
             ("nonreloadable", "non-reloadable parameters", restart_digest(values, restart_names), included_values)
         )
     parent = (
@@ -195,7 +203,7 @@ def show_digests(output: Output, ws: WorkingSet, name: str, node: str, overrides
         if output.is_xml
         else None
     )
-    for kind, text, digest, included_values in rows:
+    for kind, text, digest, included_values in digest_entries:
         if parent is None:
             output.print_line(f"{digest} ({text})")
             continue

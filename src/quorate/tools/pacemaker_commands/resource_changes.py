@@ -7,21 +7,21 @@ from contextlib import closing
 from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
-from quorate.model.cib.status import has_failed
+from quorate.model.cib.status import is_failed_result
 from quorate.model.entries import matches_resource
-from quorate.model.options import RESOURCE_BY_NAME, check_resource_option
+from quorate.model.options import RESOURCE_OPTIONS_BY_NAME, check_resource_option
 from quorate.model.options.lookup import misspelling_hint, truncation_warning
-from quorate.model.sentences import Said
+from quorate.model.sentences import LocalizedText
 from quorate.model.values import parse_integer
 from quorate.model.words import in_words
 from quorate.tools.monitor.formatting import format_iso_time
 
 from ..backends import Backend, open_backend
 from ..commands import constraints, parameters, resources
-from ..commands.resources import ELEMENT, META, clear_history
+from ..commands.resources import META, XML_ATTRIBUTES, clear_operation_history
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from .output import Output
+from .output import CommandOutput
 from .resource_request import OperationContext
 
 
@@ -29,7 +29,7 @@ def set_parameter(context: OperationContext) -> int:
     value = context.parsed.get("parameter-value")
     if not value:
         raise CommandFailed(Exit.USAGE, "You need to supply a value with the -v option")
-    if context.parameter_kind == ELEMENT:
+    if context.parameter_kind == XML_ATTRIBUTES:
         resources.set_element_attribute(context.backend, context.resource_id, context.argument, value)
         context.print_info(f"Set attribute: name={context.argument} value={value}")
         return 0
@@ -50,10 +50,10 @@ def set_parameter(context: OperationContext) -> int:
         _add_settings_xml(context.output.add_element("resource-settings"), changes)
     if context.parameter_kind == META:
         problem = check_resource_option(context.argument, value, context.resource_id)
-        warnings: tuple[Said | None, ...] = (
-            problem.what if problem is not None else None,
-            misspelling_hint(context.argument, RESOURCE_BY_NAME),
-            truncation_warning(RESOURCE_BY_NAME, context.argument, value),
+        warnings: tuple[LocalizedText | None, ...] = (
+            problem.problem if problem is not None else None,
+            misspelling_hint(context.argument, RESOURCE_OPTIONS_BY_NAME),
+            truncation_warning(RESOURCE_OPTIONS_BY_NAME, context.argument, value),
         )
         for warning in warnings:
             if warning is not None:
@@ -64,7 +64,7 @@ def set_parameter(context: OperationContext) -> int:
         and "set-name" not in context.parsed
         and "nvpair" not in context.parsed
     ):
-        parameters.require_effective(context.load_working_set(), context.resource_id, context.argument, value)
+        parameters.require_meta_in_effect(context.load_working_set(), context.resource_id, context.argument, value)
     return 0
 
 
@@ -75,22 +75,24 @@ def _report_changes(context: OperationContext, verb: str, changes: list[paramete
                 context.output.print_lines(change.note)
         set_text = f" set={change.set_id}" if change.set_id else ""
         value = f" value={change.value}" if change.value is not None else ""
-        context.print_info(f"{verb} '{change.owner}' option: id={change.id}{set_text} name={change.name}{value}")
+        context.print_info(
+            f"{verb} '{change.resource_id}' option: id={change.pair_id}{set_text} name={change.name}{value}"
+        )
 
 
 def _add_settings_xml(parent: etree._Element, changes: list[parameters.ParameterChange]) -> None:
     """Add each changed nvpair to the XML result, nested in its resource and attribute set as in the configuration."""
     for change in changes:
-        owner = etree.SubElement(parent, change.tag, id=change.owner)
+        owner = etree.SubElement(parent, change.resource_tag, id=change.resource_id)
         pair = etree.SubElement(
-            etree.SubElement(owner, change.kind, id=change.containing_set_id), "nvpair", id=change.id
+            etree.SubElement(owner, change.set_tag, id=change.containing_set_id), "nvpair", id=change.pair_id
         )
         pair.set("name", change.name)
         pair.set("value", change.value or "")
 
 
 def delete_parameter(context: OperationContext) -> int:
-    if context.parameter_kind == ELEMENT:
+    if context.parameter_kind == XML_ATTRIBUTES:
         if resources.set_element_attribute(context.backend, context.resource_id, context.argument, None):
             context.print_info(f"Deleted attribute: {context.argument}")
         return 0
@@ -107,7 +109,7 @@ def delete_parameter(context: OperationContext) -> int:
     return 0
 
 
-def delete(context: OperationContext) -> int:
+def delete_resource(context: OperationContext) -> int:
     tag = context.parsed.get("resource-type")
     if tag is None:
         raise CommandFailed(
@@ -125,7 +127,7 @@ def _announce_expiry(context: OperationContext) -> int | None:
     return until
 
 
-def _warn_about_ban(context: OperationContext, ban: constraints.Ban | None) -> None:
+def _warn_about_ban(context: OperationContext, ban: constraints.CreatedBan | None) -> None:
     if ban is None or context.output.is_xml or "quiet" in context.parsed:
         return
     verb = "being promoted" if ban.promoted else "running"
@@ -137,20 +139,22 @@ def _warn_about_ban(context: OperationContext, ban: constraints.Ban | None) -> N
     )
 
 
-def move(context: OperationContext) -> int:
+def move_resource(context: OperationContext) -> int:
     ws = context.load_working_set()
-    rsc = resources.require_whole(ws, context.resource_id)
+    rsc = resources.require_whole_resource(ws, context.resource_id)
     promoted_only = "promoted" in context.parsed
     if context.node is None:
         _warn_about_ban(
             context,
-            constraints.move_away(context.backend, ws, rsc, promoted=promoted_only, until=_announce_expiry(context)),
+            constraints.ban_from_current_node(
+                context.backend, ws, rsc, promoted=promoted_only, until=_announce_expiry(context)
+            ),
         )
         return 0
     constraints.require_node(ws, context.node)
     _warn_about_ban(
         context,
-        constraints.move(
+        constraints.move_resource(
             context.backend,
             ws,
             rsc,
@@ -163,48 +167,50 @@ def move(context: OperationContext) -> int:
     return 0
 
 
-def ban(context: OperationContext) -> int:
+def ban_resource(context: OperationContext) -> int:
     ws = context.load_working_set()
-    rsc = resources.require_whole(ws, context.resource_id)
+    rsc = resources.require_whole_resource(ws, context.resource_id)
     promoted_only = "promoted" in context.parsed
     if context.node is None:
-        new_ban = constraints.move_away(
+        new_ban = constraints.ban_from_current_node(
             context.backend, ws, rsc, promoted=promoted_only, until=_announce_expiry(context)
         )
     else:
         constraints.require_node(ws, context.node)
-        new_ban = constraints.ban(
+        new_ban = constraints.ban_resource(
             context.backend, ws, rsc, context.node, promoted=promoted_only, until=_announce_expiry(context)
         )
     _warn_about_ban(context, new_ban)
     return 0
 
 
-def clear_expired(call: Invocation, output: Output, node: str | None) -> int:
+def clear_expired_moves_and_bans(call: Invocation, output: CommandOutput, node: str | None) -> int:
     """Remove the expired moves and bans of all resources."""
     with closing(open_backend(call)) as backend:
         ws = resources.load_working_set(backend, call.now())
         if node is not None:
             node = constraints.require_node(ws, node)
         for rsc in ws.resources:
-            for id in constraints.clear(backend, ws, rsc.id, node=None, force=False, expired=True):
+            for id in constraints.clear_move_constraints(
+                backend, ws, rsc.id, node=None, force=False, only_expired=True
+            ):
                 if not output.is_xml:
                     output.print_line(f"Removing constraint: {id}")
     return 0
 
 
-def clear(context: OperationContext) -> int:
+def clear_moves_and_bans(context: OperationContext) -> int:
     ws = context.load_working_set()
-    resources.require(ws, context.resource_id, anonymous=True)
+    resources.require_resource(ws, context.resource_id, anonymous=True)
     if context.node is not None:
         constraints.require_node(ws, context.node)
-    removed_ids = constraints.clear(
+    removed_ids = constraints.clear_move_constraints(
         context.backend,
         ws,
         context.resource_id,
         node=context.node,
         force="force" in context.parsed,
-        expired="expired" in context.parsed,
+        only_expired="expired" in context.parsed,
     )
     for id in removed_ids:
         if not context.output.is_xml:
@@ -222,7 +228,7 @@ def clear_all_history(
     backend: Backend, resource: str | None, node: str | None, operation: str | None, interval_ms: int | None
 ) -> None:
     """Clear the whole operation history, not only the failures. An argument that is None matches everything."""
-    clear_history(
+    clear_operation_history(
         backend, resource=resource, node=node, operation=operation, interval_ms=interval_ms, failures_only=False
     )
 
@@ -237,8 +243,8 @@ def clear_failures(
 ) -> None:
     """Clear the matching failures, and the whole history of each resource that is still failing."""
     for failing_resource, failing_node in _failing_resources(ws, resource, node, operation, interval_ms):
-        clear_history(backend, resource=failing_resource, node=failing_node, failures_only=False)
-    clear_history(
+        clear_operation_history(backend, resource=failing_resource, node=failing_node, failures_only=False)
+    clear_operation_history(
         backend, resource=resource, node=node, operation=operation, interval_ms=interval_ms, failures_only=True
     )
 
@@ -249,15 +255,15 @@ def _failing_resources(
     """Return (resource, node) for each matching recurring operation whose last result was a failure."""
     pairs = []
     for state in ws.cib.iterfind("status/node_state"):
-        name = state.get("uname", "")
-        if node not in (None, name):
+        node_name = state.get("uname", "")
+        if node not in (None, node_name):
             continue
         for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):
-            id = entry.get("id", "")
-            if matches_resource(resource, id) and any(
+            resource_id = entry.get("id", "")
+            if matches_resource(resource, resource_id) and any(
                 _is_failing(record, operation, interval_ms) for record in entry.iterfind("lrm_rsc_op")
             ):
-                pairs.append((id, name))
+                pairs.append((resource_id, node_name))
     return pairs
 
 
@@ -269,7 +275,7 @@ def _is_failing(record: etree._Element, operation: str | None, interval_ms: int 
         or interval_ms not in (None, _parse_int_or_zero(interval))
     ):
         return False
-    return has_failed(
+    return is_failed_result(
         _parse_int_or_zero(record.get("rc-code")),
         _parse_int_or_zero(record.get("op-status")),
         record.get("transition-key", ""),

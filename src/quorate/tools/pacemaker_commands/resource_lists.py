@@ -6,8 +6,8 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.core.scheduler import WorkingSet, refused_resources
-from quorate.core.scheduler.constraints.defence import OPTION, REFUSED
+from quorate.core.scheduler import WorkingSet, resources_refused_without_protection
+from quorate.core.scheduler.constraints.defence import REFUSED, TWO_NODE_DEFENCE_OPTION
 from quorate.core.scheduler.facts.options import update_node_health
 from quorate.core.scheduler.working_set import Requires, Resource, ResourceVariant, Role
 from quorate.core.scheduler.working_set.parts import replicas_of
@@ -22,36 +22,36 @@ from ..failure import NotFound
 from ..monitor.options import DisplayOptions
 from ..monitor.resource_text import ResourceListWriter
 from ..monitor.resources import (
-    all_managed,
+    active_nodes_of,
     current_node,
     display_id,
     format_primitive,
     is_active,
     is_bundle_connection,
     is_disabled,
-    nodes_of,
+    is_fully_managed,
 )
 from ..monitor.status import ClusterStatus
 from ..monitor.xml import add_resource_element, add_resources
-from .output import Output, serialize
+from .output import CommandOutput, serialize
 
 
 def _status(ws: WorkingSet) -> ClusterStatus:
     return ClusterStatus(ws=ws, now=ws.now, options=DisplayOptions(inactive=True))
 
 
-def show_all(output: Output, ws: WorkingSet) -> int:
+def show_resource_list(output: CommandOutput, ws: WorkingSet) -> int:
     if output.root is not None:
         add_resources(output.root, _status(ws))
         return 0
-    lines = ListWriter()
-    ResourceListWriter(ws, lines, DisplayOptions(inactive=True), with_nodes=False).write_list()
-    output.call.out.write(lines.text)
+    writer = ListWriter()
+    ResourceListWriter(ws, writer, DisplayOptions(inactive=True), with_nodes=False).write_list()
+    output.call.out.write(writer.text)
     return 0
 
 
-def show_raw(output: Output, ws: WorkingSet) -> int:
-    names = resources.raw_names(ws)
+def show_resource_ids(output: CommandOutput, ws: WorkingSet) -> int:
+    names = resources.all_primitive_ids(ws)
     if output.is_xml:
         parent = output.add_element("list", name="resource names", count=str(len(names)))
         for name in names:
@@ -73,7 +73,7 @@ _CTS_CONSTANT_BITS = 0x48100  # bits that are set for every resource
 _CTS_REQUIRES_BITS = {Requires.QUORUM: 0x10000000, Requires.FENCING: 0x20000000, Requires.UNFENCING: 0x40000000}
 
 
-def show_cts(output: Output, ws: WorkingSet) -> int:
+def show_cts(output: CommandOutput, ws: WorkingSet) -> int:
     """Print the resources and colocations for --list-cts, in the format that Pacemaker's Cluster Test Suite reads."""
     if output.is_xml:
         return 0  # Pacemaker has no XML output for this
@@ -85,7 +85,7 @@ def show_cts(output: Output, ws: WorkingSet) -> int:
     return 0
 
 
-def _print_cts_resource(output: Output, rsc: Resource) -> None:
+def _print_cts_resource(output: CommandOutput, rsc: Resource) -> None:
     flags = (
         _CTS_CONSTANT_BITS
         | sum(bit for name, bit in _CTS_FLAG_BITS if getattr(rsc, name))
@@ -96,11 +96,13 @@ def _print_cts_resource(output: Output, rsc: Resource) -> None:
     if rsc.is_remote_connection:
         flags |= 0x4000 if is_bundle_connection(rsc) else 0x800000
     # `fillers` are the resources inside this one, so this tests whether it is a container
-    if rsc.fillers or (rsc.parent is not None and any(rsc is replica.container for replica in replicas_of(rsc.parent))):
+    if rsc.contained_resources or (
+        rsc.parent is not None and any(rsc is replica.container for replica in replicas_of(rsc.parent))
+    ):
         flags |= 0x8000000
     if rsc.unique or rsc.enclosing_clone is None and rsc.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP):
         flags |= 0x20
-    node = current_node(rsc) if rsc.kind is ResourceVariant.PRIMITIVE else next(iter(nodes_of(rsc)), None)
+    node = current_node(rsc) if rsc.kind is ResourceVariant.PRIMITIVE else next(iter(active_nodes_of(rsc)), None)
     if rsc.kind is ResourceVariant.BUNDLE:  # a bundle runs where its containers run
         node = next(
             (replica.container.running_on[0] for replica in reversed(replicas_of(rsc)) if replica.container.running_on),
@@ -127,11 +129,11 @@ def _print_cts_resource(output: Output, rsc: Resource) -> None:
             _print_cts_resource(output, child)
 
 
-def show_operations(output: Output, ws: WorkingSet, name: str, node: str | None, *, active_only: bool) -> int:
+def show_operations(output: CommandOutput, ws: WorkingSet, name: str, node: str | None, *, active_only: bool) -> int:
     if node is not None and node not in ws.node_by_name:
         raise NotFound(f"Node '{node}' not found")
     parent: etree._Element | None = None
-    for op in resources.operations(ws, resource=name or None, node=node, active=active_only):
+    for op in resources.recorded_operations(ws, resource=name or None, node=node, since_last_start=active_only):
         if output.is_xml:
             parent = output.add_element("operations") if parent is None else parent
             element = etree.SubElement(
@@ -164,8 +166,8 @@ def show_operations(output: Output, ws: WorkingSet, name: str, node: str | None,
     return 0
 
 
-def show_xml(output: Output, ws: WorkingSet, backend: Backend, name: str, *, raw: bool) -> int:
-    rsc = resources.require(ws, name)
+def show_xml(output: CommandOutput, ws: WorkingSet, backend: Backend, name: str, *, raw: bool) -> int:
+    rsc = resources.require_resource(ws, name)
     element = rsc.xml
     if raw and rsc.config_xml is not None:  # the XML as configured, which differs only if there is a template
         element = rsc.config_xml
@@ -174,7 +176,7 @@ def show_xml(output: Output, ws: WorkingSet, backend: Backend, name: str, *, raw
         _order_template_attributes(element_copy, ws)
     if not (raw and rsc.config_xml is not None) and rsc.enclosing_clone is not None:
         for part in element_copy.iter("primitive", "group"):
-            part.set("clone", "0" if rsc.number < 0 else str(rsc.number))
+            part.set("clone", "0" if rsc.instance_number < 0 else str(rsc.instance_number))
     text = serialize(element_copy)
     if output.root is not None:
         parent = output.add_element("resource_config")
@@ -190,7 +192,7 @@ def show_xml(output: Output, ws: WorkingSet, backend: Backend, name: str, *, raw
         return 0
     lines = ListWriter()
     writer = ResourceListWriter(ws, lines, DisplayOptions(inactive=False))
-    writer.write(rsc, None)
+    writer.write_resource(rsc, None)
     for line in lines.lines:
         if not line.endswith(":"):  # skip the heading lines of collective resources
             output.print_line(line.lstrip().removeprefix("* "))
@@ -215,16 +217,16 @@ def _order_template_attributes(element: etree._Element, ws: WorkingSet) -> None:
             element.set(str(name), own_attributes[name])
 
 
-def show_parameter(output: Output, ws: WorkingSet, name: str, parameter: str, kind: str) -> int:
-    rsc = resources.require(ws, name)
-    value, is_multiply_active = resources.parameter(ws, rsc, parameter, kind)
+def show_parameter(output: CommandOutput, ws: WorkingSet, name: str, parameter: str, kind: str) -> int:
+    rsc = resources.require_resource(ws, name)
+    value, is_multiply_active = resources.parameter_value(ws, rsc, parameter, kind)
     if is_multiply_active and kind != resources.UTILIZATION:  # utilization is the same on every node
         text = f"{rsc.id} is active on more than one node, returning the default value for {parameter}"
-        output.note_error(text) if output.is_xml else output.call.print_error(text)
+        output.record_error(text) if output.is_xml else output.call.print_error(text)
     if value is None:
         text = f"Attribute '{parameter}' not found for '{rsc.id}'"
         if output.is_xml:
-            output.note_error(text)
+            output.record_error(text)
         else:
             output.call.print_error(text)
         return 0
@@ -236,8 +238,8 @@ def show_parameter(output: Output, ws: WorkingSet, name: str, parameter: str, ki
     return 0
 
 
-def show_property(output: Output, ws: WorkingSet, name: str, key: str) -> int:
-    rsc = resources.require(ws, name)
+def show_property(output: CommandOutput, ws: WorkingSet, name: str, key: str) -> int:
+    rsc = resources.require_resource(ws, name)
     value = rsc.xml.get(key)
     if value is not None and output.is_xml:
         parent = output.add_element("list", name="properties", count="1")
@@ -247,10 +249,10 @@ def show_property(output: Output, ws: WorkingSet, name: str, key: str) -> int:
     return 0
 
 
-def show_locations(output: Output, ws: WorkingSet, name: str, *, quiet: bool) -> int:
+def show_locations(output: CommandOutput, ws: WorkingSet, name: str, *, quiet: bool) -> int:
     """Print where a resource runs. With `quiet`, print only the node names, for scripts."""
-    rsc = resources.require(ws, name, anonymous=True)
-    locations = resources.locations(rsc, name)
+    rsc = resources.require_resource(ws, name, anonymous=True)
+    locations = resources.resource_locations(rsc, name)
     if output.is_xml:
         parent = output.add_element("nodes", resource=name)
         for location in locations:
@@ -268,10 +270,10 @@ def show_locations(output: Output, ws: WorkingSet, name: str, *, quiet: bool) ->
     return 0
 
 
-def show_constraints(output: Output, ws: WorkingSet, name: str, *, recursive: bool, force: bool) -> int:
-    rsc = resources.require(ws, name)
+def show_constraints(output: CommandOutput, ws: WorkingSet, name: str, *, recursive: bool, force: bool) -> int:
+    rsc = resources.require_resource(ws, name)
     if not force:
-        rsc = constraints.outermost(rsc)
+        rsc = constraints.outermost_resource(rsc)
     tree = constraints.constraint_tree(ws, rsc, recursive=recursive)
     if output.is_xml:
         parent = output.add_element("constraints")
@@ -279,11 +281,11 @@ def show_constraints(output: Output, ws: WorkingSet, name: str, *, recursive: bo
         for link, subtree in [*tree.dependents, *tree.primaries]:
             _add_colocation_xml(parent, link, subtree)
         return 0
-    lines = ListWriter()
-    _write_locations(lines, tree, is_top_level=True)
-    _write_colocations(lines, tree, tree.dependents, dependents=True, is_top_level=True)
-    _write_colocations(lines, tree, tree.primaries, dependents=False, is_top_level=True)
-    output.call.out.write(lines.text)
+    writer = ListWriter()
+    _write_locations(writer, tree, is_top_level=True)
+    _write_colocations(writer, tree, tree.dependents, dependents=True, is_top_level=True)
+    _write_colocations(writer, tree, tree.primaries, dependents=False, is_top_level=True)
+    output.call.out.write(writer.text)
     return 0
 
 
@@ -310,17 +312,17 @@ def _add_colocation_xml(parent: etree._Element, link: ColocationLink, subtree: C
     _add_locations_xml(parent, subtree)
 
 
-def _write_locations(lines: ListWriter, tree: ConstraintTree, *, is_top_level: bool) -> None:
+def _write_locations(writer: ListWriter, tree: ConstraintTree, *, is_top_level: bool) -> None:
     if not tree.locations:
         return
-    _begin_section(lines, "Locations", is_top_level)
+    _begin_section(writer, "Locations", is_top_level)
     for location in tree.locations:
-        lines.add_item(f"Node {location.node} (score={location.score}, id={location.id}, rsc={location.resource})")
-    _end_section(lines, is_top_level)
+        writer.add_item(f"Node {location.node} (score={location.score}, id={location.id}, rsc={location.resource})")
+    _end_section(writer, is_top_level)
 
 
 def _write_colocations(
-    lines: ListWriter,
+    writer: ListWriter,
     tree: ConstraintTree,
     links: list[tuple[ColocationLink, ConstraintTree]],
     *,
@@ -332,52 +334,52 @@ def _write_colocations(
     title = (
         f"Resources colocated with {tree.resource}" if dependents else f"Resources {tree.resource} is colocated with"
     )
-    _begin_section(lines, title, is_top_level)
+    _begin_section(writer, title, is_top_level)
     for link, subtree in links:
         if subtree.is_loop:
-            lines.add_item(f"{subtree.resource} (id={link.id} - loop)")
+            writer.add_item(f"{subtree.resource} (id={link.id} - loop)")
             continue
         relation = "needs" if dependents else "with"
         role = f", {relation} role={link.primary_role}" if link.primary_role else ""
-        lines.begin_list(f"{subtree.resource} (score={link.score}{role}, id={link.id})")
+        writer.begin_list(f"{subtree.resource} (score={link.score}{role}, id={link.id})")
         _write_colocations(
-            lines,
+            writer,
             subtree,
             subtree.dependents if dependents else subtree.primaries,
             dependents=dependents,
             is_top_level=False,
         )
-        _write_locations(lines, subtree, is_top_level=False)
-        lines.end_list()
-    _end_section(lines, is_top_level)
+        _write_locations(writer, subtree, is_top_level=False)
+        writer.end_list()
+    _end_section(writer, is_top_level)
 
 
-def _begin_section(lines: ListWriter, title: str, is_top_level: bool) -> None:
+def _begin_section(writer: ListWriter, title: str, is_top_level: bool) -> None:
     if is_top_level:
-        lines.begin_adjacent_section(title)
+        writer.begin_adjacent_section(title)
     else:
-        lines.begin_list(f"{title}:")
+        writer.begin_list(f"{title}:")
 
 
-def _end_section(lines: ListWriter, is_top_level: bool) -> None:
+def _end_section(writer: ListWriter, is_top_level: bool) -> None:
     if is_top_level:
-        lines.end_section()
+        writer.end_section()
     else:
-        lines.end_list()
+        writer.end_list()
 
 
-def show_why(output: Output, ws: WorkingSet, name: str, node: str | None) -> int:
+def show_state_reasons(output: CommandOutput, ws: WorkingSet, name: str, node: str | None) -> int:
     """Print whether each resource runs and, if not, why (--why)."""
     if node is not None and node not in ws.node_by_name:
         raise NotFound(f"Node '{node}' not found")
-    selected_resources = [resources.require(ws, name)] if name else list(ws.resources)
+    selected_resources = [resources.require_resource(ws, name)] if name else list(ws.resources)
     # Two nodes with neither fencing nor an arbiter (a quorum tie-breaker) could both run a resource after losing
     # contact, so the scheduler refuses to start it. `ws.undefended` is set for such a cluster.
-    refused_ids = refused_resources(ws.cib, int(ws.now)) if ws.undefended else ()
+    refused_ids = resources_refused_without_protection(ws.cib, int(ws.now)) if ws.lacks_split_brain_protection else ()
     parent = output.add_element("reason") if output.is_xml else None
     container = etree.SubElement(parent, "resources") if parent is not None and not name else parent
     for rsc in selected_resources:
-        active_nodes = nodes_of(rsc)
+        active_nodes = active_nodes_of(rsc)
         is_running = any(n.name == node for n in active_nodes) if node is not None else bool(active_nodes)
         if node is not None and not is_running and not name:
             continue
@@ -387,23 +389,23 @@ def show_why(output: Output, ws: WorkingSet, name: str, node: str | None) -> int
                 element.set("running", "true" if is_running else "false")
             if node is not None and is_running:
                 element.set("host", node)
-            reasons = {key: "true" for key, _ in _reasons(ws, rsc, node)}
+            reasons = {key: "true" for key, _ in _state_reasons(ws, rsc, node)}
             etree.SubElement(element, "check", {"id": rsc.top_with_bundle.id} | reasons)
             continue
         host_text = f" on host {node}" if node is not None else ""
         output.print_line(f"Resource {rsc.id} is {'' if is_running else 'not '}running{host_text}")
-        for _, text in _reasons(ws, rsc, node):
+        for _, text in _state_reasons(ws, rsc, node):
             output.print_line(text)
         if rsc.top_with_bundle.id in refused_ids and not is_running:
             output.print_line(
                 f"Cluster does not start '{rsc.id}': two nodes without fencing and without an arbiter would both run it "
                 # OPTION is the cluster option that controls this refusal
-                f"({OPTION}={REFUSED}; `quorate explain {rsc.id}` gives details)"
+                f"({TWO_NODE_DEFENCE_OPTION}={REFUSED}; `quorate explain {rsc.id}` gives details)"
             )
     return 0
 
 
-def _reasons(ws: WorkingSet, rsc: Resource, node: str | None) -> list[tuple[str, str]]:
+def _state_reasons(ws: WorkingSet, rsc: Resource, node: str | None) -> list[tuple[str, str]]:
     """Return the reasons in the configuration or status that keep a resource in its current state, or off `node`.
 
     Each reason is a pair of an XML attribute name and a message.
@@ -416,7 +418,7 @@ def _reasons(ws: WorkingSet, rsc: Resource, node: str | None) -> list[tuple[str,
             if is_stopped
             else ("unpromotable", f"Configuration specifies '{rsc.id}' should not be promoted")
         )
-    if not all_managed(rsc):
+    if not is_fully_managed(rsc):
         reasons.append(("unmanaged", f"Configuration prevents cluster from stopping or starting unmanaged '{rsc.id}'"))
     strategy = ws.options.node_health_strategy
     if strategy in ("migrate-on-red", "only-green") and not is_true(rsc.meta.get("allow-unhealthy-nodes")):

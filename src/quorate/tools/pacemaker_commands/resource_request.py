@@ -12,10 +12,10 @@ from quorate.core.scheduler import WorkingSet, unpack
 
 from ..backends import Backend
 from ..commands import resources
-from ..commands.resources import ELEMENT, INSTANCE, META, UTILIZATION
+from ..commands.resources import INSTANCE, META, UTILIZATION, XML_ATTRIBUTES
 from ..invocation import Invocation
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
-from .output import Output
+from .output import CommandOutput
 
 _QUERY_GROUP, _COMMAND_GROUP, _LOCATION_GROUP, _ADVANCED_GROUP, _ADDITIONAL_GROUP = (
     "Queries",
@@ -256,7 +256,7 @@ TABLE = OptionTable(
 )
 
 # the kind of parameter that each option selects
-_PARAMETER_KINDS = {"meta": META, "utilization": UTILIZATION, "element": ELEMENT}
+_PARAMETER_KINDS = {"meta": META, "utilization": UTILIZATION, "element": XML_ATTRIBUTES}
 
 
 class OperationContext(msgspec.Struct, kw_only=True):
@@ -264,7 +264,7 @@ class OperationContext(msgspec.Struct, kw_only=True):
 
     call: Invocation
     parsed: ParsedArgs
-    output: Output
+    output: CommandOutput
     backend: Backend
     argument: str  # The argument of the operation's option, such as the parameter name.
     resource_id: str  # The resource given with --resource, or "".
@@ -286,19 +286,19 @@ class OperationContext(msgspec.Struct, kw_only=True):
     def load_working_set(self) -> WorkingSet:
         return resources.load_working_set(self.backend, self.call.now())
 
-    def load_with_state(self) -> WorkingSet:
+    def load_working_set_with_state(self) -> WorkingSet:
         """Return the working set for an operation that depends on where resources run. Fail if the user is not allowed
         to see where they run.
         """
-        return resources.require_state(self.backend, self.load_working_set())
+        return resources.require_status_visible(self.backend, self.load_working_set())
 
-    def load_narrowed(self) -> WorkingSet:
+    def load_narrowed_working_set(self) -> WorkingSet:
         """Return a working set that is just large enough for queries about this one resource."""
         return _load_narrowed(self.backend, self.resource_id, self.call.now())
 
     def load_narrowed_with_state(self) -> WorkingSet:
-        """Like `load_narrowed`, but fail if the user may not see where resources run."""
-        return resources.require_state(self.backend, self.load_narrowed())
+        """Like `load_narrowed_working_set`, but fail if the user may not see where resources run."""
+        return resources.require_status_visible(self.backend, self.load_narrowed_working_set())
 
 
 # Querying one resource without unpacking the status of all the others. Agents ask where a resource runs every few

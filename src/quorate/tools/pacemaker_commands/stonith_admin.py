@@ -5,7 +5,7 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.model.messages import protocol
-from quorate.tools.monitor.formatting import format_count, format_iso_time, format_later_resolution
+from quorate.tools.monitor.formatting import format_count, format_iso_time, format_resolved_suffix
 
 from ..backends import Backend, open_backend
 from ..commands import agents, fencing
@@ -13,8 +13,8 @@ from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
 from ..monitor.xml import add_fence_element
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
-from .output import Output, run_with_output
-from .times import check_times, option_ms
+from .output import CommandOutput, run_with_output
+from .times import check_duration_options, duration_option_ms
 
 _DEVICE_GROUP, _QUERY_GROUP, _FENCING_GROUP, _ADDITIONAL_GROUP = (
     "Device Definition Commands",
@@ -142,63 +142,70 @@ _UNSUPPORTED_HINTS = {
     "register-level": "Levels are part of the configuration: `crm configure fencing_topology {}: DEVICE` (or cibadmin)",
     "deregister-level": "Levels are part of the configuration: change fencing_topology for {} with `crm configure edit` (or cibadmin)",
 }
-_ACTIONS = {"fence": "off", "unfence": "on", "reboot": "reboot"}
+_FENCE_ACTION_BY_COMMAND = {"fence": "off", "unfence": "on", "reboot": "reboot"}
 DEFAULT_TIMEOUT_MS = 120_000
 NO_DELAYS = -1  # --delay=-1 also disables the delays configured on the devices
 
 
 @with_options(TABLE)
 def main(call: Invocation, parsed: ParsedArgs) -> int:
-    check_times(parsed, "timeout", "tolerance")
+    check_duration_options(parsed, "timeout", "tolerance")
     return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
 
 
-def _run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+def _run(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     command = parsed.last_of(*_COMMANDS)
     if command is None:
         raise CommandFailed(Exit.USAGE, "No command given: see --help")
     _refuse_ambiguous(parsed)
-    kind, value = command
-    if kind == "list-installed":
-        return _print_names(output, agents.agents(call.environ, "stonith"), "installed fence device", with_count=False)
-    if kind == "metadata":
+    operation, value = command
+    if operation == "list-installed":
+        return _print_names(
+            output, agents.list_agents(call.environ, "stonith"), "installed fence device", with_count=False
+        )
+    if operation == "metadata":
         return _print_metadata(call, parsed, output)
-    if kind == "validate":
+    if operation == "validate":
         return _validate(call, parsed, output)
-    if kind in _UNSUPPORTED_HINTS:
-        raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, _UNSUPPORTED_HINTS[kind].format(value or "NAME"))
+    if operation in _UNSUPPORTED_HINTS:
+        raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, _UNSUPPORTED_HINTS[operation].format(value or "NAME"))
     backend = open_backend(call)
     try:
-        if kind in _ACTIONS:
-            return _fence(parsed, backend, kind, value)
-        if kind == "confirm":
+        if operation in _FENCE_ACTION_BY_COMMAND:
+            return _fence(parsed, backend, operation, value)
+        if operation == "confirm":
             is_quiet = "quiet" in parsed or output.is_xml
             warning = "" if is_quiet else fencing.false_confirmation_warning(backend, value)
-            fencing.confirm(backend, value, forced="force" in parsed)
+            fencing.confirm_node_down(backend, value, forced="force" in parsed)
             if not is_quiet:
                 output.print_line(f"{value} counts as off now: what it ran may start on the other nodes")
             if warning:
                 output.print_line(warning)
             return 0
-        if kind == "history" and not backend.live:
+        if operation == "history" and not backend.live:
             raise CommandFailed(Exit.DISCONNECT, "This needs a running cluster; CIB_file or CIB_shadow is set")
-        if kind == "history":
+        if operation == "history":
             return _run_history_command(parsed, output, backend, value)
-        if kind == "last":
+        if operation == "last":
             return _print_last_fenced(
                 output, backend, _node_name_for_id(backend, value) if "as-node-id" in parsed else value
             )
-        if kind == "query":
+        if operation == "query":
             return _query(parsed, backend, value)
-        if kind == "list-targets":
+        if operation == "list-targets":
             fencing.require_device(backend, value)
-            names = [n.name for n in backend.status(cib=False).nodes if value in fencing.devices(backend, n.name)]
+            names = [
+                n.name for n in backend.status(cib=False).nodes if value in fencing.list_fence_devices(backend, n.name)
+            ]
             return _print_names(output, names, "fence target", with_count=False)
         return _print_names(
-            output, fencing.devices(backend, value if kind == "list" else None), "fence device", with_count=True
+            output,
+            fencing.list_fence_devices(backend, value if operation == "list" else None),
+            "fence device",
+            with_count=True,
         )
     except CommandFailed as failure:
-        if kind == "query" and failure.code == Exit.NOSUCH:
+        if operation == "query" and failure.code == Exit.NOSUCH:
             return failure.code
         raise
     finally:
@@ -210,14 +217,18 @@ def _refuse_ambiguous(parsed: ParsedArgs) -> None:
 
     No node is fenced or confirmed as down if there is a stray argument or more than one fencing request.
     """
-    requests = list(dict.fromkeys(f"--{key} {value}" for key, value in parsed.items if key in (*_ACTIONS, "confirm")))
+    requests = list(
+        dict.fromkeys(
+            f"--{key} {value}" for key, value in parsed.items if key in (*_FENCE_ACTION_BY_COMMAND, "confirm")
+        )
+    )
     if requests and parsed.positionals:
         raise CommandFailed(Exit.USAGE, f"{parsed.positionals[0]!r} belongs to no option; nothing was done")
     if len(requests) > 1:
         raise CommandFailed(Exit.USAGE, f"{' and '.join(requests)}: give one at a time; nothing was done")
 
 
-def _print_names(output: Output, names: list[str], noun: str, *, with_count: bool) -> int:
+def _print_names(output: CommandOutput, names: list[str], noun: str, *, with_count: bool) -> int:
     if output.is_xml:
         parent = output.add_element("list", name=f"{noun}s", count=str(len(names)))
         for name in names:
@@ -237,7 +248,7 @@ def _agent_name(parsed: ParsedArgs) -> str:
     return agent
 
 
-def _print_metadata(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+def _print_metadata(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     text = agents.metadata(call.environ, f"stonith:{_agent_name(parsed)}")
     if output.is_xml:
         output.add_element("metadata").text = etree.CDATA(text)
@@ -246,11 +257,11 @@ def _print_metadata(call: Invocation, parsed: ParsedArgs, output: Output) -> int
     return 0
 
 
-def _validate(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+def _validate(call: Invocation, parsed: ParsedArgs, output: CommandOutput) -> int:
     """Have the fence agent validate the parameters. The cluster is neither queried nor changed."""
     agent, parameters = _agent_name(parsed), _parameters(call, parsed)
-    result = fencing.run_agent(
-        agent, "validate-all", parameters, option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS) / 1000
+    result = fencing.run_fence_agent(
+        agent, "validate-all", parameters, duration_option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS) / 1000
     )
     is_valid = result.rc == 0
     if output.is_xml:
@@ -287,31 +298,31 @@ def _query(parsed: ParsedArgs, backend: Backend, device: str) -> int:
     """Check a device by running its monitor action on this node. If that is not possible, only check that it is
     registered.
     """
-    result = fencing.monitor_device(backend, device, option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS) / 1000)
+    result = fencing.monitor_device(backend, device, duration_option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS) / 1000)
     if result is not None and result.rc != 0:
         raise CommandFailed(
-            Exit.TIMEOUT if result.rc is None else Exit.ERROR, f"{device} is not healthy: {result.reason}"
+            Exit.TIMEOUT if result.rc is None else Exit.ERROR, f"{device} is not healthy: {result.failure_reason}"
         )
     return 0
 
 
-def _node_name_for_id(backend: Backend, value: str) -> str:
-    """Return the name of the node whose id is `value`."""
-    names = [node.name for node in backend.status(cib=False).nodes if str(node.id) == value]
+def _node_name_for_id(backend: Backend, node_id: str) -> str:
+    """Return the name of the node whose id is `node_id`."""
+    names = [node.name for node in backend.status(cib=False).nodes if str(node.id) == node_id]
     if not names:
-        raise CommandFailed(Exit.NOSUCH, f"There is no node with the id {value}")
+        raise CommandFailed(Exit.NOSUCH, f"There is no node with the id {node_id}")
     return names[0]
 
 
-def _fence(parsed: ParsedArgs, backend: Backend, kind: str, target: str) -> int:
+def _fence(parsed: ParsedArgs, backend: Backend, operation: str, target: str) -> int:
     try:
-        fencing.fence(
+        fencing.fence_node(
             backend,
             target,
-            _ACTIONS[kind],
-            timeout_ms=option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS),
-            tolerance_ms=option_ms(parsed, "tolerance", 0),
-            delay_ms=NO_DELAYS if parsed.get("delay") == "-1" else option_ms(parsed, "delay", 0),
+            _FENCE_ACTION_BY_COMMAND[operation],
+            timeout_ms=duration_option_ms(parsed, "timeout", DEFAULT_TIMEOUT_MS),
+            tolerance_ms=duration_option_ms(parsed, "tolerance", 0),
+            delay_ms=NO_DELAYS if parsed.get("delay") == "-1" else duration_option_ms(parsed, "delay", 0),
             tag=parsed.get_text("tag"),
         )
     except CommandFailed as failure:
@@ -319,9 +330,9 @@ def _fence(parsed: ParsedArgs, backend: Backend, kind: str, target: str) -> int:
             raise
         reason = failure.message or errno_text(failure.code)
         code = failure.code
-        if code == Exit.ERROR and not fencing.devices(backend, target):
+        if code == Exit.ERROR and not fencing.list_fence_devices(backend, target):
             code = Exit.NOSUCH
-        raise CommandFailed(code, f"Couldn't {kind} {target}: {reason}") from None
+        raise CommandFailed(code, f"Couldn't {operation} {target}: {reason}") from None
     return 0
 
 
@@ -341,16 +352,16 @@ def _format_event(record: protocol.FenceRecord, *, full: bool) -> str:
     return f"{record.action} of {record.target} {state}: {', '.join(parts)}"
 
 
-def _run_history_command(parsed: ParsedArgs, output: Output, backend: Backend, value: str) -> int:
+def _run_history_command(parsed: ParsedArgs, output: CommandOutput, backend: Backend, value: str) -> int:
     target = None if value in ("*", "") else value
     if "cleanup" in parsed:
-        fencing.clear_history(backend, target)
+        fencing.clear_fencing_history(backend, target)
         if not output.is_xml:
             output.print_line(f"cleaning up fencing-history for node {target or '*'}")
         return 0
     if "broadcast" in parsed and "quiet" not in parsed and not output.is_xml:
         output.print_line("gather fencing-history from all nodes")
-    records = all_records = fencing.history(backend, target)
+    records = all_records = fencing.fencing_history(backend, target)
     is_verbose = "verbose" in parsed or output.is_xml
     if not is_verbose:
         latest: dict[str, protocol.FenceRecord] = {}
@@ -367,15 +378,15 @@ def _run_history_command(parsed: ParsedArgs, output: Output, backend: Backend, v
         output.print_line(
             str(record.ended_at)
             if "quiet" in parsed
-            else _format_event(record, full=is_verbose) + format_later_resolution(record, all_records)
+            else _format_event(record, full=is_verbose) + format_resolved_suffix(record, all_records)
         )
     if "quiet" not in parsed:
         output.print_line(f"{format_count(len(records), 'event')} found")
     return 0
 
 
-def _print_last_fenced(output: Output, backend: Backend, target: str) -> int:
-    successes = [r for r in fencing.history(backend, target) if r.state == "success"]
+def _print_last_fenced(output: CommandOutput, backend: Backend, target: str) -> int:
+    successes = [r for r in fencing.fencing_history(backend, target) if r.state == "success"]
     if output.is_xml:
         if successes:
             output.add_element("last-fenced", target=target, when=format_iso_time(successes[0].ended_at))

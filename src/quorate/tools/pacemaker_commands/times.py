@@ -8,7 +8,7 @@ from ..failure import CommandFailed, Exit
 from ..options import ParsedArgs
 
 
-def option_ms(parsed: ParsedArgs, option: str, default: int = 0) -> int:
+def duration_option_ms(parsed: ParsedArgs, option: str, default: int = 0) -> int:
     """Return an option's duration in milliseconds, or `default` if it is absent. An invalid or negative value causes
     CommandFailed.
     """
@@ -21,7 +21,7 @@ def option_ms(parsed: ParsedArgs, option: str, default: int = 0) -> int:
     return value
 
 
-def check_times(parsed: ParsedArgs, *options: str) -> None:
+def check_duration_options(parsed: ParsedArgs, *options: str) -> None:
     """Validate the durations in these options, even if this call does not use them."""
     for option in options:
-        option_ms(parsed, option)
+        duration_option_ms(parsed, option)

@@ -8,8 +8,8 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from quorate.model.arbiters import KIND_OPTIONS, NATURES, KindOption, Nature
-from quorate.model.settings import OPTIONS, SettingsKey
+from quorate.model.arbiters import KIND_OPTIONS, POWER_BY_KIND, KindOption, Nature
+from quorate.model.settings import SETTINGS_KEYS, SettingsKey
 from quorate.model.settings.options import SETTABLE_KEY_NAMES
 
 _SECTION_TITLES = {
@@ -281,7 +281,7 @@ def format_page() -> str:
     parts = [_PAGE_INTRO]
     for table, title in _SECTION_TITLES.items():
         parts.append(f"\n### {title}\n\n| Key | Value | Default | Meaning |\n|---|---|---|---|\n")
-        parts.extend(_format_row(option) for option in OPTIONS if option.table == table)
+        parts.extend(_format_row(option) for option in SETTINGS_KEYS if option.table == table)
     parts.append(
         "\n### `[arbiters.options]`, by kind\n\n| Kind | What it does | Key | Value | Default | Meaning |\n|---|---|---|---|---|---|\n"
     )
@@ -292,8 +292,8 @@ def format_page() -> str:
 
 def _format_row(option: SettingsKey) -> str:
     value = option.kind.value
-    if option.values:
-        value = ", ".join(f"`{choice}`" for choice in option.values)
+    if option.allowed_values:
+        value = ", ".join(f"`{choice}`" for choice in option.allowed_values)
     elif option.minimum is not None:
         value += f", {option.minimum} to {option.maximum}"
     return f"| `{option.name}` | {value} | {_format_default(option)} | {option.description} |\n"
@@ -304,15 +304,15 @@ def _format_arbiter_row(kind: str, option: KindOption) -> str:
 
     The row also says what this kind of arbiter can do: vote, veto, or postpone the actions against a lost node.
     """
-    effect = {Nature.VOTE: "votes", Nature.VETO: "objects", Nature.POSTPONE: "postpones"}[NATURES[kind]]
-    value = ", ".join(f"`{choice}`" for choice in option.values) or option.form.value
+    effect = {Nature.VOTE: "votes", Nature.VETO: "objects", Nature.POSTPONE: "postpones"}[POWER_BY_KIND[kind]]
+    value = ", ".join(f"`{choice}`" for choice in option.values) or option.value_format.value
     default = "required" if option.required else f"`{option.default}`" if option.default else "empty"
-    return f"| `{kind}` | {effect} | `{option.name}` | {value} | {default} | {option.text} |\n"
+    return f"| `{kind}` | {effect} | `{option.name}` | {value} | {default} | {option.description} |\n"
 
 
 def _format_default(option: SettingsKey) -> str:
-    if option.default_text:
-        return option.default_text
+    if option.default_description:
+        return option.default_description
     if option.required:
         return "required"
     if option.default is None:

@@ -36,15 +36,15 @@ from quorate.tools.masks import SecretMasker
 
 from ..client import CONFIG_BYTES_MAX, RUN_DIR_DEFAULT
 from ..failure import CommandFailed
-from ..invocation import Execute, capturing_invocation
+from ..invocation import CommandExecutor, capturing_invocation
 
 LOG_BYTES_MAX = 6 * 1024 * 1024  # per log; the newest bytes are kept
-INPUTS_BYTES_MAX = 4 * 1024 * 1024  # total size of the scheduler inputs, compressed
-INPUT_BYTES_MAX = 64 * 1024 * 1024  # size of one scheduler input, uncompressed
+SCHEDULER_INPUTS_TOTAL_BYTES_MAX = 4 * 1024 * 1024  # total size of the scheduler inputs, compressed
+SCHEDULER_INPUT_BYTES_MAX = 64 * 1024 * 1024  # size of one scheduler input, uncompressed
 PROGRAM_TIMEOUT_SECONDS = 15.0
 RECORDINGS_TIMEOUT_SECONDS = 80.0
 STATE_DIR_DEFAULT = "/var/lib/quorate"
-UNIT = "quorate.service"
+SYSTEMD_UNIT = "quorate.service"
 MASKED_NAMES_FILE = "masked.txt"
 _TIMESTAMP = lazy_pattern(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:[.,](\d{1,6}))?(Z|[+-]\d\d:?\d\d)?")
 _COMMANDS: Mapping[str, tuple[str, ...]] = {  # file name -> the quorate command whose output it holds
@@ -60,28 +60,30 @@ _PROGRAMS: Mapping[str, tuple[str, ...]] = {  # file name -> the external progra
 }
 
 
-def collect(config_path: str, request: peer_requests.Collect, execute: Execute) -> dict[str, bytes]:
+def collect_node_report(
+    config_path: str, request: peer_requests.CollectFilesRequest, execute: CommandExecutor
+) -> dict[str, bytes]:
     """Return the requested parts of the report as file name -> masked content.
 
     `config_path` is the path of the node's quorate.toml. Raises masks.MaskError.
     """
-    masks = SecretMasker(request.masks)
+    masker = SecretMasker(request.mask_patterns)
     node = _LocalNode(config_path)
     files: dict[str, bytes] = {}
     for name, content in _collect_text_parts(node, request, execute):
-        files[name] = masks.mask_xml(content.encode()) if name.endswith(".xml") else masks.mask_text(content).encode()
+        files[name] = masker.mask_xml(content.encode()) if name.endswith(".xml") else masker.mask_text(content).encode()
     if _is_requested("pengine/", request):
-        files.update(_collect_scheduler_inputs(node, request, masks))
+        files.update(_collect_scheduler_inputs(node, request, masker))
     if _is_requested("recording/", request):
-        files.update(_collect_recordings(node, request, masks))
+        files.update(_collect_recordings(node, request, masker))
     if _is_requested(MASKED_NAMES_FILE, request):
         files[MASKED_NAMES_FILE] = "".join(
-            f"{name} {number}\n" for name, number in sorted(masks.counts.items())
+            f"{name} {number}\n" for name, number in sorted(masker.counts.items())
         ).encode()
     return files
 
 
-def masked_names(parts: Mapping[str, bytes]) -> Counter[str] | None:
+def masked_counts_by_name(parts: Mapping[str, bytes]) -> Counter[str] | None:
     """Return how many values a node masked in the parts that it sent, by name, or None if it did not report that."""
     if MASKED_NAMES_FILE not in parts:
         return None
@@ -113,12 +115,12 @@ def local_node_name(config_path: str) -> str:
     return _LocalNode(config_path).name
 
 
-def _is_requested(name: str, request: peer_requests.Collect) -> bool:
-    return not request.parts or name.startswith(request.parts)
+def _is_requested(name: str, request: peer_requests.CollectFilesRequest) -> bool:
+    return not request.name_prefixes or name.startswith(request.name_prefixes)
 
 
 def _collect_text_parts(
-    node: _LocalNode, request: peer_requests.Collect, execute: Execute
+    node: _LocalNode, request: peer_requests.CollectFilesRequest, execute: CommandExecutor
 ) -> Iterator[tuple[str, str]]:
     """Yield the name and text of each requested part, except scheduler inputs and recordings. The caller must mask the
     text.
@@ -141,7 +143,7 @@ def _collect_text_parts(
             yield name, collect_part()
 
 
-def _run_command(node: _LocalNode, command: tuple[str, ...], execute: Execute) -> str:
+def _run_command(node: _LocalNode, command: tuple[str, ...], execute: CommandExecutor) -> str:
     """Run one of quorate's own commands in this process and return its output."""
     call, out, err = capturing_invocation(
         *command, environ={"QUORATE_RUN": node.run_dir, "QUORATE_CONFIG": node.config_path, "LC_ALL": "C"}
@@ -150,7 +152,7 @@ def _run_command(node: _LocalNode, command: tuple[str, ...], execute: Execute) -
     return out.getvalue() + err.getvalue() + (f"(exit code {code})\n" if code else "")
 
 
-def _query_cib(node: _LocalNode, execute: Execute) -> str:
+def _query_cib(node: _LocalNode, execute: CommandExecutor) -> str:
     """Return the CIB as `cibadmin -Q` prints it. If that fails, return an empty CIB with the error in a comment."""
     call, out, err = capturing_invocation(
         "cibadmin", "-Q", environ={"QUORATE_RUN": node.run_dir, "QUORATE_CONFIG": node.config_path}
@@ -160,7 +162,7 @@ def _query_cib(node: _LocalNode, execute: Execute) -> str:
     return f"<!-- {err.getvalue().strip().replace('--', '- -')} -->\n<cib/>"
 
 
-def _format_changes(node: _LocalNode, request: peer_requests.Collect) -> str:
+def _format_changes(node: _LocalNode, request: peer_requests.CollectFilesRequest) -> str:
     """Return the configuration changes in the requested period, with their authors."""
     # `book` is the module that reads the configuration history
     from quorate.tools.history import reader as book
@@ -207,7 +209,7 @@ def _format_system_info(node: _LocalNode) -> str:
 
 
 def _collect_scheduler_inputs(
-    node: _LocalNode, request: peer_requests.Collect, masks: SecretMasker
+    node: _LocalNode, request: peer_requests.CollectFilesRequest, masker: SecretMasker
 ) -> Iterator[tuple[str, bytes]]:
     """Yield the masked scheduler inputs of the requested period, newest first, until the size limit is reached."""
     directory = os.path.join(node.state_dir, "pengine")
@@ -215,23 +217,23 @@ def _collect_scheduler_inputs(
         entries = [entry for entry in os.scandir(directory) if entry.name.startswith("pe-")]
     except FileNotFoundError:
         return
-    bytes_left = INPUTS_BYTES_MAX
+    bytes_left = SCHEDULER_INPUTS_TOTAL_BYTES_MAX
     for entry in sorted(entries, key=lambda input_file: input_file.stat().st_mtime_ns, reverse=True):
         modified_at = entry.stat().st_mtime
         if not request.since <= modified_at <= request.until + 1:
             continue
         with open(entry.path, "rb") as file:
-            data = file.read(INPUT_BYTES_MAX)
+            data = file.read(SCHEDULER_INPUT_BYTES_MAX)
         if entry.name.endswith(".bz2"):
             try:
-                data = bz2.BZ2Decompressor().decompress(data, INPUT_BYTES_MAX)
+                data = bz2.BZ2Decompressor().decompress(data, SCHEDULER_INPUT_BYTES_MAX)
             except OSError:
                 yield (
                     f"pengine/{entry.name}.DAMAGED",
                     b"This file cannot be decompressed; the original is on the node.\n",
                 )
                 continue
-        compressed_input = bz2.compress(masks.mask_xml(data))
+        compressed_input = bz2.compress(masker.mask_xml(data))
         bytes_left -= len(compressed_input)
         if bytes_left < 0:
             yield (
@@ -242,11 +244,13 @@ def _collect_scheduler_inputs(
         yield "pengine/" + entry.name.removesuffix(".bz2") + ".bz2", compressed_input
 
 
-def _collect_recordings(node: _LocalNode, request: peer_requests.Collect, masks: SecretMasker) -> dict[str, bytes]:
+def _collect_recordings(
+    node: _LocalNode, request: peer_requests.CollectFilesRequest, masker: SecretMasker
+) -> dict[str, bytes]:
     """Collect the recordings in a child process, because masking them can take long and this process has other requests
     to serve.
     """
-    encoded_request = msgspec.msgpack.encode((node.state_dir, request.since, request.until, request.masks))
+    encoded_request = msgspec.msgpack.encode((node.state_dir, request.since, request.until, request.mask_patterns))
     try:
         process = subprocess.run(
             python.module("quorate.tools.report.recordings"),
@@ -262,8 +266,8 @@ def _collect_recordings(node: _LocalNode, request: peer_requests.Collect, masks:
         }
     except (OSError, subprocess.CalledProcessError, msgspec.MsgspecError) as error:
         error_output = getattr(error, "stderr", b"") or str(error).encode()
-        return {"recording/LEFT_OUT": masks.mask_text(error_output.decode(errors="replace")).encode()}
-    masks.counts |= Counter(counts)
+        return {"recording/LEFT_OUT": masker.mask_text(error_output.decode(errors="replace")).encode()}
+    masker.counts |= Counter(counts)
     return files
 
 
@@ -279,7 +283,7 @@ def read_log(path: str, since: int, until: int) -> str:
         (
             "journalctl",
             "-u",
-            UNIT,
+            SYSTEMD_UNIT,
             "-o",
             "short-iso-precise",
             "--no-pager",
@@ -313,9 +317,9 @@ def lines_between(lines: list[str], since: int, until: int) -> Iterator[str]:
     """Yield the lines logged in a period. A line without a timestamp belongs to the line before it."""
     is_in_period = False
     for line in lines:
-        at = line_timestamp(line)
-        if at is not None:
-            is_in_period = since <= at <= until
+        timestamp = line_timestamp(line)
+        if timestamp is not None:
+            is_in_period = since <= timestamp <= until
         if is_in_period:
             yield line
 
@@ -327,10 +331,10 @@ def line_timestamp(line: str) -> float | None:
         return None
     zone = match[4] or "Z"
     try:
-        at = datetime.fromisoformat(f"{match[1]}T{match[2]}{'+00:00' if zone == 'Z' else zone}")
+        logged_at = datetime.fromisoformat(f"{match[1]}T{match[2]}{'+00:00' if zone == 'Z' else zone}")
     except ValueError:
         return None
-    return at.timestamp() + float(f"0.{match[3] or 0}")
+    return logged_at.timestamp() + float(f"0.{match[3] or 0}")
 
 
 def merge_logs(logs: Mapping[str, str]) -> list[tuple[float, str, str]]:
@@ -344,4 +348,4 @@ def merge_logs(logs: Mapping[str, str]) -> list[tuple[float, str, str]]:
         for number, line in enumerate(text.splitlines()):
             last_timestamp = line_timestamp(line) or last_timestamp
             merged.append((last_timestamp, node, number, line))
-    return [(at, node, line) for at, node, _, line in sorted(merged)]
+    return [(timestamp, node, line) for timestamp, node, _, line in sorted(merged)]

@@ -19,8 +19,8 @@ from xml.sax.saxutils import escape
 import msgspec
 from lxml import etree
 
-from quorate.core.recording.masked import Unmaskable, mask_recording
-from quorate.core.recording.moments import MomentError, RecordedEvent, decode
+from quorate.core.recording.masked import MaskingError, mask_recording
+from quorate.core.recording.moments import RecordedEvent, RecordedEventError, decode_events
 from quorate.core.recording.reading import CheckpointError
 from quorate.model.ids import SECOND
 from quorate.model.patterns import lazy_pattern
@@ -136,14 +136,14 @@ def masked_recordings(
     A recording that cannot be included is replaced by a note that says why.
     """
     bytes_left, events_left = RECORDINGS_BYTES_MAX, EVENTS_MAX
-    for path, data, opening in _recordings_in_period(state_dir / DIRECTORY, since, until):
+    for path, data, header in _recordings_in_period(state_dir / DIRECTORY, since, until):
         name = f"{DIRECTORY}/{path.name}"
         if events_left <= 0:
             yield f"{DIRECTORY}/LEFT_OUT", _TOO_MANY_NOTE
             return
         try:
-            data, event_count = _mask_recording(data, opening, masker)
-        except (RecordingError, MomentError, CheckpointError, Unmaskable) as error:
+            data, event_count = _mask_recording(data, header, masker)
+        except (RecordingError, RecordedEventError, CheckpointError, MaskingError) as error:
             yield (
                 f"{name}.LEFT_OUT",
                 f"Its secrets cannot be masked, because {error}. It is on the node.\n".encode(),
@@ -165,31 +165,32 @@ def _recordings_in_period(directory: Path, since: int, until: int) -> Iterator[t
             continue
         try:
             data = path.read_bytes()
-            opening, _ = decode_recording(data)
+            header, _ = decode_recording(data)
         # the file was rotated away meanwhile, or has no header and is useless
         except (OSError, RecordingError):
             continue
-        starts_at = opening.wall_ns // SECOND
+        starts_at = header.wall_ns // SECOND
         if starts_at <= until:
-            yield path, data, opening
+            yield path, data, header
         ends_at = starts_at
 
 
-def _mask_recording(data: bytes, opening: RecordingHeader, masker: PlaceholderMasker) -> tuple[bytes, int]:
+def _mask_recording(data: bytes, header: RecordingHeader, masker: PlaceholderMasker) -> tuple[bytes, int]:
     """Return the recording with its secrets masked, and the number of events that had to be replayed to do so."""
     recorded_events, trailer = _decode_events(data)
-    masked_recording = mask_recording(opening.checkpoint, recorded_events, masker)
+    masked_recording = mask_recording(header.checkpoint, recorded_events, masker)
     if masked_recording is None:
         return data, 0
     checkpoint, events = masked_recording
-    frames = FrameEncoder()
+    encoder = FrameEncoder()
     encoded_batches = [
-        msgspec.msgpack.encode(events[at : at + _EVENTS_PER_FRAME]) for at in range(0, len(events), _EVENTS_PER_FRAME)
+        msgspec.msgpack.encode(events[offset : offset + _EVENTS_PER_FRAME])
+        for offset in range(0, len(events), _EVENTS_PER_FRAME)
     ]
     if masker.has_leak(checkpoint) or any(map(masker.has_leak, encoded_batches)):
-        raise Unmaskable(say("recordings.secret-left"))
-    masked_data = frames.begin(msgspec.structs.replace(opening, checkpoint=checkpoint)) + b"".join(
-        map(frames.encode_frame, encoded_batches)
+        raise MaskingError(say("recordings.secret-left"))
+    masked_data = encoder.encode_header(msgspec.structs.replace(header, checkpoint=checkpoint)) + b"".join(
+        map(encoder.encode_frame, encoded_batches)
     )
     return masked_data + trailer, len(events)
 
@@ -203,7 +204,7 @@ def _decode_events(data: bytes) -> tuple[list[RecordedEvent], bytes]:
     events: list[RecordedEvent] = []
     try:
         for frame in decode_recording(data)[1]:
-            events += decode(frame)
+            events += decode_events(frame)
     except RecordingError:
         return events, b"damaged"
     return events, b""

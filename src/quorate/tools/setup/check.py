@@ -35,30 +35,30 @@ from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.arbiters import Nature
 from quorate.model.files import authkey
 from quorate.model.messages.peer_requests import MachineProblem
-from quorate.model.sentences import Said, say, unpack_remedy, with_remedy
+from quorate.model.sentences import LocalizedText, say, unpack_remedy, with_remedy
 from quorate.model.settings import BroadcastLink, Link, MulticastLink, SerialLink, Settings
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
 from quorate.model.untrusted import decode_json
-from quorate.tools.node_files import is_running, read_keys
+from quorate.tools.node_files import is_manager_running, read_keys
 
 from ..installation import accounts
 from . import corosync, networkd
 
 ARBITER_TEST_SECONDS = 10.0  # time allowed for testing the arbiters, in addition to their own timeout
 SOCKET_PATH_MAX = 107  # sun_path, unix(7)
-PORT_IN_USE = "machine.port-in-use"
+PORT_IN_USE_CODE = "machine.port-in-use"
 IsOwnPort = Callable[[str, int], bool]  # (address, port) -> whether this node's own stack has bound it
 
 
-def examine(settings: Settings) -> Iterator[MachineProblem]:
+def examine_machine_and_settings(settings: Settings) -> Iterator[MachineProblem]:
     """Yield the problems of this machine, followed by warnings about the settings. Within each check, the worst comes
     first.
     """
     yield from examine_machine(settings)
     for advice in settings.advice():
         yield MachineProblem(
-            fatal=False, place=settings.source, said=with_remedy(advice.what, advice.remedy), code=advice.code
+            is_fatal=False, place=settings.source, said=with_remedy(advice.problem, advice.remedy), code=advice.code
         )
 
 
@@ -75,11 +75,11 @@ def examine_machine(settings: Settings) -> Iterator[MachineProblem]:
     )
     for run_check in (*node_checks, _examine_arbiters, examine_console):
         yield from run_check(settings)
-    yield from networkd.examine()
+    yield from networkd.examine_networkd()
     uname = os.uname().nodename
     if uname != settings.node:
         problem = with_remedy(say("machine.other-name", here=uname, node=settings.node), say("machine.make-equal"))
-        yield MachineProblem(fatal=False, place=f"{settings.source}: node", said=problem)
+        yield MachineProblem(is_fatal=False, place=f"{settings.source}: node", said=problem)
 
 
 def _examine_permissions(settings: Settings) -> Iterator[MachineProblem]:
@@ -88,9 +88,9 @@ def _examine_permissions(settings: Settings) -> Iterator[MachineProblem]:
     """
     source = Path(settings.source).absolute()
     for path in _path_and_ancestors(source):
-        if writers := other_writers(path):
+        if writers := describe_other_writers(path):
             yield MachineProblem(
-                fatal=False,
+                is_fatal=False,
                 place=str(path),
                 said=say("machine.names-commands", who=writers),
                 lines=_permission_fix_commands(path),
@@ -102,14 +102,14 @@ def _examine_accounts(settings: Settings) -> Iterator[MachineProblem]:
 
     Without them, users cannot be granted permissions, and network-facing processes run under a UID that has no name.
     """
-    required_accounts = {accounts.GROUP, accounts.ADMINISTRATOR}
+    required_accounts = {accounts.ADMIN_GROUP, accounts.ADMIN_USER}
     required_accounts |= {CONSOLE} if settings.console.is_enabled else set()
     # the account of the process that receives answers to alerts
     required_accounts |= {ANSWERS} if settings.alerts.listen else set()
     required_accounts |= {ETCD} if settings.store.listen else set()
     if names := tuple(account.name for account in accounts.missing_accounts() if account.name in required_accounts):
         problem = with_remedy(say("machine.no-accounts", names=names), say("machine.make-accounts"))
-        yield MachineProblem(fatal=False, place="/etc/passwd, /etc/group", said=problem)
+        yield MachineProblem(is_fatal=False, place="/etc/passwd, /etc/group", said=problem)
 
 
 def _path_and_ancestors(path: Path) -> tuple[Path, ...]:
@@ -123,7 +123,7 @@ def _permission_fix_commands(path: Path) -> tuple[str, ...]:
     return f"chown root {shlex.quote(str(path))}", f"chmod go-w {shlex.quote(str(path))}"
 
 
-def other_writers(path: Path) -> Said:
+def describe_other_writers(path: Path) -> LocalizedText:
     """Return a message that says who can write to `path` besides root and the current user, or "" if no one can."""
     try:
         file_stat = os.stat(path)
@@ -154,22 +154,26 @@ def _account_name(lookup: Callable[[int], tuple[object, ...]], number: int) -> s
 
 def _examine_key(settings: Settings) -> Iterator[MachineProblem]:
     if settings.engine == "corosync":
-        yield from corosync.examine(settings)
+        yield from corosync.examine_corosync(settings)
         return
     try:
         keys = read_keys(Path(settings.key_file))
     except authkey.AuthKeyError as error:
         is_refused = isinstance(error.__cause__, PermissionError)
-        yield MachineProblem(fatal=True, place=error.place, said=error.problem, is_refused=is_refused)
+        yield MachineProblem(is_fatal=True, place=error.place, said=error.problem, is_refused=is_refused)
         return
     if len(keys) > 1:
         # A second key means that a key rotation is unfinished. A key's epoch is a number that grows with each new key.
         problem = say("machine.key-changes", older=keys[1].epoch, newer=keys[0].epoch)
-        yield MachineProblem(fatal=False, place=settings.key_file, said=with_remedy(problem, say("machine.finish-key")))
+        yield MachineProblem(
+            is_fatal=False, place=settings.key_file, said=with_remedy(problem, say("machine.finish-key"))
+        )
 
 
 def _examine_links(settings: Settings) -> Iterator[MachineProblem]:
-    is_stack_running = is_running(settings) or (settings.engine == "corosync" and locations.is_corosync_running())
+    is_stack_running = is_manager_running(settings) or (
+        settings.engine == "corosync" and locations.is_corosync_running()
+    )
     for link in settings.my_links:
         yield from examine_link(settings, link, lambda address, port: is_stack_running)
 
@@ -184,11 +188,11 @@ def relax_for_startup(settings: Settings, problems: Iterable[MachineProblem]) ->
     link_locations = {_link_location(settings, link) for link in settings.my_links}
     # "heartbeat" is quorate's own membership engine; the other engine is Corosync
     if settings.engine != "heartbeat" or all(
-        any(problem.fatal and problem.place == location for problem in all_problems) for location in link_locations
+        any(problem.is_fatal and problem.place == location for problem in all_problems) for location in link_locations
     ):
         return all_problems
     return [
-        replace(problem, fatal=False) if any(problem.place == location for location in link_locations) else problem
+        replace(problem, is_fatal=False) if any(problem.place == location for location in link_locations) else problem
         for problem in all_problems
     ]
 
@@ -197,43 +201,43 @@ def _link_location(settings: Settings, link: Link) -> str:
     return f"{settings.source}: link {link.name}"
 
 
-def examine_link(settings: Settings, link: Link, is_own: IsOwnPort) -> Iterator[MachineProblem]:
-    """Check this node's end of a link. `is_own` returns whether a port that is in use is bound by this node's own
+def examine_link(settings: Settings, link: Link, is_own_port: IsOwnPort) -> Iterator[MachineProblem]:
+    """Check this node's end of a link. `is_own_port` returns whether a port that is in use is bound by this node's own
     stack.
     """
     location = _link_location(settings, link)
     if isinstance(link, SerialLink):
-        yield from _examine_device(location, link, settings.node)
+        yield from _examine_serial_device(location, link, settings.node)
         return
-    yield from examine_address(location, link.addresses[settings.node], link.port, is_own)
+    yield from examine_address(location, link.addresses[settings.node], link.port, is_own_port)
     if isinstance(link, BroadcastLink):
         yield from _examine_broadcast(location, link)
     elif isinstance(link, MulticastLink):
-        yield from _examine_group(location, link, settings.node)
+        yield from _examine_multicast_group(location, link, settings.node)
 
 
-def examine_address(location: str, address: str, port: int, is_own: IsOwnPort) -> Iterator[MachineProblem]:
+def examine_address(location: str, address: str, port: int, is_own_port: IsOwnPort) -> Iterator[MachineProblem]:
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     for probe_port in (0, port):
         with socket.socket(family, socket.SOCK_DGRAM) as probe:
             try:
                 probe.bind((address, probe_port))
             except OSError as error:
-                if error.errno == errno.EADDRINUSE and is_own(address, port):
+                if error.errno == errno.EADDRINUSE and is_own_port(address, port):
                     return
                 is_refused = isinstance(error, PermissionError)
                 yield MachineProblem(
-                    fatal=True, place=location, said=_bind_error_message(error, address, port), is_refused=is_refused
+                    is_fatal=True, place=location, said=_bind_error_message(error, address, port), is_refused=is_refused
                 )
                 return
 
 
-def _bind_error_message(error: OSError, address: str, port: int) -> Said:
+def _bind_error_message(error: OSError, address: str, port: int) -> LocalizedText:
     if error.errno == errno.EADDRNOTAVAIL:
         # this machine does not have the address
         return with_remedy(say("machine.strange-address", address=address), say("machine.configure-address"))
     if error.errno == errno.EADDRINUSE:
-        return with_remedy(say(PORT_IN_USE, address=address, port=port), say("machine.free-port"))
+        return with_remedy(say(PORT_IN_USE_CODE, address=address, port=port), say("machine.free-port"))
     if error.errno == errno.EACCES:
         return with_remedy(say("machine.port-refused", address=address, port=port), say("machine.choose-high-port"))
     return say("machine.port-unusable", address=address, port=port, error=error.strerror or "")
@@ -249,10 +253,10 @@ def _examine_broadcast(location: str, link: BroadcastLink) -> Iterator[MachinePr
             probe.bind((link.broadcast, 0))
         except OSError:
             problem = with_remedy(say("machine.no-broadcast", address=link.broadcast), say("machine.correct-broadcast"))
-            yield MachineProblem(fatal=True, place=location, said=problem)
+            yield MachineProblem(is_fatal=True, place=location, said=problem)
 
 
-def _examine_group(location: str, link: MulticastLink, node: str) -> Iterator[MachineProblem]:
+def _examine_multicast_group(location: str, link: MulticastLink, node: str) -> Iterator[MachineProblem]:
     """Check that the kernel has a route to the multicast group. Without one, sending would fail."""
     local_address = link.addresses[node]
     family = socket.AF_INET6 if ":" in local_address else socket.AF_INET
@@ -267,11 +271,11 @@ def _examine_group(location: str, link: MulticastLink, node: str) -> Iterator[Ma
                 "machine.group-unreachable", group=link.group, address=local_address, error=error.strerror or ""
             )
             yield MachineProblem(
-                fatal=True, place=location, said=with_remedy(problem, say("machine.switch-multicast-on"))
+                is_fatal=True, place=location, said=with_remedy(problem, say("machine.switch-multicast-on"))
             )
 
 
-def _examine_device(location: str, link: SerialLink, node: str) -> Iterator[MachineProblem]:
+def _examine_serial_device(location: str, link: SerialLink, node: str) -> Iterator[MachineProblem]:
     device = link.devices[node]
     try:
         file_stat = os.stat(device)
@@ -279,14 +283,14 @@ def _examine_device(location: str, link: SerialLink, node: str) -> Iterator[Mach
         problem = with_remedy(
             say("flaws.at", place=device, problem=error.strerror or ""), say("machine.load-serial-driver")
         )
-        yield MachineProblem(fatal=True, place=location, said=problem, is_refused=isinstance(error, PermissionError))
+        yield MachineProblem(is_fatal=True, place=location, said=problem, is_refused=isinstance(error, PermissionError))
         return
     if not stat.S_ISCHR(file_stat.st_mode):
         problem = with_remedy(say("machine.not-serial", device=device), say("machine.correct-devices"))
-        yield MachineProblem(fatal=True, place=location, said=problem)
+        yield MachineProblem(is_fatal=True, place=location, said=problem)
     elif not os.access(device, os.R_OK | os.W_OK):
         problem = with_remedy(say("machine.device-refused", device=device), say("machine.be-root"))
-        yield MachineProblem(fatal=True, place=location, said=problem, is_refused=True)
+        yield MachineProblem(is_fatal=True, place=location, said=problem, is_refused=True)
 
 
 def _examine_directories(settings: Settings) -> Iterator[MachineProblem]:
@@ -297,32 +301,32 @@ def _examine_directories(settings: Settings) -> Iterator[MachineProblem]:
         location = f"{settings.source}: {key}"
         if not existing_ancestor.is_dir():
             problem = with_remedy(say("machine.no-directory", path=str(existing_ancestor)), say("machine.name-another"))
-            yield MachineProblem(fatal=True, place=location, said=problem)
+            yield MachineProblem(is_fatal=True, place=location, said=problem)
         elif not os.access(existing_ancestor, os.W_OK | os.X_OK):
             problem = with_remedy(say("machine.directory-refused", path=str(existing_ancestor)), say("machine.be-root"))
-            yield MachineProblem(fatal=True, place=location, said=problem, is_refused=True)
+            yield MachineProblem(is_fatal=True, place=location, said=problem, is_refused=True)
         else:
             # root executes a program from the run directory: `keeper.py`, the wrapper that runs resource agent actions
             for path in _path_and_ancestors(Path(name).absolute()):
-                if writers := other_writers(path):
+                if writers := describe_other_writers(path):
                     # other users can write to the directory
                     problem = say("machine.state-open", path=str(path), who=writers)
                     yield MachineProblem(
-                        fatal=False, place=location, said=problem, lines=_permission_fix_commands(path)
+                        is_fatal=False, place=location, said=problem, lines=_permission_fix_commands(path)
                     )
     longest_socket_path = os.path.join(settings.run_dir, "scheduler.sock")
     if len(os.fsencode(longest_socket_path)) > SOCKET_PATH_MAX:
         problem = with_remedy(say("machine.path-long", most=SOCKET_PATH_MAX), say("machine.shorten-path"))
-        yield MachineProblem(fatal=True, place=f"{settings.source}: run_dir", said=problem)
+        yield MachineProblem(is_fatal=True, place=f"{settings.source}: run_dir", said=problem)
     if settings.log_file and not Path(settings.log_file).parent.is_dir():
         problem = with_remedy(
             say("machine.no-directory", path=str(Path(settings.log_file).parent)), say("machine.make-or-name-another")
         )
-        yield MachineProblem(fatal=True, place=f"{settings.source}: log_file", said=problem)
+        yield MachineProblem(is_fatal=True, place=f"{settings.source}: log_file", said=problem)
     if os.path.realpath(settings.state_dir) == os.path.realpath(settings.run_dir):
         # the remedy: use two different directories
         problem = with_remedy(say("machine.same-directory"), say("machine.part-directories"))
-        yield MachineProblem(fatal=True, place=f"{settings.source}: run_dir", said=problem)
+        yield MachineProblem(is_fatal=True, place=f"{settings.source}: run_dir", said=problem)
 
 
 def _examine_self_fence(settings: Settings) -> Iterator[MachineProblem]:
@@ -331,11 +335,11 @@ def _examine_self_fence(settings: Settings) -> Iterator[MachineProblem]:
     program = shutil.which(command[0]) if command else None
     if command and program is None:
         problem = with_remedy(say("machine.no-program", program=command[0]), say("machine.install-program"))
-        yield MachineProblem(fatal=True, place=location, said=problem)
-    elif program and (writers := other_writers(Path(program))):
+        yield MachineProblem(is_fatal=True, place=location, said=problem)
+    elif program and (writers := describe_other_writers(Path(program))):
         # other users can change the program
         problem = with_remedy(say("machine.program-open", program=program, who=writers), say("machine.correct-rights"))
-        yield MachineProblem(fatal=False, place=location, said=problem)
+        yield MachineProblem(is_fatal=False, place=location, said=problem)
 
 
 def _examine_watchdog(settings: Settings) -> Iterator[MachineProblem]:
@@ -351,7 +355,7 @@ def _examine_watchdog(settings: Settings) -> Iterator[MachineProblem]:
             say("machine.no-watchdog", device=device, error=error.strerror or ""), say("machine.load-watchdog")
         )
         yield MachineProblem(
-            fatal=False,
+            is_fatal=False,
             place=location,
             said=problem,
             code="watchdog-missing",
@@ -360,15 +364,15 @@ def _examine_watchdog(settings: Settings) -> Iterator[MachineProblem]:
         return
     if not stat.S_ISCHR(device_stat.st_mode) and not stat.S_ISSOCK(device_stat.st_mode):
         problem = with_remedy(say("machine.not-watchdog", device=device), say("machine.correct-watchdog"))
-        yield MachineProblem(fatal=False, place=location, said=problem, code="watchdog-missing")
+        yield MachineProblem(is_fatal=False, place=location, said=problem, code="watchdog-missing")
     elif stat.S_ISCHR(device_stat.st_mode):
-        yield from examine_driver(
+        yield from examine_watchdog_driver(
             settings,
             Path(watchdog_driver.sysfs_directory(os.major(device_stat.st_rdev), os.minor(device_stat.st_rdev))),
         )
 
 
-def examine_driver(settings: Settings, directory: Path) -> Iterator[MachineProblem]:
+def examine_watchdog_driver(settings: Settings, directory: Path) -> Iterator[MachineProblem]:
     """Check the watchdog's driver. `directory` is the watchdog's directory in sysfs."""
     files = {}
     for name in watchdog_driver.SYSFS_FILES:
@@ -388,7 +392,7 @@ def examine_driver(settings: Settings, directory: Path) -> Iterator[MachineProbl
                 say("flaws.at", place=f"{settings.watchdog.device}{driver.identity_suffix}", problem=description),
                 remedy,
             )
-            yield MachineProblem(fatal=False, place=f"{settings.source}: watchdog", said=message, code=code)
+            yield MachineProblem(is_fatal=False, place=f"{settings.source}: watchdog", said=message, code=code)
 
 
 def _examine_arbiters(settings: Settings) -> Iterator[MachineProblem]:
@@ -396,10 +400,10 @@ def _examine_arbiters(settings: Settings) -> Iterator[MachineProblem]:
         # the message quotes the operating system's error text
         is_refused = isinstance(problem, str) and os.strerror(errno.EACCES) in problem
         location = f"{settings.source}: arbiter {name}"
-        yield MachineProblem(fatal=False, place=location, said=problem, code="arbiter-faulty", is_refused=is_refused)
+        yield MachineProblem(is_fatal=False, place=location, said=problem, code="arbiter-faulty", is_refused=is_refused)
 
 
-def faulty_arbiters(settings: Settings) -> dict[str, Said]:
+def faulty_arbiters(settings: Settings) -> dict[str, LocalizedText]:
     """Test the arbiters, and return the problem of each one that does not work for this node, by name.
 
     The test runs in a subprocess, because only the daemon's package knows how to contact an arbiter.
@@ -426,17 +430,22 @@ def faulty_arbiters(settings: Settings) -> dict[str, Said]:
 
 
 def examine_console(settings: Settings) -> Iterator[MachineProblem]:
-    table = settings.console
-    for key, endpoint in (("listen", table.listen), ("metrics_listen", table.metrics)):
-        if endpoint is not None and (problem := _listen_problem(*endpoint, is_own=is_running(settings))):
-            yield MachineProblem(fatal=False, place=f"{settings.source}: console.{key}", said=problem)
-    for key, path in (("certificate", table.certificate), ("certificate_key", table.certificate_key)):
+    console_settings = settings.console
+    for key, endpoint in (("listen", console_settings.listen), ("metrics_listen", console_settings.metrics_listen)):
+        if endpoint is not None and (
+            problem := _listen_problem(*endpoint, is_stack_running=is_manager_running(settings))
+        ):
+            yield MachineProblem(is_fatal=False, place=f"{settings.source}: console.{key}", said=problem)
+    for key, path in (
+        ("certificate", console_settings.certificate),
+        ("certificate_key", console_settings.certificate_key),
+    ):
         if path and not os.access(path, os.R_OK):
             problem = with_remedy(say("machine.certificate-unread", path=path), say("machine.correct-certificate"))
-            yield MachineProblem(fatal=False, place=f"{settings.source}: console.{key}", said=problem)
+            yield MachineProblem(is_fatal=False, place=f"{settings.source}: console.{key}", said=problem)
 
 
-def _listen_problem(address: str, port: int, *, is_own: bool) -> Said:
+def _listen_problem(address: str, port: int, *, is_stack_running: bool) -> LocalizedText:
     """Return why the console cannot listen on an address and port, or "" if it can.
 
     While this node's stack is running, a port that is in use is not a problem, because its own console may hold it.
@@ -452,7 +461,7 @@ def _listen_problem(address: str, port: int, *, is_own: bool) -> Said:
             if error.errno == errno.EADDRINUSE:
                 return (
                     ""
-                    if is_own
+                    if is_stack_running
                     else with_remedy(say("machine.console-port-in-use", port=port), say("machine.choose-another"))
                 )
             problem = say("machine.port-unusable", address=address, port=port, error=error.strerror or "")

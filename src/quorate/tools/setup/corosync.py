@@ -1,6 +1,6 @@
 """Corosync's configuration file and key, for clusters that use Corosync as their membership and messaging engine.
 
-`quorate init` writes them with `write_corosync_files`, and `quorate check` validates them with `examine`.
+`quorate init` writes them with `write_corosync_files`, and `quorate check` validates them with `examine_corosync`.
 
 In a `MachineProblem`, `said` is the localizable message with its remedy, and `lines` are the commands that fix the
 problem. `is_refused` means that this user was not permitted to make the check.
@@ -27,18 +27,18 @@ from quorate.tools.node_files import write_atomically
 from ..failure import Exit
 
 
-def write_corosync_files(settings: Settings, conf: Path | None, force: bool) -> int:
+def write_corosync_files(settings: Settings, conf_path: Path | None, force: bool) -> int:
     """Write corosync.conf from the settings, create a key if there is none, and return the exit code.
 
     An existing file is replaced only with `force`, or if it is the package's example.
     """
-    target = conf or locations.corosync_conf_path()
+    target = conf_path or locations.corosync_conf_path()
     key_path = target.with_name("authkey")
     existing_text = target.read_text(errors="replace") if target.exists() and not force else ""
-    if is_example(existing_text):
+    if is_packaged_example(existing_text):
         click.echo(f"{target}: the example of the package, which names no other machine, is replaced.")
     elif existing_text:
-        problems = corosync_conf.check(existing_text, settings, str(target))
+        problems = corosync_conf.check_conf(existing_text, settings, str(target))
         if any(problem.severity == "error" for problem in problems):
             for problem in problems:
                 click.echo(f"{problem.severity}: {problem}", err=True)
@@ -70,42 +70,44 @@ def write_corosync_files(settings: Settings, conf: Path | None, force: bool) -> 
     return 0
 
 
-def is_example(text: str) -> bool:
+def is_packaged_example(text: str) -> bool:
     """Return whether a corosync.conf is the example that the package ships.
 
     The example has a single node with loopback addresses, so no cluster can be using it.
     """
     try:
-        nodes = corosync_conf.parse(text, "").merged_section("nodelist").subsections("node")
+        nodes = corosync_conf.parse_conf(text, "").merged_section("nodelist").subsections("node")
         addresses = [value for node in nodes for key, value in node.values.items() if key.endswith("_addr")]
         return len(nodes) == 1 and bool(addresses) and all(ip_address(address).is_loopback for address in addresses)
     except (corosync_conf.ConfError, ValueError):
         return False
 
 
-def examine(settings: Settings) -> Iterator[MachineProblem]:
+def examine_corosync(settings: Settings) -> Iterator[MachineProblem]:
     """Yield the problems with the local Corosync program, configuration file and key, given the settings."""
     if locations.corosync_program() is None:
         message = say("machine.no-corosync")
         yield MachineProblem(
-            fatal=True, place=f"{settings.source}: engine", said=message, lines=("apt-get install corosync",)
+            is_fatal=True, place=f"{settings.source}: engine", said=message, lines=("apt-get install corosync",)
         )
     path = locations.corosync_conf_path()
     try:
         text = path.read_text(errors="replace")
     except FileNotFoundError:
         yield MachineProblem(
-            fatal=True, place=str(path), said=with_remedy(say("machine.no-file"), say("machine.write-conf"))
+            is_fatal=True, place=str(path), said=with_remedy(say("machine.no-file"), say("machine.write-conf"))
         )
         return
     except OSError as error:
         yield _unreadable_file_problem(path, error)
         return
-    problems = corosync_conf.check(text, settings, str(path))
+    problems = corosync_conf.check_conf(text, settings, str(path))
     for problem in problems:
-        yield MachineProblem(fatal=problem.severity == "error", place=problem.place, said=problem.problem)
+        yield MachineProblem(
+            is_fatal=problem.severity == "error", place=problem.location, said=problem.problem_with_remedy
+        )
     try:
-        key_path = Path(corosync_conf.key_file(text, str(path)))
+        key_path = Path(corosync_conf.key_file_path(text, str(path)))
     except corosync_conf.ConfError:
         return  # already reported by the check above
     yield from _examine_key(key_path)
@@ -113,7 +115,7 @@ def examine(settings: Settings) -> Iterator[MachineProblem]:
 
 def _unreadable_file_problem(path: Path, error: OSError) -> MachineProblem:
     problem = with_remedy(say("machine.unread", error=error.strerror or ""), say("machine.be-root"))
-    return MachineProblem(fatal=True, place=str(path), said=problem, is_refused=isinstance(error, PermissionError))
+    return MachineProblem(is_fatal=True, place=str(path), said=problem, is_refused=isinstance(error, PermissionError))
 
 
 def _examine_key(key_path: Path) -> Iterator[MachineProblem]:
@@ -121,7 +123,7 @@ def _examine_key(key_path: Path) -> Iterator[MachineProblem]:
         file_stat = os.stat(key_path)
     except FileNotFoundError:
         yield MachineProblem(
-            fatal=True,
+            is_fatal=True,
             place=str(key_path),
             said=with_remedy(say("machine.no-corosync-key"), say("machine.make-corosync-key")),
         )
@@ -129,6 +131,6 @@ def _examine_key(key_path: Path) -> Iterator[MachineProblem]:
     except OSError as error:
         yield _unreadable_file_problem(key_path, error)
         return
-    problem = corosync_conf.key_problem(file_stat.st_size, stat.S_IMODE(file_stat.st_mode), file_stat.st_uid)
+    problem = corosync_conf.key_file_problem(file_stat.st_size, stat.S_IMODE(file_stat.st_mode), file_stat.st_uid)
     if problem:
-        yield MachineProblem(fatal=True, place=str(key_path), said=problem)
+        yield MachineProblem(is_fatal=True, place=str(key_path), said=problem)

@@ -22,7 +22,7 @@ _NETWORK_FILE_DIRS = tuple(f"{top}/systemd/network" for top in ("etc", "run", "u
 _FILE_BYTES_MAX = 64 * 1024
 
 
-def examine() -> Iterator[MachineProblem]:
+def examine_networkd() -> Iterator[MachineProblem]:
     """Yield a problem for each network file in use that would let networkd remove virtual IPs."""
     names = sorted(
         {
@@ -34,16 +34,16 @@ def examine() -> Iterator[MachineProblem]:
     for name in names:
         drop_in = f"/etc/systemd/network/{name}.d/keep.conf"
         message = with_remedy(say("machine.drops-addresses", name=name), say("machine.keep-addresses"))
-        lines = (
+        fix_commands = (
             f"mkdir -p {shlex.quote(str(Path(drop_in).parent))}",
             f"printf '[Network]\\nKeepConfiguration=static\\n' >{shlex.quote(drop_in)}",
         )
-        yield MachineProblem(fatal=False, place="systemd-networkd", said=message, lines=lines)
+        yield MachineProblem(is_fatal=False, place="systemd-networkd", said=message, lines=fix_commands)
 
 
-def _network_file_name(link: Path) -> str:
+def _network_file_name(link_state_file: Path) -> str:
     """Return the name of the file through which networkd manages an interface, or "" if the interface is unmanaged."""
-    link_state = dict(line.partition("=")[::2] for line in _read_text(link).splitlines())
+    link_state = dict(line.partition("=")[::2] for line in _read_text(link_state_file).splitlines())
     return (
         Path(link_state.get("NETWORK_FILE", "")).name
         if link_state.get("ADMIN_STATE") in ("configured", "configuring")

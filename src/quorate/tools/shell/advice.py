@@ -9,7 +9,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Iterator, Sequence
 
-from quorate.model.options import RESOURCE_BY_NAME
+from quorate.model.options import RESOURCE_OPTIONS_BY_NAME
 from quorate.model.values import boolean
 
 from .language.kinds import ConfigObject, Element, members
@@ -27,7 +27,7 @@ def deprecation_notes(tokens: Sequence[str]) -> Iterator[str]:
                 (
                     index
                     for index, word in enumerate(arguments)
-                    if index > 1 and word.partition("=")[0] in RESOURCE_BY_NAME
+                    if index > 1 and word.partition("=")[0] in RESOURCE_OPTIONS_BY_NAME
                 ),
                 len(arguments),
             )
@@ -62,10 +62,10 @@ def risk_notes(obj: ConfigObject, tokens: Sequence[str]) -> Iterator[str]:
                 yield f"{obj.id} names one resource only, so it orders nothing"
 
 
-def _property_notes(element: Element, typed_names: Collection[str]) -> Iterator[str]:
+def _property_notes(element: Element, names_in_line: Collection[str]) -> Iterator[str]:
     for pair in element.iterchildren("nvpair"):
         name, value = pair.get("name") or "", (pair.get("value") or "").lower()
-        if name not in typed_names and "xml" not in typed_names:
+        if name not in names_in_line and "xml" not in names_in_line:
             continue
         if name in ("no-quorum-policy", "no_quorum_policy") and value == "ignore":
             yield (

@@ -11,12 +11,12 @@ from collections.abc import Iterable, Iterator, Mapping
 
 import msgspec
 
-from quorate.model.agents import Metadata
-from quorate.model.options import FENCING_BY_NAME
+from quorate.model.agents import AgentMetadata
+from quorate.model.options import FENCING_OPTIONS_BY_NAME
 from quorate.model.time import format_interval, parse_interval_ms
 from quorate.model.values import is_true
 
-from .agents import AgentRegistry, spec_of
+from .agents import AgentRegistry, agent_spec_of
 from .language.kinds import ConfigObject, Element
 from .structure import did_you_mean
 
@@ -26,7 +26,7 @@ class ConfigFinding(msgspec.Struct, frozen=True, kw_only=True):
 
     is_error: bool
     text: str
-    source_id: str = ""  # the id that identifies the offending input line, if any (see `checks.responsible_id`)
+    source_id: str = ""  # the id that identifies the offending input line, if any (see `checks.source_id_of`)
     is_note: bool = False  # advice that crmsh does not give
     is_misspelt: bool = False  # a warning about an unknown name that is probably a typo
 
@@ -51,11 +51,11 @@ def unknown_name_warning(text: str, hint: str) -> ConfigFinding:
 # the cluster passes these to fence agents
 _CLUSTER_SUPPLIED_PARAMETERS = frozenset({"action", "plug", "port", "nodename", "uuid"})
 _ALWAYS_ALLOWED_PARAMETERS = frozenset({"trace_ra", "trace_file", "trace_dir", "trace_log"})
-_ACTIONS_CHECKED = ("start", "stop")
+_ACTIONS_WITH_CHECKED_DEFAULT_TIMEOUT = ("start", "stop")
 # Options of an operation. A typo in one of these names would go unnoticed, because it becomes a parameter for the
 # agent.
-_OPERATION_TIMES = ("interval", "timeout", "start-delay", "on-fail")
-_STANDARD_ACTIONS = frozenset(
+_OPERATION_OPTIONS = ("interval", "timeout", "start-delay", "on-fail")
+_OPTIONAL_ACTIONS = frozenset(
     {"reload", "reload-agent", "status", "validate-all", "meta-data"}
     # If the agent lacks an operation with one of these names, that is a warning rather than an error. pcs writes such
     # operations into the configuration, and they remain after a newer agent has dropped them.
@@ -83,12 +83,12 @@ def check_against_agent(
             return
         template = template_object.element
     agent = template if template is not None else element
-    spec = spec_of(agent)
+    spec = agent_spec_of(agent)
     metadata = registry.metadata(spec)
     if registry.never_runs_agents:
         return
     if metadata is None:
-        if not registry.is_plugin(agent):
+        if not registry.is_stonith_plugin(agent):
             yield error_finding(f"{spec}: {registry.explain_missing_metadata(spec)}")
         else:
             text = f"{obj.id}: {spec} is a Heartbeat-style plugin and is not run here: it will not fence any node"
@@ -99,7 +99,7 @@ def check_against_agent(
 
 
 def _check_parameters(
-    obj: ConfigObject, element: Element, template: Element | None, metadata: Metadata, *, is_fence: bool
+    obj: ConfigObject, element: Element, template: Element | None, metadata: AgentMetadata, *, is_fence: bool
 ) -> Iterator[ConfigFinding]:
     parameters = _configured_parameters(element)
     inherited_parameters = _configured_parameters(template) if template is not None else {}
@@ -107,9 +107,9 @@ def _check_parameters(
     allowed_names = (
         names
         | _ALWAYS_ALLOWED_PARAMETERS
-        | (set(FENCING_BY_NAME) | {"stonith-timeout", "priority"} if is_fence else set())
+        | (set(FENCING_OPTIONS_BY_NAME) | {"stonith-timeout", "priority"} if is_fence else set())
     )
-    if obj.keyword == "primitive" and not _has_reference(element):
+    if obj.keyword == "primitive" and not _has_parameter_id_ref(element):
         for parameter in metadata.parameters:
             if not parameter.required or (
                 is_fence and (parameter.name in _CLUSTER_SUPPLIED_PARAMETERS or parameter.default is not None)
@@ -140,23 +140,23 @@ def check_unique_parameters(
     changed_ids = {
         obj.id for obj in changed_objects if obj.keyword == "primitive" and obj.element.get("class") == "ocf"
     }
-    groups = {
+    unique_groups_by_agent = {
         spec: _unique_groups(registry.metadata(spec))
-        for spec in {spec_of(objects_by_id[id].element) for id in changed_ids if id in objects_by_id}
+        for spec in {agent_spec_of(objects_by_id[id].element) for id in changed_ids if id in objects_by_id}
     }
     first_owners: dict[tuple[str, str], str] = {}
-    for other in objects_by_id.values() if groups else ():
-        if other.keyword != "primitive":
+    for primitive in objects_by_id.values() if unique_groups_by_agent else ():
+        if primitive.keyword != "primitive":
             continue
-        spec, parameters = spec_of(other.element), _configured_parameters(other.element)
-        for names in groups.get(spec, ()):
+        spec, parameters = agent_spec_of(primitive.element), _configured_parameters(primitive.element)
+        for names in unique_groups_by_agent.get(spec, ()):
             if not all(parameters.get(name) for name in names):
                 continue
             pairs = " ".join(f"{name}={parameters[name]}" for name in names)
-            first_owner = first_owners.setdefault((spec, pairs), other.id)
-            if first_owner != other.id and {first_owner, other.id} & changed_ids:
+            first_owner = first_owners.setdefault((spec, pairs), primitive.id)
+            if first_owner != primitive.id and {first_owner, primitive.id} & changed_ids:
                 changed_id, existing_id = (
-                    (other.id, first_owner) if other.id in changed_ids else (first_owner, other.id)
+                    (primitive.id, first_owner) if primitive.id in changed_ids else (first_owner, primitive.id)
                 )
                 yield ConfigFinding(
                     is_error=False,
@@ -165,7 +165,7 @@ def check_unique_parameters(
                 )
 
 
-def _unique_groups(metadata: Metadata | None) -> list[list[str]]:
+def _unique_groups(metadata: AgentMetadata | None) -> list[list[str]]:
     """Return the names of the agent's unique parameters, grouped by OCF unique group."""
     groups: dict[str, list[str]] = {}
     for parameter in metadata.parameters if metadata is not None else ():
@@ -182,7 +182,7 @@ def _configured_parameters(element: Element) -> dict[str, str | None]:
     }
 
 
-def _has_reference(element: Element) -> bool:
+def _has_parameter_id_ref(element: Element) -> bool:
     return any(
         child.get("id-ref") is not None
         for child in (*element.iterfind("instance_attributes"), *element.iterfind("instance_attributes/nvpair"))
@@ -198,7 +198,7 @@ def _check_operations(
     obj: ConfigObject,
     element: Element,
     template: Element | None,
-    metadata: Metadata,
+    metadata: AgentMetadata,
     default_op_timeout: str | None,
     objects_by_id: dict[str, ConfigObject],
 ) -> Iterator[ConfigFinding]:
@@ -209,11 +209,14 @@ def _check_operations(
         yield from _check_operation(obj, op, metadata, seen_monitors)
     if default_op_timeout is None:
         return
-    for name in _ACTIONS_CHECKED:
+    for name in _ACTIONS_WITH_CHECKED_DEFAULT_TIMEOUT:
         advised_action = metadata.action(name)
         if advised_action is None or advised_action.timeout_ms is None:
             continue
-        if any(op.get("name") == name and _timeout(op) is not None for op in (*own_operations, *inherited_operations)):
+        if any(
+            op.get("name") == name and _operation_timeout(op) is not None
+            for op in (*own_operations, *inherited_operations)
+        ):
             continue
         if (_milliseconds(default_op_timeout) or 0) < advised_action.timeout_ms:
             yield warning_finding(
@@ -223,7 +226,7 @@ def _check_operations(
 
 
 def _check_operation(
-    obj: ConfigObject, op: Element, metadata: Metadata, seen_monitors: set[tuple[str, str, str]]
+    obj: ConfigObject, op: Element, metadata: AgentMetadata, seen_monitors: set[tuple[str, str, str]]
 ) -> Iterator[ConfigFinding]:
     name, interval = op.get("name") or "", op.get("interval") or "0"
     for attribute in ("interval", "timeout", "start-delay"):
@@ -235,31 +238,33 @@ def _check_operation(
     advised_action = metadata.action(name, op.get("role"))
     if advised_action is None and name not in _OPERATION_NAMES and not metadata.has_action(name):
         hint = did_you_mean(name, sorted({*_OPERATION_NAMES, *(action.name for action in metadata.actions)}))
-        if name in _STANDARD_ACTIONS:
+        if name in _OPTIONAL_ACTIONS:
             yield warning_finding(f"{obj.id}: action '{name}' not found in Resource Agent meta-data")
         else:
             yield error_finding(f"{obj.id}: the agent has no operation {name!r}{hint}")
         return
     for pair in op.iterfind("instance_attributes/nvpair"):
-        if hint := did_you_mean(pair.get("name") or "", _OPERATION_TIMES):
+        if hint := did_you_mean(pair.get("name") or "", _OPERATION_OPTIONS):
             yield unknown_name_warning(
                 f"{obj.id}: {pair.get('name')} of {name} is given to the agent and is not an option of the operation",
                 hint,
             )
     if name == "monitor":
         interval_ms = _milliseconds(interval)
-        advice = (
+        advised_interval = (
             format_interval(advised_action.interval_ms)
             if advised_action is not None and advised_action.interval_ms
             else "None"
         )
         if interval_ms == 0:
-            yield warning_finding(f"{obj.id}: interval in monitor should be larger than 0, advised is {advice}")
+            yield warning_finding(
+                f"{obj.id}: interval in monitor should be larger than 0, advised is {advised_interval}"
+            )
         key = (name, str(interval_ms), "")
         if key in seen_monitors:
-            yield warning_finding(f"{obj.id}: interval in monitor must be unique, advised is {advice}")
+            yield warning_finding(f"{obj.id}: interval in monitor must be unique, advised is {advised_interval}")
         seen_monitors.add(key)
-    timeout = _timeout(op)
+    timeout = _operation_timeout(op)
     if timeout is not None and advised_action is not None and advised_action.timeout_ms is not None:
         if (_milliseconds(timeout) or 0) < advised_action.timeout_ms:
             yield warning_finding(
@@ -268,7 +273,7 @@ def _check_operation(
             )
 
 
-def _timeout(op: Element) -> str | None:
+def _operation_timeout(op: Element) -> str | None:
     if op.get("timeout") is not None:
         return op.get("timeout")
     pair = op.find("meta_attributes/nvpair[@name='timeout']")
@@ -293,7 +298,7 @@ def missing_capability_messages(
     """
     for primitive in obj.element.iter("primitive"):
         template_object = objects_by_id.get(primitive.get("template") or "")
-        spec = spec_of(primitive if template_object is None else template_object.element)
+        spec = agent_spec_of(primitive if template_object is None else template_object.element)
         metadata = registry.metadata(spec)
         if metadata is None or not spec.startswith("ocf:"):
             continue

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 
-from quorate.model.agents import AgentError, Metadata, parse_metadata
+from quorate.model.agents import AgentError, AgentMetadata, parse_metadata
 from quorate.model.agents.programs import plugin_path
 from quorate.model.fencing.agents import KNOWN_AGENTS as FENCE_AGENTS
 from quorate.model.fencing.agents import suggest_agent
@@ -27,11 +27,11 @@ class AgentRegistry:
     def __init__(self, environ: Mapping[str, str], *, never_runs_agents: bool = False) -> None:
         self.never_runs_agents = never_runs_agents
         self._environ = environ
-        self._metadata_cache: dict[str, Metadata | None] = {}
+        self._metadata_cache: dict[str, AgentMetadata | None] = {}
         self._refusals: dict[str, str] = {}  # agent spec -> why running the agent was refused
-        self.deprecation_notes: list[str] = []  # notes about outdated agent names that `resolve` has seen
+        self.deprecation_notes: list[str] = []  # notes about outdated agent names that `resolve_agent_name` has seen
 
-    def resolve(self, spec: str) -> tuple[str, str | None, str]:
+    def resolve_agent_name(self, spec: str) -> tuple[str, str | None, str]:
         """Return (class, provider, type) for a name such as `IPaddr2`, `ocf:IPaddr2`, `lsb:x` or
         `ocf:heartbeat:IPaddr2`.
 
@@ -56,11 +56,11 @@ class AgentRegistry:
         if len(parts) == 2 and parts[0] != "ocf":
             return parts[0], None, parts[1]
         agent_type = parts[-1]
-        providers = agents.providers(self._environ, agent_type)
+        providers = agents.list_providers(self._environ, agent_type)
         provider = "heartbeat" if "heartbeat" in providers or not providers else providers[0]
         return "ocf", provider, agent_type
 
-    def metadata(self, spec: str) -> Metadata | None:
+    def metadata(self, spec: str) -> AgentMetadata | None:
         """Return an agent's metadata, or None if the agent does not exist or its metadata is invalid."""
         if self.never_runs_agents:
             return None
@@ -74,7 +74,7 @@ class AgentRegistry:
                     self._refusals[spec] = error.message
         return self._metadata_cache[spec]
 
-    def is_plugin(self, element: Element) -> bool:
+    def is_stonith_plugin(self, element: Element) -> bool:
         """Return whether the element uses an installed Heartbeat-style STONITH plugin, such as external/ssh."""
         path = plugin_path(element.get("type") or "") if element.get("class") == "stonith" else None
         return path is not None and os.path.exists(path)
@@ -89,7 +89,7 @@ class AgentRegistry:
         provider, _, agent_type = rest.rpartition(":")
         if standard == "systemd" and not os.path.isdir(agents.SYSTEMD_RUNTIME_DIR):
             return "systemd does not run on this machine, so it has no units"
-        installed_agents = agents.agents(self._environ, standard, provider or None)
+        installed_agents = agents.list_agents(self._environ, standard, provider or None)
         if agent_type in installed_agents:
             return "the agent provides no usable metadata"
         # all fence agents share a prefix, so a plain comparison would find any of them similar
@@ -98,14 +98,14 @@ class AgentRegistry:
                 return f"there is no such agent; did you mean {suggestion}?"
             remedy = f" here; install the package with {agent_type} on all nodes" if agent_type in FENCE_AGENTS else ""
             return f"there is no such agent{remedy}"
-        other_providers = agents.providers(self._environ, agent_type) if provider else []
+        other_providers = agents.list_providers(self._environ, agent_type) if provider else []
         hint = did_you_mean(
             spec, [f"{standard}:{other_provider}:{agent_type}" for other_provider in other_providers]
         ) or did_you_mean(agent_type, installed_agents)
         return f"there is no such agent{hint}"
 
 
-def spec_of(element: Element) -> str:
+def agent_spec_of(element: Element) -> str:
     """Return the agent of a primitive or template in the form `ocf:heartbeat:IPaddr2`."""
     parts = (element.get("class"), element.get("provider"), element.get("type"))
     return ":".join(part for part in parts if part)

@@ -19,16 +19,16 @@ from quorate.model.cib import Cib, bundles, options_at, unsupported, validate
 from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.migration.configuration import ambiguous_dates, is_clustermon_with_agent
-from quorate.model.migration.old_defaults import NEW_LOCATIONS
+from quorate.model.migration.old_defaults import NEW_LOCATION_BY_OLD_DEFAULT
 from quorate.model.options import (
-    CLUSTER_BY_NAME,
-    RESOURCE_BY_NAME,
+    CLUSTER_OPTIONS_BY_NAME,
+    RESOURCE_OPTIONS_BY_NAME,
     check_cluster_options,
     check_resource_option,
     no_effect_reason,
 )
-from quorate.model.options.cluster import SILENTLY_IGNORED
-from quorate.model.options.lookup import overruled_options, truncation_warnings
+from quorate.model.options.cluster import SILENTLY_IGNORED_OPTIONS
+from quorate.model.options.lookup import overruled_option_warnings, truncation_warnings
 from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.reports import Diagnostic, Severity
 from quorate.model.rules import rule_problems
@@ -50,16 +50,16 @@ from .agent_checks import (
 from .agents import AgentRegistry
 from .language.constraints import ROLES
 from .language.kinds import CLONE_TAGS, ConfigObject, Element, id_of, kind_of, objects
-from .language.others import PROPERTY_SET
+from .language.others import PROPERTY_SET_ID
 from .language.render import HIDDEN_VALUE
 from .language.resources import OP_ATTRIBUTES
-from .obscured import obscured_pairs
+from .obscured import masked_pairs
 from .structure import MERGED_KEYWORDS, constraints, did_you_mean
 
 if TYPE_CHECKING:
     from quorate.core.scheduler import WorkingSet
 
-_KNOWN_META_ATTRIBUTES = frozenset(RESOURCE_BY_NAME) | {
+_KNOWN_META_ATTRIBUTES = frozenset(RESOURCE_OPTIONS_BY_NAME) | {
     "description",
     "container",
     "resource-stickiness",
@@ -73,7 +73,7 @@ def check_configuration(
 ) -> list[ConfigFinding]:
     """Return all findings about the CIB, including the agent checks for `changed_objects`."""
     configuration, changed_objects = cib.configuration, tuple(changed_objects)
-    findings = [_schema_remark(cib, report) for report in validate(cib)]
+    findings = [_schema_finding(cib, report) for report in validate(cib)]
     if not findings:
         findings += _check_retired_syntax(cib)
     findings += _check_option_values(cib)
@@ -95,11 +95,11 @@ def check_configuration(
         remote_and_guest_names(configuration)
     )
     for constraint in constraints(configuration):
-        findings += _attribute_to(_check_constraint(constraint, objects_by_id, nodes), constraint.get("id") or "")
+        findings += _with_source_id(_check_constraint(constraint, objects_by_id, nodes), constraint.get("id") or "")
     findings += check_unique_parameters(changed_objects, objects_by_id, registry)
     default_op_timeout = default_timeout(configuration)
     for obj in changed_objects:
-        findings += _attribute_to(_check_object(obj, objects_by_id, nodes, registry, default_op_timeout), obj.id)
+        findings += _with_source_id(_check_object(obj, objects_by_id, nodes, registry, default_op_timeout), obj.id)
         findings += (
             ConfigFinding(is_error=False, text=f"{obj.id}: {in_words(message)}", source_id=obj.id)
             for message in truncation_warnings(obj.element)
@@ -116,12 +116,14 @@ def check_configuration(
     return list(dict.fromkeys(findings))
 
 
-def _attribute_to(findings: Iterable[ConfigFinding], id: str) -> Iterator[ConfigFinding]:
+def _with_source_id(findings: Iterable[ConfigFinding], source_id: str) -> Iterator[ConfigFinding]:
     """Set `source_id` on each finding that has none yet."""
-    return (finding if finding.source_id else msgspec.structs.replace(finding, source_id=id) for finding in findings)
+    return (
+        finding if finding.source_id else msgspec.structs.replace(finding, source_id=source_id) for finding in findings
+    )
 
 
-def responsible_id(element: Element) -> str:
+def source_id_of(element: Element) -> str:
     """Return the id that identifies the input line that produced `element`.
 
     This is the id of the enclosing object. For an nvpair in an object that several lines add to (such as `property`),
@@ -138,12 +140,14 @@ def responsible_id(element: Element) -> str:
     return ""
 
 
-def _schema_remark(cib: Cib, report: Diagnostic) -> ConfigFinding:
+def _schema_finding(cib: Cib, report: Diagnostic) -> ConfigFinding:
     """Convert a schema validation error to a finding, attributed to the input line that caused it if that is known."""
-    element = cib.find_id(report.place.id) if report.place is not None and report.place.id is not None else None
+    element = (
+        cib.find_id(report.location.id) if report.location is not None and report.location.id is not None else None
+    )
     if element is None:
         return error_finding(str(report))
-    return ConfigFinding(is_error=True, text=str(report), source_id=responsible_id(element))
+    return ConfigFinding(is_error=True, text=str(report), source_id=source_id_of(element))
 
 
 def _check_with_scheduler(cib: Cib, changed_objects: Collection[ConfigObject], now: float) -> Iterator[ConfigFinding]:
@@ -204,7 +208,7 @@ def _check_retired_syntax(cib: Cib) -> Iterator[ConfigFinding]:
         yield ConfigFinding(
             is_error=usage.is_error,
             text=usage.text,
-            source_id=responsible_id(usage.element),
+            source_id=source_id_of(usage.element),
             is_note=not usage.is_error,
         )
 
@@ -215,14 +219,16 @@ def _check_option_values(cib: Cib) -> Iterator[ConfigFinding]:
             yield ConfigFinding(
                 is_error=True,
                 text=report.message,
-                source_id=(report.place.id or "") if report.place is not None else "",
+                source_id=(report.location.id or "") if report.location is not None else "",
             )
 
 
 def _check_overruled_options(cib: Cib) -> Iterator[ConfigFinding]:
-    for report in overruled_options(cib.root):
+    for report in overruled_option_warnings(cib.root):
         yield ConfigFinding(
-            is_error=False, text=report.message, source_id=(report.place.id or "") if report.place is not None else ""
+            is_error=False,
+            text=report.message,
+            source_id=(report.location.id or "") if report.location is not None else "",
         )
 
 
@@ -238,16 +244,16 @@ def _check_fence_device_exists(cib: Cib, now: float) -> Iterator[ConfigFinding]:
 
 
 def _check_split_brain_protection(cib: Cib, now: float) -> Iterator[ConfigFinding]:
-    from quorate.core.scheduler import refused_resources
+    from quorate.core.scheduler import resources_refused_without_protection
 
     # the cluster option, and its value, with which an operator accepts the risk of a split brain
-    from quorate.core.scheduler.constraints.defence import ACCEPTED, OPTION
+    from quorate.core.scheduler.constraints.defence import ACCEPTED, TWO_NODE_DEFENCE_OPTION
 
-    names = refused_resources(cib.root, int(now))
+    names = resources_refused_without_protection(cib.root, int(now))
     if names:
         text = (
             f"two nodes without fencing and without an arbiter would both run {', '.join(names)} when they lose contact with each other: "
-            f"not started until fencing or an arbiter is configured, or {OPTION}={ACCEPTED} is set"
+            f"not started until fencing or an arbiter is configured, or {TWO_NODE_DEFENCE_OPTION}={ACCEPTED} is set"
         )
         yield ConfigFinding(is_error=False, text=text, is_note=True)
 
@@ -349,7 +355,7 @@ def _check_object(
 ) -> Iterator[ConfigFinding]:
     if obj.keyword in ("primitive", "rsc_template", "alert"):
         # the nvpairs whose value is the mask that `show` prints for a secret
-        for pair in obscured_pairs(obj.element):
+        for pair in masked_pairs(obj.element):
             yield warning_finding(
                 f"{obj.id}: {pair.get('name')} is {HIDDEN_VALUE}, as `show` writes a secret; give the value itself"
             )
@@ -380,13 +386,13 @@ def _check_object(
                     f"{obj.id}: {name} is not given to the agent: it decides which code runs; set it in the agent itself"
                 )
     elif obj.keyword == "property" and _has_cluster_options(obj.element):
-        yield from _check_option_names(obj, set(CLUSTER_BY_NAME))
+        yield from _check_option_names(obj, set(CLUSTER_OPTIONS_BY_NAME))
     elif obj.keyword in ("rsc_defaults", "op_defaults"):
         known_names = _KNOWN_META_ATTRIBUTES if obj.keyword == "rsc_defaults" else {*OP_ATTRIBUTES, "name"}
         yield from _check_option_names(obj, set(known_names))
         role = obj.element.find("nvpair[@name='target-role']")
         if obj.keyword == "rsc_defaults" and role is not None and (role.get("value") or "").capitalize() not in ROLES:
-            yield from _attribute_to(_check_target_role(obj, role.get("value") or ""), role.get("id") or "")
+            yield from _with_source_id(_check_target_role(obj, role.get("value") or ""), role.get("id") or "")
 
 
 def _has_cluster_options(options: Element) -> bool:
@@ -394,8 +400,8 @@ def _has_cluster_options(options: Element) -> bool:
 
     Other programs keep their own values in separate sets, such as the site states of SAP HANA.
     """
-    return options.get("id") == PROPERTY_SET or any(
-        pair.get("name") in CLUSTER_BY_NAME for pair in options.iterchildren("nvpair")
+    return options.get("id") == PROPERTY_SET_ID or any(
+        pair.get("name") in CLUSTER_OPTIONS_BY_NAME for pair in options.iterchildren("nvpair")
     )
 
 
@@ -406,30 +412,34 @@ def _check_option_names(obj: ConfigObject, known_names: set[str]) -> Iterator[Co
             continue
         explanation = no_effect_reason(name) if obj.keyword == "property" else None
         # NEW_LOCATIONS maps a deprecated option to (section, name) of its replacement
-        if (new_location := NEW_LOCATIONS.get(name.replace("_", "-"))) is not None and explanation is not None:
+        if (
+            new_location := NEW_LOCATION_BY_OLD_DEFAULT.get(name.replace("_", "-"))
+        ) is not None and explanation is not None:
             yield warning_finding(
                 f"{obj.id}: {name} is deprecated and applies only until `crm configure upgrade`; set {new_location[1]} in {new_location[0]}"
             )
             continue
         if explanation is None:
             yield unknown_name_warning(f"{obj.id}: unknown attribute '{name}'", did_you_mean(name, sorted(known_names)))
-        elif name not in SILENTLY_IGNORED:
+        elif name not in SILENTLY_IGNORED_OPTIONS:
             yield warning_finding(f"{obj.id}: {name} has no effect here: {explanation}")
 
 
 def _check_control_port(bundle: Element) -> Iterator[ConfigFinding]:
     """Warn if containers share a control port, because the second container on a machine would not start."""
-    port, runtime, id = bundles.host_control_port(bundle), bundles.runtime_of(bundle), bundle.get("id")
+    port, runtime, bundle_id = bundles.host_control_port(bundle), bundles.runtime_of(bundle), bundle.get("id")
     if not port or runtime is None:
         return
     other_bundles = (*bundle.itersiblings("bundle", preceding=True), *bundle.itersiblings("bundle"))
-    for other in [sibling.get("id") for sibling in other_bundles if bundles.host_control_port(sibling) == port]:
+    for other_bundle_id in [
+        sibling.get("id") for sibling in other_bundles if bundles.host_control_port(sibling) == port
+    ]:
         yield warning_finding(
-            f"{id}: {other} has control-port={port} too, so they cannot run on the same node; choose another port"
+            f"{bundle_id}: {other_bundle_id} has control-port={port} too, so they cannot run on the same node; choose another port"
         )
     if runtime.get("replicas-per-host", "1") != "1":
         yield warning_finding(
-            f"{id}: replicas on the same node cannot share control-port={port}; give them addresses with ip-range-start"
+            f"{bundle_id}: replicas on the same node cannot share control-port={port}; give them addresses with ip-range-start"
         )
 
 
@@ -451,8 +461,8 @@ def _check_cloned_address(obj: ConfigObject) -> Iterator[ConfigFinding]:
 
 
 def _check_meta_attributes(obj: ConfigObject) -> Iterator[ConfigFinding]:
-    for pairs in obj.element.iterchildren("meta_attributes"):
-        for pair in pairs.iterchildren("nvpair"):
+    for attribute_set in obj.element.iterchildren("meta_attributes"):
+        for pair in attribute_set.iterchildren("nvpair"):
             name, value = pair.get("name"), pair.get("value")
             if name is None:
                 continue

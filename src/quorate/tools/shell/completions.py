@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 
-from quorate.model.options import CLUSTER_BY_NAME, OPERATION_OPTIONS, RESOURCE_BY_NAME
+from quorate.model.options import CLUSTER_OPTIONS_BY_NAME, OPERATION_OPTIONS, RESOURCE_OPTIONS_BY_NAME
 
 from ..commands import agents
 from ..failure import CommandFailed
-from .agents import STANDARDS, spec_of
+from .agents import STANDARDS, agent_spec_of
 from .language.constraints import ORDER_KINDS, ROLES
 from .language.kinds import RESOURCE_TAGS, ConfigObject
 from .language.lexer import LanguageError
@@ -22,36 +22,36 @@ from .session import Session
 CompletionSource = Callable[[Session, list[str]], Iterable[str]]
 
 
-def _objects(session: Session) -> list[ConfigObject]:
+def _staged_objects(session: Session) -> list[ConfigObject]:
     try:
         return session.staged.objects()
     except CommandFailed:
         return []
 
 
-def ids(session: Session, args: list[str]) -> list[str]:
-    return [obj.id for obj in _objects(session)]
+def object_ids(session: Session, args: list[str]) -> list[str]:
+    return [obj.id for obj in _staged_objects(session)]
 
 
 def nodes(session: Session, args: list[str]) -> list[str]:
-    return session.staged.node_names() if _objects(session) else []
+    return session.staged.node_names() if _staged_objects(session) else []
 
 
 def resources(session: Session, args: list[str]) -> list[str]:
-    return [obj.id for obj in _objects(session) if obj.element.tag in RESOURCE_TAGS]
+    return [obj.id for obj in _staged_objects(session) if obj.element.tag in RESOURCE_TAGS]
 
 
 def primitives(session: Session, args: list[str]) -> list[str]:
-    return [obj.id for obj in _objects(session) if obj.keyword == "primitive"]
+    return [obj.id for obj in _staged_objects(session) if obj.keyword == "primitive"]
 
 
 def groups(session: Session, args: list[str]) -> list[str]:
-    return [obj.id for obj in _objects(session) if obj.keyword == "group"]
+    return [obj.id for obj in _staged_objects(session) if obj.keyword == "group"]
 
 
-def free_resources(session: Session, args: list[str]) -> list[str]:
+def top_level_resources(session: Session, args: list[str]) -> list[str]:
     """Return the primitives and groups that are not inside a group or clone."""
-    candidates = [obj for obj in _objects(session) if obj.element.tag in ("primitive", "group")]
+    candidates = [obj for obj in _staged_objects(session) if obj.element.tag in ("primitive", "group")]
     return [obj.id for obj in candidates if getattr(obj.element.getparent(), "tag", "") == "resources"]
 
 
@@ -62,10 +62,10 @@ def first_argument_only(source: CompletionSource) -> CompletionSource:
 
 def fixed_choices(*choices: str) -> CompletionSource:
     """Return a source that always offers `choices`."""
-    return lambda session, typed: choices
+    return lambda session, args: choices
 
 
-def by_position(*sources: CompletionSource) -> CompletionSource:
+def source_by_position(*sources: CompletionSource) -> CompletionSource:
     """Return a source that uses one of `sources` for each argument position, and the last one for all further
     arguments.
     """
@@ -79,9 +79,9 @@ def by_position(*sources: CompletionSource) -> CompletionSource:
 
 def show_filters(session: Session, args: list[str]) -> list[str]:
     """Return the candidates for `configure show`: keywords, type and tag filters, and ids."""
-    kinds = dict.fromkeys(f"type:{obj.keyword}" for obj in _objects(session))
-    tags = [f"tag:{obj.id}" for obj in _objects(session) if obj.keyword == "tag"]
-    return ["xml", "changed", *kinds, *tags, *ids(session, args)]
+    kinds = dict.fromkeys(f"type:{obj.keyword}" for obj in _staged_objects(session))
+    tags = [f"tag:{obj.id}" for obj in _staged_objects(session) if obj.keyword == "tag"]
+    return ["xml", "changed", *kinds, *tags, *object_ids(session, args)]
 
 
 def complete_modgroup(session: Session, args: list[str]) -> Iterable[str]:
@@ -91,10 +91,12 @@ def complete_modgroup(session: Session, args: list[str]) -> Iterable[str]:
         case 2:
             return ("add", "remove")
         case 3:
-            free_primitives = [
-                resource_id for resource_id in free_resources(session, args) if resource_id not in groups(session, args)
+            top_level_primitives = [
+                resource_id
+                for resource_id in top_level_resources(session, args)
+                if resource_id not in groups(session, args)
             ]
-            return free_primitives if args[1] == "add" else primitives(session, args)
+            return top_level_primitives if args[1] == "add" else primitives(session, args)
         case 4:
             return ("after", "before")
         case _:
@@ -107,24 +109,33 @@ def agent_names(session: Session, args: list[str]) -> list[str]:
     environ = session.call.environ
     parts = prefix.split(":")
     if len(parts) == 1:
-        templates = [f"@{obj.id}" for obj in _objects(session) if obj.keyword == "rsc_template"]
-        return [*(f"{standard}:" for standard in STANDARDS), *agents.agents(environ, "ocf", "heartbeat"), *templates]
+        templates = [f"@{obj.id}" for obj in _staged_objects(session) if obj.keyword == "rsc_template"]
+        return [
+            *(f"{standard}:" for standard in STANDARDS),
+            *agents.list_agents(environ, "ocf", "heartbeat"),
+            *templates,
+        ]
     if parts[0] == "ocf" and len(parts) == 2:
-        return [f"ocf:{provider}:" for provider in agents.providers(environ)]
+        return [f"ocf:{provider}:" for provider in agents.list_providers(environ)]
     if parts[0] == "ocf":
-        return [f"ocf:{parts[1]}:{agent_type}" for agent_type in agents.agents(environ, "ocf", parts[1])]
-    return [f"{parts[0]}:{agent_type}" for agent_type in agents.agents(environ, parts[0])]
+        return [f"ocf:{parts[1]}:{agent_type}" for agent_type in agents.list_agents(environ, "ocf", parts[1])]
+    return [f"{parts[0]}:{agent_type}" for agent_type in agents.list_agents(environ, parts[0])]
 
 
 def _complete_primitive(session: Session, args: list[str]) -> Iterable[str]:
     if len(args) <= 2:
         return agent_names(session, args) if len(args) == 2 else ()
     section = next(
-        (w for w in reversed(args[2:-1]) if w in ("params", "meta", "utilization", "op", "operations")), "params"
+        (word for word in reversed(args[2:-1]) if word in ("params", "meta", "utilization", "op", "operations")),
+        "params",
     )
     sections = ["params", "meta", "utilization", "op", "operations"]
     if section == "meta":
-        return [*_complete_option_values(args, RESOURCE_BY_NAME), *(f"{name}=" for name in RESOURCE_BY_NAME), *sections]
+        return [
+            *_complete_option_values(args, RESOURCE_OPTIONS_BY_NAME),
+            *(f"{name}=" for name in RESOURCE_OPTIONS_BY_NAME),
+            *sections,
+        ]
     if section == "op":
         names = [f"{option.name}=" for option in OPERATION_OPTIONS if option.name != "name"]
         return [*("monitor", "start", "stop", "promote", "demote"), *names, *sections]
@@ -134,11 +145,11 @@ def _complete_primitive(session: Session, args: list[str]) -> Iterable[str]:
 def _complete_parameters(session: Session, args: list[str]) -> list[str]:
     registry = session.staged.agent_registry
     if args[1].startswith("@"):
-        template = next((obj for obj in _objects(session) if obj.id == args[1][1:]), None)
-        spec = spec_of(template.element) if template is not None else ""
+        template = next((obj for obj in _staged_objects(session) if obj.id == args[1][1:]), None)
+        spec = agent_spec_of(template.element) if template is not None else ""
     else:
         try:
-            spec = ":".join(part for part in registry.resolve(args[1]) if part)
+            spec = ":".join(part for part in registry.resolve_agent_name(args[1]) if part)
         except LanguageError:
             return []
     metadata = registry.metadata(spec) if spec else None
@@ -177,10 +188,12 @@ def complete_object_line(keyword: str, session: Session, args: list[str]) -> Ite
         case "primitive" | "rsc_template":
             return _complete_primitive(session, args)
         case "group":
-            return [*free_resources(session, args), "meta", "description="] if len(args) > 1 else ()
+            return [*top_level_resources(session, args), "meta", "description="] if len(args) > 1 else ()
         case "clone" | "ms" | "promotable":
             return (
-                [*free_resources(session, args), "meta", *(f"{n}=" for n in RESOURCE_BY_NAME)] if len(args) > 1 else ()
+                [*top_level_resources(session, args), "meta", *(f"{n}=" for n in RESOURCE_OPTIONS_BY_NAME)]
+                if len(args) > 1
+                else ()
             )
         case "location":
             if len(args) == 2:
@@ -199,20 +212,26 @@ def complete_object_line(keyword: str, session: Session, args: list[str]) -> Ite
         case "rsc_ticket":
             return [*resources(session, args), "loss-policy="] if len(args) > 2 else ()
         case "property":
-            return [*_complete_option_values(args, CLUSTER_BY_NAME), *(f"{name}=" for name in CLUSTER_BY_NAME)]
+            return [
+                *_complete_option_values(args, CLUSTER_OPTIONS_BY_NAME),
+                *(f"{name}=" for name in CLUSTER_OPTIONS_BY_NAME),
+            ]
         case "rsc_defaults":
-            return [*_complete_option_values(args, RESOURCE_BY_NAME), *(f"{name}=" for name in RESOURCE_BY_NAME)]
+            return [
+                *_complete_option_values(args, RESOURCE_OPTIONS_BY_NAME),
+                *(f"{name}=" for name in RESOURCE_OPTIONS_BY_NAME),
+            ]
         case "op_defaults":
             return [f"{option.name}=" for option in OPERATION_OPTIONS]
         case "fencing_topology":
-            devices = [e.id for e in _objects(session) if e.element.get("class") == "stonith"]
+            devices = [obj.id for obj in _staged_objects(session) if obj.element.get("class") == "stonith"]
             return [*(f"{name}:" for name in nodes(session, args)), *devices]
         case "node":
             return nodes(session, args) if len(args) <= 1 else ("attributes", "utilization")
         case "tag":
-            return ids(session, args) if len(args) > 1 else ()
+            return object_ids(session, args) if len(args) > 1 else ()
         case "acl_target" | "acl_group":
-            return [e.id for e in _objects(session) if e.keyword == "role"] if len(args) > 1 else ()
+            return [obj.id for obj in _staged_objects(session) if obj.keyword == "role"] if len(args) > 1 else ()
         case "role":
             return (
                 ("read", "write", "deny", "cib", "status", "xpath:", "ref:", "type:", "property")

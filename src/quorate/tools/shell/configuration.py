@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Protocol
 import msgspec
 from lxml import etree
 
-from quorate.model.cib import Cib, CibError, diff
+from quorate.model.cib import Cib, CibError, create_patchset
 from quorate.model.cib.remotes import remote_and_guest_names
 from quorate.model.secrets import names_a_secret
 
@@ -31,8 +31,8 @@ from .agents import AgentRegistry
 from .checks import check_configuration
 from .insertion import find_existing, insert, merge, name_mismatch_notes, replace
 from .language.kinds import ConfigObject, Element, ObjectKind, in_listing_order, objects
-from .language.parse import keyword_of, kind_for, parse
-from .language.render import is_xml, render
+from .language.parse import keyword_of, parse, parsed_object_kind
+from .language.render import is_rendered_as_xml, render
 from .language.render_sets import RenderOptions, style_for
 from .language.sets import ParseContext
 from .obscured import refuse_masked_urls, restore_secrets
@@ -68,7 +68,7 @@ class StagingSession(Protocol):
     """The part of the shell session that the staged configuration uses."""
 
     call: Invocation
-    line: int  # in the input; 0 if there is no current line
+    line_number: int  # in the input; 0 if there is no current line
 
     @property
     def options(self) -> ShellOptions: ...
@@ -213,7 +213,7 @@ class StagedCib:
         schema = self.cib.root.get("validate-with") or ""
         return ParseContext(
             find_element=self.cib.find_configured,
-            resolve_agent=self.agent_registry.resolve,
+            resolve_agent=self.agent_registry.resolve_agent_name,
             has_legacy_acls=schema.startswith("pacemaker-1."),
         )
 
@@ -231,10 +231,10 @@ class StagedCib:
         Nodes, properties and defaults are merged into the existing object. Raises LanguageError.
         """
         element = self._parse_line(tokens, comments)
-        names, kind = _pair_names(element), kind_for(tokens, element)
+        names, kind = _pair_names(element), parsed_object_kind(tokens, element)
         obj, notes = self._apply_line(lambda cib, new_element: insert(cib, kind, new_element), element)
-        if self._session.line:
-            self.record_origin(obj, names, self._session.line)
+        if self._session.line_number:
+            self.record_origin(obj, names, self._session.line_number)
         return obj, notes
 
     def record_origin(self, obj: ConfigObject, names: set[str], line: int) -> None:
@@ -245,22 +245,22 @@ class StagedCib:
             self.source_lines |= {pair.get("id") or "": line for pair in pairs if pair.get("name") in names}
 
     def create_or_replace(
-        self, tokens: list[str], comments: tuple[str, ...] = (), *, line: int, whole: bool = False
+        self, tokens: list[str], comments: tuple[str, ...] = (), *, line: int, never_merge: bool = False
     ) -> tuple[ConfigObject, list[str]]:
         """Create the object that a tokenized line defines, or replace the existing one. Return it with any notes.
 
-        With `whole`, nodes and option sets are also replaced instead of merged. `line` is the line number in the input
+        With `never_merge`, nodes and option sets are also replaced instead of merged. `line` is the line number in the input
         file.
         """
         element = self._parse_line(tokens, comments)
-        names, kind = _pair_names(element), kind_for(tokens, element)
+        names, kind = _pair_names(element), parsed_object_kind(tokens, element)
         obj, notes = self._apply_line(
-            lambda cib, new_element: _insert_or_replace(cib, kind, new_element, whole=whole), element
+            lambda cib, new_element: _insert_or_replace(cib, kind, new_element, never_merge=never_merge), element
         )
         self.record_origin(obj, names, line)
         return obj, notes
 
-    def rendering(self, *, hidden_patterns: tuple[str, ...] = (), checked: bool = True) -> RenderOptions:
+    def render_options(self, *, hidden_patterns: tuple[str, ...] = (), checks_round_trip: bool = True) -> RenderOptions:
         referenced_ids = {e.get("id-ref") or "" for e in self.configuration.iter(etree.Element) if e.get("id-ref")}
         return RenderOptions(
             # the same few names occur in every resource
@@ -268,7 +268,7 @@ class StagedCib:
             referenced_ids=referenced_ids,
             nodes=self.node_names(),
             style=style_for(self._session.options.display),
-            checks_round_trip=checked,
+            checks_round_trip=checks_round_trip,
             masks_urls=bool(hidden_patterns),
         )
 
@@ -278,17 +278,17 @@ class StagedCib:
         """Return the objects in the configuration language. The values of names that match `hidden_patterns` are
         masked.
         """
-        rendering = self.rendering(hidden_patterns=hidden_patterns)
+        options = self.render_options(hidden_patterns=hidden_patterns)
         if plain:
-            rendering = RenderOptions(
-                is_hidden=rendering.is_hidden,
-                referenced_ids=rendering.referenced_ids,
-                nodes=rendering.nodes,
-                masks_urls=rendering.masks_urls,
+            options = RenderOptions(
+                is_hidden=options.is_hidden,
+                referenced_ids=options.referenced_ids,
+                nodes=options.nodes,
+                masks_urls=options.masks_urls,
             )
-        texts = [(obj.element, render(obj, rendering)) for obj in selection]
+        texts = [(obj.element, render(obj, options)) for obj in selection]
         xml_elements = {
-            element for element, text in texts if is_xml(text)
+            element for element, text in texts if is_rendered_as_xml(text)
         }  # the XML includes the nested resources, which must not be defined a second time
         return "\n".join(text for element, text in texts if xml_elements.isdisjoint(element.iterancestors()))
 
@@ -331,14 +331,14 @@ class StagedCib:
         """
         backend = self._session.backend
         for attempt in range(COMMIT_ATTEMPTS):
-            current = backend.cib()
-            is_stale = _serialize(current.configuration) != _serialize(self.original.configuration)
+            current_cib = backend.cib()
+            is_stale = _serialize(current_cib.configuration) != _serialize(self.original.configuration)
             if is_stale and not forced and (replace_all or self._session.options.interactive):
                 retry_command = "commit force replace" if replace_all else "commit force"
                 raise CommandFailed(
                     Exit.OLD, f"{CONFLICT_MESSAGE}; look at `diff`, then `{retry_command}`, or `refresh` to start again"
                 )
-            patch = b"" if replace_all else self._patch(current, is_stale=is_stale)
+            patch = b"" if replace_all else self._build_patch(current_cib, is_stale=is_stale)
             try:
                 if replace_all:
                     backend.change(
@@ -353,16 +353,16 @@ class StagedCib:
             break
         self.refresh()
 
-    def _patch(self, current: Cib, *, is_stale: bool) -> bytes:
-        target = current.copy()
+    def _build_patch(self, current_cib: Cib, *, is_stale: bool) -> bytes:
+        desired_cib = current_cib.copy()
         if is_stale:
-            merged = apply_changes(self.original, self.cib, current)
-            target.root.replace(target.configuration, merged)
+            merged = rebase_changes(self.original, self.cib, current_cib)
+            desired_cib.root.replace(desired_cib.configuration, merged)
         else:
-            target.root.replace(target.configuration, copy.deepcopy(self.configuration))
-        target.root.set("validate-with", self.cib.root.get("validate-with") or "")
-        target.invalidate_caches()
-        patch = etree.fromstring(diff(current, target))
+            desired_cib.root.replace(desired_cib.configuration, copy.deepcopy(self.configuration))
+        desired_cib.root.set("validate-with", self.cib.root.get("validate-with") or "")
+        desired_cib.invalidate_caches()
+        patch = etree.fromstring(create_patchset(current_cib, desired_cib))
         for source in patch.iterfind("version/source"):
             del source.attrib["num_updates"]  # concurrent status updates do not matter
         return _serialize_utf8(patch)
@@ -376,13 +376,15 @@ class _RollbackLog(msgspec.Struct):
     change_count: int = 0  # the CIB's `configuration_changes` counter after the last line
 
 
-def _insert_or_replace(cib: Cib, kind: ObjectKind, element: Element, *, whole: bool) -> tuple[ConfigObject, list[str]]:
-    """Insert the element, or else replace the existing object. Unless `whole` is set, nodes and option sets are merged."""
+def _insert_or_replace(
+    cib: Cib, kind: ObjectKind, element: Element, *, never_merge: bool
+) -> tuple[ConfigObject, list[str]]:
+    """Insert the element, or else replace the existing object. Unless `never_merge` is set, nodes and option sets are merged."""
     existing_object = find_existing(cib, kind, element)
     if existing_object is None:
         return insert(cib, kind, element)
     notes = name_mismatch_notes(existing_object, element)
-    if kind.keyword in MERGED_KEYWORDS and not whole and existing_object.kind == kind:
+    if kind.keyword in MERGED_KEYWORDS and not never_merge and existing_object.kind == kind:
         merge(cib, existing_object.element, element)
         return existing_object, notes
     return replace(cib, existing_object, element, kind), notes
@@ -391,35 +393,35 @@ def _insert_or_replace(cib: Cib, kind: ObjectKind, element: Element, *, whole: b
 class EditConflict(CommandFailed):
     """Another client has changed the same elements.
 
-    `place` is a message suffix that names the elements, or says why the changes do not apply.
+    `detail` is a message suffix that names the elements, or says why the changes do not apply.
     """
 
-    def __init__(self, code: int, place: str, remedy: str = "") -> None:
-        super().__init__(code, f"{CONFLICT_MESSAGE}, in the same places{place}{remedy}")
-        self.place = place
+    def __init__(self, code: int, detail: str, remedy: str = "") -> None:
+        super().__init__(code, f"{CONFLICT_MESSAGE}, in the same places{detail}{remedy}")
+        self.detail = detail
 
 
-def apply_changes(original: Cib, changed_cib: Cib, current: Cib) -> Element:
-    """Apply the changes between `original` and `changed_cib` to `current`, and return the merged configuration.
+def rebase_changes(original: Cib, changed_cib: Cib, current_cib: Cib) -> Element:
+    """Apply the changes between `original` and `changed_cib` to `current_cib`, and return the merged configuration.
 
     Raises CommandFailed if another client has changed an element that these changes modify or delete.
     """
-    from quorate.model.cib import patch
+    from quorate.model.cib import apply_patchset
     from quorate.model.cib.patch_paths import PathFinder
 
-    merged_cib = current.copy()
+    merged_cib = current_cib.copy()
     merged_cib.version = original.version
     base = original.copy()
     base.root.replace(base.status, copy.deepcopy(merged_cib.status))
     desired_cib = base.copy()
     desired_cib.root.replace(desired_cib.configuration, copy.deepcopy(changed_cib.configuration))
-    changes = diff(base, desired_cib)
-    finders = [PathFinder(cib.root) for cib in (original, changed_cib, current)]
+    changes = create_patchset(base, desired_cib)
+    finders = [PathFinder(cib.root) for cib in (original, changed_cib, current_cib)]
     for change in etree.fromstring(changes).iterchildren("change"):
         if _has_conflict(change, finders):
             raise EditConflict(Exit.OLD, f" ({change.get('path')})", "; `refresh`, or give the command again")
     try:
-        outcome = patch(merged_cib, changes)
+        outcome = apply_patchset(merged_cib, changes)
     except CibError as error:
         raise EditConflict(Exit.DIGEST, f": {error}") from None
     if outcome.rc:

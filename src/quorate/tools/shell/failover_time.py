@@ -17,7 +17,7 @@ from collections.abc import Collection
 
 from quorate.model.cib import Cib, apply
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
-from quorate.model.cib.options import option_texts
+from quorate.model.cib.options import literal_option_values
 from quorate.model.promises import AUTO, CLEAN_STOP, FAILOVER_TIME
 
 from .session import Session
@@ -27,24 +27,24 @@ from .structure import detach
 _CLUSTER_WRITTEN_OPTIONS = frozenset({"dc-version", "cluster-infrastructure"})
 
 
-def is_auto(cib: Cib) -> bool:
-    return option_texts(cib, FAILOVER_TIME) == [AUTO]
+def has_auto_failover_time(cib: Cib) -> bool:
+    return literal_option_values(cib, FAILOVER_TIME) == [AUTO]
 
 
-def keep_auto(cib: Cib) -> None:
+def restore_auto_failover_time(cib: Cib) -> None:
     """Set `failover-time=auto` again if the option was removed."""
     cib.invalidate_caches()
-    if not option_texts(cib, FAILOVER_TIME):
+    if not literal_option_values(cib, FAILOVER_TIME):
         apply(cib, set_pair(cib, cluster_options_location(), FAILOVER_TIME, AUTO))
 
 
-def reconcile_after_load(session: Session, named_options: Collection[str], *, is_update: bool) -> None:
-    """Keep or remove the option after a file was staged. `named_options` are the cluster options that the file sets."""
+def reconcile_after_load(session: Session, file_options: Collection[str], *, is_update: bool) -> None:
+    """Keep or remove the option after a file was staged. `file_options` are the cluster options that the file sets."""
     cib = session.staged.cib
-    if FAILOVER_TIME in named_options:
+    if FAILOVER_TIME in file_options:
         return
-    if _CLUSTER_WRITTEN_OPTIONS.isdisjoint(named_options):
-        keep_auto(cib)
+    if _CLUSTER_WRITTEN_OPTIONS.isdisjoint(file_options):
+        restore_auto_failover_time(cib)
     elif is_update:
         session.note(
             f"the file was saved from a cluster without {FAILOVER_TIME}, and this cluster keeps {AUTO}; "

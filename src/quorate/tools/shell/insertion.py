@@ -34,7 +34,7 @@ from .language.kinds import (
     objects,
 )
 from .language.lexer import LanguageError
-from .language.resources import MEMBER
+from .language.resources import MEMBER_PLACEHOLDER_TAG
 from .structure import (
     MERGED_KEYWORDS,
     check_id,
@@ -43,7 +43,7 @@ from .structure import (
     ensure_section,
     refers_to,
     rename_references,
-    require_joinable,
+    require_valid_member,
 )
 
 # The ids of these objects are user and group names, which form a separate namespace.
@@ -84,7 +84,7 @@ def _object_at(cib: Cib, element: Element) -> ConfigObject | None:
     return obj if is_in_own_section else None
 
 
-def name_for(kind: ObjectKind, element: Element) -> str:
+def object_name(kind: ObjectKind, element: Element) -> str:
     """Return the name by which the shell knows an object: a node's `uname`, a fixed word for the topology, or else the
     id.
     """
@@ -98,7 +98,7 @@ def find_existing(cib: Cib, kind: ObjectKind, element: Element) -> ConfigObject 
 
     Nodes, ACL users and groups, and all other objects form three separate namespaces.
     """
-    name = name_for(kind, element)
+    name = object_name(kind, element)
     if kind.keyword == "node":
         return _find_node(cib, name, element.get("id") or "")
     return next(
@@ -141,7 +141,7 @@ def insert(cib: Cib, kind: ObjectKind, element: Element) -> tuple[ConfigObject, 
 
     If this raises LanguageError, nothing has been changed.
     """
-    name = name_for(kind, element)
+    name = object_name(kind, element)
     existing = find_existing(cib, kind, element)
     if existing is not None:
         if kind.keyword not in MERGED_KEYWORDS or existing.kind != kind:
@@ -157,7 +157,7 @@ def insert(cib: Cib, kind: ObjectKind, element: Element) -> tuple[ConfigObject, 
         merge(cib, existing.element, element)
         return existing, name_mismatch_notes(existing, element)
     check_id(kind, name)
-    notes = _adopt_members(cib, element, name, rename_constraints=True)
+    notes = _adopt_members(cib, element, name, redirect_constraints=True)
     kinds.assign_ids(element, kinds.UsedIds(cib.ids(), name))
     _attach(cib, kind, element)
     obj = object_of(element)
@@ -168,44 +168,45 @@ def insert(cib: Cib, kind: ObjectKind, element: Element) -> tuple[ConfigObject, 
 def _attach(cib: Cib, kind: ObjectKind, element: Element) -> None:
     configuration = cib.configuration
     if kind.keyword == "fencing_topology":
-        old = configuration.find("fencing-topology")
-        if old is not None:
-            cib.unindex_subtree(old)
-            configuration.remove(old)
+        old_topology = configuration.find("fencing-topology")
+        if old_topology is not None:
+            cib.unindex_subtree(old_topology)
+            configuration.remove(old_topology)
         configuration.append(element)
     else:
         ensure_section(configuration, kind.section).append(element)
     cib.index_subtree(element)
 
 
-def replace(cib: Cib, old: ConfigObject, element: Element, kind: ObjectKind) -> ConfigObject:
-    """Replace `old` with `element`, and return the new object.
+def replace(cib: Cib, old_object: ConfigObject, element: Element, kind: ObjectKind) -> ConfigObject:
+    """Replace `old_object` with `element`, and return the new object.
 
     Members that are no longer listed become top-level resources, and newly listed ones join the container.
     """
-    if kind != old.kind:
+    if kind != old_object.kind:
         raise LanguageError(
-            f"{old.id} is a {old.keyword} and cannot become a {kind.keyword}", remedy=f"delete {old.id} first"
+            f"{old_object.id} is a {old_object.keyword} and cannot become a {kind.keyword}",
+            remedy=f"delete {old_object.id} first",
         )
     resources = cib.configuration.find("resources")
-    old_members = members(old.element) if old.element.tag in CONTAINER_TAGS else []
-    _adopt_members(cib, element, old.id, rename_constraints=False)
+    old_members = members(old_object.element) if old_object.element.tag in CONTAINER_TAGS else []
+    _adopt_members(cib, element, old_object.id, redirect_constraints=False)
     new_members = set(members(element))
     for member in old_members:
         if member not in new_members and resources is not None:
             resources.append(detach(member))
-    parent = old.element.getparent()
+    parent = old_object.element.getparent()
     assert parent is not None
-    if old.keyword == "node":
-        element.set("id", old.element.get("id") or old.id)
-        element.set("uname", old.id)  # A line can change a node's attributes, but not its identity.
+    if old_object.keyword == "node":
+        element.set("id", old_object.element.get("id") or old_object.id)
+        element.set("uname", old_object.id)  # A line can change a node's attributes, but not its identity.
     comment_texts = {new_comment.text for new_comment in element.iterchildren(etree.Comment)}
-    for comment in old.element.iterchildren(etree.Comment):
+    for comment in old_object.element.iterchildren(etree.Comment):
         if comment.text not in comment_texts:
             comment_texts.add(comment.text)
             element.insert(0, etree.Comment(comment.text))
-    cib.unindex_subtree(old.element)
-    parent.replace(old.element, element)
+    cib.unindex_subtree(old_object.element)
+    parent.replace(old_object.element, element)
     cib.index_subtree(element)
     kinds.assign_ids(element, kinds.UsedIds(cib.ids()))
     cib.index_subtree(element)  # Index again to include the ids that were just assigned.
@@ -214,62 +215,64 @@ def replace(cib: Cib, old: ConfigObject, element: Element, kind: ObjectKind) -> 
     return obj
 
 
-def merge(cib: Cib, old: Element, new: Element) -> None:
-    """Merge `new` into `old`: set its name-value pairs, and add the sets and rules that `old` lacks. Nothing is
+def merge(cib: Cib, existing_element: Element, new_element: Element) -> None:
+    """Merge `new_element` into `existing_element`: set its name-value pairs, and add the sets and rules that `existing_element` lacks. Nothing is
     removed.
     """
-    for name, value in new.attrib.items():
+    for name, value in new_element.attrib.items():
         if name not in ("id", "uname", "type"):
-            old.set(name, value)
-    if old.tag in ("cluster_property_set", "meta_attributes"):
-        _merge_pairs(old, new)
+            existing_element.set(name, value)
+    if existing_element.tag in ("cluster_property_set", "meta_attributes"):
+        _merge_pairs(existing_element, new_element)
     else:
-        for child in new.iterchildren(etree.Element):
-            target = old.find(str(child.tag))
+        for child in new_element.iterchildren(etree.Element):
+            target = existing_element.find(str(child.tag))
             if target is None or child.get("id") not in (None, target.get("id")) or child.get("id-ref") is not None:
-                old.append(child)
+                existing_element.append(child)
             else:
                 _merge_pairs(target, child)
-    kinds.assign_ids(old, kinds.UsedIds(cib.ids()))
-    cib.index_subtree(old)
+    kinds.assign_ids(existing_element, kinds.UsedIds(cib.ids()))
+    cib.index_subtree(existing_element)
 
 
-def _merge_pairs(old: Element, new: Element) -> None:
+def _merge_pairs(existing_set: Element, new_set: Element) -> None:
     pairs_by_name: dict[str | None, Element] = {}
-    for pair in old.iterchildren("nvpair"):
+    for pair in existing_set.iterchildren("nvpair"):
         pairs_by_name.setdefault(pair.get("name"), pair)
-    for child in list(new):
+    for child in list(new_set):
         if child.tag == "nvpair" and (name := child.get("name")) is not None:
             if (target := pairs_by_name.get(name)) is not None:
                 if child.get("value") is not None:
                     target.set("value", child.get("value") or "")
                 continue
             pairs_by_name[name] = child
-        old.append(child)
+        existing_set.append(child)
 
 
-def _adopt_members(cib: Cib, element: Element, name: str, *, rename_constraints: bool) -> list[str]:
+def _adopt_members(cib: Cib, element: Element, container_id: str, *, redirect_constraints: bool) -> list[str]:
     """Replace the parser's member placeholders in `element` with the resources themselves, and return notes.
 
-    With `rename_constraints`, the members' constraints are changed to refer to the container `name`.
+    With `redirect_constraints`, the members' constraints are changed to refer to the container `container_id`.
     """
-    placeholders = [child for child in element if child.tag == MEMBER]
-    resources = [_require_member(cib, element, placeholder.get("id") or "", name) for placeholder in placeholders]
+    placeholders = [child for child in element if child.tag == MEMBER_PLACEHOLDER_TAG]
+    resources = [
+        _require_member(cib, element, placeholder.get("id") or "", container_id) for placeholder in placeholders
+    ]
     notes: list[str] = []
     for placeholder, member in zip(placeholders, resources, strict=True):
-        if rename_constraints:
+        if redirect_constraints:
             for constraint in _referring_constraints(cib, member.id):
-                notes += rename_references([constraint], member.id, name)
+                notes += rename_references([constraint], member.id, container_id)
         cib.unindex_subtree(member.element)
         element.replace(placeholder, detach(member.element))
-    for constraint in _referring_constraints(cib, name) if rename_constraints else ():
-        deduplicate_references(constraint, name)
+    for constraint in _referring_constraints(cib, container_id) if redirect_constraints else ():
+        deduplicate_references(constraint, container_id)
     return notes
 
 
-def _require_member(cib: Cib, container: Element, name: str, container_id: str) -> ConfigObject:
-    resource = next((obj for obj in objects_with_id(cib, name) if obj.element.tag in RESOURCE_TAGS), None)
-    return require_joinable(cib.configuration, container, resource, name, container_id)
+def _require_member(cib: Cib, container: Element, member_id: str, container_id: str) -> ConfigObject:
+    resource = next((obj for obj in objects_with_id(cib, member_id) if obj.element.tag in RESOURCE_TAGS), None)
+    return require_valid_member(cib.configuration, container, resource, member_id, container_id)
 
 
 def _referring_constraints(cib: Cib, name: str) -> Iterator[Element]:
@@ -281,9 +284,9 @@ def _referring_constraints(cib: Cib, name: str) -> Iterator[Element]:
     if constraints_section is None:
         return
     candidates = {
-        top
+        constraint_element
         for referrer in cib.references().get(name, ())
-        if (top := _child_of(constraints_section, referrer)) is not None
+        if (constraint_element := _child_of(constraints_section, referrer)) is not None
     }
     matches = [candidate for candidate in candidates if candidate.tag in CONSTRAINT_TAGS and refers_to(candidate, name)]
     for constraint in sorted(matches, key=constraints_section.index) if len(matches) > 1 else matches:

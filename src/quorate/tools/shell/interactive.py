@@ -23,7 +23,7 @@ from prompt_toolkit.history import FileHistory, History, InMemoryHistory
 
 from ..failure import CommandFailed
 from . import levels
-from .language.lexer import LanguageError, normalize_typography, split
+from .language.lexer import LanguageError, normalize_typography, split_line
 from .levels import Command, Level
 from .navigator import BUILTIN_COMMANDS, Navigator, wait_if_requested
 from .session import Session
@@ -64,7 +64,7 @@ class Prompt:
     def _cached_state(self, session: Session) -> str:
         now = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
         if not self._state.read_ns or now - self._state.read_ns > STATE_CACHE_SECONDS * 1e9:
-            self._state = _CachedState(state_of(session), now)
+            self._state = _CachedState(cluster_state(session), now)
         return self._state.name
 
 
@@ -78,7 +78,7 @@ def target_name(session: Session) -> str:
     return "live"
 
 
-def state_of(session: Session) -> str:
+def cluster_state(session: Session) -> str:
     """Return the cluster state for the prompt: "good", "warn", "bad", or "offline" for a shadow configuration or file."""
     if target_name(session) != "live":
         return "offline"
@@ -89,7 +89,7 @@ def state_of(session: Session) -> str:
     if not status.quorate:
         return "bad"
     # a node is online if it is up and its cluster daemon (the manager) is a member
-    return "good" if all(node.in_view and node.manager for node in status.nodes) else "warn"
+    return "good" if all(node.in_view and node.has_manager for node in status.nodes) else "warn"
 
 
 class ShellCompleter(Completer):
@@ -114,7 +114,7 @@ def complete(navigator: Navigator, text: str) -> list[str]:
     """
     prefix = _last_word(text)
     try:
-        tokens = split(normalize_typography(text[: len(text) - len(prefix)])[0])
+        tokens = split_line(normalize_typography(text[: len(text) - len(prefix)])[0])
     except LanguageError:
         return []
     level, arguments, command = _resolve_command(navigator, tokens)

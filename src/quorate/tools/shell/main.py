@@ -10,10 +10,10 @@ from __future__ import annotations
 import msgspec
 
 from ..failure import CommandFailed
-from ..invocation import Execute, Invocation
-from .language.lexer import LanguageError, check_length, lines_of, normalize_typography, tokenize_arguments
+from ..invocation import CommandExecutor, Invocation
+from .language.lexer import LanguageError, check_line_count, logical_lines, normalize_typography, tokenize_arguments
 from .navigator import Navigator, wait_if_requested
-from .session import DISPLAYS, Options, Session, terminal_ask
+from .session import DISPLAY_MODES, Options, Session, ask_at_terminal
 
 CRMSH_VERSION = "4.6.0"  # The crmsh version whose commands are implemented here.
 USAGE = """\
@@ -51,7 +51,7 @@ class UsageError(Exception):
     pass
 
 
-_VALUE_OPTIONS = {
+_NAME_BY_VALUE_OPTION = {
     "-f": "file",
     "--file": "file",
     "-c": "cib",
@@ -64,7 +64,7 @@ _VALUE_OPTIONS = {
     "--profile": "profile",
     "--scriptdir": "scripts",
 }
-_FLAGS = {
+_NAME_BY_FLAG = {
     "-F": "force",
     "--force": "force",
     "-w": "wait",
@@ -86,18 +86,18 @@ def parse_command_line(args: list[str]) -> CommandLine:
     while index < len(args) and args[index].startswith("-") and args[index] != "-":
         option, equals, value = args[index].partition("=")
         index += 1
-        if option in _VALUE_OPTIONS:
+        if option in _NAME_BY_VALUE_OPTION:
             if not equals:
                 if index >= len(args):
                     raise UsageError(f"{option} needs a value")
                 value = args[index]
                 index += 1
-            _set_option_value(command_line, _VALUE_OPTIONS[option], value)
-        elif option in _FLAGS and not equals:
-            _set_flag(command_line, _FLAGS[option])
-        elif not option.startswith("--") and len(option) > 2 and f"{option[:2]}" in _FLAGS:
+            _set_option_value(command_line, _NAME_BY_VALUE_OPTION[option], value)
+        elif option in _NAME_BY_FLAG and not equals:
+            _set_flag(command_line, _NAME_BY_FLAG[option])
+        elif not option.startswith("--") and len(option) > 2 and f"{option[:2]}" in _NAME_BY_FLAG:
             args = [*args[:index], f"-{option[2:]}", *args[index:]]
-            _set_flag(command_line, _FLAGS[option[:2]])
+            _set_flag(command_line, _NAME_BY_FLAG[option[:2]])
         else:
             raise UsageError(f"{option} is not an option; crm --help lists them")
     command_line.command_args = args[index:]
@@ -113,15 +113,15 @@ def _set_flag(command_line: CommandLine, name: str) -> None:
 
 def _set_option_value(command_line: CommandLine, name: str, value: str) -> None:
     if name == "display":
-        if value not in (*DISPLAYS, "color-always"):
-            raise UsageError(f"{value} is not a display mode; use one of {', '.join(DISPLAYS)}")
+        if value not in (*DISPLAY_MODES, "color-always"):
+            raise UsageError(f"{value} is not a display mode; use one of {', '.join(DISPLAY_MODES)}")
         command_line.options.display = value
         command_line.is_plain = value == "plain"
     elif name in ("file", "cib"):
         setattr(command_line, name, value)
 
 
-def main(call: Invocation, execute: Execute) -> int:
+def main(call: Invocation, execute: CommandExecutor) -> int:
     try:
         command_line = parse_command_line(call.args)
     except UsageError as error:
@@ -139,7 +139,7 @@ def main(call: Invocation, execute: Execute) -> int:
         call.environ = {**call.environ, "NO_COLOR": "1"}  # for the commands that the shell runs, too
     session = Session(call, command_line.options, execute)
     if call.interactive and call.stdin_is_tty:
-        session.ask = terminal_ask
+        session.ask = ask_at_terminal
     try:
         return _run(session, command_line)
     finally:
@@ -160,7 +160,7 @@ def _run(session: Session, command_line: CommandLine) -> int:
             session.call.print_error(f"crm: {failure.message}")
             return 2
         code = _run_arguments(navigator, command_line.command_args) if command_line.command_args else 0
-        return run_text(navigator, text) or code
+        return run_script(navigator, text) or code
     if command_line.command_args:
         code = _run_arguments(navigator, command_line.command_args)
         if not navigator.path or session.should_quit or code != 0:
@@ -194,25 +194,25 @@ def _run_stdin(navigator: Navigator) -> int:
         text = session.read_text("-")
     except CommandFailed as failure:
         return session.error(failure.message)
-    return run_text(navigator, text)
+    return run_script(navigator, text)
 
 
-def run_text(navigator: Navigator, text: str) -> int:
+def run_script(navigator: Navigator, text: str) -> int:
     """Run every line of `text`, and return 1 if any of them failed."""
     session = navigator.session
     try:
-        check_length(text)
+        check_line_count(text)
     except LanguageError as error:
         return session.error(str(error))
     session.options.batch = True
     exit_code = 0
-    for line in lines_of(text):
-        session.line = line.number
+    for line in logical_lines(text):
+        session.line_number = line.number
         exit_code = navigator.run_line(line.text) or exit_code
         if session.should_quit:
             break
         exit_code = wait_if_requested(session) or exit_code
-    session.line = 0
+    session.line_number = 0
     exit_code = navigator.finish() or exit_code  # Leaving a level may commit staged changes.
     return wait_if_requested(session) or exit_code
 

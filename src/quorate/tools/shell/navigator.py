@@ -14,7 +14,7 @@ from quorate.model.values import parse_digits
 from ..failure import CommandFailed
 from ..terminal import wrap_paragraph
 from . import levels
-from .language.lexer import LanguageError, normalize_typography, split
+from .language.lexer import LanguageError, normalize_typography, split_line
 from .levels import Command, Level
 from .session import Session
 from .structure import did_you_mean
@@ -143,7 +143,7 @@ class Navigator:
         try:
             if line.startswith("xml ") and self.path and self.path[-1] == "configure":
                 return self.run(["xml", line[4:].strip()])
-            return self.run(split(line))
+            return self.run(split_line(line))
         except LanguageError as error:
             return self.session.error(str(error))
 
@@ -151,10 +151,10 @@ class Navigator:
         """Run a line that is already split into tokens, starting from the current level."""
         original_path = list(self.path)
         try:
-            code, keeps_level = self._run(tokens)
+            code, stays_in_level = self._dispatch(tokens)
         except (LanguageError, CommandFailed, OSError) as error:
-            code, keeps_level = self._report_error(error), False
-        if not keeps_level and not self.session.should_quit:
+            code, stays_in_level = self._report_error(error), False
+        if not stays_in_level and not self.session.should_quit:
             code = self._return_to(original_path) or code
         return code
 
@@ -168,7 +168,7 @@ class Navigator:
             return self.session.error(f"{prefix}{error.strerror or error}")
         return self.session.error(str(error))
 
-    def _run(self, tokens: list[str]) -> tuple[int, bool]:
+    def _dispatch(self, tokens: list[str]) -> tuple[int, bool]:
         """Run a line. Return the exit code, and whether the shell stays in the levels that the line entered."""
         if tokens and tokens[0].startswith("/") and len(tokens[0]) > 1:
             self._return_to([])
@@ -180,13 +180,13 @@ class Navigator:
             command = self.level.find(token)
             if command is not None:
                 return self._run_command(command, token, args), False
-            if self._enter(token):
+            if self._enter_level(token):
                 tokens = args
                 continue
             command = self._find_by_prefix(token)
             if command is None:
-                name = levels.full_name(token, self._sublevels())
-                if name is not None and self._enter(name):
+                name = levels.expand_level_name(token, self._sublevels())
+                if name is not None and self._enter_level(name):
                     tokens = args
                     continue
                 hint = (
@@ -206,9 +206,9 @@ class Navigator:
     def _sublevels(self) -> Iterable[str]:
         return levels.top_levels() if not self.path else self.level.sublevels
 
-    def _enter(self, word: str) -> bool:
+    def _enter_level(self, word: str) -> bool:
         """Enter the sublevel `word`. Return False if there is none, and raise CommandFailed if its entry hook fails."""
-        name = levels.ALIASES.get(word, word)
+        name = levels.LEVEL_ALIASES.get(word, word)
         if name not in self._sublevels() and not (
             self.path and name in levels.top_levels() and name in self.level.sublevels
         ):
@@ -248,10 +248,10 @@ class Navigator:
         """
         code = 0
         while len(self.path) > len(path) or self.path != path[: len(self.path)]:
-            code = self._leave() or code
+            code = self._leave_level() or code
         return code
 
-    def _leave(self) -> int:
+    def _leave_level(self) -> int:
         level = self.level
         code = 0
         if level.on_leave is not None and level.name not in self.path[:-1]:
@@ -267,8 +267,8 @@ class Navigator:
         """Leave all levels at the end of the input, and return the exit code."""
         return self._return_to([])
 
-    def _run_builtin(self, name_typed: str, args: list[str]) -> tuple[int, bool]:
-        match name_typed:
+    def _run_builtin(self, typed_name: str, args: list[str]) -> tuple[int, bool]:
+        match typed_name:
             case "help" | "?":
                 return self._help(args), False
             case "ls":
@@ -279,14 +279,14 @@ class Navigator:
                 if not self.path:
                     raise LanguageError("this is the top already")
                 self._previous_path = list(self.path)
-                return self._leave(), True
+                return self._leave_level(), True
             case "back":
                 if not self._previous_path:
                     raise LanguageError("there is nowhere to go back to")
                 target, self._previous_path = self._previous_path, list(self.path)
                 code = self._return_to(_common_prefix(self.path, target))
                 for name in target[len(self.path) :]:
-                    self._enter(name)
+                    self._enter_level(name)
                 return code, True
             case "cd":
                 return self._cd(args[0] if args else "/"), True
@@ -300,8 +300,8 @@ class Navigator:
         code = self._return_to([]) if target.startswith("/") else 0
         for part in [segment for segment in target.split("/") if segment not in ("", ".")]:
             if part == "..":
-                code = (self._leave() if self.path else 0) or code
-            elif not self._enter(part):
+                code = (self._leave_level() if self.path else 0) or code
+            elif not self._enter_level(part):
                 raise LanguageError(f"there is no level {part}{did_you_mean(part, self._sublevels())}")
         return code
 
@@ -340,8 +340,8 @@ def _format_columns(names: list[str], width: int = 78) -> list[str]:
         return []
     column_width = max(len(name) for name in names) + 2
     column_count = max(1, width // column_width)
-    rows = -(-len(names) // column_count)
-    return ["".join(name.ljust(column_width) for name in names[row::rows]).rstrip() for row in range(rows)]
+    row_count = -(-len(names) // column_count)
+    return ["".join(name.ljust(column_width) for name in names[row::row_count]).rstrip() for row in range(row_count)]
 
 
 def wait_if_requested(session: Session) -> int:
@@ -356,7 +356,7 @@ def wait_if_requested(session: Session) -> int:
     if session.call.out_is_tty:
         session.call.err.write("waiting for the cluster to finish ...\r")
     try:
-        resources.wait(session.backend, WAIT_TIMEOUT_MS)
+        resources.wait_until_idle(session.backend, WAIT_TIMEOUT_MS)
     except CommandFailed as failure:
         return session.error(f"waiting: {failure.message}")
     if session.call.out_is_tty:

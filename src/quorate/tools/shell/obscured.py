@@ -17,14 +17,14 @@ from .language.kinds import Element
 from .language.render import HIDDEN_VALUE
 
 
-def obscured_pairs(element: Element) -> list[Element]:
+def masked_pairs(element: Element) -> list[Element]:
     """Return the name-value pairs below `element` whose value is the placeholder for a secret."""
     return [pair for pair in element.iter("nvpair") if pair.get("value") == HIDDEN_VALUE]
 
 
 def restore_secrets(configuration: Element, original: Cib) -> None:
     """Replace the masked values and masked URLs in `configuration` with their values in `original`."""
-    for pair in obscured_pairs(configuration):
+    for pair in masked_pairs(configuration):
         secret = next(
             (
                 candidate.get("value")
@@ -35,7 +35,7 @@ def restore_secrets(configuration: Element, original: Cib) -> None:
         )
         if secret is not None:
             pair.set("value", secret)
-    for element in _with_masked_urls(configuration):
+    for element in _elements_with_masked_urls(configuration):
         if element.tag == "recipient":
             _restore_recipients(element, original)
             continue
@@ -53,14 +53,17 @@ def refuse_masked_urls(configuration: Element, original: Cib) -> None:
 
     A masked URL that `original` already contains is not an error.
     """
-    for element in _with_masked_urls(configuration):
+    for element in _elements_with_masked_urls(configuration):
         value = element.get("value") or ""
-        if all(stored_element.get("value") != value for stored_element in _with_masked_urls(original.configuration)):
+        if all(
+            stored_element.get("value") != value
+            for stored_element in _elements_with_masked_urls(original.configuration)
+        ):
             problem = f"{mask_urls(value)} has {HIDDEN_VALUE} in place of a secret that is not known for this URL"
             raise CommandFailed(Exit.DATAERR, f"{problem}; give the whole URL")
 
 
-def _with_masked_urls(root: Element) -> list[Element]:
+def _elements_with_masked_urls(root: Element) -> list[Element]:
     return [element for element in root.iter("nvpair", "recipient") if has_masked_url(element.get("value") or "")]
 
 

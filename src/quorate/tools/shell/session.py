@@ -22,12 +22,12 @@ from quorate.model.words import in_words
 
 from ..backends import Backend, open_backend
 from ..failure import CommandFailed, Exit
-from ..invocation import Execute, Invocation
+from ..invocation import CommandExecutor, Invocation
 
 if TYPE_CHECKING:
     from .configuration import StagedCib
 
-DISPLAYS = ("plain", "color", "uppercase", "color,uppercase")
+DISPLAY_MODES = ("plain", "color", "uppercase", "color,uppercase")
 
 
 class Options(msgspec.Struct, kw_only=True):
@@ -42,7 +42,7 @@ class Options(msgspec.Struct, kw_only=True):
     settings: dict[str, str] = msgspec.field(default_factory=dict)  # Settings of the `options` level, by name.
 
 
-def _no_commands(call: Invocation) -> int:
+def _refuse_to_execute(call: Invocation) -> int:
     raise AssertionError(f"a session that only stages changes was asked to run {call.name}")
 
 
@@ -54,11 +54,13 @@ class Session:
     `execute` runs the Pacemaker-compatible commands. A caller that only stages changes can omit it.
     """
 
-    def __init__(self, call: Invocation, options: Options | None = None, execute: Execute = _no_commands) -> None:
+    def __init__(
+        self, call: Invocation, options: Options | None = None, execute: CommandExecutor = _refuse_to_execute
+    ) -> None:
         self.call = call
         self._execute = execute
         self.options = options or Options()
-        self.line = 0  # for messages; 0 if there is no current input line
+        self.line_number = 0  # for messages; 0 if there is no current input line
         self.has_pending_change = False  # A command made a change that the cluster still has to apply.
         self.should_quit = False
         # Asks the user a question. It is set only if there is a terminal.
@@ -99,7 +101,7 @@ class Session:
 
     def use_shadow(self, name: str | None) -> None:
         """Make later commands work on the shadow CIB `name`, or on the cluster if `name` is None."""
-        environ = {k: v for k, v in self._base_environ.items() if k != "CIB_shadow"}
+        environ = {variable: value for variable, value in self._base_environ.items() if variable != "CIB_shadow"}
         if name is not None:
             environ["CIB_shadow"] = name
             environ.pop("CIB_file", None)
@@ -119,7 +121,7 @@ class Session:
     def drop_staged(self) -> None:
         self._staged = None
 
-    def note_change(self) -> None:
+    def record_direct_change(self) -> None:
         """Record that a command changed the cluster directly: `-w` must wait for it, and the working copy is out of
         date.
         """
@@ -169,7 +171,7 @@ class Session:
 
         `line` overrides the current line number.
         """
-        number = self.line if line is None else line
+        number = self.line_number if line is None else line
         prefix = f"line {number}: " if number and (self.options.batch or line is not None) else ""
         self.call.print_error(f"ERROR: {prefix}{text}")
         return 1
@@ -234,10 +236,10 @@ def decode_text(data: bytes, source: str) -> str:
     try:
         return saved_text.decode_text(data, errors="surrogateescape")
     except saved_text.NotText as error:
-        raise CommandFailed(Exit.DATAERR, f"{source}: {error}; {in_words(saved_text.REMEDY)}") from None
+        raise CommandFailed(Exit.DATAERR, f"{source}: {error}; {in_words(saved_text.SAVE_AS_UTF8_REMEDY)}") from None
 
 
-def terminal_ask(question: str) -> str:
+def ask_at_terminal(question: str) -> str:
     """Ask a question at the terminal when the shell runs in its own process. Return the answer, or "" at the end of
     input.
     """

@@ -93,7 +93,7 @@ def detach(element: Element) -> Element:
     return element
 
 
-def require_joinable(
+def require_valid_member(
     configuration: Element, container: Element, member: ConfigObject | None, name: str, container_id: str
 ) -> ConfigObject:
     """Return `member`, the result of looking up `name`, if it can join the container. Raises LanguageError otherwise."""
@@ -123,7 +123,7 @@ def constraints(configuration: Element) -> Iterator[Element]:
 
 
 def refers_to(constraint: Element, name: str) -> bool:
-    return any(constraint.get(a) == name for a in _REFERENCE_ATTRIBUTES) or any(
+    return any(constraint.get(attribute) == name for attribute in _REFERENCE_ATTRIBUTES) or any(
         ref.get("id") == name for ref in constraint.iter("resource_ref")
     )
 
@@ -142,11 +142,11 @@ def rename_references(candidates: Iterable[Element], old_id: str, new_id: str, *
                 reference.set("id", new_id)
                 is_modified = True
         if is_modified:
-            notes.append(f"modified {_label(constraint)} from {old_id} to {new_id}")
+            notes.append(f"modified {_constraint_label(constraint)} from {old_id} to {new_id}")
     return notes
 
 
-def _label(constraint: Element) -> str:
+def _constraint_label(constraint: Element) -> str:
     kind = kind_of(constraint)
     return f"{kind.keyword if kind else constraint.tag}:{constraint.get('id')}"
 
@@ -164,11 +164,12 @@ def deduplicate_references(constraint: Element, name: str) -> None:
     ]
     parent = constraint.getparent()
     if parent is not None and (
-        (len(direct_references) == 2 and direct_references[0] == direct_references[1]) or _is_pointless(constraint)
+        (len(direct_references) == 2 and direct_references[0] == direct_references[1])
+        or _has_too_few_resources(constraint)
     ):
         parent.remove(constraint)
     elif references[1:]:
-        _simplify(constraint)
+        _simplify_set_constraint(constraint)
 
 
 def _drop_reference(reference: Element) -> None:
@@ -186,15 +187,15 @@ def _drop_reference(reference: Element) -> None:
             constraint.remove(resource_set)
 
 
-def _is_pointless(constraint: Element) -> bool:
+def _has_too_few_resources(constraint: Element) -> bool:
     """Return True if a set constraint has no resource left, or is a colocation or order with only one."""
-    if any(constraint.get(a) is not None for a in (*_REFERENCE_ATTRIBUTES, "rsc-pattern")):
+    if any(constraint.get(attribute) is not None for attribute in (*_REFERENCE_ATTRIBUTES, "rsc-pattern")):
         return False
     resource_count = len(list(constraint.iter("resource_ref")))
     return resource_count == 0 or (resource_count == 1 and constraint.tag in ("rsc_colocation", "rsc_order"))
 
 
-def _simplify(constraint: Element) -> None:
+def _simplify_set_constraint(constraint: Element) -> None:
     """Rewrite a colocation or order whose sets hold only two resources as a constraint without sets.
 
     Within one colocation set, the later resource is placed with the earlier one. The plain form lists the dependent
@@ -231,7 +232,7 @@ def rename(configuration: Element, old_id: str, new_id: str) -> list[str]:
     obj = require_object(configuration, old_id)
     if obj.keyword == "node":
         raise LanguageError(f"{old_id} is a node; nodes cannot be renamed here")
-    if find_object(configuration, new_id) is not None or new_id in kinds.taken_ids(configuration):
+    if find_object(configuration, new_id) is not None or new_id in kinds.ids_in_use(configuration):
         raise LanguageError(f"the id {new_id} is in use already")
     check_id(obj.kind, new_id)
     obj.element.set("id", new_id)
@@ -254,14 +255,14 @@ def rename(configuration: Element, old_id: str, new_id: str) -> list[str]:
 
 def _rename_derived_ids(configuration: Element, element: Element, old_id: str, new_id: str) -> None:
     """Rename the child ids that were derived from the old id, so that a later object with that name can use them."""
-    used_ids = kinds.taken_ids(configuration)
+    used_ids = kinds.ids_in_use(configuration)
     new_ids: dict[str, str] = {}
-    for part in _own_descendants(element):
-        part_id = part.get("id") or ""
-        if part_id.startswith(f"{old_id}-"):
-            new_ids[part_id] = kinds.unique_id(f"{new_id}{part_id[len(old_id) :]}", used_ids)
-            part.set("id", new_ids[part_id])
-            used_ids.add(new_ids[part_id])
+    for descendant in _own_descendants(element):
+        descendant_id = descendant.get("id") or ""
+        if descendant_id.startswith(f"{old_id}-"):
+            new_ids[descendant_id] = kinds.unique_id(f"{new_id}{descendant_id[len(old_id) :]}", used_ids)
+            descendant.set("id", new_ids[descendant_id])
+            used_ids.add(new_ids[descendant_id])
     for reference in configuration.iter(etree.Element) if new_ids else ():
         for attribute in ("id-ref", "reference"):
             if (id := reference.get(attribute)) in new_ids:
@@ -283,7 +284,7 @@ def _rename_move_constraints(configuration: Element, old_id: str, new_id: str) -
 
     `crm resource move`, `ban` and `clear` find these constraints by ids that are derived from the resource's id.
     """
-    used_ids = kinds.taken_ids(configuration)
+    used_ids = kinds.ids_in_use(configuration)
     for constraint in constraints(configuration):
         id = constraint.get("id") or ""
         ban_prefix, prefer_id = f"cli-ban-{old_id}-on-", f"cli-prefer-{old_id}"
@@ -307,24 +308,24 @@ def delete(configuration: Element, names: Iterable[str]) -> list[str]:
     selected_objects = [require_object(configuration, name) for name in dict.fromkeys(names)]
     notes: list[str] = []
     for obj in selected_objects:
-        if obj.element.getparent() is not None and _is_below(configuration, obj.element):
-            notes += _remove(configuration, obj, {selected_obj.id for selected_obj in selected_objects})
+        if obj.element.getparent() is not None and _is_in_configuration(configuration, obj.element):
+            notes += _remove_object(configuration, obj, {selected_obj.id for selected_obj in selected_objects})
     return notes
 
 
-def _is_below(configuration: Element, element: Element) -> bool:
+def _is_in_configuration(configuration: Element, element: Element) -> bool:
     return any(parent is configuration for parent in element.iterancestors())
 
 
-def _remove(configuration: Element, obj: ConfigObject, selected_ids: set[str]) -> list[str]:
+def _remove_object(configuration: Element, obj: ConfigObject, selected_ids: set[str]) -> list[str]:
     """Remove one object and whatever cannot exist without it, and return notes."""
     element = obj.element
     notes: list[str] = []
     parent = element.getparent()
     if parent is not None and parent.tag in CLONE_TAGS:  # A clone cannot exist without its resource.
-        notes += _dissolve(configuration, parent)
+        notes += _dissolve_container(configuration, parent)
     if element.tag in CONTAINER_TAGS:
-        notes += _dissolve(configuration, element, keep_container=True)
+        notes += _dissolve_container(configuration, element, keep_container=True)
     parent = element.getparent()
     assert parent is not None
     parent.remove(element)
@@ -333,21 +334,21 @@ def _remove(configuration: Element, obj: ConfigObject, selected_ids: set[str]) -
         if parent.tag in ("group", "bundle") and not members(parent):
             dependent = object_of(parent)
             if dependent is not None:
-                notes += _remove(configuration, dependent, selected_ids)
+                notes += _remove_object(configuration, dependent, selected_ids)
     elif element.tag == "template":
-        for user in list(configuration.iterfind("resources//primitive")):
-            if user.get("template") == obj.id:
-                dependent = object_of(user)
+        for primitive in list(configuration.iterfind("resources//primitive")):
+            if primitive.get("template") == obj.id:
+                dependent = object_of(primitive)
                 if dependent is not None:
                     notes.append(f"hanging primitive:{dependent.id} deleted")
-                    notes += _remove(configuration, dependent, selected_ids)
+                    notes += _remove_object(configuration, dependent, selected_ids)
         notes += _remove_dangling_references(configuration, obj.id)
     elif obj.keyword != "node":
-        notes += _untag(configuration, obj.id)
+        notes += _remove_from_tags(configuration, obj.id)
     return notes
 
 
-def _dissolve(configuration: Element, container: Element, *, keep_container: bool = False) -> list[str]:
+def _dissolve_container(configuration: Element, container: Element, *, keep_container: bool = False) -> list[str]:
     """Turn the members of a container into top-level resources, remove the container, and return notes.
 
     The first member inherits the container's constraints, while resource sets just lose the container. With
@@ -373,24 +374,26 @@ def _remove_dangling_references(configuration: Element, name: str) -> list[str]:
     A constraint is deleted if it names the resource directly or has too few resources left. Otherwise it is only
     updated.
     """
-    notes = _untag(configuration, name)
+    notes = _remove_from_tags(configuration, name)
     for constraint in list(constraints(configuration)):
         if not refers_to(constraint, name):
             continue
         for reference in list(constraint.iter("resource_ref")):
             if reference.get("id") == name:
                 _drop_reference(reference)
-        if any(constraint.get(attribute) == name for attribute in _REFERENCE_ATTRIBUTES) or _is_pointless(constraint):
+        if any(constraint.get(attribute) == name for attribute in _REFERENCE_ATTRIBUTES) or _has_too_few_resources(
+            constraint
+        ):
             detach(constraint)
-            notes.append(f"hanging {_label(constraint)} deleted")
-            notes += _untag(configuration, constraint.get("id") or "")
+            notes.append(f"hanging {_constraint_label(constraint)} deleted")
+            notes += _remove_from_tags(configuration, constraint.get("id") or "")
         else:
-            _simplify(constraint)
-            notes.append(f"constraint {_label(constraint)} updated")
+            _simplify_set_constraint(constraint)
+            notes.append(f"constraint {_constraint_label(constraint)} updated")
     return notes
 
 
-def _untag(configuration: Element, name: str) -> list[str]:
+def _remove_from_tags(configuration: Element, name: str) -> list[str]:
     """Remove `name` from all tags, delete the tags that are then empty, and return notes."""
     notes = []
     for tag in list(configuration.iterfind("tags/tag")):
@@ -430,16 +433,18 @@ def require_group(configuration: Element, name: str) -> Element:
     return obj.element
 
 
-def group_add(configuration: Element, name: str, member: str, *, before: str | None, after: str | None) -> None:
-    group = require_group(configuration, name)
+def add_group_member(
+    configuration: Element, group_id: str, member: str, *, before: str | None, after: str | None
+) -> None:
+    group = require_group(configuration, group_id)
     members_by_id = {member_element.get("id") or "": member_element for member_element in members(group)}
     if member in members_by_id:
-        raise LanguageError(f"{member} is in {name} already")
+        raise LanguageError(f"{member} is in {group_id} already")
     neighbor = before or after
     if neighbor is not None and neighbor not in members_by_id:
         members_text = ", ".join(members_by_id)
         raise LanguageError(
-            f"{neighbor} is not in {name}, whose members are {members_text}{did_you_mean(neighbor, members_by_id)}"
+            f"{neighbor} is not in {group_id}, whose members are {members_text}{did_you_mean(neighbor, members_by_id)}"
         )
     resource = next(
         (
@@ -449,7 +454,7 @@ def group_add(configuration: Element, name: str, member: str, *, before: str | N
         ),
         None,
     )
-    obj = require_joinable(configuration, group, resource, member, name)
+    obj = require_valid_member(configuration, group, resource, member, group_id)
     element = detach(obj.element)
     if before is not None:
         members_by_id[before].addprevious(element)
@@ -461,15 +466,17 @@ def group_add(configuration: Element, name: str, member: str, *, before: str | N
         group.append(element)
 
 
-def group_remove(configuration: Element, name: str, member: str) -> None:
-    group = require_group(configuration, name)
+def remove_group_member(configuration: Element, group_id: str, member: str) -> None:
+    group = require_group(configuration, group_id)
     member_elements = members(group)
     element = next((candidate for candidate in member_elements if candidate.get("id") == member), None)
     if element is None:
         names = [member_element.get("id") or "" for member_element in member_elements]
         raise LanguageError(
-            f"{member} is not in {name}, whose members are {', '.join(names)}{did_you_mean(member, names)}"
+            f"{member} is not in {group_id}, whose members are {', '.join(names)}{did_you_mean(member, names)}"
         )
     if len(member_elements) == 1:
-        raise LanguageError(f"{member} is the only member of {name}", remedy=f"delete the group: `delete {name}`")
+        raise LanguageError(
+            f"{member} is the only member of {group_id}", remedy=f"delete the group: `delete {group_id}`"
+        )
     ensure_section(configuration, "resources").append(detach(element))

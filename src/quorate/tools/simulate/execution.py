@@ -10,7 +10,7 @@ from collections.abc import Callable
 import msgspec
 from lxml import etree
 
-from quorate.core.scheduler.facts.failcounts import strip_instance
+from quorate.core.scheduler.facts.failcounts import strip_instance_number
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib.digests import parameters_digest
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
@@ -19,10 +19,10 @@ from quorate.model.values import add_scores, format_score, parse_digits, parse_i
 FEATURE_SET = "3.20.0"
 # The UUID in the transition keys of simulated results. Other simulated operation histories use it too, so their entries
 # sort together with ours.
-UUID = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"
+SIMULATED_UUID = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"
 
 
-class FailedAction(msgspec.Struct, frozen=True):
+class InjectedFailure(msgspec.Struct, frozen=True):
     """An action that must fail in the simulation, as given by `--op-fail KEY@NODE=RC`."""
 
     key: str
@@ -59,7 +59,7 @@ def _digest(action: Action, interval: int) -> str:
     return parameters_digest(pairs)
 
 
-class Execution:
+class TransitionSimulator:
     """Applies the results of a transition to a CIB, without running any agent.
 
     `root` is modified in place. `print_line` is called with one line for each action.
@@ -70,7 +70,7 @@ class Execution:
         root: etree._Element,
         ws: WorkingSet,
         print_line: Callable[[str], None],
-        failures: tuple[FailedAction, ...] = (),
+        failures: tuple[InjectedFailure, ...] = (),
         now: int = 0,
     ) -> None:
         self.root, self.ws, self.print_line, self.failures, self.now = root, ws, print_line, failures, now
@@ -159,7 +159,7 @@ class Execution:
                 action.key,
                 f"{action.resource}_{task}_{interval}",
                 f"{display_name}_{task}_{interval}",
-                f"{strip_instance(display_name)}_{task}_{interval}",
+                f"{strip_instance_number(display_name)}_{task}_{interval}",
             ):
                 rc, succeeded = failure.rc, False
                 self.print_line(f"Pretending action {action.id} failed with rc={rc}")
@@ -218,31 +218,31 @@ class Execution:
         if task in ("reload", "reload-agent"):
             task = "start" if succeeded else "monitor"
         if interval or task in ("migrate_to", "migrate_from"):
-            identifiers = [f"{name}_{task}_{interval}"]
+            entry_ids = [f"{name}_{task}_{interval}"]
         else:
-            identifiers = [f"{name}_last_0"]
+            entry_ids = [f"{name}_last_0"]
         if not succeeded:
-            identifiers.insert(0, f"{name}_last_failure_0")
+            entry_ids.insert(0, f"{name}_last_failure_0")
         self.call_id = max([self.call_id, *(parse_integer(op.get("call-id", "")) or 0 for op in element)]) + 1
         for op in list(element):
             is_pending = (
                 op.get("op-status") == "-1" and op.get("operation") == task and op.get("interval", "0") == str(interval)
             )
-            if op.get("id") in identifiers or is_pending:
+            if op.get("id") in entry_ids or is_pending:
                 element.remove(op)
-        key = f"{self.call_id}:-1:{target_rc}:{UUID}"
-        for identifier in identifiers:
+        transition_key = f"{self.call_id}:-1:{target_rc}:{SIMULATED_UUID}"
+        for entry_id in entry_ids:
             op = etree.SubElement(
                 element,
                 "lrm_rsc_op",
                 {
-                    "id": identifier,
+                    "id": entry_id,
                     "operation_key": f"{name}_{task}_{interval}",
                     "operation": task,
                     "crm-debug-origin": "crm_simulate",
                     "crm_feature_set": FEATURE_SET,
-                    "transition-key": key,
-                    "transition-magic": f"0:{rc};{key}",
+                    "transition-key": transition_key,
+                    "transition-magic": f"0:{rc};{transition_key}",
                     "exit-reason": reason,
                     "call-id": str(self.call_id),
                     "rc-code": str(rc),
@@ -254,10 +254,10 @@ class Execution:
             )
             if action.attributes:  # an injected result has no parameters
                 op.set("op-digest", _digest(action, interval))
-            for source in ("migrate_source", "migrate_target"):
-                value = action.attributes.get(f"CRM_meta_{source}")
+            for attribute in ("migrate_source", "migrate_target"):
+                value = action.attributes.get(f"CRM_meta_{attribute}")
                 if value is not None:
-                    op.set(source, value)
+                    op.set(attribute, value)
         if not succeeded:
             self._count_failure(state, node, name, task, interval)
 
@@ -271,8 +271,8 @@ class Execution:
             attributes = etree.SubElement(
                 transient_attributes, "instance_attributes", {"id": f"status-{state.get('id')}"}
             )
-        suffix = f"{name if ':' in name else strip_instance(name)}#{task}_{interval}"
-        identifier = state.get("id") or node
+        suffix = f"{name if ':' in name else strip_instance_number(name)}#{task}_{interval}"
+        node_id = state.get("id") or node
         for key, is_counter in ((f"fail-count-{suffix}", True), (f"last-failure-{suffix}", False)):
             pair = next((pair for pair in attributes if pair.get("name") == key), None)
             if pair is None:
@@ -281,11 +281,11 @@ class Execution:
             pair.set("value", value)
             self._report_event(
                 "inject_attr",
-                f"Injecting attribute {key}={value} into /node_state '{identifier}'",
+                f"Injecting attribute {key}={value} into /node_state '{node_id}'",
                 name=key,
                 value=value,
                 node_path="/node_state",
-                cib_node=identifier,
+                cib_node=node_id,
             )
 
     def _fence(self, action: Action) -> None:

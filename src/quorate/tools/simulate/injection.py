@@ -17,7 +17,7 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.values import parse_digits
 from quorate.tools.failure import CommandFailed, Exit
 
-from .execution import Execution, FailedAction
+from .execution import InjectedFailure, TransitionSimulator
 
 _OPERATION_SPEC = lazy_pattern(r"^(.+)_([a-z_-]{1,64}?)_(\d+)@([^=@]+)=(\d{1,9})$")
 # Option -> (XML action, message template).
@@ -48,24 +48,24 @@ class InjectedEvent(msgspec.Struct, frozen=True):
     text: str
 
 
-def parse_failure(text: str) -> FailedAction:
+def parse_operation_spec(text: str) -> InjectedFailure:
     """Parse RESOURCE_TASK_INTERVALMS@NODE=RC. Raises CommandFailed(USAGE) if the text has another form."""
     match = _OPERATION_SPEC.match(text)
     if match is None:
         raise CommandFailed(
             Exit.USAGE, f"'{text}' is not RESOURCE_TASK_INTERVALMS@NODE=RC, as in web_monitor_10000@node1=7"
         )
-    return FailedAction(f"{match[1]}_{match[2]}_{match[3]}", match[4], int(match[5]))
+    return InjectedFailure(f"{match[1]}_{match[2]}_{match[3]}", match[4], int(match[5]))
 
 
-def inject(items: Iterable[tuple[str, str]], root: etree._Element, now: int) -> list[InjectedEvent]:
+def inject_events(options: Iterable[tuple[str, str]], root: etree._Element, now: int) -> list[InjectedEvent]:
     """Apply the events among the command-line `options` to `root`, and return them.
 
     Raises CommandFailed for an unknown node or resource.
     """
     events: list[InjectedEvent] = []
     for key, value in sorted(
-        ((key, value) for key, value in items if key in EVENT_ORDER), key=lambda item: EVENT_ORDER.index(item[0])
+        ((key, value) for key, value in options if key in EVENT_ORDER), key=lambda item: EVENT_ORDER.index(item[0])
     ):
         if key == "quorum":
             root.set("have-quorum", value)
@@ -102,8 +102,8 @@ def _inject_watchdog(root: etree._Element, value: str) -> None:
         )
 
 
-def _inject_node_event(root: etree._Element, key: str, name: str) -> None:
-    """Change a node's state as the option `key` requests.
+def _inject_node_event(root: etree._Element, option: str, name: str) -> None:
+    """Change a node's state as the option `option` requests.
 
     node-up: the node is an online member.
 
@@ -113,31 +113,31 @@ def _inject_node_event(root: etree._Element, key: str, name: str) -> None:
     """
     state = _node_state(root, name)
     if state is None:
-        if key != "node-up":
-            raise CommandFailed(Exit.NOSUCH, f"--{key}: there is no node '{name}'")
+        if option != "node-up":
+            raise CommandFailed(Exit.NOSUCH, f"--{option}: there is no node '{name}'")
         state = etree.SubElement(_status_section(root), "node_state", {"id": name, "uname": name})
-    if key == "node-up":
+    if option == "node-up":
         _configure_node(root, state.get("id") or name, name)
-    is_down = key == "node-down"
+    is_down = option == "node-down"
     state.attrib.update(
         {
-            "in_ccm": "true" if key == "node-up" else "false",
+            "in_ccm": "true" if option == "node-up" else "false",
             "crmd": "offline" if is_down else "online",
             "join": "down" if is_down else "member",
             "expected": "down" if is_down else "member",
         }
     )
-    if key == "node-down":
+    if option == "node-down":
         for tag in ("lrm", "transient_attributes"):
             for element in list(state.iterfind(tag)):
                 state.remove(element)
 
 
-def _configure_node(root: etree._Element, identifier: str, name: str) -> None:
+def _configure_node(root: etree._Element, node_id: str, name: str) -> None:
     """Add a joining node to the `nodes` section, unless it is already listed."""
     nodes = root.find("configuration/nodes")
-    if nodes is not None and all(name != node.get("uname") and identifier != node.get("id") for node in nodes):
-        etree.SubElement(nodes, "node", {"id": identifier, "uname": name})
+    if nodes is not None and all(name != node.get("uname") and node_id != node.get("id") for node in nodes):
+        etree.SubElement(nodes, "node", {"id": node_id, "uname": name})
 
 
 def _node_state(root: etree._Element, name: str) -> etree._Element | None:
@@ -152,20 +152,20 @@ def _node_state(root: etree._Element, name: str) -> etree._Element | None:
     return None
 
 
-def _inject_ticket_state(root: etree._Element, identifier: str, name: str, value: str) -> None:
+def _inject_ticket_state(root: etree._Element, ticket_id: str, name: str, value: str) -> None:
     status = _status_section(root)
     tickets = status.find("tickets")
     if tickets is None:
         tickets = etree.SubElement(status, "tickets")
-    state = next((child for child in tickets if child.get("id") == identifier), None)
+    state = next((child for child in tickets if child.get("id") == ticket_id), None)
     if state is None:
-        state = etree.SubElement(tickets, "ticket_state", {"id": identifier})
+        state = etree.SubElement(tickets, "ticket_state", {"id": ticket_id})
     state.set(name, value)
 
 
 def _inject_operation(root: etree._Element, text: str, now: int) -> list[InjectedEvent]:
     """Record the operation result that `--op-inject` specifies in `text`, and return the resulting events."""
-    failure = parse_failure(text)
+    failure = parse_operation_spec(text)
     match = _OPERATION_SPEC.match(text)
     assert match is not None
     resource, task, interval = match[1], match[2], parse_digits(match[3])
@@ -175,7 +175,7 @@ def _inject_operation(root: etree._Element, text: str, now: int) -> list[Injecte
         raise CommandFailed(Exit.NOSUCH, f"--op-inject: there is no resource '{resource}'")
     if failure.node not in ws.node_by_name:
         raise CommandFailed(Exit.NOSUCH, f"--op-inject: there is no node '{failure.node}'")
-    execution = Execution(root, ws, lambda _: None, (), now)
+    simulator = TransitionSimulator(root, ws, lambda _: None, (), now)
     action = Action(
         id=0,
         kind=ActionKind.RESOURCE,
@@ -188,8 +188,8 @@ def _inject_operation(root: etree._Element, text: str, now: int) -> list[Injecte
         resource_type=rsc.agent_type,
     )
     expected_rc = 7 if task == "monitor" and not interval else 0
-    execution.record_result(
+    simulator.record_result(
         failure.node, action, failure.rc, expected_rc, failure.rc == expected_rc, "Simulated action result"
     )
-    spec = InjectedEvent("inject_spec", {"spec": text}, f"Injecting {text} into the configuration")
-    return [spec, *(InjectedEvent(tag, attributes, line) for tag, attributes, line in execution.events)]
+    spec_event = InjectedEvent("inject_spec", {"spec": text}, f"Injecting {text} into the configuration")
+    return [spec_event, *(InjectedEvent(tag, attributes, line) for tag, attributes, line in simulator.events)]

@@ -20,7 +20,7 @@ def _display_options(sections: set[str]) -> DisplayOptions:
     return DisplayOptions(sections=sections, inactive=True, fence_level=0)
 
 
-def add_elements(root: etree._Element, ws: WorkingSet, now: int, sections: set[str], tag: str) -> None:
+def add_status_xml(root: etree._Element, ws: WorkingSet, now: int, sections: set[str], tag: str) -> None:
     """Add the cluster status as XML to `root`, under a new element named `tag`."""
     status = ClusterStatus(ws=ws, now=now, reply=None, options=_display_options({*sections, "failures"}))
     container = etree.SubElement(root, tag)

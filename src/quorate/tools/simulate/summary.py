@@ -11,8 +11,8 @@ import msgspec
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
 from quorate.core.scheduler.working_set.actions import find_actions, op_key
-from quorate.core.scheduler.working_set.parts import active_node
-from quorate.core.scheduler.working_set.terms import ADDED, OPTIONAL, RUNNABLE
+from quorate.core.scheduler.working_set.parts import current_node_and_counts
+from quorate.core.scheduler.working_set.terms import ADDED_TO_GRAPH, OPTIONAL, RUNNABLE
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
@@ -26,7 +26,7 @@ class SummaryLine(msgspec.Struct, frozen=True, kw_only=True):
     reason: str
 
 
-def node_changes(ws: WorkingSet) -> list[Sentence]:
+def fencing_messages(ws: WorkingSet) -> list[Sentence]:
     """Return a message for each scheduled fencing action, the most recently scheduled first.
 
     Node shutdowns are not listed. They show up as the resource stops that they cause.
@@ -66,7 +66,7 @@ def format_summary(ws: WorkingSet) -> list[str]:
         if len(change.resource) > name_width:
             name_width = len(change.resource) + 2
         detail_width = max(detail_width, len(change.details))
-    return [in_words(message) for message in node_changes(ws)] + [
+    return [in_words(message) for message in fencing_messages(ws)] + [
         f"{change.verb:<8}   {change.resource:<{name_width}}   ( {change.details:>{detail_width}} ){change.reason}"
         for change in changes
     ]
@@ -93,7 +93,9 @@ def _find_action(rsc: Resource, node: Node | None, task: str) -> Action | None:
         actions = find_actions(rsc, op_key(rsc.id, task))
     else:
         actions = [
-            a for a in reversed(rsc.action_by_key.get(op_key(rsc.id, task), ())) if a.node is None or a.node is node
+            action
+            for action in reversed(rsc.action_by_key.get(op_key(rsc.id, task), ()))
+            if action.node is None or action.node is node
         ]
     return actions[0] if actions else None
 
@@ -160,8 +162,8 @@ def _add_primitive_lines(rsc: Resource, changes: list[SummaryLine]) -> None:
     """Work out what happens to a primitive (start, stop, move, recover and so on), and append its summary lines to
     `changes`.
     """
-    next_node = rsc.assigned
-    current_node = active_node(rsc)[0]
+    next_node = rsc.assigned_node
+    current_node = current_node_and_counts(rsc)[0]
     if not rsc.managed or (current_node is None and next_node is None):
         return
     is_moving = current_node is not None and next_node is not None and current_node is not next_node
@@ -177,7 +179,7 @@ def _add_primitive_lines(rsc: Resource, changes: list[SummaryLine]) -> None:
         migrate = _find_action(rsc, next_node, "migrate_from")
         if migrate is not None and _is_runnable(migrate) and start is not None and start.pseudo:
             _add_line(changes, "Migrate", rsc, current_node, next_node, start, None)
-        elif rsc.reload:
+        elif rsc.is_reload_scheduled:
             _add_line(
                 changes, "Reload", rsc, current_node, next_node, start or _find_action(rsc, None, "reload-agent"), None
             )
@@ -217,7 +219,7 @@ def _add_primitive_lines(rsc: Resource, changes: list[SummaryLine]) -> None:
         _add_line(changes, "Recover", rsc, current_node, next_node, stop, start)
     elif is_moving:
         _add_line(changes, "Move", rsc, current_node, next_node, stop, None)
-    elif rsc.reload:
+    elif rsc.is_reload_scheduled:
         _add_line(changes, "Reload", rsc, current_node, next_node, start, None)
     elif stop is not None and not stop.flags & OPTIONAL:
         _add_line(changes, "Restart", rsc, current_node, next_node, start, None)
@@ -236,24 +238,24 @@ def _escape_label(text: str) -> str:
 
 def format_dot(result: Schedule) -> str:
     """Return the transition graph in Graphviz's dot format."""
-    rows = [' digraph "g" {']
-    names: dict[int, str] = {}
+    lines = [' digraph "g" {']
+    label_by_id: dict[int, str] = {}
     for synapse in result.graph.synapses:
         for action in synapse.actions:
-            names[action.id] = _escape_label(f"{action.key} {action.node}" if action.node else action.key)
+            label_by_id[action.id] = _escape_label(f"{action.key} {action.node}" if action.node else action.key)
     edges: list[str] = []
     for synapse in result.graph.synapses:
         for action in synapse.actions:
             for input_id in synapse.inputs:
-                edges.append(f'"{names[input_id]}" -> "{names[action.id]}" [ style = bold]')
+                edges.append(f'"{label_by_id[input_id]}" -> "{label_by_id[action.id]}" [ style = bold]')
             color = "orange" if action.kind.value == "pseudo_event" else "black"
-            edges.append(f'"{names[action.id]}" [ style=bold color="green" fontcolor="{color}"]')
-    return "\n".join([*rows, *sorted(edges), "}"]) + "\n"
+            edges.append(f'"{label_by_id[action.id]}" [ style=bold color="green" fontcolor="{color}"]')
+    return "\n".join([*lines, *sorted(edges), "}"]) + "\n"
 
 
 def format_full_dot(ws: WorkingSet) -> str:
     """Return all actions and orderings in dot format. Those that are not part of the transition are dashed."""
-    rows = [' digraph "g" {']
+    lines = [' digraph "g" {']
     edges: list[str] = []
 
     def format_vertex(action: Action) -> str:
@@ -264,14 +266,14 @@ def format_full_dot(ws: WorkingSet) -> str:
 
     for action in ws.actions:
         # ADDED marks the actions that were added to the transition graph
-        in_transition = bool(action.flags & ADDED)
+        in_transition = bool(action.flags & ADDED_TO_GRAPH)
         style, color = ("bold", "green") if in_transition else ("dashed", "red" if not action.optional else "blue")
-        rows.append(
+        lines.append(
             f'{format_vertex(action)} [ style={style} color="{color}" fontcolor="{"orange" if action.pseudo else "black"}"]'
         )
         for relation in action.before:
-            is_active = in_transition and relation.action.flags & ADDED and relation.flags
+            is_active = in_transition and relation.action.flags & ADDED_TO_GRAPH and relation.flags
             edges.append(
                 f"{format_vertex(relation.action)} -> {format_vertex(action)} [ style = {'bold' if is_active else 'dashed'}]"
             )
-    return "\n".join([*rows, *dict.fromkeys(edges), "}"]) + "\n"
+    return "\n".join([*lines, *dict.fromkeys(edges), "}"]) + "\n"

@@ -24,8 +24,8 @@ class Timetable:
     """
 
     def __init__(self, graph: Graph, ws: WorkingSet) -> None:
-        self._runs: list[tuple[str, str, int, int]] = []  # resource, operation, start time, end time
-        durations = _durations(ws)
+        self._timed_operations: list[tuple[str, str, int, int]] = []  # resource, operation, start time, end time
+        durations = _recorded_durations(ws)
         end_ms: dict[int, int] = {}
         waiting_synapses = list(graph.synapses)
         while ready_synapses := [
@@ -38,14 +38,14 @@ class Timetable:
                     if (
                         action.resource is not None and action.kind is ActionKind.RESOURCE
                     ):  # a group's own actions are only ordering points
-                        self._runs.append((action.resource, action.operation, start_ms, end_ms[action.id]))
+                        self._timed_operations.append((action.resource, action.operation, start_ms, end_ms[action.id]))
             finished_ids = {synapse.id for synapse in ready_synapses}
             waiting_synapses = [synapse for synapse in waiting_synapses if synapse.id not in finished_ids]
 
     def first_start_times(self, operations: Collection[str]) -> dict[str, int]:
         """Return, for each resource, the time at which the first of its `operations` starts."""
         times: dict[str, int] = {}
-        for resource, operation, start_ms, _ in self._runs:
+        for resource, operation, start_ms, _ in self._timed_operations:
             if operation in operations:
                 times[resource] = min(start_ms, times.get(resource, start_ms))
         return times
@@ -53,13 +53,13 @@ class Timetable:
     def last_end_times(self, operations: Collection[str]) -> dict[str, int]:
         """Return, for each resource, the time at which the last of its `operations` finishes."""
         times: dict[str, int] = {}
-        for resource, operation, _, end_ms in self._runs:
+        for resource, operation, _, end_ms in self._timed_operations:
             if operation in operations:
                 times[resource] = max(end_ms, times.get(resource, 0))
         return times
 
 
-def _durations(ws: WorkingSet) -> dict[tuple[str, str], int]:
+def _recorded_durations(ws: WorkingSet) -> dict[tuple[str, str], int]:
     """Return the longest recorded duration in milliseconds for each resource and operation."""
     durations: dict[tuple[str, str], int] = {}
     for resource in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):

@@ -42,10 +42,14 @@ def add_modifications(root: Element, events: Iterable[InjectedEvent]) -> None:
                 parent.set(name, value)
 
 
-def add_scores(root: Element, result: Schedule, scores: bool, utilization: bool) -> None:
-    """Add the allocation scores, the utilization, or both. At least one of `scores` and `utilization` must be true."""
-    names = {(True, False): "allocations", (False, True): "utilizations", (True, True): "allocations_utilizations"}
-    parent = etree.SubElement(root, names[scores, utilization])
+def add_scores(root: Element, result: Schedule, with_scores: bool, with_utilization: bool) -> None:
+    """Add the allocation scores, the utilization, or both. At least one of `with_scores` and `with_utilization` must be true."""
+    tag_by_choice = {
+        (True, False): "allocations",
+        (False, True): "utilizations",
+        (True, True): "allocations_utilizations",
+    }
+    parent = etree.SubElement(root, tag_by_choice[with_scores, with_utilization])
     for line in scores_and_utilization(result):
         if isinstance(line, str):
             _add_score(parent, line)
@@ -101,7 +105,7 @@ def _add_score(parent: Element, line: str) -> None:
 def add_actions(root: Element, ws: WorkingSet) -> None:
     """Add the transition summary as an `actions` element."""
     parent = etree.SubElement(root, "actions")
-    for fencing in simulate_summary.node_changes(ws):
+    for fencing in simulate_summary.fencing_messages(ws):
         fields = {name: in_words(field) for name, field in fencing.fields.items() if isinstance(field, (Sentence, str))}
         element = etree.SubElement(
             parent, "node_action", {"task": f"Fence ({fields['action']})", "node": fields["node"]}

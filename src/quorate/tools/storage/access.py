@@ -21,7 +21,7 @@ from quorate.model.messages import peer_requests
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK, SUPERSEDED, Secret
 from quorate.model.untrusted import decode_msgpack
-from quorate.tools.monitor.storage_sets import SetState
+from quorate.tools.monitor.storage_sets import StorageSetState
 
 from ..failure import CommandFailed, Exit
 from ..history.difference import format_difference
@@ -30,7 +30,7 @@ from ..invocation import Invocation
 from ..peer_requests import ask_peers, store_secret
 from ..shell.configuration import StagedCib
 from ..shell.session import Session
-from ..staging import ask_confirmation, echo, show_change
+from ..staging import ask_confirmation, print_lines, show_change
 from .arguments import refusal_error
 from .layout import stage_parameter
 
@@ -40,7 +40,7 @@ _CHAP_PASSWORD = lazy_pattern(r"[!-~]{12,255}")  # what the VolumeFront agent ac
 _HOST_PATTERN = lazy_pattern(r"[@*?A-Za-z0-9][*?A-Za-z0-9_.-]{0,252}")
 
 
-def format_access(state: SetState) -> list[str]:
+def format_access(state: StorageSetState) -> list[str]:
     """Return one line per volume that says which clients may use it."""
     lines = []
     for volume in state.storage_set.volumes:
@@ -49,7 +49,9 @@ def format_access(state: SetState) -> list[str]:
     return lines + [f"{share.name}: {share.clients or 'every machine'}" for share in state.storage_set.shares]
 
 
-def set_allowed_clients(call: Invocation, state: SetState, clients: Sequence[str], *, dry_run: bool, yes: bool) -> int:
+def set_allowed_clients(
+    call: Invocation, state: StorageSetState, clients: Sequence[str], *, dry_run: bool, yes: bool
+) -> int:
     """Restrict a set to `clients`, and return the exit code.
 
     For iSCSI, an empty list allows all clients. For NFS, the list must hold exactly one network or host.
@@ -78,7 +80,7 @@ def set_allowed_clients(call: Invocation, state: SetState, clients: Sequence[str
     names = " ".join(sorted({client.lower() for client in clients}))
     client_lists = {volume.clients for volume in state.storage_set.volumes}
     old_clients = " ".join(client_lists.pop()) or "--all" if len(client_lists) == 1 else ""
-    exports = [volume.front for volume in state.storage_set.volumes]
+    exports = [volume.export_resource for volume in state.storage_set.volumes]
     return _apply_change(
         call,
         _parameter_setter(exports, "clients", names),
@@ -112,12 +114,12 @@ def _format_undo_hint(name: str, old_clients: str) -> list[str]:
     return [f"To undo this: quorate storage clients {name} {old_clients}"] if old_clients else []
 
 
-def _check_has_iscsi_volumes(state: SetState) -> None:
+def _check_has_iscsi_volumes(state: StorageSetState) -> None:
     if not state.storage_set.volumes:
         raise refusal_error(f"{state.storage_set.name} exports nothing by iSCSI or NFS", Exit.CONFIG)
 
 
-def set_chap_credentials(call: Invocation, state: SetState, user: str, *, dry_run: bool, yes: bool) -> int:
+def set_chap_credentials(call: Invocation, state: StorageSetState, user: str, *, dry_run: bool, yes: bool) -> int:
     """Set the CHAP user and password of a set's iSCSI volumes. An empty `user` removes them.
 
     The password is stored as a secret on the nodes, not in the CIB. It is stored before the CIB refers to it.
@@ -125,7 +127,7 @@ def set_chap_credentials(call: Invocation, state: SetState, user: str, *, dry_ru
     if state.storage_set.shares:
         raise refusal_error(f"passwords are for iSCSI; {state.storage_set.name} exports files by NFS")
     _check_has_iscsi_volumes(state)
-    exports = [volume.front for volume in state.storage_set.volumes]
+    exports = [volume.export_resource for volume in state.storage_set.volumes]
     if user and (_CHAP_USER.fullmatch(user) is None or user == "NULL"):
         raise refusal_error(f"{user!r} cannot be the name for CHAP: letters, digits and punctuation, without spaces")
     password = _read_password(call) if user and not dry_run else ""
@@ -173,7 +175,7 @@ def _store_secret(call: Invocation, secret: Secret) -> None:
     outcome = store_secret(call.environ, secret)
     errors_by_node = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
     if superseded_errors := [
-        f"{node}: {answer.problem}" for node, answer in outcome.answers.items() if answer.reason == SUPERSEDED
+        f"{node}: {answer.problem}" for node, answer in outcome.answers.items() if answer.message_code == SUPERSEDED
     ]:
         raise CommandFailed(Exit.ERROR, f"the password could not be stored: {'; '.join(superseded_errors)}")
     if outcome.problem or len(errors_by_node) == len(outcome.answers):
@@ -194,9 +196,9 @@ def copy_password(call: Invocation, staged: StagedCib, source_export: str, targe
     if source is None or literal_parameters(source).get("password") != MARK:
         return
     # This request goes to no node. It only serves to learn the local node's name.
-    node = ask_peers(call.environ, peer_requests.AllSecrets(), ()).node
+    node = ask_peers(call.environ, peer_requests.ListSecretsRequest(), ()).node
     answer = ask_peers(
-        call.environ, peer_requests.ReadSecret(resource=source_export, parameter="password"), (node,)
+        call.environ, peer_requests.ReadSecretRequest(resource=source_export, parameter="password"), (node,)
     ).answers[node]
     if answer.problem:
         raise CommandFailed(Exit.NOSUCH, f"{answer.problem}; set it again: quorate storage password NAME")
@@ -239,5 +241,5 @@ def _apply_change(
         staged.commit()
     finally:
         session.close()
-    echo(["Done", *final_notes])
+    print_lines(["Done", *final_notes])
     return Exit.OK

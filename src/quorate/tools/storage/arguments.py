@@ -42,7 +42,7 @@ class VolumeRequest(msgspec.Struct, frozen=True, kw_only=True):
     size: str = ""  # in lvcreate's format; "" means all remaining space
 
 
-class SetRequest(msgspec.Struct, frozen=True, kw_only=True):
+class CreateSetRequest(msgspec.Struct, frozen=True, kw_only=True):
     """A requested storage set: a RAID array on disks that two controllers share, with its volumes and exports."""
 
     name: str
@@ -65,7 +65,7 @@ class SetRequest(msgspec.Struct, frozen=True, kw_only=True):
         return (*self.disks, self.journal) if self.journal else self.disks
 
     @property
-    def number(self) -> str:
+    def md_number(self) -> str:
         """Return the number in the set's name, such as `11` for md11. Some of the set's resource ids end with it."""
         return self.name.removeprefix("md")
 

@@ -20,7 +20,7 @@ import click
 from lxml import etree
 
 from quorate.model.cib.nvpairs import literal_parameters
-from quorate.model.storage_sets import Storage, iscsi_name, storage_of
+from quorate.model.storage_sets import StorageLayout, iscsi_name, storage_of
 from quorate.model.values import parse_digits
 
 from ..commands import agent_actions
@@ -30,10 +30,10 @@ from ..history.restore import preview_actions
 from ..invocation import Invocation
 from ..shell.language.lexer import LanguageError
 from ..shell.session import Session
-from ..staging import ask_confirmation, echo, show_change
+from ..staging import ask_confirmation, print_lines, show_change
 from . import layout
-from .arguments import SERIAL_BYTES, ExportProtocol, SetRequest, refusal_error
-from .devices import Devices
+from .arguments import SERIAL_BYTES, CreateSetRequest, ExportProtocol, refusal_error
+from .devices import LocalDevices
 
 # The checks of a new storage set follow. Only the first problem is reported, in one sentence. The resource agent
 # decides whether the disks are usable (type, size, reservations, contents): see `validate_with_agent`.
@@ -48,7 +48,9 @@ AGENT_TIMEOUT_SECONDS = 120.0
 _EXIT_REASON_PREFIX = "ocf-exit-reason:"
 
 
-def check_new_set(request: SetRequest, storage: Storage, nodes: Sequence[str], devices: Devices | None) -> None:
+def check_new_storage_set(
+    request: CreateSetRequest, storage: StorageLayout, nodes: Sequence[str], devices: LocalDevices | None
+) -> None:
     """Check a new set against the cluster and this controller. Raises CommandFailed.
 
     `nodes` are the cluster's nodes. `devices` are this controller's devices, or None if the configuration belongs to
@@ -70,7 +72,7 @@ def check_new_set(request: SetRequest, storage: Storage, nodes: Sequence[str], d
         raise refusal_error(f"{request.journal} cannot be a disk of the set and its write cache")
     if request.journal and len(request.disks) < JOURNALED_DISKS_MIN:
         raise refusal_error(f"a write cache needs a RAID 5, which has {JOURNALED_DISKS_MIN} disks at least")
-    check_names(
+    check_volume_names(
         storage,
         request.name,
         [volume.name for volume in request.volumes],
@@ -83,16 +85,21 @@ def check_new_set(request: SetRequest, storage: Storage, nodes: Sequence[str], d
         _check_ports(request, devices)
 
 
-def check_names(storage: Storage, name: str, volumes: Sequence[str], *, is_iscsi: bool) -> None:
+def check_volume_names(storage: StorageLayout, set_name: str, volumes: Sequence[str], *, is_iscsi: bool) -> None:
     """Check that the names of new volumes do not clash with names that clients already use. Raises CommandFailed.
 
     After a set is renamed, clients still know its volumes by their old names.
     """
     for volume in volumes:
-        target, directory = f"{name}-{volume}", layout.mount_point(name, volume)
+        iscsi_target_name, directory = f"{set_name}-{volume}", layout.mount_point(set_name, volume)
         sibling_names = [
             *volumes,
-            *(sibling.name for other_set in storage.sets if other_set.name == name for sibling in other_set.volumes),
+            *(
+                sibling.name
+                for other_set in storage.sets
+                if other_set.name == set_name
+                for sibling in other_set.volumes
+            ),
         ]
         if is_iscsi and (
             clashing_name := next(
@@ -110,19 +117,21 @@ def check_names(storage: Storage, name: str, volumes: Sequence[str], *, is_iscsi
             )
         for other_set in storage.sets:
             # `known_as` is the name in a volume's iSCSI targets
-            existing_name = next((existing.name for existing in other_set.volumes if existing.known_as == target), None)
+            existing_name = next(
+                (existing.name for existing in other_set.volumes if existing.target_name == iscsi_target_name), None
+            )
             existing_name = existing_name or next(
                 (share.name for share in other_set.shares if share.directory == directory), None
             )
             if existing_name is not None:
-                explanation = f"{target}, because {other_set.name} was once called {name}"
+                explanation = f"{iscsi_target_name}, because {other_set.name} was once called {set_name}"
                 raise refusal_error(
                     f"clients know the volume {existing_name} of {other_set.name} as {explanation}; choose another name than {volume}",
                     Exit.EXISTS,
                 )
 
 
-def _check_disks_unused(request: SetRequest, storage: Storage, devices: Devices | None) -> None:
+def _check_disks_unused(request: CreateSetRequest, storage: StorageLayout, devices: LocalDevices | None) -> None:
     """Check that no disk belongs to another set. Disks are compared by the given path and by their kernel name on this
     controller.
     """
@@ -136,7 +145,7 @@ def _check_disks_unused(request: SetRequest, storage: Storage, devices: Devices 
                     raise refusal_error(f"{device} belongs to the set {other_set.name}", Exit.EXISTS)
 
 
-def _check_disks(request: SetRequest, devices: Devices) -> None:
+def _check_disks(request: CreateSetRequest, devices: LocalDevices) -> None:
     """Check that the disks exist, are distinct, and (for iSCSI) have a supported sector size."""
     disk_by_kernel_name: dict[str, str] = {}
     for disk in request.devices:
@@ -156,7 +165,7 @@ def _check_disks(request: SetRequest, devices: Devices) -> None:
             )
 
 
-def _check_journal(request: SetRequest, devices: Devices) -> None:
+def _check_journal(request: CreateSetRequest, devices: LocalDevices) -> None:
     size = devices.size(request.journal) if request.journal else None
     if size is not None and size < JOURNAL_BYTES_MIN:
         raise refusal_error(
@@ -165,7 +174,7 @@ def _check_journal(request: SetRequest, devices: Devices) -> None:
         )
 
 
-def _check_ports(request: SetRequest, devices: Devices) -> None:
+def _check_ports(request: CreateSetRequest, devices: LocalDevices) -> None:
     interfaces = devices.interfaces()
     if interfaces and (unknown_port := next((port for port in request.ports if port not in interfaces), None)):
         raise refusal_error(f"this controller has no port {unknown_port}; it has {', '.join(interfaces)}", Exit.NOSUCH)
@@ -179,13 +188,18 @@ def _format_size(size: int) -> str:
     return f"{size} TiB"
 
 
-def validate_with_agent(name: str, disks: Sequence[str], journal: str, environ: Mapping[str, str]) -> None:
+def validate_with_agent(set_name: str, disks: Sequence[str], journal: str, environ: Mapping[str, str]) -> None:
     """Let the makeRAID agent on this controller validate the disks of a set. Raises CommandFailed with the agent's
     reason.
     """
-    parameters = {"set": name, "disks": " ".join(disks), **({"journal": journal} if journal else {})}
+    parameters = {"set": set_name, "disks": " ".join(disks), **({"journal": journal} if journal else {})}
     call = agent_actions.AgentCall(
-        action="validate", standard="ocf", provider="heartbeat", agent="makeRAID", resource=name, parameters=parameters
+        action="validate",
+        standard="ocf",
+        provider="heartbeat",
+        agent="makeRAID",
+        resource=set_name,
+        parameters=parameters,
     )
     result = agent_actions.run_agent(call, environ, timeout_s=AGENT_TIMEOUT_SECONDS)
     if result.timed_out:
@@ -202,7 +216,7 @@ def validate_with_agent(name: str, disks: Sequence[str], journal: str, environ: 
 
 
 def create_set(
-    call: Invocation, request: SetRequest, *, dry_run: bool, yes: bool, devices: Devices | None = None
+    call: Invocation, request: CreateSetRequest, *, dry_run: bool, yes: bool, devices: LocalDevices | None = None
 ) -> int:
     """Add a set to the configuration, and return the exit code. Raises CommandFailed, in which case nothing is changed.
 
@@ -218,12 +232,12 @@ def create_set(
             if node.get("type", "member") == "member"
         ]
         storage = storage_of(root)
-        check_new_set(request, storage, nodes, (devices or Devices()) if session.is_live else None)
+        check_new_storage_set(request, storage, nodes, (devices or LocalDevices()) if session.is_live else None)
         _stage_set(session, request, storage, nodes)
         _check_findings(session)
         if session.is_live:
             validate_with_agent(request.name, request.disks, request.journal, call.environ)
-        echo(format_preparation(request))
+        print_lines(format_disk_preparation(request))
         show_change(format_difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
         if dry_run:
             return Exit.OK
@@ -236,16 +250,18 @@ def create_set(
     return Exit.OK
 
 
-def _stage_set(session: Session, request: SetRequest, storage: Storage, nodes: list[str]) -> None:
+def _stage_set(session: Session, request: CreateSetRequest, storage: StorageLayout, nodes: list[str]) -> None:
     serials = {volume.name: secrets.token_hex(SERIAL_BYTES) for volume in request.volumes}
     try:
-        for line in layout.set_definition(request, storage, nodes, serials, free_fsid(session.staged.configuration)):
+        for line in layout.storage_set_commands(
+            request, storage, nodes, serials, next_free_fsid(session.staged.configuration)
+        ):
             session.staged.create(line)
     except LanguageError as error:
         raise CommandFailed(Exit.EXISTS, f"{error}; nothing was changed") from None
 
 
-def free_fsid(configuration: etree._Element) -> int:
+def next_free_fsid(configuration: etree._Element) -> int:
     """Return the next free `fsid` for an NFS export. It is never 0, which denotes the root of all exports."""
     fsids = [
         literal_parameters(primitive).get("fsid", "")
@@ -265,9 +281,9 @@ def _check_findings(session: Session) -> None:
         raise CommandFailed(Exit.CONFIG, "\n".join([*dict.fromkeys(errors), "nothing was changed"]))
 
 
-def format_preparation(request: SetRequest) -> list[str]:
+def format_disk_preparation(request: CreateSetRequest) -> list[str]:
     """Return instructions for preparing the disks before the set can start. `create_set` itself never writes to a disk."""
-    name, group = request.name, layout.volume_group_name(request.name)
+    name, volume_group = request.name, layout.volume_group_name(request.name)
     level = 1 if len(request.disks) == 2 else 5
     consistency = consistency_option(level, request.journal)
     drbd_name = drbdadm_name(request.journal)
@@ -276,9 +292,9 @@ def format_preparation(request: SetRequest) -> list[str]:
         f"mdadm --create /dev/{name} --level={level} --raid-devices={len(request.disks)} --homehost=any --name={name} {consistency} "
         + " ".join(request.disks),
         # without --setautoactivation n, udev would activate the volume group late, possibly while the set is stopping
-        f"vgcreate --setautoactivation n {group} /dev/{name}",
+        f"vgcreate --setautoactivation n {volume_group} /dev/{name}",
         *(
-            f"lvcreate --name {volume.name} {f'--size {volume.size}' if volume.size else '--extents 100%FREE'} {group}"
+            f"lvcreate --name {volume.name} {f'--size {volume.size}' if volume.size else '--extents 100%FREE'} {volume_group}"
             for volume in request.volumes
         ),
     ]
@@ -287,7 +303,7 @@ def format_preparation(request: SetRequest) -> list[str]:
             line for volume in request.volumes for line in file_system_commands(name, volume.name, request.file_system)
         ]
     lines += [
-        f"vgchange --activate n {group}",
+        f"vgchange --activate n {volume_group}",
         f"mdadm --stop /dev/{name}",
         *([f"drbdadm secondary {drbd_name}"] if drbd_name else []),
     ]
@@ -295,13 +311,13 @@ def format_preparation(request: SetRequest) -> list[str]:
     return [heading, *(f"  {line}" for line in lines), ""]
 
 
-def file_system_commands(name: str, volume: str, fstype: str) -> list[str]:
+def file_system_commands(set_name: str, volume: str, fstype: str) -> list[str]:
     """Return the commands that create a volume's file system, and allow every user on the clients to create files in
     it.
 
     The permissions are set here because a client's root is mapped to `nobody` on the server, and so could not set them.
     """
-    device, mount_point = layout.volume_device(name, volume), layout.mount_point(name, volume)
+    device, mount_point = layout.volume_device(set_name, volume), layout.mount_point(set_name, volume)
     return [
         f"mkfs -t {fstype} {device}",
         f"mkdir -p {mount_point}",

@@ -8,7 +8,7 @@ from pathlib import Path
 from quorate.base import kernel
 
 
-class Devices:
+class LocalDevices:
     """The block devices and network interfaces of this machine. `root` is the directory that contains /dev, /sys and
     /proc.
     """
@@ -46,10 +46,10 @@ class Devices:
         except (OSError, ValueError):
             return None
 
-    def md_attribute(self, name: str, attribute: str) -> str:
+    def md_attribute(self, array: str, attribute: str) -> str:
         """Return a sysfs attribute of an md array, or "" if the array is not running here."""
         try:
-            return self._path(f"sys/block/{name}/md/{attribute}").read_text(errors="replace").strip()
+            return self._path(f"sys/block/{array}/md/{attribute}").read_text(errors="replace").strip()
         except OSError:
             return ""
 

@@ -8,20 +8,20 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from quorate.tools.monitor.storage_sets import SetState
+from quorate.tools.monitor.storage_sets import StorageSetState
 
 from ..failure import Exit
 from .arguments import parse_device_path, refusal_error
 from .create import validate_with_agent
-from .devices import Devices
-from .steps import Step
+from .devices import LocalDevices
+from .steps import CommandStep
 
 _GROWABLE_LEVELS = ("raid4", "raid5", "raid6")
 
 
 def plan_replacement(
-    state: SetState, old_disk: str, new_disk: str, devices: Devices, environ: Mapping[str, str]
-) -> tuple[list[Step], list[str]]:
+    state: StorageSetState, old_disk: str, new_disk: str, devices: LocalDevices, environ: Mapping[str, str]
+) -> tuple[list[CommandStep], list[str]]:
     """Return the steps that replace a disk, and the notes to print afterwards. Raises CommandFailed."""
     array, path = state.storage_set.name, f"/dev/{state.storage_set.name}"
     if old_disk not in state.storage_set.disks:
@@ -29,26 +29,28 @@ def plan_replacement(
             f"{old_disk} is not a disk of {array}; it has {' '.join(state.storage_set.disks)}", Exit.NOSUCH
         )
     old_flags = devices.member_flags(array, old_disk)
-    is_spare = (
+    is_new_disk_spare = (
         "in_sync" in old_flags
         and devices.member_flags(array, new_disk) == ["spare"]
         and not devices.missing_disk_count(array)
     )
-    if not is_spare:
+    if not is_new_disk_spare:
         _check_new_disks(state, [new_disk], devices, environ)
-    add_steps = [] if is_spare else list(_add_disk_steps(array, new_disk, devices))
+    add_steps = [] if is_new_disk_spare else list(_add_disk_steps(array, new_disk, devices))
     if "in_sync" in old_flags:
         final_notes = [
             f"The data is copied to {new_disk}. Until that is done, {old_disk} stays in use: leave it in its place.",
             _STATUS_HINT,
         ]
-        return [*add_steps, Step(("mdadm", path, "--replace", old_disk, "--with", new_disk))], final_notes
+        return [*add_steps, CommandStep(("mdadm", path, "--replace", old_disk, "--with", new_disk))], final_notes
     if not devices.missing_disk_count(array):
         raise refusal_error(
             f"{array} is complete without {old_disk}, so there is nothing to replace; add a spare: quorate storage spare {array} {new_disk}"
         )
     remove_steps = (
-        [Step(("mdadm", path, "--remove", old_disk), skip_undo=True)] if old_flags and old_disk != new_disk else []
+        [CommandStep(("mdadm", path, "--remove", old_disk), skip_undo=True)]
+        if old_flags and old_disk != new_disk
+        else []
     )
     return [*remove_steps, *add_steps], [f"{new_disk} is being rebuilt. You can take {old_disk} out.", _STATUS_HINT]
 
@@ -57,26 +59,26 @@ _STATUS_HINT = "`quorate storage status` shows when it has finished."
 
 
 def plan_spare(
-    state: SetState, new_disk: str, devices: Devices, environ: Mapping[str, str]
-) -> tuple[list[Step], list[str]]:
+    state: StorageSetState, new_disk: str, devices: LocalDevices, environ: Mapping[str, str]
+) -> tuple[list[CommandStep], list[str]]:
     """Return the steps that add a spare disk, and the notes to print afterwards. Raises CommandFailed."""
     _check_new_disks(state, [new_disk], devices, environ)
     note = f"If a disk of {state.storage_set.name} fails, {new_disk} takes its place."
     return list(_add_disk_steps(state.storage_set.name, new_disk, devices)), [note]
 
 
-def _add_disk_steps(array: str, disk: str, devices: Devices) -> Iterator[Step]:
+def _add_disk_steps(array: str, disk: str, devices: LocalDevices) -> Iterator[CommandStep]:
     """Yield the steps that add a disk. A disk that was replaced earlier is still in the array as faulty, so it is
     removed first.
     """
     if "faulty" in devices.member_flags(array, disk):
-        yield Step(("mdadm", f"/dev/{array}", "--remove", disk), skip_undo=True)
-    yield Step(("mdadm", f"/dev/{array}", "--add", disk), ("mdadm", f"/dev/{array}", "--remove", disk))
+        yield CommandStep(("mdadm", f"/dev/{array}", "--remove", disk), skip_undo=True)
+    yield CommandStep(("mdadm", f"/dev/{array}", "--add", disk), ("mdadm", f"/dev/{array}", "--remove", disk))
 
 
 def plan_growth(
-    state: SetState, new_disks: Sequence[str], devices: Devices, environ: Mapping[str, str]
-) -> tuple[list[Step], list[str]]:
+    state: StorageSetState, new_disks: Sequence[str], devices: LocalDevices, environ: Mapping[str, str]
+) -> tuple[list[CommandStep], list[str]]:
     """Return the steps that grow an array, and the notes to print afterwards.
 
     md cannot reshape an array that has a partial parity log (PPL), so the log is disabled during the reshape. If
@@ -109,35 +111,37 @@ def plan_growth(
             f"{array} has the space of all its disks."
         ]
     _check_new_disks(state, new_disks, devices, environ)
-    count = int(devices.md_attribute(array, "raid_disks").split()[0]) + len(new_disks)
+    new_disk_count = int(devices.md_attribute(array, "raid_disks").split()[0]) + len(new_disks)
     steps = [step for disk in new_disks for step in _add_disk_steps(array, disk, devices)]
     if policy == "ppl":
-        steps.append(Step(_set_policy_command(path, "resync"), _set_policy_command(path, "ppl")))
-    steps.append(Step(("mdadm", "--grow", path, f"--raid-devices={count}")))
+        steps.append(CommandStep(_set_policy_command(path, "resync"), _set_policy_command(path, "ppl")))
+    steps.append(CommandStep(("mdadm", "--grow", path, f"--raid-devices={new_disk_count}")))
     return [*steps, *_finish_reshape_steps(path, enable_ppl=needs_ppl)], final_notes
 
 
-def _set_policy_command(path: str, name: str) -> tuple[str, ...]:
-    return ("mdadm", "--grow", path, f"--consistency-policy={name}")
+def _set_policy_command(path: str, policy: str) -> tuple[str, ...]:
+    return ("mdadm", "--grow", path, f"--consistency-policy={policy}")
 
 
-def _finish_reshape_steps(path: str, *, enable_ppl: bool) -> Iterator[Step]:
+def _finish_reshape_steps(path: str, *, enable_ppl: bool) -> Iterator[CommandStep]:
     """Yield the steps that follow the start of a reshape. They can be repeated, on whichever controller runs the set by
     then.
     """
     # exit code 1: the reshape has already finished
-    yield Step(("sh", "-c", 'mdadm --wait "$0" || [ $? = 1 ]', path))
+    yield CommandStep(("sh", "-c", 'mdadm --wait "$0" || [ $? = 1 ]', path))
     if enable_ppl:
-        yield Step(_set_policy_command(path, "ppl"))
-    yield Step(("pvresize", path))
+        yield CommandStep(_set_policy_command(path, "ppl"))
+    yield CommandStep(("pvresize", path))
 
 
-def _is_working_member(array: str, disk: str, devices: Devices) -> bool:
+def _is_working_member(array: str, disk: str, devices: LocalDevices) -> bool:
     flags = devices.member_flags(array, disk)
     return bool(flags) and "faulty" not in flags
 
 
-def _check_new_disks(state: SetState, new_disks: Sequence[str], devices: Devices, environ: Mapping[str, str]) -> None:
+def _check_new_disks(
+    state: StorageSetState, new_disks: Sequence[str], devices: LocalDevices, environ: Mapping[str, str]
+) -> None:
     """Check disks that are about to join an array. The resource agent checks that each is suitable and not in use."""
     for disk in new_disks:
         name = devices.kernel_name(parse_device_path(disk))

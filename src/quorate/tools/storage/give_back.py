@@ -25,14 +25,14 @@ from quorate.core.scheduler import WorkingSet, schedule
 from quorate.core.scheduler.working_set import Node
 from quorate.model.ids import SECOND
 from quorate.model.values import parse_digits
-from quorate.tools.monitor.storage_sets import SetLocation, SetState, storage_set_states
+from quorate.tools.monitor.storage_sets import StorageSetLocation, StorageSetState, storage_set_states
 
 from ..backends import Backend
 from ..commands import constraints, resources
 from ..failure import CommandFailed, Exit
-from ..monitor.status import fail_count
+from ..monitor.status import fail_count_and_last_failure
 from ..simulate import summary as simulate_summary
-from ..staging import echo
+from ..staging import print_lines
 
 # The checks and estimates come first, as pure functions. Each problem is reported as one sentence that includes the
 # remedy.
@@ -41,19 +41,19 @@ from ..staging import echo
 MOVE_OPERATIONS = ("stop", "start", "demote", "promote")
 
 
-def find_problems(ws: WorkingSet, state: SetState) -> list[str]:
+def give_back_problems(ws: WorkingSet, state: StorageSetState) -> list[str]:
     """Return the reasons why a set cannot be given back, or an empty list. If the home node is unavailable, nothing
     else is checked.
     """
-    name, home = state.storage_set.name, state.storage_set.home
+    name, home = state.storage_set.name, state.storage_set.home_node
     match state.location:
-        case SetLocation.NO_HOME:
+        case StorageSetLocation.NO_HOME:
             return [
                 f"{name} has no home; give it one: crm configure location {name}-home {state.storage_set.resource} 100: CONTROLLER"
             ]
-        case SetLocation.STOPPED | SetLocation.UNKNOWN | SetLocation.MULTIPLE_ACTIVE:
+        case StorageSetLocation.STOPPED | StorageSetLocation.UNKNOWN | StorageSetLocation.MULTIPLE_ACTIVE:
             return [
-                f"{name} cannot be given back: it {'is ' if state.location is SetLocation.UNKNOWN else ''}{state.location_text}"
+                f"{name} cannot be given back: it {'is ' if state.location is StorageSetLocation.UNKNOWN else ''}{state.location_text}"
             ]
         case _:
             pass
@@ -84,9 +84,9 @@ def _node_problems(home: Node) -> Iterator[str]:
         yield f"{name} is being stopped"
 
 
-def _network_problems(state: SetState, home: Node) -> Iterator[str]:
+def _network_problems(state: StorageSetState, home: Node) -> Iterator[str]:
     """Yield problems with the home node's network ports and with its iSCSI paths to the volumes."""
-    for port, links in state.ports.items():
+    for port, links in state.port_links.items():
         match links.get(home.name):
             case False:
                 yield f"the port {port} of {home.name} has no link; check its cable and switch"
@@ -102,7 +102,7 @@ def _network_problems(state: SetState, home: Node) -> Iterator[str]:
             yield f"{home.name} does not export the volume {volume}: {home_path.degraded_reason}"
 
 
-def _disk_problems(state: SetState) -> Iterator[str]:
+def _disk_problems(state: StorageSetState) -> Iterator[str]:
     """Yield the problem that the agent's monitor reports, if any. The monitor checks the RAID and the mirror of the
     write cache.
     """
@@ -112,8 +112,8 @@ def _disk_problems(state: SetState) -> Iterator[str]:
         yield f"{state.degraded_reason}; wait until that is over, or fix it"
 
 
-def _past_failure_problems(ws: WorkingSet, state: SetState, home: Node) -> Iterator[str]:
-    if fail_count(home, state.storage_set.resource, ws.cib.get("crm_feature_set"))[0]:
+def _past_failure_problems(ws: WorkingSet, state: StorageSetState, home: Node) -> Iterator[str]:
+    if fail_count_and_last_failure(home, state.storage_set.resource, ws.cib.get("crm_feature_set"))[0]:
         failures = [
             failure
             for failure in ws.failures
@@ -127,20 +127,24 @@ def _past_failure_problems(ws: WorkingSet, state: SetState, home: Node) -> Itera
         )
 
 
-def _scheduler_problems(ws: WorkingSet, state: SetState) -> Iterator[str]:
+def _scheduler_problems(ws: WorkingSet, state: StorageSetState) -> Iterator[str]:
     """Yield a problem if the scheduler would not move the set for another reason: a ban, maintenance, or fencing that
     must come first.
     """
     simulated_ws = simulate_give_back(ws, state)
     resource = simulated_ws.resource_by_id[state.storage_set.resource]
-    if resource.assigned is None or resource.assigned.name != state.storage_set.home or not resource.managed:
+    if (
+        resource.assigned_node is None
+        or resource.assigned_node.name != state.storage_set.home_node
+        or not resource.managed
+    ):
         yield (
-            f"the cluster would not move {state.storage_set.name} to {state.storage_set.home}; see why: "
+            f"the cluster would not move {state.storage_set.name} to {state.storage_set.home_node}; see why: "
             f"quorate explain {state.storage_set.resource}"
         )
 
 
-def simulate_give_back(ws: WorkingSet, state: SetState) -> WorkingSet:
+def simulate_give_back(ws: WorkingSet, state: StorageSetState) -> WorkingSet:
     """Return the scheduler's result if the set were told to move home.
 
     The trial constraint replaces any constraint left by an earlier move. Bans still apply.
@@ -155,7 +159,7 @@ def simulate_give_back(ws: WorkingSet, state: SetState) -> WorkingSet:
     trial_constraint = {
         "id": "cli-prefer-trial",
         "rsc": state.storage_set.resource,
-        "node": state.storage_set.home,
+        "node": state.storage_set.home_node,
         "score": "INFINITY",
     }
     etree.SubElement(section, "rsc_location", trial_constraint)
@@ -164,14 +168,14 @@ def simulate_give_back(ws: WorkingSet, state: SetState) -> WorkingSet:
     return simulated_ws
 
 
-def expected_pause_ms(ws: WorkingSet, state: SetState) -> int | None:
+def expected_pause_ms(ws: WorkingSet, state: StorageSetState) -> int | None:
     """Estimate how long clients would wait, from how long the operations last took on either node. Return None if
     nothing is recorded.
 
     If no stop is recorded, it is assumed to take as long as the start, and vice versa.
     """
     longest_ms: dict[tuple[str, str], int] = {}
-    names = {state.storage_set.resource, *(volume.front for volume in state.storage_set.volumes)}
+    names = {state.storage_set.resource, *(volume.export_resource for volume in state.storage_set.volumes)}
     for entry in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
         name = (entry.get("id") or "").partition(":")[0]
         for record in entry.iterfind("lrm_rsc_op") if name in names else ():
@@ -183,7 +187,7 @@ def expected_pause_ms(ws: WorkingSet, state: SetState) -> int | None:
     if start_ms is None and stop_ms is None:
         return None
     export_times_ms = [
-        longest_ms.get((volume.front, operation), 0)
+        longest_ms.get((volume.export_resource, operation), 0)
         for volume in state.storage_set.volumes
         for operation in ("demote", "promote")
     ]
@@ -205,37 +209,37 @@ def give_back(backend: Backend, name: str | None, wall_clock: Clock, *, dry_run:
     if not selected_sets:
         click.echo(f"Nothing to do: {name or 'every set'} is at home")
         return Exit.OK
-    problems = [text for state in selected_sets for text in find_problems(ws, state)]
+    problems = [text for state in selected_sets for text in give_back_problems(ws, state)]
     if problems:
         raise CommandFailed(Exit.UNSAFE, "\n".join([*dict.fromkeys(problems), "nothing was changed"]))
     if dry_run:
         for state in selected_sets:
-            _announce(ws, state)
-            echo([f"  {line}" for line in simulate_summary.format_summary(simulate_give_back(ws, state))])
+            _announce_move(ws, state)
+            print_lines([f"  {line}" for line in simulate_summary.format_summary(simulate_give_back(ws, state))])
         return Exit.OK
     if not backend.live:
         raise CommandFailed(
             Exit.DISCONNECT, "A set can be given back only in a running cluster; CIB_file or CIB_shadow is set"
         )
     for state in selected_sets:
-        _announce(ws, state)
+        _announce_move(ws, state)
         _move_home(backend, state, wall_clock)
     return Exit.OK
 
 
-def _select_sets(ws: WorkingSet, name: str | None) -> list[SetState]:
+def _select_sets(ws: WorkingSet, name: str | None) -> list[StorageSetState]:
     """Return the sets that are not at home: all of them, or only the one called `name`."""
     set_states = storage_set_states(ws)
     if name is None:
-        return [state for state in set_states if state.location is not SetLocation.HOME]
+        return [state for state in set_states if state.location is not StorageSetLocation.HOME]
     matches = [state for state in set_states if name in (state.storage_set.name, state.storage_set.resource)]
     if not matches:
         set_names = ", ".join(state.storage_set.name for state in set_states) or "none"
         raise CommandFailed(Exit.NOSUCH, f"there is no storage set {name}; there are: {set_names}")
-    return [state for state in matches if state.location is not SetLocation.HOME]
+    return [state for state in matches if state.location is not StorageSetLocation.HOME]
 
 
-def _announce(ws: WorkingSet, state: SetState) -> None:
+def _announce_move(ws: WorkingSet, state: StorageSetState) -> None:
     """Print where a set will move and how long its clients will wait. Warn if open NFS files could get the node fenced."""
     pause_ms = expected_pause_ms(ws, state)
     # without the resource that holds the NFS client state, a file system with open files cannot be unmounted
@@ -248,26 +252,32 @@ def _announce(ws: WorkingSet, state: SetState) -> None:
         else f"for about {max(1, round(pause_ms / 1000))} s, as long as its steps took the last time"
     )
     pause = estimate or "for some seconds"
-    click.echo(f"{state.storage_set.name} goes from {state.node} to {state.storage_set.home}; its clients wait {pause}")
+    click.echo(
+        f"{state.storage_set.name} goes from {state.node} to {state.storage_set.home_node}; its clients wait {pause}"
+    )
 
 
-def _move_home(backend: Backend, state: SetState, wall_clock: Clock) -> None:
+def _move_home(backend: Backend, state: StorageSetState, wall_clock: Clock) -> None:
     """Move one set home and wait for it.
 
     The move constraint is removed afterwards, whether or not the move succeeded. The set then stays where it is.
     """
-    name, home, resource = state.storage_set.name, state.storage_set.home, state.storage_set.resource
+    name, home, resource = state.storage_set.name, state.storage_set.home_node, state.storage_set.resource
     start_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
     ws = resources.load_working_set(backend, wall_clock())
     try:
-        constraints.move(
-            backend, ws, resources.require(ws, resource), home, until=wall_clock() + CONSTRAINT_LIFETIME_SECONDS
+        constraints.move_resource(
+            backend,
+            ws,
+            resources.require_resource(ws, resource),
+            home,
+            until=wall_clock() + CONSTRAINT_LIFETIME_SECONDS,
         )
-        is_home = resources.wait_for(
+        is_home = resources.wait_for_condition(
             backend, lambda current_ws, _: _has_arrived(current_ws, name), MOVE_TIMEOUT_MS, wall_clock
         )
     finally:
-        constraints.clear(backend, ws, resource, node=home)
+        constraints.clear_move_constraints(backend, ws, resource, node=home)
     elapsed_s = (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - start_ns) / SECOND
     if not is_home:
         raise CommandFailed(Exit.ERROR, _format_failure(resources.load_working_set(backend, wall_clock()), name, home))
@@ -277,7 +287,7 @@ def _move_home(backend: Backend, state: SetState, wall_clock: Clock) -> None:
 def _has_arrived(ws: WorkingSet, name: str) -> bool:
     """Return whether a set runs at home, and the direct path of each of its volumes goes through the home controller."""
     state = next((candidate for candidate in storage_set_states(ws) if candidate.storage_set.name == name), None)
-    if state is None or state.location is not SetLocation.HOME or state.pending_task:
+    if state is None or state.location is not StorageSetLocation.HOME or state.pending_task:
         return False
     return all(any(path.is_direct and path.node == state.node for path in paths) for paths in state.paths.values())
 
@@ -286,13 +296,13 @@ def _format_failure(ws: WorkingSet, name: str, home: str) -> str:
     state = next((candidate for candidate in storage_set_states(ws) if candidate.storage_set.name == name), None)
     if state is None:
         return f"{name} is no longer configured"
-    resource_ids = {state.storage_set.resource, *(volume.front for volume in state.storage_set.volumes)}
+    resource_ids = {state.storage_set.resource, *(volume.export_resource for volume in state.storage_set.volumes)}
     reasons = [
         failure.exit_reason
         for failure in ws.failures
         if failure.node.name == home and failure.history_id in resource_ids and failure.exit_reason
     ]
     detail = f": {reasons[-1]}" if reasons else f"; see why: quorate explain {state.storage_set.resource}"
-    if state.location is SetLocation.HOME:
+    if state.location is StorageSetLocation.HOME:
         return f"{name} is on {home} again, but its volumes are not served from there yet{detail}"
     return f"{name} could not be given back to {home} and is {state.location_text}{detail}"

@@ -20,10 +20,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from lxml import etree
 
 from quorate.model.cib.nvpairs import find_pairs, resource_location, sanitize_id
-from quorate.model.storage_sets import Storage, iscsi_name
+from quorate.model.storage_sets import StorageLayout, iscsi_name
 
 from ..shell.configuration import StagedCib
-from .arguments import ExportProtocol, SetRequest, VolumeRequest
+from .arguments import CreateSetRequest, ExportProtocol, VolumeRequest
 
 PORT_SCORE, STICKINESS, HOME_SCORE = 1000, 200, 100
 # How long a port may be down before it counts as failed, if its clients have another path. The delay lets the clients
@@ -31,22 +31,21 @@ PORT_SCORE, STICKINESS, HOME_SCORE = 1000, 200, 100
 PORT_GRACE_SECONDS = 15
 MONITOR_TIMEOUT_SECONDS = 60  # a monitor that a busy controller delays must not cause a failover
 ACTION_TIMEOUT_SECONDS = 120  # for all other actions: a failed start moves the set, and a failed stop leads to fencing
-SERVER_CHARS_MAX = 64  # the maximum length of a host name
+SERVER_NAME_CHARS_MAX = 64  # the maximum length of a host name
 ShellCommand = list[str]  # one crm shell command, split into words
 
 
-def volume_group_name(name: str) -> str:
-    """Return the name of the set's volume group. It must differ from the set's name, which the md device already uses.
-    """
-    return f"v{name}"
+def volume_group_name(set_name: str) -> str:
+    """Return the name of the set's volume group. It must differ from the set's name, which the md device already uses."""
+    return f"v{set_name}"
 
 
-def volume_device(name: str, volume: str) -> str:
-    return f"/dev/mapper/{volume_group_name(name)}-{volume.replace('-', '--')}"
+def volume_device(set_name: str, volume: str) -> str:
+    return f"/dev/mapper/{volume_group_name(set_name)}-{volume.replace('-', '--')}"
 
 
-def set_definition(
-    request: SetRequest, storage: Storage, nodes: Sequence[str], serials: Mapping[str, str], fsid: int
+def storage_set_commands(
+    request: CreateSetRequest, storage: StorageLayout, nodes: Sequence[str], serials: Mapping[str, str], fsid: int
 ) -> list[ShellCommand]:
     """Return the crm shell commands that define a new set.
 
@@ -54,14 +53,16 @@ def set_definition(
     the first free NFS export id.
     """
     # node -> id of its claim resource; `storage.controllers` holds the claims that exist already
-    claims = {node: storage.controllers.get(node) or f"c{number}" for number, node in enumerate(nodes, 1)}
+    claims = {node: storage.disk_claim_resources.get(node) or f"c{number}" for number, node in enumerate(nodes, 1)}
     monitors = {port.interface: port for port in storage.monitored_ports}
-    commands = [line for node in nodes if node not in storage.controllers for line in _claim_lines(claims[node], node)]
+    commands = [
+        line for node in nodes if node not in storage.disk_claim_resources for line in _claim_lines(claims[node], node)
+    ]
     commands += [
         line for port in request.ports if port not in monitors for line in _port_monitor_lines(port, request.export)
     ]
-    attributes = [monitors[port].attribute if port in monitors else f"port-{port}" for port in request.ports]
-    commands += _array_lines(request, list(claims.values()), attributes)
+    port_attributes = [monitors[port].attribute if port in monitors else f"port-{port}" for port in request.ports]
+    commands += _array_lines(request, list(claims.values()), port_attributes)
     match request.export:
         case ExportProtocol.ISCSI:
             for index, volume in enumerate(request.volumes):
@@ -105,7 +106,9 @@ def _port_monitor_lines(interface: str, export: ExportProtocol) -> Iterator[Shel
     yield ["clone", f"ports-{interface}", f"enp-{interface}", "meta", "interleave=true"]
 
 
-def _array_lines(request: SetRequest, claims: Sequence[str], attributes: Sequence[str]) -> Iterator[ShellCommand]:
+def _array_lines(
+    request: CreateSetRequest, claims: Sequence[str], port_attributes: Sequence[str]
+) -> Iterator[ShellCommand]:
     """Yield the array resource and its constraints.
 
     An array with a write cache is monitored more often. The monitor disables a cache that has lost its mirror, and
@@ -128,12 +131,12 @@ def _array_lines(request: SetRequest, claims: Sequence[str], attributes: Sequenc
     ]
     yield ["location", f"{name}-home", name, f"{HOME_SCORE}:", request.home]
     if (
-        attributes
+        port_attributes
         # a port that was not checked yet counts as up; otherwise the controller that checks first would get the set
     ):
         rules = [
             token
-            for attribute in attributes
+            for attribute in port_attributes
             for token in ("rule", f"{PORT_SCORE}:", "not_defined", attribute, "or", attribute, "ne", "0")
         ]
         yield ["location", f"{name}-port", name, *rules]
@@ -142,7 +145,7 @@ def _array_lines(request: SetRequest, claims: Sequence[str], attributes: Sequenc
 
 
 def _new_iscsi_export_lines(
-    request: SetRequest, volume: VolumeRequest, serial: str, index: int, nodes: Sequence[str]
+    request: CreateSetRequest, volume: VolumeRequest, serial: str, index: int, nodes: Sequence[str]
 ) -> Iterator[ShellCommand]:
     """Return the iSCSI export of a volume of a new set. The ids of the first volume (`index` 0) contain only the set's
     name.
@@ -204,7 +207,7 @@ def iscsi_export_lines(
     yield ["colocation", f"front-where-{id_suffix}", "inf:", f"cache-{id_suffix}:Promoted", array]
 
 
-def _nfs_group_lines(request: SetRequest, nodes: Sequence[str], fsid: int) -> Iterator[ShellCommand]:
+def _nfs_group_lines(request: CreateSetRequest, nodes: Sequence[str], fsid: int) -> Iterator[ShellCommand]:
     """Yield the resource group of an NFS set, and its constraints.
 
     The virtual IP starts last and stops first, so no client reaches a server without its files.
@@ -221,34 +224,34 @@ def _nfs_group_lines(request: SetRequest, nodes: Sequence[str], fsid: int) -> It
         nfs_export_line(name, volume.name, request.clients, "rw,sync", number)
         for number, volume in enumerate(request.volumes, fsid)
     ]
-    members = [*mounts, client_state, *exports, _virtual_ip_line(request, f"VIP-{request.number}")]
+    members = [*mounts, client_state, *exports, _virtual_ip_line(request, f"VIP-{request.md_number}")]
     yield from members
     yield ["group", f"nas-{name}", *(line[1] for line in members)]
     yield ["order", f"{name}-then-nas", "Mandatory:", name, f"nas-{name}"]
     yield ["colocation", f"nas-where-{name}", "inf:", f"nas-{name}", name]
 
 
-def filesystem_line(name: str, volume: str, file_system: str) -> ShellCommand:
+def filesystem_line(set_name: str, volume: str, file_system: str) -> ShellCommand:
     return [
         "primitive",
-        f"fs-{name}-{volume}",
+        f"fs-{set_name}-{volume}",
         "ocf:heartbeat:Filesystem",
         "params",
-        f"device={volume_device(name, volume)}",
-        f"directory={mount_point(name, volume)}",
+        f"device={volume_device(set_name, volume)}",
+        f"directory={mount_point(set_name, volume)}",
         f"fstype={file_system}",
         *_recurring_op("monitor", 20, MONITOR_TIMEOUT_SECONDS),
         *_op_timeouts(start=ACTION_TIMEOUT_SECONDS, stop=ACTION_TIMEOUT_SECONDS),
     ]
 
 
-def nfs_export_line(name: str, volume: str, clients: str, options: str, fsid: int) -> ShellCommand:
+def nfs_export_line(set_name: str, volume: str, clients: str, options: str, fsid: int) -> ShellCommand:
     return [
         "primitive",
-        f"export-{name}-{volume}",
+        f"export-{set_name}-{volume}",
         "ocf:heartbeat:exportfs",
         "params",
-        f"directory={mount_point(name, volume)}",
+        f"directory={mount_point(set_name, volume)}",
         f"clientspec={clients}",
         f"options={options}",
         f"fsid={fsid}",
@@ -257,19 +260,19 @@ def nfs_export_line(name: str, volume: str, clients: str, options: str, fsid: in
     ]
 
 
-def mount_point(name: str, volume: str) -> str:
-    return f"/srv/{name}/{volume}"
+def mount_point(set_name: str, volume: str) -> str:
+    return f"/srv/{set_name}/{volume}"
 
 
-def nfs_clients_line(name: str, directories: Sequence[str], nodes: Sequence[str]) -> ShellCommand:
+def nfs_clients_line(resource_id: str, directories: Sequence[str], nodes: Sequence[str]) -> ShellCommand:
     """Return the resource that holds the state of NFS clients.
 
     The NFS servers on both controllers use the same server name, which is built from the node names.
     """
-    server = "-".join(sorted(nodes))[:SERVER_CHARS_MAX]
+    server = "-".join(sorted(nodes))[:SERVER_NAME_CHARS_MAX]
     return [
         "primitive",
-        name,
+        resource_id,
         "ocf:quorate:NfsClients",
         "params",
         f"directories={' '.join(directories)}",
@@ -279,16 +282,16 @@ def nfs_clients_line(name: str, directories: Sequence[str], nodes: Sequence[str]
     ]
 
 
-def _drbd_lines(request: SetRequest) -> Iterator[ShellCommand]:
+def _drbd_lines(request: CreateSetRequest) -> Iterator[ShellCommand]:
     """Yield the resources of a set that is exported by DRBD.
 
     The DRBD peer is another cluster. This cluster runs a single instance on the set's node, behind a virtual IP that
     moves with the set.
     """
-    name, address = request.name, f"drbd-{request.number}"
-    yield _virtual_ip_line(request, address)
-    yield ["order", f"{name}-then-{address}", "Mandatory:", name, address]
-    yield ["colocation", f"{address}-where-{name}", "inf:", address, name]
+    name, address_id = request.name, f"drbd-{request.md_number}"
+    yield _virtual_ip_line(request, address_id)
+    yield ["order", f"{name}-then-{address_id}", "Mandatory:", name, address_id]
+    yield ["colocation", f"{address_id}-where-{name}", "inf:", address_id, name]
     for volume in request.volumes:
         mirror = f"mirror-{name}-{volume.name}"
         yield [
@@ -313,17 +316,17 @@ def _drbd_lines(request: SetRequest) -> Iterator[ShellCommand]:
             "notify=true",
             "interleave=true",
         ]
-        yield ["order", f"{address}-then-{mirror}", "Mandatory:", address, mirror]
-        yield ["colocation", f"{mirror}-where-{address}", "inf:", mirror, address]
+        yield ["order", f"{address_id}-then-{mirror}", "Mandatory:", address_id, mirror]
+        yield ["colocation", f"{mirror}-where-{address_id}", "inf:", mirror, address_id]
 
 
-def _virtual_ip_line(request: SetRequest, name: str) -> ShellCommand:
+def _virtual_ip_line(request: CreateSetRequest, resource_id: str) -> ShellCommand:
     assert request.address is not None
     nic = [f"nic={request.ports[0]}"] if len(request.ports) == 1 else []
     address_parameters = [f"ip={request.address.ip}", f"cidr_netmask={request.address.network.prefixlen}"]
     return [
         "primitive",
-        name,
+        resource_id,
         "ocf:heartbeat:IPaddr2",
         "params",
         *address_parameters,
@@ -333,15 +336,15 @@ def _virtual_ip_line(request: SetRequest, name: str) -> ShellCommand:
     ]
 
 
-def _recurring_op(name: str, seconds: int, timeout: int = 0) -> ShellCommand:
-    return ["op", name, f"interval={seconds}s", *([f"timeout={timeout}s"] if timeout else [])]
+def _recurring_op(name: str, interval_s: int, timeout_s: int = 0) -> ShellCommand:
+    return ["op", name, f"interval={interval_s}s", *([f"timeout={timeout_s}s"] if timeout_s else [])]
 
 
 def _op_timeouts(**timeouts: int) -> ShellCommand:
     return [word for name, seconds in timeouts.items() for word in ("op", name, f"timeout={seconds}s")]
 
 
-_PARAMETERS = "instance_attributes"
+_PARAMETERS_TAG = "instance_attributes"
 
 
 def stage_parameter(staged: StagedCib, resource: str, name: str, value: str) -> None:
@@ -350,7 +353,7 @@ def stage_parameter(staged: StagedCib, resource: str, name: str, value: str) -> 
     If the parameter appears in several attribute sets, which rules choose between, it is changed in all of them.
     """
     cib = staged.cib
-    location = resource_location(cib, resource, _PARAMETERS)
+    location = resource_location(cib, resource, _PARAMETERS_TAG)
     existing_pairs = find_pairs(cib, location, name)
     for pair in existing_pairs:
         if value:
@@ -361,10 +364,10 @@ def stage_parameter(staged: StagedCib, resource: str, name: str, value: str) -> 
         element = cib.find_id(resource)
         assert element is not None  # `resource_location` has found it
         attribute_set = next(
-            (candidate for candidate in element.iterchildren(_PARAMETERS) if candidate.find("rule") is None), None
+            (candidate for candidate in element.iterchildren(_PARAMETERS_TAG) if candidate.find("rule") is None), None
         )
         if attribute_set is None:
-            attribute_set = etree.Element(_PARAMETERS, id=location.set_id)
+            attribute_set = etree.Element(_PARAMETERS_TAG, id=location.set_id)
             element.insert(0, attribute_set)
         etree.SubElement(
             attribute_set, "nvpair", id=sanitize_id(f"{attribute_set.get('id')}-{name}"), name=name, value=value

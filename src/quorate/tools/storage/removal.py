@@ -23,7 +23,7 @@ from ..invocation import Invocation
 from ..shell.configuration import StagedCib
 from ..shell.session import Session
 from ..shell.structure import delete
-from ..staging import ask_confirmation, echo, show_change
+from ..staging import ask_confirmation, print_lines, show_change
 
 STOP_TIMEOUT_MS = 600_000
 
@@ -47,7 +47,7 @@ def with_dependents(root: Element, resource: str) -> list[str]:
     return resource_ids[::-1]
 
 
-def _primitives(root: Element, names: Sequence[str]) -> list[str]:
+def _primitive_ids(root: Element, names: Sequence[str]) -> list[str]:
     """Return the ids of the primitives in these resources. Deleting them is enough, because a group or clone cannot
     exist without members.
     """
@@ -71,7 +71,7 @@ def remove_resources(
     """
 
     def stage_removal(staged: StagedCib) -> None:
-        delete(staged.configuration, _primitives(staged.cib.root, names))
+        delete(staged.configuration, _primitive_ids(staged.cib.root, names))
         if extra_change is not None:
             extra_change(staged)
         staged.cib.invalidate_caches()
@@ -85,18 +85,18 @@ def remove_resources(
             return Exit.OK
         if not yes and not ask_confirmation():
             return Exit.ERROR
-        with resources_stopped(session, names, call.now) if session.is_live else nullcontext():
+        with stopped_resources(session, names, call.now) if session.is_live else nullcontext():
             staged.refresh()
             stage_removal(staged)
             staged.commit()
     finally:
         session.close()
-    echo(["Done", *final_notes])
+    print_lines(["Done", *final_notes])
     return Exit.OK
 
 
 @contextmanager
-def resources_stopped(
+def stopped_resources(
     session: Session, names: Sequence[str], wall_clock: Callable[[], int]
 ) -> Iterator[list[parameters.ParameterChange]]:
     """Stop resources before the `with` block runs, and yield the target-role changes that stopped them. Raises
@@ -114,7 +114,9 @@ def resources_stopped(
                 backend, name, "target-role", "Stopped", kind=resources.META, force=True
             )
         click.echo("Waiting until it is stopped")
-        if not resources.wait_for(backend, lambda ws, _: _are_stopped(ws, names), STOP_TIMEOUT_MS, wall_clock):
+        if not resources.wait_for_condition(
+            backend, lambda ws, _: _are_stopped(ws, names), STOP_TIMEOUT_MS, wall_clock
+        ):
             raise CommandFailed(
                 Exit.ERROR,
                 f"{names[-1]} does not stop, and stays in the configuration; see why: quorate explain {names[-1]}",

@@ -17,8 +17,8 @@ from collections.abc import Sequence
 import click
 
 from quorate.core.scheduler import WorkingSet
-from quorate.model.storage_sets import MOVE_PREFIX, StorageSet, storage_of
-from quorate.tools.monitor.storage_sets import SetLocation, SetState, storage_set_states
+from quorate.model.storage_sets import MOVE_CONSTRAINT_PREFIX, StorageSet, storage_of
+from quorate.tools.monitor.storage_sets import StorageSetLocation, StorageSetState, storage_set_states
 
 from ..commands import resources
 from ..commands.parameters import ParameterChange
@@ -30,17 +30,19 @@ from ..shell import structure
 from ..shell.configuration import StagedCib
 from ..shell.language.lexer import LanguageError
 from ..shell.session import Session
-from ..staging import ask_confirmation, echo, show_change
+from ..staging import ask_confirmation, print_lines, show_change
 from . import access, layout, volumes
 from .arguments import parse_set_name, refusal_error
-from .devices import Devices
+from .devices import LocalDevices
 from .layout import stage_parameter
-from .removal import STOP_TIMEOUT_MS, resources_stopped, with_dependents
+from .removal import STOP_TIMEOUT_MS, stopped_resources, with_dependents
 
 _IDLE_SYNC_ACTIONS = ("", "idle", "check")  # values of md's `sync_action` that mean no repair is in progress
 
 
-def rename_set(call: Invocation, state: SetState, new_name: str, devices: Devices, *, dry_run: bool, yes: bool) -> int:
+def rename_set(
+    call: Invocation, state: StorageSetState, new_name: str, devices: LocalDevices, *, dry_run: bool, yes: bool
+) -> int:
     """Rename a set, and restore the old name if it does not start. The set must run on this controller. Raises
     CommandFailed.
     """
@@ -69,7 +71,7 @@ def rename_set(call: Invocation, state: SetState, new_name: str, devices: Device
     unchanged_note = (
         "They mount the same directories" if state.storage_set.shares else "The names of its iSCSI targets are the same"
     )
-    echo(
+    print_lines(
         [
             "Done",
             f"Clients continue as before. {unchanged_note}.",
@@ -79,13 +81,13 @@ def rename_set(call: Invocation, state: SetState, new_name: str, devices: Device
     return Exit.OK
 
 
-def _check_can_rename(state: SetState, new_name: str, devices: Devices) -> None:
+def _check_can_rename(state: StorageSetState, new_name: str, devices: LocalDevices) -> None:
     name = state.storage_set.name
     if new_name == name:
         raise refusal_error(f"{name} is its name already")
     if not state.storage_set.exported_names:
         raise refusal_error(f"{name} exports nothing by iSCSI or NFS, and only such sets can be renamed", Exit.CONFIG)
-    if state.location is SetLocation.AWAY:
+    if state.location is StorageSetLocation.FAILED_OVER:
         raise refusal_error(
             f"{name} {state.location_text}: it would move to its home controller now. Do that first: quorate storage give-back {name}",
             Exit.UNSAFE,
@@ -110,13 +112,16 @@ def _stage_rename(staged: StagedCib, old_name: str, new_name: str) -> None:
     for volume in storage_set.volumes:
         # `known_as` preserves the iSCSI target name that clients know. The parameter is removed if that name equals the
         # default one.
-        stage_parameter(staged, volume.front, "set", new_name)
+        stage_parameter(staged, volume.export_resource, "set", new_name)
         stage_parameter(
-            staged, volume.front, "known_as", "" if volume.known_as == f"{new_name}-{volume.name}" else volume.known_as
+            staged,
+            volume.export_resource,
+            "known_as",
+            "" if volume.target_name == f"{new_name}-{volume.name}" else volume.target_name,
         )
     _rename_volume_group(staged, layout.volume_group_name(old_name), layout.volume_group_name(new_name))
     try:
-        for id, new_id in _new_ids(staged, storage_set, new_name).items():
+        for id, new_id in _new_id_by_old_id(staged, storage_set, new_name).items():
             structure.rename(staged.configuration, id, new_id)
     except LanguageError as error:
         raise refusal_error(str(error), Exit.EXISTS) from None
@@ -134,13 +139,13 @@ def _rename_volume_group(staged: StagedCib, old_name: str, new_name: str) -> Non
                 pair.set("value", prefix.format(new_name) + value.removeprefix(prefix.format(old_name)))
 
 
-def _new_ids(staged: StagedCib, storage_set: StorageSet, new_name: str) -> dict[str, str]:
+def _new_id_by_old_id(staged: StagedCib, storage_set: StorageSet, new_name: str) -> dict[str, str]:
     """Return a map from old to new id for those of the set's resources and constraints whose id contains the set's
     name.
     """
     resource_ids = [
         storage_set.resource,
-        *(id for volume in storage_set.volumes for id in (volume.front, volume.clone)),
+        *(id for volume in storage_set.volumes for id in (volume.export_resource, volume.clone)),
     ]
     resource_ids += [
         id
@@ -153,7 +158,9 @@ def _new_ids(staged: StagedCib, storage_set: StorageSet, new_name: str) -> dict[
         if any(id and structure.refers_to(constraint, id) for id in resource_ids)
     ]
     # constraints from `crm resource move` and `ban` (MOVE_PREFIX) are left out here
-    ids = dict.fromkeys(id for id in (*resource_ids, *constraint_ids) if id and not id.startswith(MOVE_PREFIX))
+    ids = dict.fromkeys(
+        id for id in (*resource_ids, *constraint_ids) if id and not id.startswith(MOVE_CONSTRAINT_PREFIX)
+    )
     return {id: new_id for id in ids if (new_id := _new_id(id, storage_set.name, new_name)) != id}
 
 
@@ -169,7 +176,7 @@ def _new_id(id: str, old_name: str, new_name: str) -> str:
 def _revert_target_roles(staged: StagedCib, changes: Sequence[ParameterChange]) -> None:
     """Revert, in the staged configuration, the changes that stopped the set, so that it starts with the commit."""
     for change in changes:
-        pair = staged.cib.find_id(change.id)
+        pair = staged.cib.find_id(change.pair_id)
         attribute_set = pair.getparent() if pair is not None else None
         if pair is None or attribute_set is None:
             continue
@@ -189,25 +196,27 @@ def _apply_rename(call: Invocation, session: Session, old_name: str, new_name: s
     staged = session.staged
     staged.refresh()
     storage_set = storage_of(staged.original.root).find_set(old_name)
-    names = with_dependents(staged.original.root, storage_set.resource) if storage_set is not None else []
-    with resources_stopped(session, names, call.now) as changes:
+    resource_ids = with_dependents(staged.original.root, storage_set.resource) if storage_set is not None else []
+    with stopped_resources(session, resource_ids, call.now) as role_changes:
         staged.refresh()
         for volume in storage_set.volumes if storage_set is not None else ():
-            if (new_export := _new_id(volume.front, old_name, new_name)) != volume.front:
-                access.copy_password(call, staged, volume.front, new_export)
-        _revert_target_roles(staged, changes)
+            if (new_export := _new_id(volume.export_resource, old_name, new_name)) != volume.export_resource:
+                access.copy_password(call, staged, volume.export_resource, new_export)
+        _revert_target_roles(staged, role_changes)
         _stage_rename(staged, old_name, new_name)
         staged.commit()
     click.echo(f"Waiting until {new_name} runs")
-    return resources.wait_for(session.backend, lambda ws, _: _is_served(ws, new_name), STOP_TIMEOUT_MS, call.now)
+    return resources.wait_for_condition(
+        session.backend, lambda ws, _: _is_serving_clients(ws, new_name), STOP_TIMEOUT_MS, call.now
+    )
 
 
-def _is_served(ws: WorkingSet, name: str) -> bool:
+def _is_serving_clients(ws: WorkingSet, name: str) -> bool:
     """Return whether the set is running and clients can reach all its volumes."""
     state = next((candidate for candidate in storage_set_states(ws) if candidate.storage_set.name == name), None)
     if (
         state is None
-        or state.location not in (SetLocation.HOME, SetLocation.AWAY, SetLocation.NO_HOME)
+        or state.location not in (StorageSetLocation.HOME, StorageSetLocation.FAILED_OVER, StorageSetLocation.NO_HOME)
         or state.pending_task
     ):
         return False
@@ -223,7 +232,7 @@ def _format_failure_reason(ws: WorkingSet, name: str) -> str:
         return ""
     resource_ids = {
         state.storage_set.resource,
-        *(volume.front for volume in state.storage_set.volumes),
+        *(volume.export_resource for volume in state.storage_set.volumes),
         *(share.mount for share in state.storage_set.shares),
     }
     reasons = [

@@ -13,19 +13,19 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from quorate.tools.monitor.storage_sets import SetLocation, SetState, storage_set_states
+from quorate.tools.monitor.storage_sets import StorageSetLocation, StorageSetState, storage_set_states
 
 from ..backends import Backend
 from ..commands import resources
 from ..failure import CommandFailed, Exit
-from ..staging import ask_confirmation, echo
+from ..staging import ask_confirmation, print_lines
 from .arguments import refusal_error
 
 OUTPUT_CHARS_MAX = 500  # how much of a failed command's output is quoted
 _COMMAND_SEARCH_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-class Step(msgspec.Struct, frozen=True):
+class CommandStep(msgspec.Struct, frozen=True):
     """One command to run on this machine, and how to undo it."""
 
     command: tuple[str, ...]
@@ -33,7 +33,7 @@ class Step(msgspec.Struct, frozen=True):
     skip_undo: bool = False  # the step does not need to be undone in a rollback
 
 
-def execute(command: Sequence[str]) -> None:
+def run_system_command(command: Sequence[str]) -> None:
     """Run a command without a timeout. Raises CommandFailed with the end of the program's output."""
     environment = {**os.environ, "LC_ALL": "C", "PATH": _COMMAND_SEARCH_PATH}
     try:
@@ -56,7 +56,7 @@ def execute(command: Sequence[str]) -> None:
 
 
 def run_steps(
-    steps: Sequence[Step],
+    steps: Sequence[CommandStep],
     final_notes: Sequence[str],
     *,
     dry_run: bool,
@@ -70,15 +70,15 @@ def run_steps(
     `resume_hint` tells the user how to finish after a failure; by default the remaining commands are listed.
     """
     if steps:
-        echo(["On this controller:", *(f"  {shlex.join(step.command)}" for step in steps), ""])
+        print_lines(["On this controller:", *(f"  {shlex.join(step.command)}" for step in steps), ""])
     if dry_run:
         return Exit.OK
     if not yes and not ask_confirmation():
         return Exit.ERROR
-    completed_steps: list[Step] = []
+    completed_steps: list[CommandStep] = []
     for step in steps:
         try:
-            execute(step.command)
+            run_system_command(step.command)
         except (CommandFailed, KeyboardInterrupt) as failure:
             reason = (
                 failure.message
@@ -95,11 +95,13 @@ def run_steps(
             commit()
     except CommandFailed as failure:
         raise CommandFailed(failure.code, "\n".join([failure.message, *_roll_back(completed_steps, [])])) from None
-    echo(["Done", *final_notes])
+    print_lines(["Done", *final_notes])
     return Exit.OK
 
 
-def _roll_back(completed_steps: Sequence[Step], remaining_steps: Sequence[Step], resume_hint: str = "") -> list[str]:
+def _roll_back(
+    completed_steps: Sequence[CommandStep], remaining_steps: Sequence[CommandStep], resume_hint: str = ""
+) -> list[str]:
     """Undo the completed steps, and return lines that report the outcome.
 
     If a completed step cannot be undone, nothing is rolled back, and the lines tell the user what is left to do.
@@ -111,20 +113,23 @@ def _roll_back(completed_steps: Sequence[Step], remaining_steps: Sequence[Step],
         ]
     for step in reversed(completed_steps):
         try:
-            execute(step.undo_command)
+            run_system_command(step.undo_command)
         except CommandFailed as failure:
             return [f"and it could not be rolled back: {failure.message}"]
     return ["nothing was changed" if not completed_steps else "the earlier steps were rolled back"]
 
 
-def require_local_set(backend: Backend, name: str, now: int) -> SetState:
+def require_local_set(backend: Backend, name: str, now: int) -> StorageSetState:
     """Return the state of a set, which must be running on this controller. Raises CommandFailed."""
     if not backend.live:
         raise refusal_error(
             "this works on the disks of a running cluster only; CIB_file or CIB_shadow is set", Exit.DISCONNECT
         )
     state = find_set_state(backend, name, now)
-    if state.location not in (SetLocation.HOME, SetLocation.AWAY, SetLocation.NO_HOME) or state.pending_task:
+    if (
+        state.location not in (StorageSetLocation.HOME, StorageSetLocation.FAILED_OVER, StorageSetLocation.NO_HOME)
+        or state.pending_task
+    ):
         raise refusal_error(f"{state.storage_set.name} {state.location_text}, and must run for this", Exit.UNSAFE)
     if state.node != (local_node := backend.local_node()):
         raise refusal_error(
@@ -134,7 +139,7 @@ def require_local_set(backend: Backend, name: str, now: int) -> SetState:
     return state
 
 
-def find_set_state(backend: Backend, name: str, now: int) -> SetState:
+def find_set_state(backend: Backend, name: str, now: int) -> StorageSetState:
     """Return the state of the set with this name or resource id. Raises CommandFailed if there is none."""
     set_states = storage_set_states(resources.load_working_set(backend, now))
     state = next(

@@ -1,6 +1,6 @@
 """Extends, adds and removes volumes of a running storage set (a RAID array with its volumes and exports).
 
-The functions return the LVM and file system commands to run (as `Step`s), or stage the configuration change. The
+The functions return the LVM and file system commands to run (as `CommandStep`s), or stage the configuration change. The
 `quorate storage` commands call them.
 
 A controller is one of the two cluster nodes that share the disks. A share is a volume that is exported by NFS.
@@ -14,18 +14,18 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import literal_parameters
 from quorate.model.patterns import lazy_pattern
-from quorate.model.storage_sets import Share
-from quorate.tools.monitor.storage_sets import SetState
+from quorate.model.storage_sets import NfsShare
+from quorate.tools.monitor.storage_sets import StorageSetState
 
 from ..failure import Exit
 from ..shell.configuration import StagedCib
-from ..shell.structure import group_add
+from ..shell.structure import add_group_member
 from . import layout
 from .arguments import SERIAL_BYTES, VolumeRequest, refusal_error
-from .create import free_fsid
-from .devices import Devices
+from .create import next_free_fsid
+from .devices import LocalDevices
 from .layout import stage_parameter
-from .steps import Step
+from .steps import CommandStep
 
 _SIZE = lazy_pattern(r"\+?[1-9]\d{0,11}[MGTP]")
 # The parameters of the `VolumeFront` agent that a new iSCSI export copies from an existing export of the same set.
@@ -44,15 +44,17 @@ _INHERITED_PARAMETERS = (
 )
 
 
-def plan_extension(state: SetState, volume: str, size: str, devices: Devices) -> tuple[list[Step], list[str]]:
+def plan_volume_extension(
+    state: StorageSetState, volume: str, size: str, devices: LocalDevices
+) -> tuple[list[CommandStep], list[str]]:
     """Return the steps that extend a volume, and the notes to print afterwards. Raises CommandFailed."""
     if _SIZE.fullmatch(size) is None:
         raise refusal_error(f"{size!r} is not a size: give the new size like 600G, or the increase like +100G")
-    group = layout.volume_group_name(state.storage_set.name)
-    if volume in ("", ".", "..") or "/" in volume or not devices.kernel_name(f"/dev/{group}/{volume}"):
+    volume_group = layout.volume_group_name(state.storage_set.name)
+    if volume in ("", ".", "..") or "/" in volume or not devices.kernel_name(f"/dev/{volume_group}/{volume}"):
         raise refusal_error(f"{state.storage_set.name} has no volume {volume}".rstrip(), Exit.NOSUCH)
-    mount_point = devices.mount_point(f"/dev/{group}/{volume}")
-    command = ("lvextend", *(["--resizefs"] if mount_point else []), "--size", size, f"{group}/{volume}")
+    mount_point = devices.mount_point(f"/dev/{volume_group}/{volume}")
+    command = ("lvextend", *(["--resizefs"] if mount_point else []), "--size", size, f"{volume_group}/{volume}")
     final_notes = (
         [f"The file system at {mount_point} has the new size."]
         if mount_point
@@ -61,10 +63,13 @@ def plan_extension(state: SetState, volume: str, size: str, devices: Devices) ->
             "--rescan; multipathd resize map NAME"
         ]
     )
-    return [Step(("pvresize", f"/dev/{state.storage_set.name}"), skip_undo=True), Step(command)], final_notes
+    return [
+        CommandStep(("pvresize", f"/dev/{state.storage_set.name}"), skip_undo=True),
+        CommandStep(command),
+    ], final_notes
 
 
-def plan_creation(state: SetState, volume: VolumeRequest, devices: Devices) -> list[Step]:
+def plan_volume_creation(state: StorageSetState, volume: VolumeRequest, devices: LocalDevices) -> list[CommandStep]:
     """Return the steps that create a logical volume.
 
     There are none if it already exists: it was removed from the configuration earlier, and comes back with its data.
@@ -76,16 +81,16 @@ def plan_creation(state: SetState, volume: VolumeRequest, devices: Devices) -> l
             f"{state.storage_set.name} exports nothing by iSCSI or NFS, and volumes can be added to such sets only",
             Exit.CONFIG,
         )
-    group = layout.volume_group_name(state.storage_set.name)
-    if devices.kernel_name(f"/dev/{group}/{volume.name}"):
+    volume_group = layout.volume_group_name(state.storage_set.name)
+    if devices.kernel_name(f"/dev/{volume_group}/{volume.name}"):
         return []
     size = ("--size", volume.size) if volume.size else ("--extents", "100%FREE")
-    create_command = ("lvcreate", "--yes", "--name", volume.name, *size, group)
-    return [Step(create_command, ("lvremove", "--yes", f"{group}/{volume.name}"))]
+    create_command = ("lvcreate", "--yes", "--name", volume.name, *size, volume_group)
+    return [CommandStep(create_command, ("lvremove", "--yes", f"{volume_group}/{volume.name}"))]
 
 
 def iscsi_export_definition(
-    state: SetState, volume: VolumeRequest, sibling_export: Element, nodes: Sequence[str]
+    state: StorageSetState, volume: VolumeRequest, sibling_export: Element, nodes: Sequence[str]
 ) -> list[layout.ShellCommand]:
     """Return the crm shell commands that export a new volume by iSCSI. `sibling_export` is the export resource of
     another volume of the set.
@@ -113,42 +118,42 @@ def iscsi_export_definition(
 _CHMOD_SCRIPT = 'mount "$0" "$1" && chmod 777 "$1"; code=$?; umount "$1"; exit $code'
 
 
-def plan_file_system(state: SetState, volume: VolumeRequest, fstype: str) -> list[Step]:
+def plan_file_system(state: StorageSetState, volume: VolumeRequest, fstype: str) -> list[CommandStep]:
     """Return the steps that create the file system of a new volume. All users of the clients may create files in it."""
     device, mount_point = (
         layout.volume_device(state.storage_set.name, volume.name),
         layout.mount_point(state.storage_set.name, volume.name),
     )
-    steps = [
+    commands = [
         ("mkfs", "-t", fstype, device),
         ("mkdir", "-p", mount_point),
         ("sh", "-c", _CHMOD_SCRIPT, device, mount_point),
     ]
-    return [Step(step, skip_undo=True) for step in steps]
+    return [CommandStep(command, skip_undo=True) for command in commands]
 
 
-def file_system_type(staged: StagedCib, share: Share) -> str:
+def file_system_type(staged: StagedCib, share: NfsShare) -> str:
     return _resource_parameters(staged, share.mount).get("fstype") or "ext4"
 
 
-def stage_nfs_volume(staged: StagedCib, state: SetState, volume: VolumeRequest) -> None:
+def stage_nfs_volume(staged: StagedCib, state: StorageSetState, volume: VolumeRequest) -> None:
     """Stage the file system and the NFS export of a new volume, with the same settings as the set's last volume."""
     name, sibling = state.storage_set.name, state.storage_set.shares[-1]
-    export_parameters, fsid = _resource_parameters(staged, sibling.export), free_fsid(staged.configuration)
+    export_parameters, fsid = _resource_parameters(staged, sibling.export), next_free_fsid(staged.configuration)
     mount = layout.filesystem_line(name, volume.name, file_system_type(staged, sibling))
     export = layout.nfs_export_line(
         name, volume.name, export_parameters.get("clientspec", ""), export_parameters.get("options", ""), fsid
     )
     for line, predecessor in ((mount, sibling.mount), (export, sibling.export)):
         staged.create(line)
-        group_add(staged.configuration, sibling.group, line[1], before=None, after=predecessor)
+        add_group_member(staged.configuration, sibling.group, line[1], before=None, after=predecessor)
     staged.cib.invalidate_caches()
     _update_client_state_directories(
         staged, sibling, lambda directories: [*directories, layout.mount_point(name, volume.name)]
     )
 
 
-def plan_nfs_removal(state: SetState, share: Share) -> tuple[list[str], Callable[[StagedCib], None]]:
+def plan_nfs_removal(state: StorageSetState, share: NfsShare) -> tuple[list[str], Callable[[StagedCib], None]]:
     """Return the resources to stop and remove for an NFS volume, and a function that stages the rest of the change."""
     if len(state.storage_set.shares) == 1:
         name = state.storage_set.name
@@ -163,7 +168,7 @@ def plan_nfs_removal(state: SetState, share: Share) -> tuple[list[str], Callable
     return [share.export, share.mount], stage_change
 
 
-def check_can_stop(state: SetState) -> None:
+def check_can_stop(state: StorageSetState) -> None:
     """Refuse to go on if the set's NFS file systems cannot be stopped safely. Raises CommandFailed.
 
     Without an `NfsClients` resource, a file system that a client is using could not be unmounted, and the controller
@@ -180,13 +185,15 @@ def check_can_stop(state: SetState) -> None:
 
 
 def _update_client_state_directories(
-    staged: StagedCib, share: Share, change: Callable[[Sequence[str]], Collection[str]]
+    staged: StagedCib, share: NfsShare, edit_directories: Callable[[Sequence[str]], Collection[str]]
 ) -> None:
     """Apply `edit_directories` to the directory list of the `NfsClients` resource. That resource holds the NFS client
     state, so it must know all exported directories.
     """
     if share.nfs_state_resource:
-        directories = change(_resource_parameters(staged, share.nfs_state_resource).get("directories", "").split())
+        directories = edit_directories(
+            _resource_parameters(staged, share.nfs_state_resource).get("directories", "").split()
+        )
         stage_parameter(staged, share.nfs_state_resource, "directories", " ".join(directories))
 
 

@@ -1,5 +1,5 @@
 """Saves the values of the two-node key-value store to a file and restores them, for `quorate store backup` and
-`restore`.
+`restore_values`.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ def create_backup(connection: StoreConnection, wall_time: float) -> tuple[bytes,
     backup.
     """
     state = connection.query_state()
-    reply = connection.ask(requests.Read(b"\0", b"\0"))  # as in etcd, this range means all keys
+    reply = connection.send_request(requests.ReadRequest(b"\0", b"\0"))  # as in etcd, this range means all keys
     if not isinstance(reply, requests.ReadResult):
         raise reply_error(reply)
     values = backup.persistent_values(dict(reply.rows))
     timestamp = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(wall_time))
-    return backup.encode(values, node=state.node, taken=timestamp, revision=reply.revision), len(values)
+    return backup.encode_backup(values, node=state.node, taken_at=timestamp, revision=reply.revision), len(values)
 
 
 def write_backup_file(file: Path, data: bytes) -> None:
@@ -51,12 +51,12 @@ def read_backup_file(file: Path) -> dict[bytes, bytes]:
     except OSError as error:
         raise CommandFailed(Exit.NOINPUT, f"{file}: {error.strerror}") from None
     try:
-        return backup.decode(data)
+        return backup.decode_backup(data)
     except backup.BackupError as error:
         raise CommandFailed(Exit.DATAERR, f"{file}: {in_words(error.said)}") from None
 
 
-def restore(connection: StoreConnection, values: Mapping[bytes, bytes]) -> None:
+def restore_values(connection: StoreConnection, values: Mapping[bytes, bytes]) -> None:
     """Send the values to the store in parts. The last part applies them all atomically.
 
     If the reply to a part is lost, the restore must be started again from the beginning.
@@ -73,11 +73,11 @@ def _send_part(connection: StoreConnection, part: RestorePart) -> None:
     """
     start_time = time.clock_gettime(time.CLOCK_BOOTTIME)
     while True:
-        answer = connection.ask(requests.Restore(part))
+        answer = connection.send_request(requests.RestoreRequest(part))
         if isinstance(answer, requests.TransactionDone):
             return
         is_timed_out = time.clock_gettime(time.CLOCK_BOOTTIME) - start_time > RETRY_TIMEOUT_SECONDS
-        if not isinstance(answer, requests.Unavailable) or answer.may_take_effect or is_timed_out:
+        if not isinstance(answer, requests.UnavailableReply) or answer.may_take_effect or is_timed_out:
             raise reply_error(answer)
         time.sleep(RETRY_INTERVAL_SECONDS)
 

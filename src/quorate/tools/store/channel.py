@@ -6,11 +6,11 @@ block that runs under the claim. The guardian is a helper process that keeps the
 
 The messages are sent in this order:
 
-1. caller: `Order`
-2. guardian: `Ready`. The caller then acquires the claim.
-3. caller: `Begin`, and later `BlockLeft` if the job is a `with` block
-4. guardian: `Finished`. The caller then releases the claim.
-5. caller: `Dismiss`
+1. caller: `JobSpec`
+2. guardian: `GuardianReady`. The caller then acquires the claim.
+3. caller: `StartJob`, and later `WithBlockExited` if the job is a `with` block
+4. guardian: `JobFinished`. The caller then releases the claim.
+5. caller: `DismissGuardian`
 
 If the channel closes between step 2 and step 5, the guardian releases the claim as soon as the job is over.
 
@@ -33,7 +33,7 @@ from quorate.model.decoding import decoded
 _FRAME_BYTES_MAX = 16 * 1024 * 1024  # more than the kernel allows for a command line with its environment
 
 
-class Order(msgspec.Struct, frozen=True, kw_only=True, tag="Order"):
+class JobSpec(msgspec.Struct, frozen=True, kw_only=True, tag="Order"):
     """The job to guard: either a `command` with its `environment`, or a `with` block in the calling program."""
 
     run_dir: bytes  # the runtime directory, which contains the store's socket
@@ -46,47 +46,49 @@ class Order(msgspec.Struct, frozen=True, kw_only=True, tag="Order"):
     fork_pipe: int | None = None
 
 
-class Ready(msgspec.Struct, frozen=True, kw_only=True, tag="Ready"):
+class GuardianReady(msgspec.Struct, frozen=True, kw_only=True, tag="Ready"):
     """The guardian has left the caller's process group, so signals that are sent to that group no longer reach it."""
 
     pid: int  # the guardian's PID
     main_pid: int  # the process that will run the command
 
 
-class Begin(msgspec.Struct, frozen=True, tag="Begin"):
+class StartJob(msgspec.Struct, frozen=True, tag="Begin"):
     """The caller has acquired the claim. It stays held at least until `keep_until`, in seconds of CLOCK_BOOTTIME."""
 
     keep_until: float
 
 
-class BlockLeft(msgspec.Struct, frozen=True, tag="BlockLeft"):
+class WithBlockExited(msgspec.Struct, frozen=True, tag="BlockLeft"):
     """The program has left its `with` block."""
 
 
-class Finished(msgspec.Struct, frozen=True, kw_only=True, tag="Finished"):
+class JobFinished(msgspec.Struct, frozen=True, kw_only=True, tag="Finished"):
     """The command has exited, or the block was left."""
 
     returncode: int = 0  # negative for a signal
     start_errno: int = 0  # why the command could not be started
-    is_lost: bool = False  # the node lost the claim, and the job was killed
+    is_claim_lost: bool = msgspec.field(
+        default=False, name="is_lost"
+    )  # the node lost the claim, and the job was killed
     # processes of the job are still running, so the guardian will release the claim
-    has_leftovers: bool = False
+    has_running_processes: bool = msgspec.field(default=False, name="has_leftovers")
 
 
-class Dismiss(msgspec.Struct, frozen=True, tag="Dismiss"):
+class DismissGuardian(msgspec.Struct, frozen=True, tag="Dismiss"):
     """The claim has been released, or was never acquired."""
 
 
-Message = Order | Ready | Begin | BlockLeft | Finished | Dismiss
-_DECODER: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)
+GuardianMessage = JobSpec | GuardianReady | StartJob | WithBlockExited | JobFinished | DismissGuardian
+_DECODER: msgspec.msgpack.Decoder[GuardianMessage] = msgspec.msgpack.Decoder(GuardianMessage)
 
 
-def send(channel: socket.socket, message: Message) -> None:
+def send(channel: socket.socket, message: GuardianMessage) -> None:
     with contextlib.suppress(ConnectionError):  # the peer has exited, which the next `receive` shows
         channel.sendall(frames.frame(msgspec.msgpack.encode(message)), socket.MSG_NOSIGNAL)
 
 
-def receive(channel: socket.socket) -> Message | None:
+def receive(channel: socket.socket) -> GuardianMessage | None:
     """Wait for the next message. Return None if the peer has closed the channel."""
     try:
         return decoded(_DECODER, frames.receive(channel, _FRAME_BYTES_MAX))

@@ -55,14 +55,18 @@ class StoreConnection:
 
     def query_state(self) -> requests.StoreState:
         """Request the current state of the store, and return it."""
-        answer = self.ask(requests.AskState())
+        answer = self.send_request(requests.StoreStateRequest())
         if not isinstance(answer, requests.StoreState):
             raise reply_error(answer)
         return answer
 
-    def ask(
-        self, request: requests.Request | requests.AskState | requests.Accept | requests.Part
-    ) -> requests.Reply | requests.StoreState:
+    def send_request(
+        self,
+        request: requests.StoreRequest
+        | requests.StoreStateRequest
+        | requests.AcceptLossRequest
+        | requests.LeaveStoreRequest,
+    ) -> requests.StoreReply | requests.StoreState:
         """Send a request to the store, and return its reply. Raises StoreUnreachable(102), or CommandFailed(4) if
         permission is denied.
         """
@@ -73,25 +77,25 @@ class StoreConnection:
                 self._socket.settimeout(self._timeout_seconds)
                 self._socket.connect(self.path)
             was_in_doubt = self.is_claim_in_doubt
-            self.is_claim_in_doubt |= isinstance(request, requests.Claim)
+            self.is_claim_in_doubt |= isinstance(request, requests.ClaimRequest)
             self._socket.sendall(
                 frames.frame(requests.encode(requests.NumberedRequest(self._request_number, request))),
                 socket.MSG_NOSIGNAL,
             )
             while True:
-                envelope = requests.decode_answer(frames.receive(self._socket, requests.FRAME_BYTES_MAX))
-                answer = envelope.answer
+                envelope = requests.decode_reply(frames.receive(self._socket, requests.FRAME_BYTES_MAX))
+                answer = envelope.reply
                 if envelope.number == self._request_number and not isinstance(
-                    answer, requests.Watching | requests.WatchEvents | requests.WatchEnded
+                    answer, requests.WatchStarted | requests.WatchEvents | requests.WatchEnded
                 ):
                     # too many programs of this node use the store, so it closes the connection
-                    if isinstance(answer, requests.Unavailable) and answer.code == "many-programs":
+                    if isinstance(answer, requests.UnavailableReply) and answer.code == "many-programs":
                         self.close()  # the store closes its end too
-                    if isinstance(answer, requests.Claimed):
+                    if isinstance(answer, requests.ClaimStatus):
                         self.is_claim_in_doubt = False
-                    elif not (isinstance(answer, requests.Unavailable) and answer.may_take_effect):
+                    elif not (isinstance(answer, requests.UnavailableReply) and answer.may_take_effect):
                         self.is_claim_in_doubt = was_in_doubt
-                    if isinstance(answer, requests.Refused) and answer.code == "not-permitted":
+                    if isinstance(answer, requests.RefusedReply) and answer.code == "not-permitted":
                         raise CommandFailed(Exit.INSUFFICIENT_PRIV, format_refusal(answer))
                     return answer
         except PermissionError:
@@ -109,17 +113,17 @@ class StoreConnection:
             ) from None
 
 
-def format_refusal(answer: requests.Unavailable | requests.Refused) -> str:
+def format_refusal(answer: requests.UnavailableReply | requests.RefusedReply) -> str:
     """Return the message that explains why the store did not execute a request."""
-    if isinstance(answer, requests.Refused):
-        return in_words(say(f"store.{answer.code}", node=answer.about))
+    if isinstance(answer, requests.RefusedReply):
+        return in_words(say(f"store.{answer.code}", node=answer.subject))
     return in_words(unavailable_message(answer))
 
 
-def reply_error(answer: requests.Reply | requests.StoreState) -> CommandFailed:
+def reply_error(answer: requests.StoreReply | requests.StoreState) -> CommandFailed:
     """Return the error to raise for a reply that is not the expected result of the request."""
-    if isinstance(answer, requests.Unavailable):
+    if isinstance(answer, requests.UnavailableReply):
         return CommandFailed(Exit.TEMPFAIL, format_refusal(answer))
-    if isinstance(answer, requests.Refused):
+    if isinstance(answer, requests.RefusedReply):
         return CommandFailed(Exit.ERROR, format_refusal(answer))
     return CommandFailed(Exit.PROTOCOL, "The store sent an unexpected reply: does it run another version?")

@@ -27,7 +27,7 @@ from quorate.model.store import requests
 
 from ..failure import CommandFailed
 from . import holding
-from .channel import Begin, Dismiss, Finished, Order, Ready, receive, send
+from .channel import DismissGuardian, GuardianReady, JobFinished, JobSpec, StartJob, receive, send
 from .client import StoreConnection
 from .jobs import BlockJob, CommandJob
 from .releasing import release_with_retries
@@ -48,64 +48,73 @@ class Guardian:
     """
 
     def __init__(
-        self, channel: socket.socket, job_spec: Order, job: CommandJob | BlockJob, connection: StoreConnection
+        self, channel: socket.socket, job_spec: JobSpec, job: CommandJob | BlockJob, connection: StoreConnection
     ) -> None:
         self._channel, self._job_spec, self._job, self._connection = channel, job_spec, job, connection
-        self._confirmed_at = 0.0  # when the store last answered a renewal
+        self._last_reply_at = 0.0  # when the store last answered a renewal
         # Set when SIGTERM has arrived or the caller is waiting. Retries of the release are then cut short.
-        self._is_terminated = False
+        self._should_exit_soon = False
         self._is_store_disabled = False
 
     def run(self) -> None:
         """Guard the claim. Raises CommandFailed if it cannot be released."""
         signal.signal(signal.SIGTERM, self._on_sigterm)
-        send(self._channel, Ready(pid=os.getpid(), main_pid=self._job.main_pid))
+        send(self._channel, GuardianReady(pid=os.getpid(), main_pid=self._job.main_pid))
         message = receive(self._channel)
-        if not isinstance(message, Begin):
+        if not isinstance(message, StartJob):
             self._job.cancel()
-            if not isinstance(message, Dismiss):
+            if not isinstance(message, DismissGuardian):
                 # The caller died, and its last request for the claim may still be in flight on another connection. The
                 # store may read that request after the first release, so release twice.
-                self._release()
-                self._release()
+                self._release_claim()
+                self._release_claim()
         elif start_errno := self._job.start():
             self._job.cancel()
-            self._hand_over(Finished(start_errno=start_errno))
+            self._report_and_ensure_release(JobFinished(start_errno=start_errno))
         elif (job_result := self._wait_for_job()) is not None:
-            self._hand_over(job_result, message.keep_until)
+            self._report_and_ensure_release(job_result, message.keep_until)
         else:
-            self._release(message.keep_until)
+            self._release_claim(message.keep_until)
 
-    def _wait_for_job(self) -> Finished | None:
+    def _wait_for_job(self) -> JobFinished | None:
         """Keep the claim until no process of the job is left. Return the report for the caller, or None if it was
         already sent.
         """
-        wakeup_fd = _wake_on_child_exit()
+        wakeup_fd = _open_child_exit_pipe()
         poller = select.poll()
         poller.register(wakeup_fd, select.POLLIN)
         poller.register(self._channel, select.POLLIN)
-        self._confirmed_at = holding.now()
-        poll_at = self._confirmed_at + POLL_SECONDS
+        self._last_reply_at = holding.boottime_now()
+        renew_at = self._last_reply_at + POLL_SECONDS
         # `has_main_ended`: the main process has exited, or the block was left. Other processes of the job may still
         # run. `is_job_killed`: the job was killed because the store is disabled.
-        has_ended = is_lost = is_stopped = is_reported = False
+        has_main_ended = is_claim_lost = is_job_killed = is_result_sent = False
         while self._job.is_running():
-            if self._job.has_ended and not has_ended:
-                has_ended, poll_at = True, holding.now() + GRACE_SECONDS
-            if holding.now() >= poll_at:
-                if not self._renew() and not is_lost:
-                    is_lost = True
+            if self._job.has_ended and not has_main_ended:
+                has_main_ended, renew_at = True, holding.boottime_now() + GRACE_SECONDS
+            if holding.boottime_now() >= renew_at:
+                if not self._renew_claim() and not is_claim_lost:
+                    is_claim_lost = True
                     self._job.on_claim_lost()
                     continue
-                if self._is_store_disabled and not is_stopped:
-                    is_stopped = True
+                if self._is_store_disabled and not is_job_killed:
+                    is_job_killed = True
                     self._job.stop()
                     continue
-                poll_at = holding.now() + POLL_SECONDS
-                if has_ended and not is_reported:
-                    is_reported = True
-                    send(self._channel, Finished(returncode=self._job.returncode, is_lost=is_lost, has_leftovers=True))
-            pause_seconds = GRACE_POLL_SECONDS if has_ended and not is_reported else max(0.0, poll_at - holding.now())
+                renew_at = holding.boottime_now() + POLL_SECONDS
+                if has_main_ended and not is_result_sent:
+                    is_result_sent = True
+                    send(
+                        self._channel,
+                        JobFinished(
+                            returncode=self._job.returncode, is_claim_lost=is_claim_lost, has_running_processes=True
+                        ),
+                    )
+            pause_seconds = (
+                GRACE_POLL_SECONDS
+                if has_main_ended and not is_result_sent
+                else max(0.0, renew_at - holding.boottime_now())
+            )
             readable_fds = dict(poller.poll(1000 * pause_seconds))
             if wakeup_fd in readable_fds:
                 os.read(wakeup_fd, 4096)
@@ -114,11 +123,11 @@ class Guardian:
                     poller.unregister(self._channel)
                     # The caller is gone, so renew at once, which connects this holder to the store. The store refuses
                     # `quorate claim --release` only while the holder is connected.
-                    poll_at = 0.0
+                    renew_at = 0.0
                 self._job.on_caller_done()
-        return None if is_reported else Finished(returncode=self._job.returncode, is_lost=is_lost)
+        return None if is_result_sent else JobFinished(returncode=self._job.returncode, is_claim_lost=is_claim_lost)
 
-    def _renew(self) -> bool:
+    def _renew_claim(self) -> bool:
         """Renew the claim, and return whether this node still holds it.
 
         The claim is lost if the store is disabled, if this node is leaving the cluster, or if the store has not
@@ -126,54 +135,53 @@ class Guardian:
         unavailable too, but the claim stays valid then.
         """
         try:
-            answer = self._connection.ask(requests.Claim(self._job_spec.name, 0, self._job_spec.holder))
+            answer = self._connection.send_request(requests.ClaimRequest(self._job_spec.name, 0, self._job_spec.holder))
         except CommandFailed:
-            return holding.now() - self._confirmed_at < STORE_SILENCE_SECONDS
-        if isinstance(answer, requests.Unavailable) and answer.code in (
+            return holding.boottime_now() - self._last_reply_at < STORE_SILENCE_SECONDS
+        if isinstance(answer, requests.UnavailableReply) and answer.code in (
             "many-programs",
             "acls-unknown",
             # The store rejected the request without checking the claim: it has too many clients, or does not know yet
             # whether ACLs restrict this user.
         ):
-            return holding.now() - self._confirmed_at < STORE_SILENCE_SECONDS
-        self._confirmed_at = holding.now()
-        if isinstance(answer, requests.Claimed):
-            return answer.is_mine
-        self._is_store_disabled |= isinstance(answer, requests.Unavailable) and requests.is_disabled(answer)
+            return holding.boottime_now() - self._last_reply_at < STORE_SILENCE_SECONDS
+        self._last_reply_at = holding.boottime_now()
+        if isinstance(answer, requests.ClaimStatus):
+            return answer.is_held_by_requester
+        self._is_store_disabled |= isinstance(answer, requests.UnavailableReply) and requests.is_disabled(answer)
         return not self._is_store_disabled and (
-            not isinstance(answer, requests.Unavailable) or answer.code != "leaving"
+            not isinstance(answer, requests.UnavailableReply) or answer.code != "leaving"
         )
 
     def _on_sigterm(self, *_: object) -> None:
         """Shorten the wait for the store after the job. The job itself is still guarded, because it may take a long
         time to exit.
         """
-        self._is_terminated = True
+        self._should_exit_soon = True
 
-    def _hand_over(self, job_result: Finished, keep_until: float = 0.0) -> None:
-        """Send the job's result to the caller, which then releases the claim. Release it here if the caller does not.
-        """
+    def _report_and_ensure_release(self, job_result: JobFinished, keep_until: float = 0.0) -> None:
+        """Send the job's result to the caller, which then releases the claim. Release it here if the caller does not."""
         send(self._channel, job_result)
-        if not isinstance(receive(self._channel), Dismiss):
-            self._release(keep_until)
+        if not isinstance(receive(self._channel), DismissGuardian):
+            self._release_claim(keep_until)
         elif self._connection.is_claim_in_doubt:
             # A renewal got no reply. The store may have read it after the caller's release, and so granted the claim
             # again. Release it once more, with short retries because the caller is waiting.
-            self._is_terminated = True
-            self._release(keep_until)
+            self._should_exit_soon = True
+            self._release_claim(keep_until)
 
-    def _release(self, keep_until: float = 0.0) -> None:
+    def _release_claim(self, keep_until: float = 0.0) -> None:
         job_spec = self._job_spec
         release_with_retries(
             self._connection,
             job_spec.name,
             job_spec.holder,
             keep_until=keep_until,
-            is_terminated=lambda: self._is_terminated,
+            should_exit_soon=lambda: self._should_exit_soon,
         )
 
 
-def _wake_on_child_exit() -> int:
+def _open_child_exit_pipe() -> int:
     """Return a descriptor that becomes readable when a child exits."""
     reader, writer = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
     signal.signal(signal.SIGCHLD, lambda number, frame: None)
@@ -182,7 +190,7 @@ def _wake_on_child_exit() -> int:
     return reader
 
 
-def _detach(kept_descriptors: list[int]) -> None:
+def _detach_from_caller(kept_descriptors: list[int]) -> None:
     """Leave the caller's session and close its descriptors, so that a reader of the job's output does not wait for the
     guardian.
     """
@@ -206,14 +214,14 @@ def main() -> None:
     channel = socket.socket(fileno=int(sys.argv[1]))
     job_spec = receive(channel)
     if (
-        not isinstance(job_spec, Order) or os.fork()
+        not isinstance(job_spec, JobSpec) or os.fork()
         # fork and let the parent exit, so that a caller that waits for all its children does not wait for the guardian
     ):
         os._exit(0)
     job = (
         CommandJob(job_spec, channel) if job_spec.fork_pipe is None else BlockJob(job_spec, job_spec.fork_pipe, channel)
     )
-    _detach([channel.fileno(), *job.descriptors])
+    _detach_from_caller([channel.fileno(), *job.kept_descriptors])
     with StoreConnection({"QUORATE_RUN": os.fsdecode(job_spec.run_dir)}) as connection:
         try:
             Guardian(channel, job_spec, job, connection).run()

@@ -24,7 +24,18 @@ from quorate.model.store import requests
 
 from ..failure import CommandFailed, Exit
 from . import holding
-from .channel import Begin, BlockLeft, Dismiss, Finished, Order, Ready, move_above_stdio, receive, send, socket_pair
+from .channel import (
+    DismissGuardian,
+    GuardianReady,
+    JobFinished,
+    JobSpec,
+    StartJob,
+    WithBlockExited,
+    move_above_stdio,
+    receive,
+    send,
+    socket_pair,
+)
 from .client import StoreConnection
 from .jobs import marker_variable
 from .processes import GUARDIAN_MODULE
@@ -57,14 +68,14 @@ class GuardedClaim:
         # still run.
         self._fork_pipe: int | None = None
         try:
-            self._channel, self.guardian = self._start_guardian(command, environment or {})
+            self._channel, self.guardian_info = self._start_guardian(command, environment or {})
         except OSError as error:
             self._close_fork_pipe()
             raise CommandFailed(
                 Exit.TEMPFAIL, f"The guardian of the claim {name} cannot be started: {error.strerror or error}"
             ) from None
 
-    def acquire(self, *, wait_seconds: float, keep_seconds: float = 0.0) -> requests.Claimed:
+    def acquire(self, *, wait_seconds: float, keep_seconds: float = 0.0) -> requests.ClaimStatus:
         """Request the claim, and return its current owner. Once the job has started, the claim is held for at least
         `keep_seconds`.
 
@@ -86,21 +97,21 @@ class GuardedClaim:
         except CommandFailed:
             self._may_hold_claim = self._connection.is_claim_in_doubt
             raise
-        self._may_hold_claim = owner.is_mine
-        self._keep_until = holding.now() + keep_seconds
+        self._may_hold_claim = owner.is_held_by_requester
+        self._keep_until = holding.boottime_now() + keep_seconds
         return owner
 
-    def begin(self) -> None:
+    def start_job(self) -> None:
         """Start the command, or begin the block."""
         if self._fork_pipe is not None:
             # the guardian recognizes the processes of the block by this variable
             os.environ[marker_variable(self._holder)] = "1"
-        send(self._channel, Begin(self._keep_until))
+        send(self._channel, StartJob(self._keep_until))
 
-    def wait(self) -> Finished | None:
+    def wait_for_result(self) -> JobFinished | None:
         """Wait for the guardian's report. Return None if the guardian was killed."""
         message = receive(self._channel)
-        return message if isinstance(message, Finished) else None
+        return message if isinstance(message, JobFinished) else None
 
     def leave_block(self) -> None:
         """End the block, and release the claim unless processes of the job are still running. In a fork of the program,
@@ -108,17 +119,17 @@ class GuardedClaim:
         """
         self._close_fork_pipe()
         if os.getpid() == self._owner_pid:
-            send(self._channel, BlockLeft())
-            self.release(self.wait())
+            send(self._channel, WithBlockExited())
+            self.release(self.wait_for_result())
 
     def release(
-        self, job_result: Finished | None, *, on_delay: Callable[[CommandFailed], None] = lambda error: None
+        self, job_result: JobFinished | None, *, on_delay: Callable[[CommandFailed], None] = lambda error: None
     ) -> None:
         """Release the claim unless processes of the job are left. Raises CommandFailed; the guardian then keeps trying.
 
         `on_delay` is called once if the release takes a while.
         """
-        if job_result is not None and job_result.has_leftovers:
+        if job_result is not None and job_result.has_running_processes:
             return
         keep_until = 0.0 if job_result is not None and job_result.start_errno else self._keep_until
         holding.release(self._connection, self._name, holder=self._holder, keep_until=keep_until, on_delay=on_delay)
@@ -133,10 +144,10 @@ class GuardedClaim:
             if self._may_hold_claim:
                 self._channel.shutdown(socket.SHUT_WR)  # a fork may have the channel open
                 return
-            send(self._channel, Dismiss())
+            send(self._channel, DismissGuardian())
             receive(self._channel)
         with contextlib.suppress(ChildProcessError):  # it is a child only if this process is a subreaper, or init
-            os.waitpid(self.guardian.pid, 0)
+            os.waitpid(self.guardian_info.pid, 0)
 
     def _close_fork_pipe(self) -> None:
         if self._fork_pipe is not None:
@@ -146,7 +157,7 @@ class GuardedClaim:
 
     def _start_guardian(
         self, command: Sequence[str], environment: Mapping[bytes, bytes]
-    ) -> tuple[socket.socket, Ready]:
+    ) -> tuple[socket.socket, GuardianReady]:
         channel, other_end = socket_pair()
         with contextlib.ExitStack() as on_failure:
             on_failure.enter_context(channel)
@@ -155,8 +166,8 @@ class GuardedClaim:
                 if not command:
                     fork_pipe, self._fork_pipe = map(move_above_stdio, os.pipe())
                     passed_descriptors.callback(os.close, fork_pipe)
-                starter = _spawn(self._name, other_end.fileno(), fork_pipe)
-            job_spec = Order(
+                starter = _spawn_guardian(self._name, other_end.fileno(), fork_pipe)
+            job_spec = JobSpec(
                 run_dir=os.fsencode(os.path.abspath(os.path.dirname(self._connection.path))),
                 holder=self._holder,
                 name=self._name,
@@ -168,13 +179,13 @@ class GuardedClaim:
             send(channel, job_spec)
             starter.wait()  # it forks the guardian and exits
             ready_message = receive(channel)
-            if not isinstance(ready_message, Ready):
+            if not isinstance(ready_message, GuardianReady):
                 raise ChildProcessError("it exited at once")
             on_failure.pop_all()
         return channel, ready_message
 
 
-def _spawn(name: str, channel: int, fork_pipe: int | None) -> subprocess.Popen[bytes]:
+def _spawn_guardian(name: str, channel: int, fork_pipe: int | None) -> subprocess.Popen[bytes]:
     """Start the process that forks the guardian, and pass it the descriptors `channel` and `fork_pipe`."""
     argv = python.module(GUARDIAN_MODULE, str(channel), name.replace("\0", ""))
     old_mask = signal.pthread_sigmask(

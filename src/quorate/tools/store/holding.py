@@ -26,7 +26,7 @@ RELEASE_TIMEOUT_SECONDS = 120.0
 _TRANSIENT_CODES = ("meeting", "starting", "too-many", "many-programs")
 
 
-def now() -> float:
+def boottime_now() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
@@ -38,7 +38,7 @@ def acquire(
     ttl_ms: int = 0,
     wait_seconds: float = 0.0,
     retry_seconds: float = 0.0,
-) -> requests.Claimed:
+) -> requests.ClaimStatus:
     """Request a claim, and return its current owner. The request is idempotent, so it is sent again if its reply was
     lost.
 
@@ -47,19 +47,19 @@ def acquire(
     """
     if math.isnan(wait_seconds):  # the elapsed time would never exceed NaN
         raise CommandFailed(Exit.USAGE, "The time to wait must be a number of seconds, not nan")
-    start_time, retry_seconds = now(), max(retry_seconds, wait_seconds)
+    start_time, retry_seconds = boottime_now(), max(retry_seconds, wait_seconds)
     while True:
-        elapsed = now() - start_time
+        elapsed = boottime_now() - start_time
         try:
-            answer = connection.ask(requests.Claim(name, ttl_ms, holder))
+            answer = connection.send_request(requests.ClaimRequest(name, ttl_ms, holder))
         except StoreUnreachable:
             if elapsed >= max(retry_seconds, BRIEF_OUTAGE_SECONDS):
                 raise
         else:
-            if isinstance(answer, requests.Claimed):
-                if answer.is_mine or elapsed >= wait_seconds:
+            if isinstance(answer, requests.ClaimStatus):
+                if answer.is_held_by_requester or elapsed >= wait_seconds:
                     return answer
-            elif not isinstance(answer, requests.Unavailable):
+            elif not isinstance(answer, requests.UnavailableReply):
                 raise reply_error(answer)
             elif elapsed >= (
                 max(retry_seconds, BRIEF_OUTAGE_SECONDS)
@@ -78,7 +78,7 @@ def release(
     keep_until: float = 0.0,
     is_single_try: bool = False,
     on_delay: Callable[[CommandFailed], None] = lambda error: None,
-) -> requests.Claimed:
+) -> requests.ClaimStatus:
     """Release a claim, and return its owner afterwards.
 
     If `keep_until` (in seconds of CLOCK_BOOTTIME) is still in the future, the holder's claim is set to expire at that
@@ -88,22 +88,24 @@ def release(
     for now. A release with a `holder` is therefore retried for longer, and `on_delay` is called once if it takes a
     while.
     """
-    start_time, is_delay_reported = now(), False
+    start_time, is_delay_reported = boottime_now(), False
     while True:
-        ttl_ms = math.ceil(1000 * (keep_until - now()))
+        ttl_ms = math.ceil(1000 * (keep_until - boottime_now()))
         try:
-            answer = connection.ask(
-                requests.Claim(name, ttl_ms, holder) if holder and ttl_ms > 0 else requests.Release(name, holder)
+            answer = connection.send_request(
+                requests.ClaimRequest(name, ttl_ms, holder)
+                if holder and ttl_ms > 0
+                else requests.ReleaseClaimRequest(name, holder)
             )
         except StoreUnreachable as error:  # the store's process is being replaced, or quorate is restarting
             last_error: CommandFailed = error
         else:
-            if isinstance(answer, requests.Claimed):
+            if isinstance(answer, requests.ClaimStatus):
                 return answer
             last_error = reply_error(answer)
-            if not isinstance(answer, requests.Unavailable):
+            if not isinstance(answer, requests.UnavailableReply):
                 raise last_error
-        elapsed = now() - start_time
+        elapsed = boottime_now() - start_time
         if is_single_try or elapsed > (BRIEF_OUTAGE_SECONDS if holder is None else RELEASE_TIMEOUT_SECONDS):
             raise last_error
         if elapsed > BRIEF_OUTAGE_SECONDS and not is_delay_reported:

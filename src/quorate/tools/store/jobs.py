@@ -19,7 +19,7 @@ import time
 from typing import NoReturn
 
 from . import processes
-from .channel import Order, socket_pair
+from .channel import JobSpec, socket_pair
 
 
 def marker_variable(holder: str) -> str:
@@ -35,7 +35,7 @@ class CommandJob:
     descriptors and working directory, as under flock(1), while the guardian gives all of these up.
     """
 
-    def __init__(self, job_spec: Order, channel: socket.socket) -> None:
+    def __init__(self, job_spec: JobSpec, channel: socket.socket) -> None:
         processes.set_subreaper(True)
         self.returncode = 0
         self.has_ended = False  # whether the main process has exited
@@ -48,7 +48,7 @@ class CommandJob:
             channel.close()
             _exec_when_triggered(job_spec, other_end.fileno())
         other_end.close()
-        self.descriptors = [self._trigger.fileno()]  # the guardian must keep these open
+        self.kept_descriptors = [self._trigger.fileno()]  # the guardian must keep these open
 
     def start(self) -> int:
         """Run the command. Return 0, or the errno if it cannot be started."""
@@ -86,15 +86,15 @@ class CommandJob:
         processes.terminate(lambda: processes.descendants(os.getpid()))
 
 
-def _exec_when_triggered(job_spec: Order, trigger: int) -> NoReturn:
+def _exec_when_triggered(job_spec: JobSpec, trigger: int) -> NoReturn:
     """In the forked main process, wait for a byte on `trigger`, and then execute the command. On failure, write the
     errno back.
     """
     try:
         if signal.getsignal(signal.SIGINT) is not signal.SIG_IGN:
             signal.signal(signal.SIGINT, signal.SIG_DFL)
-        for number in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them
-            signal.signal(number, signal.SIG_DFL)
+        for signum in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them
+            signal.signal(signum, signal.SIG_DFL)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGINT})
         if os.read(trigger, 1):
             _exec(job_spec.command, job_spec.environment)
@@ -126,9 +126,9 @@ class BlockJob:
     main_pid = 0
     returncode = 0
 
-    def __init__(self, job_spec: Order, fork_pipe: int, channel: socket.socket) -> None:
+    def __init__(self, job_spec: JobSpec, fork_pipe: int, channel: socket.socket) -> None:
         self.has_ended = False  # whether the block has ended
-        self.descriptors = [fork_pipe]
+        self.kept_descriptors = [fork_pipe]
         self._caller_pid = job_spec.caller_pid
         self._marker = f"{marker_variable(job_spec.holder)}=".encode()
         self._fork_pipe_poller = select.poll()
@@ -146,14 +146,14 @@ class BlockJob:
 
     def is_running(self) -> bool:
         if not self.has_ended:
-            self._scan()
+            self._scan_processes()
             return True
         # One scan can miss a process whose parent forks and exits meanwhile.
-        return not self._fork_pipe_poller.poll(0) or self._scan() or self._scan()
+        return not self._fork_pipe_poller.poll(0) or self._scan_processes() or self._scan_processes()
 
     def on_caller_done(self) -> None:
         if not self.has_ended:
-            self._scan()
+            self._scan_processes()
             self.has_ended = True
 
     def on_claim_lost(self) -> None:
@@ -161,10 +161,10 @@ class BlockJob:
 
     def stop(self) -> None:
         """Kill the processes of the block. Also kill the calling program if it is still inside the block."""
-        processes.terminate(self._find_running)
+        processes.terminate(self._running_processes)
 
-    def _find_running(self) -> list[processes.Process]:
-        self._scan()
+    def _running_processes(self) -> list[processes.Process]:
+        self._scan_processes()
         is_in_block = not self.has_ended and not self._channel_poller.poll(0)
         return [
             process
@@ -173,24 +173,24 @@ class BlockJob:
             or (is_in_block and process.pid == self._caller_pid and process.start_ticks <= self._start_ticks)
         ]
 
-    def _scan(self) -> bool:
+    def _scan_processes(self) -> bool:
         """Remember the processes of the job, and return whether there are any."""
         recent_processes = [
             process for process in processes.all_processes() if process.start_ticks >= self._start_ticks
         ]
         job_processes = processes.with_descendants(filter(self._is_job_process, recent_processes), recent_processes)
-        self._known_processes = {process.identity for process in job_processes if not self._is_helper(process)}
+        self._known_processes = {process.identity for process in job_processes if not self._is_helper_process(process)}
         return bool(self._known_processes)
 
     def _is_job_process(self, process: processes.Process) -> bool:
         if process.identity in self._known_processes or (process.parent_pid == self._caller_pid and not self.has_ended):
             return True
-        return self._marker in processes.proc_file(process.pid, "environ")
+        return self._marker in processes.read_proc_file(process.pid, "environ")
 
-    def _is_helper(self, process: processes.Process) -> bool:
+    def _is_helper_process(self, process: processes.Process) -> bool:
         """Return whether this is another guardian, or one of the servers that `multiprocessing` keeps until the program exits."""
         if process.parent_pid == self._caller_pid:
-            cmdline = processes.proc_file(process.pid, "cmdline")
+            cmdline = processes.read_proc_file(process.pid, "cmdline")
             if b"from multiprocessing.resource_tracker " in cmdline or b"from multiprocessing.forkserver " in cmdline:
                 return True
         return processes.is_guardian(process)

@@ -16,7 +16,7 @@ from quorate.base.locations import config_path
 from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.parts import ETCD_PORT
-from quorate.model.store.requests import ETCD_VERSION, Read, ReadResult
+from quorate.model.store.requests import ETCD_VERSION, ReadRequest, ReadResult
 from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
@@ -40,16 +40,16 @@ watchdog:
   mode: {watchdog}"""
 
 
-class Database(msgspec.Struct, frozen=True):
+class PatroniConfig(msgspec.Struct, frozen=True):
     """The relevant part of a Patroni cluster's `config` key, with Patroni's default."""
 
     retry_timeout: float = 10.0
 
 
-def patroni_clusters(connection: StoreConnection) -> dict[str, Database]:
+def patroni_clusters(connection: StoreConnection) -> dict[str, PatroniConfig]:
     """Return the Patroni clusters in the store by scope, or none while the store cannot be read. Raises CommandFailed."""
     # all keys that begin with "/"; a stale read is good enough
-    answer = connection.ask(Read(b"/", b"0", is_fresh=False))
+    answer = connection.send_request(ReadRequest(b"/", b"0", is_linearizable=False))
     rows = dict(answer.rows) if isinstance(answer, ReadResult) else {}
     clusters = {}
     for key, row in rows.items():
@@ -58,14 +58,14 @@ def patroni_clusters(connection: StoreConnection) -> dict[str, Database]:
             scope = prefix.rpartition(b"/")[2].decode(errors="replace")
             try:
                 clusters[scope if scope.isprintable() else ascii(scope)] = decode_json(
-                    row.value, Database, strict=False
+                    row.value, PatroniConfig, strict=False
                 )
             except msgspec.DecodeError:
                 continue  # another program has keys with these names
     return clusters
 
 
-def show_config() -> int:
+def show_patroni_config() -> int:
     """Print the Patroni settings, and return the exit code. Problems go to stderr as warnings, because the settings are
     valid regardless.
     """
@@ -91,10 +91,10 @@ def format_config(settings: Settings) -> str:
     """Return the lines for Patroni's configuration. Raises CommandFailed if the store does not serve the etcd API on
     this node.
     """
-    table = settings.store
-    if settings.node not in table.nodes or table.listen is None:
+    store_settings = settings.store
+    if settings.node not in store_settings.nodes or store_settings.listen is None:
         raise CommandFailed(Exit.CONFIG, in_words(say("store.no-listen", port=ETCD_PORT)))
-    address, port = table.listen
+    address, port = store_settings.listen
     host = f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
     return _CONFIG_TEMPLATE.format(
         host=host, watchdog="off       # quorate has it" if settings.watchdog.device else "automatic"

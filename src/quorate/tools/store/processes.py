@@ -18,7 +18,7 @@ from pathlib import Path
 
 import msgspec
 
-from .holding import now
+from .holding import boottime_now
 
 GUARDIAN_MODULE = "quorate.tools.store.guardian"
 KILL_DELAY_SECONDS = 5.0  # between SIGTERM and SIGKILL
@@ -45,7 +45,7 @@ def all_processes() -> list[Process]:
     """Return all processes except zombies."""
     processes = []
     for pid in (int(name) for name in os.listdir("/proc") if name.isdecimal()):
-        fields = proc_file(pid, "stat").rpartition(b")")[2].split()
+        fields = read_proc_file(pid, "stat").rpartition(b")")[2].split()
         if fields and (fields[0] != b"Z" or int(fields[17]) > 1):  # other threads may outlive the main thread
             processes.append(
                 Process(pid=pid, parent_pid=int(fields[1]), group_id=int(fields[2]), start_ticks=int(fields[19]))
@@ -53,7 +53,7 @@ def all_processes() -> list[Process]:
     return processes
 
 
-def proc_file(pid: int, name: str) -> bytes:
+def read_proc_file(pid: int, name: str) -> bytes:
     """Return the contents of a file in /proc/PID, or b"" if the process has exited or may not be inspected."""
     try:
         return Path(f"/proc/{pid}/{name}").read_bytes()
@@ -88,7 +88,7 @@ def is_guardian(process: Process) -> bool:
     The guardian forks the job's main process, which has the same command line until it executes the command. Only the
     guardian is a process group leader.
     """
-    return process.group_id == process.pid and proc_file(process.pid, "cmdline").split(b"\0")[2:4] == [
+    return process.group_id == process.pid and read_proc_file(process.pid, "cmdline").split(b"\0")[2:4] == [
         b"-m",
         GUARDIAN_MODULE.encode(),
     ]
@@ -113,10 +113,10 @@ def send_signal(processes: Iterable[Process], signum: int) -> None:
 def terminate(find_processes: Callable[[], list[Process]]) -> None:
     """Send SIGTERM to the processes that `find_processes` returns, later SIGKILL, and return when none is left."""
     send_signal(find_processes(), signal.SIGTERM)
-    deadline = now() + KILL_DELAY_SECONDS
+    deadline = boottime_now() + KILL_DELAY_SECONDS
     while (
         processes := find_processes() or find_processes()
     ):  # one scan can miss a process whose parent forks and exits meanwhile
-        if now() >= deadline:
+        if boottime_now() >= deadline:
             send_signal(processes, signal.SIGKILL)
         time.sleep(_POLL_SECONDS)

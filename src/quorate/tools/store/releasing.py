@@ -23,7 +23,12 @@ STORE_ABSENT_SECONDS_MAX = 24 * 3600.0  # longer than any restart of quorate, or
 
 
 def release_with_retries(
-    connection: StoreConnection, name: str, holder: str, *, keep_until: float = 0.0, is_terminated: Callable[[], bool]
+    connection: StoreConnection,
+    name: str,
+    holder: str,
+    *,
+    keep_until: float = 0.0,
+    should_exit_soon: Callable[[], bool],
 ) -> None:
     """Release the holder's claim, or let it expire at `keep_until`. Raises the last CommandFailed when it gives up.
 
@@ -34,26 +39,26 @@ def release_with_retries(
       process takes.
     """
     # when the store last answered, and when `should_exit_soon` was last seen to be false
-    answered_at = last_unterminated_at = holding.now()
+    answered_at = last_unhurried_at = holding.boottime_now()
     pause_seconds = holding.RETRY_PAUSE_SECONDS
     while True:
-        is_release_due = holding.now() >= keep_until
+        is_release_due = holding.boottime_now() >= keep_until
         try:
             holding.release(connection, name, holder=holder, keep_until=keep_until, is_single_try=True)
         except CommandFailed as error:
-            if not is_terminated():
-                last_unterminated_at = holding.now()
+            if not should_exit_soon():
+                last_unhurried_at = holding.boottime_now()
             if isinstance(error, StoreUnreachable):
-                is_removed = not os.path.isdir(os.path.dirname(connection.path))
-                should_give_up = is_removed or holding.now() - answered_at >= (
-                    holding.BRIEF_OUTAGE_SECONDS if is_terminated() else STORE_ABSENT_SECONDS_MAX
+                is_run_dir_removed = not os.path.isdir(os.path.dirname(connection.path))
+                should_give_up = is_run_dir_removed or holding.boottime_now() - answered_at >= (
+                    holding.BRIEF_OUTAGE_SECONDS if should_exit_soon() else STORE_ABSENT_SECONDS_MAX
                 )
             else:
-                answered_at = holding.now()
+                answered_at = holding.boottime_now()
                 # Before `keep_until`, the request sets an expiry, which needs a lease. A full store may refuse that
                 # lease and still accept the plain release later. So a refusal is final only once the release is due.
                 should_give_up = error.code != Exit.TEMPFAIL and is_release_due
-            if should_give_up or holding.now() - last_unterminated_at >= holding.RELEASE_TIMEOUT_SECONDS:
+            if should_give_up or holding.boottime_now() - last_unhurried_at >= holding.RELEASE_TIMEOUT_SECONDS:
                 raise
         else:
             return

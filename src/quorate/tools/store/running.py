@@ -15,7 +15,7 @@ from threading import get_ident
 from typing import NoReturn
 
 from . import processes
-from .channel import Finished
+from .channel import JobFinished
 from .client import StoreConnection
 from .guarding import GuardedClaim
 
@@ -44,25 +44,25 @@ class GuardedCommand:
         processes.set_subreaper(False)
         self.claim.close()
 
-    def run(self) -> Finished | None:
+    def run(self) -> JobFinished | None:
         """Run the command until its main process exits. Return None if the guardian was killed; the job is then killed too."""
         forwarded_signals = {
-            number for number in _FORWARDED_SIGNALS if signal.getsignal(number) is not signal.SIG_IGN
+            signum for signum in _FORWARDED_SIGNALS if signal.getsignal(signum) is not signal.SIG_IGN
         }  # ignored signals stay ignored, as under nohup
         interrupts = list[signal.struct_siginfo]()
         old_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {*forwarded_signals, _WAKE_UP_SIGNAL})
         try:
-            self.claim.begin()
+            self.claim.start_job()
             with ThreadPoolExecutor(1) as pool:
                 main_thread = get_ident()
-                report_future = pool.submit(self.claim.wait)
+                report_future = pool.submit(self.claim.wait_for_result)
                 report_future.add_done_callback(lambda _: signal.pthread_kill(main_thread, _WAKE_UP_SIGNAL))
                 while not report_future.done() or forwarded_signals & signal.sigpending():
                     siginfo = signal.sigwaitinfo({*forwarded_signals, _WAKE_UP_SIGNAL})
                     if siginfo.si_signo == signal.SIGINT:
                         interrupts.append(siginfo)
                     if siginfo.si_signo != _WAKE_UP_SIGNAL:
-                        self._forward(siginfo)
+                        self._forward_signal(siginfo)
             job_result = report_future.result()
             if job_result is None:
                 processes.terminate(self._job_processes)
@@ -75,15 +75,20 @@ class GuardedCommand:
     def _job_processes(self) -> list[processes.Process]:
         return processes.descendants(os.getpid(), excluded=self._unrelated_processes)
 
-    def _forward(self, siginfo: signal.struct_siginfo) -> None:
+    def _forward_signal(self, siginfo: signal.struct_siginfo) -> None:
         """Forward a signal to those processes of the job that are in its main process's group.
 
         A signal from the keyboard is not forwarded if the terminal has already sent it to that group.
         """
-        job = self._job_processes()
-        group = next((process.group_id for process in job if process.pid == self.claim.guardian.main_pid), os.getpgrp())
-        if not (_is_from_keyboard(siginfo) and group == os.getpgrp()):
-            processes.send_signal((process for process in job if process.group_id == group), siginfo.si_signo)
+        job_processes = self._job_processes()
+        group_id = next(
+            (process.group_id for process in job_processes if process.pid == self.claim.guardian_info.main_pid),
+            os.getpgrp(),
+        )
+        if not (_is_from_keyboard(siginfo) and group_id == os.getpgrp()):
+            processes.send_signal(
+                (process for process in job_processes if process.group_id == group_id), siginfo.si_signo
+            )
 
 
 def exit_by_interrupt() -> NoReturn:
@@ -103,7 +108,7 @@ def _is_from_keyboard(siginfo: signal.struct_siginfo) -> bool:
 def _caller_environment() -> dict[bytes, bytes]:
     """Return the environment without the LC_CTYPE that Python sets if it starts in the C locale, as under cron (PEP 538)."""
     environment = {key: value for key, value in os.environb.items() if key != b"LC_CTYPE"}
-    for entry in processes.proc_file(os.getpid(), "environ").split(b"\0"):
+    for entry in processes.read_proc_file(os.getpid(), "environ").split(b"\0"):
         if entry.startswith(b"LC_CTYPE="):
             environment[b"LC_CTYPE"] = entry.removeprefix(b"LC_CTYPE=")
     return environment

@@ -23,7 +23,7 @@ import quorate.cli.quorate_arbiter
 import quorate.cli.quorate_witness
 from quorate.cli.quorate_arbiter import write_certificate
 from quorate.host import confinement, realtime
-from quorate.model.confinement import ROLES, TRIAL_NAME
+from quorate.model.confinement import CONFINED_ROLES, TRIAL_NAME
 from quorate.model.words import in_words
 from quorate.tools.confinement import problems
 
@@ -157,7 +157,7 @@ def denied() -> list[problems.Denial]:
 
 
 def running() -> list[problems.ConfinedProcess]:
-    return problems.running_processes(problems.active_module())
+    return problems.running_processes(problems.active_security_module())
 
 
 def set_up() -> None:
@@ -203,7 +203,7 @@ def third_parties() -> None:
 def all_confined() -> None:
     until(
         "all have entered, or given a reason",
-        lambda: sum(bool(each.is_confined or each.unconfined_reason) for each in running()) == len(ROLES),
+        lambda: sum(bool(each.is_confined or each.unconfined_reason) for each in running()) == len(CONFINED_ROLES),
     )
     for each in running():
         say(f"  {each.role}: {each.label} {each.unconfined_reason or ''}")
@@ -271,7 +271,7 @@ def forbidden() -> None:
 
     Path("/var/lib/quorate/cib").mkdir(parents=True, exist_ok=True)
     assert allowed("") == list(FORBIDDEN)
-    for role in ROLES:
+    for role in CONFINED_ROLES:
         assert (found := done(TRIAL_NAME, partial(allowed, role))) == (True, "[]"), found
         say(f"{role} is denied: {', '.join(FORBIDDEN)}")
 
@@ -295,14 +295,14 @@ def other_place() -> None:
 
 
 def tell(found: list[problems.Denial]) -> str:
-    judged = problems.check_processes(problems.active_module(), running(), found)
+    judged = problems.check_processes(problems.active_security_module(), running(), found)
     said = " | ".join(" | ".join((in_words(each.said), *each.lines)) for each in judged)
     say(f"doctor: {said}")
     return said
 
 
 def main() -> None:
-    say(f"Linux {os.uname().release} with {problems.active_module()}")
+    say(f"Linux {os.uname().release} with {problems.active_security_module()}")
     steps = (
         set_up,
         forbidden,

@@ -16,43 +16,43 @@ from lxml import etree
 
 from quorate.analysis.drill import trial
 from quorate.analysis.drill.check import split_checks
-from quorate.analysis.drill.services import DrilledService, objections, power_cut_objections
-from quorate.analysis.drill.trial import DrillPlan, Trial
+from quorate.analysis.drill.services import DrilledService, drill_objections, power_cut_objections
+from quorate.analysis.drill.trial import DrillPlan, DrillRunner
 from quorate.cli import drill as command
 from quorate.core import readiness
-from quorate.core.readiness import find_problems, follow_up_questions
+from quorate.core.readiness import find_problems, follow_up_requests
 from quorate.host.readiness import machine, paths
-from quorate.host.readiness.paths import PathFinder, PathOrigin
+from quorate.host.readiness.paths import PathOrigin, ServicePathFinder
 from quorate.model.cib import Cib
 from quorate.model.cib.detour import build_detour_constraint
 from quorate.model.messages.peer_requests import encode
 from quorate.model.messages.protocol import NodeInfo, StatusReply
-from quorate.model.readiness import Fact, PrimitiveReport, Readiness
+from quorate.model.readiness import PrimitiveReport, Readiness, ReadinessFact
 from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import say
 from quorate.model.state.drills import (
     BYTES_MAX,
     Drill,
     DrillRecord,
-    KeepDrills,
     ReadinessProblem,
-    ServiceCheck,
+    ServiceReadinessCheck,
+    StoreDrillRecordRequest,
     encode_record,
-    parse,
+    parse_record,
 )
 from quorate.model.state.fencings import FencingAttempts
-from quorate.model.words import fields_of, table
+from quorate.model.words import table, template_fields
 from quorate.tools.failure import CommandFailed
 from tests import build
 
 T = 1_800_000_000
-WEB = DrilledService(id="web", parts=("server",), nodes=("n1", "n2"), active=("n1",))
-DRILL = Drill(id="d", service="web", at=T, user="root", is_hard=False, version="0.1.2")
+WEB = DrilledService(id="web", primitive_ids=("server",), allowed_nodes=("n1", "n2"), active_nodes=("n1",))
+DRILL = Drill(id="d", service="web", at=T, user="root", cuts_power=False, cib_version="0.1.2")
 
 
 def node(name: str, *, is_there: bool = True) -> NodeInfo:
     return NodeInfo(
-        id=1, name=name, in_view=is_there, manager=is_there, synced=is_there, boot_id="b", feature_set="", votes=1
+        id=1, name=name, in_view=is_there, has_manager=is_there, synced=is_there, boot_id="b", feature_set="", votes=1
     )
 
 
@@ -71,19 +71,19 @@ def no_nodes(constraints: str = "", options: str = "") -> Cib:
         (WEB, status(node("n1"), node("n2"), quorate=False), no_nodes(), "no quorum"),
         (WEB, status(node("n1"), node("n2", is_there=False)), no_nodes(), "n2 is not in the cluster"),
         (
-            DrilledService(id="web", parts=(), nodes=("n1",), active=("n1",)),
+            DrilledService(id="web", primitive_ids=(), allowed_nodes=("n1",), active_nodes=("n1",)),
             status(node("n1")),
             no_nodes(),
             "no other node may run web",
         ),
         (
-            DrilledService(id="web", parts=(), nodes=("n1", "n2"), active=()),
+            DrilledService(id="web", primitive_ids=(), allowed_nodes=("n1", "n2"), active_nodes=()),
             status(node("n1")),
             no_nodes(),
             "does not run on exactly one node",
         ),
         (
-            DrilledService(id="c", parts=(), nodes=("n1",), active=("n1",), is_clone=True),
+            DrilledService(id="c", primitive_ids=(), allowed_nodes=("n1",), active_nodes=("n1",), is_clone=True),
             status(node("n1")),
             no_nodes(),
             "several nodes at once",
@@ -105,11 +105,11 @@ def no_nodes(constraints: str = "", options: str = "") -> Cib:
 def test_no_drill_without_a_second_place_or_beside_something_else(
     service: DrilledService, told: StatusReply, configuration: Cib, words: str
 ) -> None:
-    assert words in " ".join(objections(service, told, configuration, T))
+    assert words in " ".join(drill_objections(service, told, configuration, T))
 
 
 def test_a_sound_cluster_has_no_objection() -> None:
-    assert list(objections(WEB, status(node("n1"), node("n2")), no_nodes(), T)) == []
+    assert list(drill_objections(WEB, status(node("n1"), node("n2")), no_nodes(), T)) == []
 
 
 def test_power_is_cut_only_by_a_device_that_has_worked_lately() -> None:
@@ -136,9 +136,9 @@ def wanted(at: int, constraint: bytes) -> list[str]:
 
 
 def test_the_constraint_alone_brings_the_service_home() -> None:
-    way = build_detour_constraint("web", "n1", "n2", return_at=T + 60, end=T + 120)
+    way = build_detour_constraint("web", "n1", "n2", return_at=T + 60, end_at=T + 120)
     assert [wanted(at, way) for at in (T, T + 59, T + 61, T + 119, T + 121)] == [["n2"], ["n2"], ["n1"], ["n1"], []]
-    assert wanted(T, build_detour_constraint("web", "n1", None, return_at=T + 60, end=T + 120)) == []
+    assert wanted(T, build_detour_constraint("web", "n1", None, return_at=T + 60, end_at=T + 120)) == []
 
 
 class Cluster:
@@ -179,12 +179,12 @@ class Cluster:
 
 
 def plan(limit_s: int = 60) -> DrillPlan:
-    return DrillPlan(service=WEB, home="n1", target="n2", is_hard=False, limit_s=limit_s)
+    return DrillPlan(service=WEB, home="n1", target="n2", is_hard=False, time_limit_s=limit_s)
 
 
 def test_a_drill_goes_there_and_back_and_leaves_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Cluster(monkeypatch)
-    done = Trial(plan(), cluster, None, lambda line: None).run(DRILL)  # type: ignore[arg-type]
+    done = DrillRunner(plan(), cluster, None, lambda line: None).run(DRILL)  # type: ignore[arg-type]
     assert done.is_done and [(step.origin, step.target) for step in done.steps] == [("n1", "n2"), ("n2", "n1")]
     assert cluster.way == b"" and cluster.place == "n1"
 
@@ -203,7 +203,7 @@ def test_a_drill_that_is_stopped_anywhere_brings_the_service_home(
     monkeypatch: pytest.MonkeyPatch, happens: Callable[[], None], look: int
 ) -> None:
     cluster = Cluster(monkeypatch, happens, look)
-    done = Trial(plan(), cluster, None, lambda line: None).run(DRILL)  # type: ignore[arg-type]
+    done = DrillRunner(plan(), cluster, None, lambda line: None).run(DRILL)  # type: ignore[arg-type]
     assert not done.is_done and done.outcome in ("stopped by hand", "the manager has ended")
     cluster.now += 70
     assert cluster.place == "n1"
@@ -224,7 +224,7 @@ def test_a_home_that_boots_late_gets_its_service_back_all_the_same(
     cluster, said = Late(monkeypatch), list[str]()
     if is_cleared:  # by `crm resource clear` in the middle
         cluster.happens, cluster.fails_at = lambda: setattr(cluster, "way", b""), 1
-    done = Trial(plan(), cluster, None, said.append).run(DRILL)  # type: ignore[arg-type]
+    done = DrillRunner(plan(), cluster, None, said.append).run(DRILL)  # type: ignore[arg-type]
     assert not done.is_done
     assert ("by itself as soon as that can run it" in said[-1]) != is_cleared and (
         "was deleted" in said[-1]
@@ -238,7 +238,7 @@ def test_a_closed_terminal_ends_no_drill(monkeypatch: pytest.MonkeyPatch) -> Non
 
     monkeypatch.setattr(command.click, "echo", gone)
     cluster = Cluster(monkeypatch, interrupt, 1)
-    done = Trial(plan(), cluster, None, command._print_line).run(DRILL)  # type: ignore[arg-type]
+    done = DrillRunner(plan(), cluster, None, command._print_line).run(DRILL)  # type: ignore[arg-type]
     assert done.outcome == "stopped by hand" and cluster.way == b"" and cluster.place == "n1"
 
 
@@ -275,7 +275,7 @@ def test_a_program_that_takes_its_time_is_no_outage(monkeypatch: pytest.MonkeyPa
     for turns, is_served, longest_ms in ((2, True, 0), (1, False, 1500), (2, True, 3000)):
         asking._stop_event = Turns(turns)  # type: ignore[assignment]
         asking._probe_loop()
-        assert (asking.is_served(), asking.longest_outage_ms()) == (is_served, longest_ms)
+        assert (asking.is_service_answering(), asking.longest_outage_ms()) == (is_served, longest_ms)
 
 
 def test_a_program_that_waits_through_the_outage_hides_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -287,7 +287,7 @@ def test_a_program_that_waits_through_the_outage_hides_nothing(monkeypatch: pyte
         while now[0] < ends:
             now[0] += 0.25
             if not took:
-                seen.append((asking.is_served(), asking.longest_outage_ms()))
+                seen.append((asking.is_service_answering(), asking.longest_outage_ms()))
         return True
 
     monkeypatch.setattr(trial, "_now", lambda: now[0])
@@ -295,8 +295,8 @@ def test_a_program_that_waits_through_the_outage_hides_nothing(monkeypatch: pyte
     asking._stop_event = Turns(2)  # type: ignore[assignment]
     asking._probe_loop()
     assert seen[0] == (True, 0) and seen[7] == (False, 1750) and seen[-1] == (False, 5000)
-    assert asking.is_served() and asking.longest_outage_ms() == 5000
-    assert asking.is_served(since=now[0]) and not asking.is_served(since=now[0] + 1)
+    assert asking.is_service_answering() and asking.longest_outage_ms() == 5000
+    assert asking.is_service_answering(since=now[0]) and not asking.is_service_answering(since=now[0] + 1)
 
 
 def test_an_answer_from_before_the_takeover_does_not_end_the_measurement(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -305,51 +305,54 @@ def test_an_answer_from_before_the_takeover_does_not_end_the_measurement(monkeyp
     class Waiting(trial.ProbingClient):
         """Its question is open since just before the service has moved, and is answered 3 s after it."""
 
-        def is_served(self, since: float = 0.0) -> bool:
+        def is_service_answering(self, since: float = 0.0) -> bool:
             return since <= self._answered_at or cluster.now >= since + 3
 
         def longest_outage_ms(self) -> int:
             return (cluster.now - T) * 1000
 
-    done = Trial(plan(), cluster, Waiting((), (), "true"), lambda line: None).run(DRILL)  # type: ignore[arg-type]
+    done = DrillRunner(plan(), cluster, Waiting((), (), "true"), lambda line: None).run(DRILL)  # type: ignore[arg-type]
     assert done.steps[0].measured_ms == 3000
 
 
 def test_a_second_drill_at_the_same_time_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Cluster(monkeypatch)
-    cluster.way = build_detour_constraint("web", "n1", "n2", return_at=T + 60, end=T + 120)
+    cluster.way = build_detour_constraint("web", "n1", "n2", return_at=T + 60, end_at=T + 120)
     with pytest.raises(CommandFailed, match="exists"):
-        Trial(plan(), cluster, None, lambda line: None).run(DRILL)  # type: ignore[arg-type]
+        DrillRunner(plan(), cluster, None, lambda line: None).run(DRILL)  # type: ignore[arg-type]
 
 
 def test_the_record_keeps_the_last_word() -> None:
-    begun = DrillRecord(drills=(DRILL,), checks=(ServiceCheck(service="server", at=5, nodes=("n1",)),))
+    begun = DrillRecord(drills=(DRILL,), checks=(ServiceReadinessCheck(service="server", checked_at=5, nodes=("n1",)),))
     later = DrillRecord(
-        drills=(Drill(id="d", service="web", at=T, user="root", is_hard=False, version="1", outcome="done"),)
+        drills=(Drill(id="d", service="web", at=T, user="root", cuts_power=False, cib_version="1", outcome="done"),)
     )
     joined = begun.with_updates(later).with_updates(
-        DrillRecord(checks=(ServiceCheck(service="server", at=4, nodes=()),))
+        DrillRecord(checks=(ServiceReadinessCheck(service="server", checked_at=4, nodes=()),))
     )
-    assert [drill.outcome for drill in joined.drills] == ["done"] and [check.at for check in joined.checks] == [4]
-    assert parse(encode_record(joined)) == joined and parse(b"{") is None
+    assert [drill.outcome for drill in joined.drills] == ["done"] and [check.checked_at for check in joined.checks] == [
+        4
+    ]
+    assert parse_record(encode_record(joined)) == joined and parse_record(b"{") is None
 
 
 def test_the_results_of_a_check_fit_into_messages_and_into_the_file() -> None:
     lack = ReadinessProblem(node="n2", services=("a",), severity="error", said=say("drill.no-agent", name="x" * 1000))
     found = tuple(
-        ServiceCheck(service=f"s{number}", at=number, nodes=("n1", "n2"), problems=(lack,) * 20) for number in range(10)
+        ServiceReadinessCheck(service=f"s{number}", checked_at=number, nodes=("n1", "n2"), problems=(lack,) * 20)
+        for number in range(10)
     )
     sent = list(split_checks(found))
     assert sum(sent, ()) == found and all(
-        len(encode(KeepDrills(updates=DrillRecord(checks=each)))) < 64 * 1024 for each in sent
+        len(encode(StoreDrillRecordRequest(updates=DrillRecord(checks=each)))) < 64 * 1024 for each in sent
     )
-    many = tuple(msgspec.structs.replace(found[0], service=f"s{number}", at=number) for number in range(500))
+    many = tuple(msgspec.structs.replace(found[0], service=f"s{number}", checked_at=number) for number in range(500))
     kept = encode_record(DrillRecord(checks=many, drills=(DRILL,)))
-    read = parse(kept)
+    read = parse_record(kept)
     assert len(kept) <= BYTES_MAX and read is not None and read.drills == (DRILL,) and read.checks[-1] == many[-1]
 
 
-def told(node: str, *facts: Fact, is_active: bool = False) -> Readiness:
+def told(node: str, *facts: ReadinessFact, is_active: bool = False) -> Readiness:
     return Readiness(node=node, services={"server": PrimitiveReport(facts=facts, is_active=is_active)})
 
 
@@ -364,8 +367,8 @@ def told(node: str, *facts: Fact, is_active: bool = False) -> Readiness:
     ],
 )
 def test_a_port_is_taken_where_the_addresses_meet(listens: str, is_taken: bool) -> None:
-    serving = told("n1", Fact("serves", "tcp 10.0.0.100 80", "nginx"), is_active=True)
-    found = find_problems({"n1": serving, "n2": told("n2", Fact("taken", listens, "apache2"))}, {}, T)
+    serving = told("n1", ReadinessFact("serves", "tcp 10.0.0.100 80", "nginx"), is_active=True)
+    found = find_problems({"n1": serving, "n2": told("n2", ReadinessFact("taken", listens, "apache2"))}, {}, T)
     assert [lack.said.code for lack in found] == ["drill.port-taken"] * is_taken
 
 
@@ -408,19 +411,19 @@ def test_a_certificate_must_be_valid_now_and_for_the_same_names(
 
 
 def test_a_file_that_a_pattern_finds_on_one_node_only() -> None:
-    def said(*of_reference: Fact) -> list[str]:
-        standby = told("n2", Fact("pattern", "/etc/web/*.conf", "/etc/web/a.conf\n/etc/web/test.conf"))
+    def said(*of_reference: ReadinessFact) -> list[str]:
+        standby = told("n2", ReadinessFact("pattern", "/etc/web/*.conf", "/etc/web/a.conf\n/etc/web/test.conf"))
         return [
             lack.said.code
             for lack in find_problems({"n1": told("n1", *of_reference, is_active=True), "n2": standby}, {}, T)
         ]
 
-    assert said(Fact("pattern", "/etc/web/*.conf", "/etc/web/a.conf")) == ["drill.one-more"]
+    assert said(ReadinessFact("pattern", "/etc/web/*.conf", "/etc/web/a.conf")) == ["drill.one-more"]
     assert said() == [], "an earlier release does not tell of patterns"
 
 
 def test_each_folder_on_the_way_to_a_file_is_compared(monkeypatch: pytest.MonkeyPatch) -> None:
-    reach = PathFinder()
+    reach = ServicePathFinder()
     reach.paths = dict.fromkeys(("/srv/shop/www/index.html", "/srv/other/logs/new.log"), PathOrigin(named_by="root"))
     monkeypatch.setattr(paths, "file_type", lambda path: "file" if path.endswith(".html") else "")
     found = [fact.name for fact in paths.parent_directory_facts(reach, (), paths.FileDigester(b"", ()))]
@@ -429,18 +432,18 @@ def test_each_folder_on_the_way_to_a_file_is_compared(monkeypatch: pytest.Monkey
 
 def test_room_is_looked_for_in_the_folder_of_a_log_that_is_not_there_yet() -> None:
     found = (
-        Fact("path", "/var/log/shop/error.log", ""),
-        Fact("path", "/var/log/shop", "folder"),
-        Fact("path", "/var/lib/db/data", "file"),
+        ReadinessFact("path", "/var/log/shop/error.log", ""),
+        ReadinessFact("path", "/var/log/shop", "folder"),
+        ReadinessFact("path", "/var/lib/db/data", "file"),
     )
-    assert machine.written_directories(found) == ["/var/lib/db", "/var/log/shop"]
+    assert machine.directories_written_by_service(found) == ["/var/lib/db", "/var/log/shop"]
 
 
 def test_a_firewall_is_told_by_the_rule_that_keeps_clients_out() -> None:
     def said(rules: str) -> list[str]:
         answers = {
-            "n1": told("n1", Fact("firewall", "input"), is_active=True),
-            "n2": told("n2", Fact("firewall", "input", rules)),
+            "n1": told("n1", ReadinessFact("firewall", "input"), is_active=True),
+            "n2": told("n2", ReadinessFact("firewall", "input", rules)),
         }
         return [str(lack.said.fields["rule"]) for lack in find_problems(answers, {}, T)]
 
@@ -449,9 +452,9 @@ def test_a_firewall_is_told_by_the_rule_that_keeps_clients_out() -> None:
 
 
 def test_numbers_of_users_count_only_where_files_move() -> None:
-    ours, theirs = Fact("user-number", "db", "105"), Fact("user-number", "db", "110")
+    ours, theirs = ReadinessFact("user-number", "db", "105"), ReadinessFact("user-number", "db", "110")
     assert find_problems({"n1": told("n1", ours, is_active=True), "n2": told("n2", theirs)}, {}, T) == ()
-    moving = told("n1", ours, Fact("on-disk", "/srv/db", "present"), is_active=True)
+    moving = told("n1", ours, ReadinessFact("on-disk", "/srv/db", "present"), is_active=True)
     assert [lack.said.code for lack in find_problems({"n1": moving, "n2": told("n2", theirs)}, {}, T)] == [
         "drill.user-number"
     ]
@@ -459,7 +462,7 @@ def test_numbers_of_users_count_only_where_files_move() -> None:
 
 def test_what_a_service_makes_for_itself_is_no_difference() -> None:
     made = [
-        Fact("path", path, "file")
+        ReadinessFact("path", path, "file")
         for path in ("/run/server.pid", "/var/log/server/access.log", "/var/lib/server/db.sock")
     ]
     assert find_problems({"n1": told("n1", *made, is_active=True), "n2": told("n2")}, {}, T) == ()
@@ -468,9 +471,9 @@ def test_what_a_service_makes_for_itself_is_no_difference() -> None:
 def test_what_starts_outside_the_cluster_is_told_of_each_node() -> None:
     """Debian enables a service on every node where it is installed."""
     facts = (
-        Fact("at-boot", "nginx.service", "enabled"),
-        Fact("account-ended", "www", "ended"),
-        Fact("in-fstab", "/srv", "/dev/sdb"),
+        ReadinessFact("at-boot", "nginx.service", "enabled"),
+        ReadinessFact("account-ended", "www", "ended"),
+        ReadinessFact("in-fstab", "/srv", "/dev/sdb"),
     )
     found = find_problems({"n1": told("n1", *facts, is_active=True), "n2": told("n2", *facts)}, {}, T)
     codes = ("drill.in-fstab", "drill.account-ended", "drill.at-boot")
@@ -483,19 +486,21 @@ def test_what_starts_outside_the_cluster_is_told_of_each_node() -> None:
 def test_each_code_of_the_table_finds_its_fields() -> None:
     known = table("english", "drill")
     given = {"name", "value", "other", "reference", "by"}
-    codes = [code for rule in readiness._EQUALITY_RULES.values() for code in (rule.missing, rule.differs) if code]
+    codes = [
+        code for rule in readiness._EQUALITY_RULES.values() for code in (rule.missing_code, rule.differs_code) if code
+    ]
     codes += [code for code, _ in readiness._DEFECT_RULES.values()]
-    assert all(fields_of(known[code.removeprefix("drill.")]) <= given for code in codes)
+    assert all(template_fields(known[code.removeprefix("drill.")]) <= given for code in codes)
 
 
 def test_what_a_node_does_not_tell_is_not_missing() -> None:
     """A look that was cut short says nothing against the node."""
     full = [
-        Fact("user", "www", "present"),
-        Fact("path", "/etc/x", "file"),
-        Fact("package", "nginx", "1"),
-        Fact("setting", "a", "1"),
+        ReadinessFact("user", "www", "present"),
+        ReadinessFact("path", "/etc/x", "file"),
+        ReadinessFact("package", "nginx", "1"),
+        ReadinessFact("setting", "a", "1"),
     ]
     assert find_problems({"n1": told("n1", *full, is_active=True), "n2": told("n2")}, {}, T) == ()
-    asked = follow_up_questions({"n1": told("n1", *full, is_active=True), "n2": told("n2")})
+    asked = follow_up_requests({"n1": told("n1", *full, is_active=True), "n2": told("n2")})
     assert asked == {"n2": {"server": (("user", "www"), ("path", "/etc/x"))}}

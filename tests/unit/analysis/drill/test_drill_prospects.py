@@ -68,7 +68,7 @@ def test_what_has_changed_since_the_question(monkeypatch: pytest.MonkeyPatch) ->
         settings = Settings.parse(SETTINGS, "f")
         cluster = drill.ClusterSnapshot(backend=backend, environ={}, settings=settings, status=status(2), cib=cib)
         return drill._stale_plan_reasons(
-            cluster, DrillPlan(service=service, home=home, target=target, is_hard=False, limit_s=60)
+            cluster, DrillPlan(service=service, home=home, target=target, is_hard=False, time_limit_s=60)
         )
 
     assert changed() == []

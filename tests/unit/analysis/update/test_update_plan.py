@@ -7,7 +7,7 @@ import re
 import pytest
 from click.testing import CliRunner
 
-from quorate.analysis.proof.inputs import Inputs
+from quorate.analysis.proof.inputs import ProofInputs
 from quorate.analysis.update import text
 from quorate.analysis.update.plan import make_plan
 from quorate.analysis.update.predicted import predict_update
@@ -16,7 +16,7 @@ from quorate.core.doctor.departure import objection_to_leaving
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import NodeInfo, StatusReply
 from quorate.model.settings import Settings
-from quorate.model.update import Options, Survey, Turn, UpdateRun
+from quorate.model.update import NodeUpdateTurn, PackageSurvey, UpdateOptions, UpdateRun
 from quorate.model.words import in_words
 from tests import build
 
@@ -29,7 +29,7 @@ SETTINGS = Settings.parse_bytes(
     "quorate.toml",
 )
 FACTS = tuple(
-    NodeInfo(id=i, name=name, in_view=True, manager=True, synced=True, boot_id="b", feature_set="", votes=1)
+    NodeInfo(id=i, name=name, in_view=True, has_manager=True, synced=True, boot_id="b", feature_set="", votes=1)
     for i, name in enumerate(NAMES, 1)
 )
 STATUS = StatusReply(serial=1, node="n1", dc="n2", quorate=True, votes=3, expected_votes=3, nodes=FACTS)
@@ -79,11 +79,13 @@ def test_idle_nodes_come_first_and_try_one_service_of_each_kind() -> None:
         id="r",
         requested_by="root",
         began_at=NOW,
-        turns=tuple(Turn(node=name) for name in NAMES),
-        options=Options(hold_after=1),
+        turns=tuple(NodeUpdateTurn(node=name) for name in NAMES),
+        options=UpdateOptions(pause_after_nodes=1),
     )
-    plan = make_plan(run, dict.fromkeys(NAMES, Survey(manager="apt", count=20)), STATUS, cib, SETTINGS, NOW)
-    assert [(turn.node, turn.trials) for turn in plan.turns] == [("n3", ("one",)), ("n2", ("web",)), ("n1", ())]
+    plan = make_plan(
+        run, dict.fromkeys(NAMES, PackageSurvey(package_manager="apt", count=20)), STATUS, cib, SETTINGS, NOW
+    )
+    assert [(turn.node, turn.trial_services) for turn in plan.turns] == [("n3", ("one",)), ("n2", ("web",)), ("n1", ())]
     lines = list(text.format_plan(plan, None, is_verbose=False))
     assert (
         not plan.objections
@@ -128,11 +130,13 @@ def test_bad_options_exit_with_2_and_say_why(words: list[str], sentence: str) ->
 def test_the_simulator_plays_the_plan_from_where_the_services_are() -> None:
     home = '<rsc_location id="home" rsc="one" node="n2" score="100"/>'
     cib = cluster(service("one"), {"n2": {"one": "start"}}, home)
-    run = UpdateRun(id="r", requested_by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES))
-    plan = make_plan(run, dict.fromkeys(NAMES, Survey(manager="apt", count=1)), STATUS, cib, SETTINGS, NOW)
-    prediction = predict_update(Inputs(settings=SETTINGS, cib=cib), plan, NOW)
+    run = UpdateRun(id="r", requested_by="root", began_at=NOW, turns=tuple(NodeUpdateTurn(node=name) for name in NAMES))
+    plan = make_plan(
+        run, dict.fromkeys(NAMES, PackageSurvey(package_manager="apt", count=1)), STATUS, cib, SETTINGS, NOW
+    )
+    prediction = predict_update(ProofInputs(settings=SETTINGS, cib=cib), plan, NOW)
     assert not prediction.problem
-    assert [(move.node, move.origin, move.target) for move in prediction.moves] == [
+    assert [(move.node, move.origin_nodes, move.target_nodes) for move in prediction.moves] == [
         ("n1", ("n2",), ("n1",)),
         ("", ("n1",), ("n2",)),
     ]

@@ -12,9 +12,9 @@ import msgspec
 import pytest
 
 from quorate.arbiter_servers.lock_service.config import ArbiterConfig, TokenClient
-from quorate.arbiter_servers.lock_service.service import LockService, Metrics, Unavailable
+from quorate.arbiter_servers.lock_service.service import LockService, LockServiceMetrics, ServiceUnavailable
 from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
-from quorate.arbiter_servers.lock_service.store import Batch, StoreContents, StoreError
+from quorate.arbiter_servers.lock_service.store import StoreContents, StoreError, WriteBatch
 from quorate.core.locks import Lock, LockOutcome, LockRequest
 from quorate.core.plain_locks import PlainOperation
 from quorate.model.arbiters import Operation
@@ -25,15 +25,15 @@ CONFIGURATION = ArbiterConfig(clients=(TokenClient(name="n1", token_sha256="a" *
 
 class FakeStore:
     def __init__(self, *, is_new: bool = False) -> None:
-        self.batches: list[Batch] = []
+        self.batches: list[WriteBatch] = []
         self.error: StoreError | None = None
         self.is_new = is_new
         self.troubles: list[tuple[str, ...]] = []
 
     def load(self) -> StoreContents:
-        return StoreContents(locks=(), plain_locks=(), last_token=10, is_new=self.is_new)
+        return StoreContents(locks=(), plain_locks=(), last_token=10, is_unsettled=self.is_new)
 
-    def write(self, batch: Batch) -> None:
+    def write(self, batch: WriteBatch) -> None:
         if self.error:
             raise self.error
         self.batches.append(batch)
@@ -42,7 +42,7 @@ class FakeStore:
         return self.troubles.pop(0) if self.troubles else ()
 
     def close(self) -> None:
-        self.batches.append(Batch(locks=(), plain_locks=(), last_token=0, is_settled=False))
+        self.batches.append(WriteBatch(locks=(), plain_locks=(), last_token=0, is_settled=False))
 
 
 def acquire(lock: str = "web", owner: str = "n1") -> LockRequest:
@@ -57,7 +57,7 @@ def with_service(
     **options: Any,
 ) -> None:
     async def all_of_it() -> None:
-        service = LockService(store, configuration, Metrics(), **options)
+        service = LockService(store, configuration, LockServiceMetrics(), **options)
         running = asyncio.create_task(service.run())
         try:
             await work(service)
@@ -71,7 +71,7 @@ def test_requests_that_come_together_are_written_together():
     store = FakeStore()
 
     async def work(service: LockService) -> None:
-        replies = await asyncio.gather(*(service.ask(acquire(f"lock-{number}")) for number in range(20)))
+        replies = await asyncio.gather(*(service.decide_request(acquire(f"lock-{number}")) for number in range(20)))
         assert {reply.outcome for reply in replies} == {LockOutcome.GRANTED}
         assert sorted(reply.lock.token for reply in replies) == list(range(11, 31))
 
@@ -82,7 +82,7 @@ def test_requests_that_come_together_are_written_together():
 
 def test_of_two_who_ask_together_one_gets_it():
     async def work(service: LockService) -> None:
-        replies = await asyncio.gather(service.ask(acquire()), service.ask(acquire(owner="n2")))
+        replies = await asyncio.gather(service.decide_request(acquire()), service.decide_request(acquire(owner="n2")))
         assert [reply.outcome for reply in replies] == [LockOutcome.GRANTED, LockOutcome.HELD]
 
     with_service(FakeStore(), work)
@@ -93,7 +93,7 @@ def test_what_changes_nothing_is_not_written():
 
     async def work(service: LockService) -> None:
         look = LockRequest(lock="web", operation=Operation.LOOK, owner="n1")
-        assert (await service.ask(look)).outcome is LockOutcome.FREE
+        assert (await service.decide_request(look)).outcome is LockOutcome.FREE
 
     with_service(store, work)
     assert store.batches == []
@@ -103,15 +103,17 @@ def test_a_full_disk_grants_nothing_and_the_next_may():
     store = FakeStore()
 
     async def work(service: LockService) -> None:
-        store.error = StoreError("the disk is full", is_final=False)
-        with pytest.raises(Unavailable, match="nothing was granted"):
-            await service.ask(acquire())
-        with pytest.raises(Unavailable):
-            await service.ask_plain("default", PlainOperation.LOCK, "a")
+        store.error = StoreError("the disk is full", is_fatal=False)
+        with pytest.raises(ServiceUnavailable, match="nothing was granted"):
+            await service.decide_request(acquire())
+        with pytest.raises(ServiceUnavailable):
+            await service.decide_plain_request("default", PlainOperation.LOCK, "a")
         store.error = None
-        assert (await service.ask(acquire(owner="n2"))).lock.token == 12  # the first one's is not given again
-        assert (await service.ask_plain("default", PlainOperation.LOCK, "b")).text == "ok"
-        assert not service.failed.done()
+        assert (
+            await service.decide_request(acquire(owner="n2"))
+        ).lock.token == 12  # the first one's is not given again
+        assert (await service.decide_plain_request("default", PlainOperation.LOCK, "b")).text == "ok"
+        assert not service.fatal_error.done()
 
     with_service(store, work)
 
@@ -120,12 +122,12 @@ def test_a_disk_in_doubt_ends_the_service():
     store = FakeStore()
 
     async def work(service: LockService) -> None:
-        store.error = StoreError("fsync failed", is_final=True)
-        with pytest.raises(Unavailable):
-            await service.ask(acquire())
-        assert await asyncio.wait_for(service.failed, PATIENCE_SECONDS) is store.error
-        with pytest.raises(Unavailable, match="fsync failed"):
-            await service.ask(acquire())
+        store.error = StoreError("fsync failed", is_fatal=True)
+        with pytest.raises(ServiceUnavailable):
+            await service.decide_request(acquire())
+        assert await asyncio.wait_for(service.fatal_error, PATIENCE_SECONDS) is store.error
+        with pytest.raises(ServiceUnavailable, match="fsync failed"):
+            await service.decide_request(acquire())
 
     with_service(store, work)
 
@@ -135,10 +137,10 @@ def test_a_new_store_grants_nothing_until_the_longest_lease_may_have_run_out():
     clock = [0]
 
     async def work(service: LockService) -> None:
-        assert (await service.ask(acquire())).outcome is LockOutcome.SETTLING
+        assert (await service.decide_request(acquire())).outcome is LockOutcome.SETTLING
         clock[0] = 60_000_000_000
-        assert (await service.ask(acquire())).outcome is LockOutcome.GRANTED
-        assert (await service.ask(acquire("db"))).outcome is LockOutcome.GRANTED
+        assert (await service.decide_request(acquire())).outcome is LockOutcome.GRANTED
+        assert (await service.decide_request(acquire("db"))).outcome is LockOutcome.GRANTED
 
     with_service(store, work, now=lambda: clock[0])
     assert [batch.is_settled for batch in store.batches] == [True, False]
@@ -146,11 +148,11 @@ def test_a_new_store_grants_nothing_until_the_longest_lease_may_have_run_out():
 
 def test_what_was_written_is_read_again(tmp_path: Path):
     lock = Lock(name="web", owner="n1", token=77, lease_ms=8_000, epoch=3, lineage=2)
-    store = SqliteStore(tmp_path, is_first=True)
+    store = SqliteStore(tmp_path, is_first_use=True)
     token = store.load().last_token
     assert token > 1_600_000_000_000  # milliseconds of the wall clock: a lost file does not make tokens go back
     store.write(
-        Batch(
+        WriteBatch(
             locks=[lock],
             plain_locks=[Lock(name="web", owner="a", token=5, lease_ms=9)],
             last_token=token + 9,
@@ -169,13 +171,15 @@ def test_what_was_written_is_read_again(tmp_path: Path):
 def test_what_is_forgotten_for_another_is_forgotten_on_the_disk(tmp_path: Path):
     async def work(service: LockService) -> None:
         for name in ("first", "second"):
-            given = (await service.ask(acquire(name))).lock
-            await service.ask(msgspec.structs.replace(acquire(name), operation=Operation.RELEASE, token=given.token))
-        assert (await service.ask(acquire("third"))).outcome is LockOutcome.GRANTED
-        assert (await service.ask_plain("plain", PlainOperation.LOCK, "a")).text == "ok"
+            given = (await service.decide_request(acquire(name))).lock
+            await service.decide_request(
+                msgspec.structs.replace(acquire(name), operation=Operation.RELEASE, token=given.token)
+            )
+        assert (await service.decide_request(acquire("third"))).outcome is LockOutcome.GRANTED
+        assert (await service.decide_plain_request("plain", PlainOperation.LOCK, "a")).text == "ok"
         await service.close()
 
-    SqliteStore(tmp_path, is_first=True).close()
+    SqliteStore(tmp_path, is_first_use=True).close()
     few = msgspec.structs.replace(CONFIGURATION, locks_max=1)
     with_service(SqliteStore(tmp_path, run_directory=tmp_path), work, configuration=few)
     store = SqliteStore(tmp_path)
@@ -190,7 +194,7 @@ def run_of(state: Path, run: Path | None, *, settled: bool = True, copy_to: Path
     found = store.load()
     for number in range(2):
         lock = Lock(name="x", owner="n1", token=found.last_token + 1 + number, lease_ms=9)
-        store.write(Batch(locks=[lock], plain_locks=[], last_token=lock.token, is_settled=settled))
+        store.write(WriteBatch(locks=[lock], plain_locks=[], last_token=lock.token, is_settled=settled))
         if copy_to is not None and not number:
             shutil.copytree(state, copy_to)
     store.close()
@@ -199,21 +203,21 @@ def run_of(state: Path, run: Path | None, *, settled: bool = True, copy_to: Path
 
 def test_a_file_made_in_place_of_a_lost_one_stays_new_until_it_has_settled(tmp_path: Path):
     for settled, is_new in ((False, True), (True, True), (False, False)):
-        assert run_of(tmp_path, tmp_path, settled=settled).is_new is is_new
+        assert run_of(tmp_path, tmp_path, settled=settled).is_unsettled is is_new
 
 
 def test_a_copy_made_while_the_service_ran_counts_as_new_and_its_tokens_go_on(tmp_path: Path):
     state, run, copy = tmp_path / "state", tmp_path / "run", tmp_path / "copy"
     run.mkdir()
-    SqliteStore(state, is_first=True).close()
+    SqliteStore(state, is_first_use=True).close()
     first = run_of(state, run, copy_to=copy)
-    assert not first.is_new
+    assert not first.is_unsettled
     shutil.rmtree(state)
     copy.rename(state)
     found = run_of(state, run, settled=False)
-    assert found.is_new and found.last_token > first.last_token + 2
-    assert run_of(state, run).is_new  # it had not settled
-    assert not run_of(state, run).is_new
+    assert found.is_unsettled and found.last_token > first.last_token + 2
+    assert run_of(state, run).is_unsettled  # it had not settled
+    assert not run_of(state, run).is_unsettled
 
 
 def test_a_write_of_which_nobody_heard_does_no_harm(tmp_path: Path):
@@ -221,11 +225,11 @@ def test_a_write_of_which_nobody_heard_does_no_harm(tmp_path: Path):
     run_of(tmp_path, tmp_path)
     store = SqliteStore(tmp_path, run_directory=tmp_path)
     mark = (tmp_path / "store-mark").read_bytes()
-    store.write(Batch(locks=[], plain_locks=[], last_token=1, is_settled=True))
+    store.write(WriteBatch(locks=[], plain_locks=[], last_token=1, is_settled=True))
     store.close()
     assert (tmp_path / "store-mark").read_bytes() != mark
     (tmp_path / "store-mark").write_bytes(mark)
-    assert not run_of(tmp_path, tmp_path).is_new
+    assert not run_of(tmp_path, tmp_path).is_unsettled
 
 
 def test_after_a_boot_and_without_a_directory_for_the_mark_every_file_counts_as_new(
@@ -233,23 +237,23 @@ def test_after_a_boot_and_without_a_directory_for_the_mark_every_file_counts_as_
 ):
     state, run = tmp_path / "state", tmp_path / "run"
     run.mkdir()
-    SqliteStore(state, is_first=True).close()
+    SqliteStore(state, is_first_use=True).close()
     shutil.copytree(state, tmp_path / "unused")
-    assert not run_of(state, run).is_new
+    assert not run_of(state, run).is_unsettled
     (run / "store-mark").unlink()
-    assert run_of(state, run).is_new
-    assert run_of(state, None).is_new
-    assert run_of(state, None).is_new
+    assert run_of(state, run).is_unsettled
+    assert run_of(state, None).is_unsettled
+    assert run_of(state, None).is_unsettled
     monkeypatch.setenv("QUORATE_BOOT_ID", "the next")
     (run / "store-mark").unlink()
-    assert run_of(tmp_path / "unused", run).is_new  # others may have run since it was made
+    assert run_of(tmp_path / "unused", run).is_unsettled  # others may have run since it was made
 
 
 def test_only_one_may_have_the_file(tmp_path: Path):
     store = SqliteStore(tmp_path)
     with pytest.raises(StoreError, match="another process uses it") as caught:
         SqliteStore(tmp_path)
-    assert caught.value.is_final
+    assert caught.value.is_fatal
     store.close()
 
 

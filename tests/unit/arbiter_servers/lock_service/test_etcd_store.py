@@ -9,7 +9,7 @@ import pytest
 
 from quorate.arbiter_servers.lock_service.config import EtcdConfig
 from quorate.arbiter_servers.lock_service.etcd_store import EtcdStore
-from quorate.arbiter_servers.lock_service.store import Batch, StoreError
+from quorate.arbiter_servers.lock_service.store import StoreError, WriteBatch
 from quorate.core.locks import Lock
 from tests.unit.arbiter_servers.lock_service.etcd_mock import EtcdMock, etcd_mock
 
@@ -22,7 +22,7 @@ def etcd() -> Iterator[EtcdMock]:
 
 def grant(store: EtcdStore, token: int) -> None:
     lock = Lock(name="web", owner="n1", token=token, lease_ms=5_000, epoch=1, lineage=1)
-    store.write(Batch(locks=(lock,), plain_locks=(), last_token=token, is_settled=False))
+    store.write(WriteBatch(locks=(lock,), plain_locks=(), last_token=token, is_settled=False))
 
 
 @pytest.fixture
@@ -37,7 +37,7 @@ def test_what_is_written_is_read_again_without_what_was_released(etcd: EtcdMock)
     store.load()
     grant(store, 5)
     store.write(
-        Batch(
+        WriteBatch(
             locks=(Lock(name="db", owner="", token=6, lease_ms=0, epoch=1, lineage=1),),
             plain_locks=(),
             last_token=6,

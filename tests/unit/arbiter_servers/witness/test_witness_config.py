@@ -27,7 +27,7 @@ AGENT = REPO_ROOT / "agents" / "fence" / "fence_quorate_witness"
 
 
 def test_the_example_can_be_used() -> None:
-    read = config.parse(config.EXAMPLE.encode(), "x")
+    read = config.parse(config.EXAMPLE_CONFIG.encode(), "x")
     assert [node.power[0].agent for node in read.clusters[0].nodes] == ["fence_ipmilan", "fence_ipmilan"]
     assert [client.name for client in read.as_lock_service().clients] == ["pair/n1", "pair/n2"]
 
@@ -51,16 +51,16 @@ def test_the_example_can_be_used() -> None:
     ],
 )
 def test_each_mistake_names_its_place_and_remedy(old: str, new: str, place: str, what: str) -> None:
-    assert old in config.EXAMPLE
+    assert old in config.EXAMPLE_CONFIG
     with pytest.raises(SettingsError) as raised:
-        config.parse(config.EXAMPLE.replace(old, new, 1).encode(), "witness.toml")
+        config.parse(config.EXAMPLE_CONFIG.replace(old, new, 1).encode(), "witness.toml")
     text = str(raised.value)
     assert place in text and what in text and "; " in text
 
 
 def test_a_file_that_others_may_read_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "witness.toml"
-    path.write_text(config.EXAMPLE)
+    path.write_text(config.EXAMPLE_CONFIG)
     path.chmod(0o644)
     with pytest.raises(SettingsError, match="chmod 600"):
         load_config(path)
@@ -87,7 +87,7 @@ def test_parameters_reach_the_agent_on_standard_input_only(tmp_path: Path) -> No
         agent="fence_fake", parameters={"ip": "192.0.2.1", "password": f"@{tmp_path}/secret"}
     )
     done = asyncio.run(power.run_fence_action(node(one), "reboot", settings))
-    assert done.is_done and done.message == "fence_fake confirmed: reboot"
+    assert done.is_confirmed and done.message == "fence_fake confirmed: reboot"
     said = seen.read_text()
     assert said.startswith("action=reboot\nip=192.0.2.1\npassword=hush\nargs: \n")
     assert said.count("hush") == 1
@@ -103,17 +103,17 @@ def test_what_is_not_confirmed_is_not_done(tmp_path: Path, text: str, what: str)
             node(config.FenceDeviceConfig(agent="fence_fake", timeout_ms=1_000)), "off", agent(tmp_path, text)
         )
     )
-    assert not done.is_done and what in done.message
+    assert not done.is_confirmed and what in done.message
 
 
 def test_all_devices_of_a_node_must_confirm(tmp_path: Path) -> None:
     agent(tmp_path, "exit 0", "fence_good")
     settings = agent(tmp_path, "exit 1", "fence_bad")
     both = node(config.FenceDeviceConfig(agent="fence_good"), config.FenceDeviceConfig(agent="fence_bad"))
-    assert not asyncio.run(power.run_fence_action(both, "off", settings)).is_done
-    assert not asyncio.run(power.run_fence_action(node(), "off", settings)).is_done
+    assert not asyncio.run(power.run_fence_action(both, "off", settings)).is_confirmed
+    assert not asyncio.run(power.run_fence_action(node(), "off", settings)).is_confirmed
     missing = asyncio.run(power.run_fence_action(node(config.FenceDeviceConfig(agent="fence_none")), "off", settings))
-    assert not missing.is_done and "install its package" in missing.message
+    assert not missing.is_confirmed and "install its package" in missing.message
     assert "fence_none" in power.find_device_problems(node(config.FenceDeviceConfig(agent="fence_none")), settings)
 
 
@@ -122,7 +122,7 @@ def test_a_node_with_two_feeds_is_without_power_when_it_is_rebooted(tmp_path: Pa
     for name in ("fence_a", "fence_b"):
         settings = agent(tmp_path, f'echo "{name} $(grep ^action=)" >> {done}', name)
     both = node(config.FenceDeviceConfig(agent="fence_a"), config.FenceDeviceConfig(agent="fence_b"))
-    assert asyncio.run(power.run_fence_action(both, "reboot", settings)).is_done
+    assert asyncio.run(power.run_fence_action(both, "reboot", settings)).is_confirmed
     assert done.read_text().split("\n") == [
         "fence_a action=off",
         "fence_b action=off",
@@ -141,7 +141,7 @@ def test_the_status_of_all_devices(tmp_path: Path) -> None:
 
 
 def test_the_record_is_bounded_and_survives(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(record, "BYTES_MAX", 2_000)
+    monkeypatch.setattr(record, "ROTATION_BYTES", 2_000)
     one = record.AuditLog(tmp_path)
     for number in range(100):
         one.write("granted", "pair", token=number)
@@ -162,7 +162,7 @@ def test_what_a_node_says_of_itself_forges_no_line(tmp_path: Path, capsys: pytes
     written.write("cutting", "pair", node="n2", boot=boot)
     written.close()
     path = tmp_path / "witness.toml"
-    path.write_text(config.EXAMPLE.replace(config.STATE_DIR_DEFAULT, str(tmp_path)))
+    path.write_text(config.EXAMPLE_CONFIG.replace(config.STATE_DIR_DEFAULT, str(tmp_path)))
     path.chmod(0o600)
     shown = CliRunner().invoke(quorate_witness.witness, ["show", "--config", str(path)]).output
     assert shown.count("\n") == 1 and "boot=b\\n<2>" in shown

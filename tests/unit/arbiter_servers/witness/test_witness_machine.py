@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from quorate.core.witness import RECENT_POWER_OFF_NS, NodeState, Partition, PowerOff, Witness, rank_partitions
+from quorate.core.witness import RECENT_POWER_OFF_NS, NodeState, Partition, PowerOffOrder, Witness, rank_partitions
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.words import in_words
 
@@ -15,7 +15,7 @@ ONE, TWO = Partition(holder="n1", members=("n1",)), Partition(holder="n2", membe
 
 
 def witness(*nodes: str, cuts: bool = True) -> Witness:
-    return Witness(nodes or ("n1", "n2"), settle_ns=SETTLE, silent_ns=SILENT, powers_off_losers=cuts)
+    return Witness(nodes or ("n1", "n2"), settle_ns=SETTLE, stale_after_ns=SILENT, powers_off_losers=cuts)
 
 
 def state(
@@ -59,29 +59,29 @@ def test_a_side_without_a_rival_goes_on_at_once() -> None:
     one = witness()
     one.record_report(state("n1", "n1"), 0)
     one.enter_contest(ONE, 1)
-    assert one.outcome("n1", 1).wins is True
+    assert one.contest_result("n1", 1).wins is True
 
 
 def test_a_contest_waits_for_the_other_side_and_the_one_that_serves_wins() -> None:
     one = witness()
     together(one)
     one.enter_contest(TWO, SECOND)
-    waiting = one.outcome("n2", SECOND)
-    assert waiting.wins is None and waiting.at == SECOND + SETTLE
+    waiting = one.contest_result("n2", SECOND)
+    assert waiting.wins is None and waiting.deadline == SECOND + SETTLE
     one.enter_contest(ONE, SECOND + 1)
-    assert one.outcome("n1", SECOND + 1).wins is True
-    refused = one.outcome("n2", SECOND + 1)
-    assert refused.wins is False and "n1 is preferred" in in_words(refused.why)
+    assert one.contest_result("n1", SECOND + 1).wins is True
+    refused = one.contest_result("n2", SECOND + 1)
+    assert refused.wins is False and "n1 is preferred" in in_words(refused.reason)
     one.enter_contest(TWO, SECOND + SETTLE)  # asks again at once: still refused
-    assert one.outcome("n2", SECOND + SETTLE).wins is False
+    assert one.contest_result("n2", SECOND + SETTLE).wins is False
 
 
 def test_a_better_side_that_does_not_ask_is_not_waited_for_for_ever() -> None:
     one = witness()
     together(one)
     one.enter_contest(TWO, SECOND)
-    assert one.outcome("n2", SECOND + SETTLE - 1).wins is None
-    assert one.outcome("n2", SECOND + SETTLE).wins is True
+    assert one.contest_result("n2", SECOND + SETTLE - 1).wins is None
+    assert one.contest_result("n2", SECOND + SETTLE).wins is True
 
 
 def test_a_silent_or_leaving_node_is_no_rival() -> None:
@@ -89,7 +89,7 @@ def test_a_silent_or_leaving_node_is_no_rival() -> None:
         one = witness()
         one.record_report(report, 0)
         one.enter_contest(TWO, now)
-        assert one.outcome("n2", now).wins is True
+        assert one.contest_result("n2", now).wins is True
 
 
 def test_a_winner_that_does_not_take_the_grant_blocks_nobody_for_long() -> None:
@@ -97,11 +97,11 @@ def test_a_winner_that_does_not_take_the_grant_blocks_nobody_for_long() -> None:
     together(one)
     one.enter_contest(ONE, SECOND)
     one.enter_contest(TWO, SECOND)
-    assert one.outcome("n1", SECOND).wins is True
+    assert one.contest_result("n1", SECOND).wins is True
     later = SECOND + SETTLE + 1
     one.enter_contest(TWO, later)
-    assert one.outcome("n2", later).wins is None  # a new contest
-    assert one.outcome("n2", later + SETTLE).wins is True
+    assert one.contest_result("n2", later).wins is None  # a new contest
+    assert one.contest_result("n2", later + SETTLE).wins is True
 
 
 def test_the_losers_power_is_cut_once_for_each_boot() -> None:
@@ -109,7 +109,7 @@ def test_the_losers_power_is_cut_once_for_each_boot() -> None:
     together(one)
     one.record_report(state("n2", "n2"), 9 * SECOND)
     (cut,) = one.on_granted(ONE, 20 * SECOND, 10 * SECOND)
-    assert (cut.node, cut.boot_id) == ("n2", "b1") and "it says that it is with nobody else" in in_words(cut.why)
+    assert (cut.node, cut.boot_id) == ("n2", "b1") and "it says that it is with nobody else" in in_words(cut.reason)
     assert one.on_granted(ONE, 21 * SECOND, 11 * SECOND) == ()  # under way
     one.on_power_off_finished("n2", "b1", False, 12 * SECOND)
     assert [c.node for c in one.on_granted(ONE, 22 * SECOND, 12 * SECOND)] == ["n2"]  # the switch failed: again
@@ -161,38 +161,44 @@ def test_without_cut_nobody_is_cut_unasked() -> None:
     one = witness(cuts=False)
     together(one)
     assert one.on_granted(ONE, 20 * SECOND, SECOND) == ()
-    assert one.power_off_permission("n1", "n2", 2 * SECOND, is_settled=True).is_allowed
+    assert one.power_off_permission("n1", "n2", 2 * SECOND, is_startup_wait_over=True).is_allowed
 
 
 def test_of_two_that_shoot_at_each_other_one_is_refused() -> None:
     one = witness()
     together(one)
     one.on_granted(ONE, 20 * SECOND, SECOND)
-    assert one.power_off_permission("n1", "n2", 2 * SECOND, is_settled=True).is_allowed
-    refused = one.power_off_permission("n2", "n1", 2 * SECOND, is_settled=True)
-    assert not refused.is_allowed and "the side of n1 holds the grant" in in_words(refused.why)
+    assert one.power_off_permission("n1", "n2", 2 * SECOND, is_startup_wait_over=True).is_allowed
+    refused = one.power_off_permission("n2", "n1", 2 * SECOND, is_startup_wait_over=True)
+    assert not refused.is_allowed and "the side of n1 holds the grant" in in_words(refused.reason)
 
 
 def test_while_nobody_holds_the_grant() -> None:
     three = witness("n1", "n2", "n3")
     three.record_report(state("n1", "n1", "n2", "n3"), 0)
-    assert three.power_off_permission("n1", "n2", 1, is_settled=True).is_allowed  # one that misbehaves, among members
-    assert not three.power_off_permission("n1", "n2", 1, is_settled=False).is_allowed  # an unknown grant may be out
+    assert three.power_off_permission(
+        "n1", "n2", 1, is_startup_wait_over=True
+    ).is_allowed  # one that misbehaves, among members
+    assert not three.power_off_permission(
+        "n1", "n2", 1, is_startup_wait_over=False
+    ).is_allowed  # an unknown grant may be out
     three.record_report(state("n1", "n1", "n3"), 1)
-    assert three.power_off_permission("n1", "n2", 2, is_settled=True).is_allowed  # two of three
+    assert three.power_off_permission("n1", "n2", 2, is_startup_wait_over=True).is_allowed  # two of three
     three.record_report(state("n1", "n1"), 2)
-    assert "must acquire it first" in in_words(three.power_off_permission("n1", "n2", 3, is_settled=True).why)
-    assert "has written nothing lately" in in_words(
-        three.power_off_permission("n1", "n2", SILENT + 3, is_settled=True).why
+    assert "must acquire it first" in in_words(
+        three.power_off_permission("n1", "n2", 3, is_startup_wait_over=True).reason
     )
-    assert not three.power_off_permission("n1", "n1", 3, is_settled=True).is_allowed
+    assert "has written nothing lately" in in_words(
+        three.power_off_permission("n1", "n2", SILENT + 3, is_startup_wait_over=True).reason
+    )
+    assert not three.power_off_permission("n1", "n1", 3, is_startup_wait_over=True).is_allowed
 
 
 def test_a_grant_that_has_run_out_allows_nothing() -> None:
     one = witness()
     one.record_report(state("n1", "n1"), 9 * SECOND)
     one.on_granted(ONE, 10 * SECOND, 0)
-    assert not one.power_off_permission("n1", "n2", 10 * SECOND, is_settled=True).is_allowed
+    assert not one.power_off_permission("n1", "n2", 10 * SECOND, is_startup_wait_over=True).is_allowed
 
 
 def test_just_cut_is_not_cut_again_unless_somebody_heard_of_it() -> None:
@@ -200,13 +206,15 @@ def test_just_cut_is_not_cut_again_unless_somebody_heard_of_it() -> None:
     together(one)
     one.on_granted(ONE, 60 * SECOND, SECOND)
     one.on_power_off_finished("n2", "b1", True, 2 * SECOND)
-    assert one.power_off_permission("n1", "n2", 3 * SECOND, is_settled=True).is_already_off
-    assert not one.power_off_permission("n1", "n2", 3 * SECOND + RECENT_POWER_OFF_NS, is_settled=True).is_already_off
+    assert one.power_off_permission("n1", "n2", 3 * SECOND, is_startup_wait_over=True).is_already_off
+    assert not one.power_off_permission(
+        "n1", "n2", 3 * SECOND + RECENT_POWER_OFF_NS, is_startup_wait_over=True
+    ).is_already_off
     for word in (state("n2", "n2", boot="b2"), state("n1", "n1", "n2")):
         one.on_power_off_finished("n2", "", True, 4 * SECOND)
-        assert one.power_off_permission("n1", "n2", 5 * SECOND, is_settled=True).is_already_off
+        assert one.power_off_permission("n1", "n2", 5 * SECOND, is_startup_wait_over=True).is_already_off
         one.record_report(word, 5 * SECOND)
-        assert not one.power_off_permission("n1", "n2", 5 * SECOND, is_settled=True).is_already_off
+        assert not one.power_off_permission("n1", "n2", 5 * SECOND, is_startup_wait_over=True).is_already_off
 
 
 def test_every_situation_of_two_nodes_has_one_winner_and_never_two_permissions() -> None:
@@ -221,16 +229,16 @@ def test_every_situation_of_two_nodes_has_one_winner_and_never_two_permissions()
                 one.record_report(state(node, *members, serves=serves if node == "n2" else 0), 0)
         for holder in order:
             one.enter_contest(ONE if holder == "n1" else TWO, 1)
-        winners = [holder for holder in order if one.outcome(holder, 1 + SETTLE).wins]
+        winners = [holder for holder in order if one.contest_result(holder, 1 + SETTLE).wins]
         assert len(winners) == 1
         assert winners[0] == ("n2" if serves and second is not None else "n1")
         side = ONE if winners[0] == "n1" else TWO
-        cuts: tuple[PowerOff, ...] = one.on_granted(side, 20 * SECOND, 2 * SECOND)
+        cuts: tuple[PowerOffOrder, ...] = one.on_granted(side, 20 * SECOND, 2 * SECOND)
         assert {cut.node for cut in cuts} <= {"n1", "n2"} - {winners[0]}
         allowed = [
             n
             for n, other in (("n1", "n2"), ("n2", "n1"))
-            if one.power_off_permission(n, other, 3 * SECOND, is_settled=True).is_allowed
+            if one.power_off_permission(n, other, 3 * SECOND, is_startup_wait_over=True).is_allowed
         ]
         assert allowed == [winners[0]]
         count += 1

@@ -9,7 +9,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
-from quorate.core.parts import ClusterMoment
+from quorate.core.parts import ClusterEventContext
 from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.rights import NO_RIGHTS
 from quorate.core.replication.state import FenceState, ReplicatedState
@@ -21,7 +21,7 @@ from quorate.model.ids import SECOND, ViewId
 from tests.rig import Rig
 
 WALL = 1_700_000_000
-STORED = ev.StoredState(promised=0, position=entries.Position(0, 0), cib=None)
+STORED = ev.StoredState(promised_epoch=0, position=entries.Position(0, 0), cib=None)
 
 
 def cib_with_alerts(alerts: str) -> Cib:
@@ -34,26 +34,28 @@ class AlertsRig(Rig):
     """n1 of n1, n2, n3. Agents end when told to (`end`), with `rc`."""
 
     def __init__(
-        self, alerts: str, kept: list[model.Record] | None = None, boot: str = "boot1", wall: int = WALL
+        self, alerts: str, kept: list[model.JournalRecord] | None = None, boot: str = "boot1", wall: int = WALL
     ) -> None:
         super().__init__(100 * SECOND)
         self.state = ReplicatedState(cib=cib_with_alerts(alerts))
-        self.kept: list[model.Record] = list(kept or [])
+        self.kept: list[model.JournalRecord] = list(kept or [])
         self.wall, self.boot = wall, boot
         self.view_number = 0
         self.situation = self._situation(("n1", "n2", "n3"), quorate=True)
         self.running: list[fx.RunAlert] = []
         self.alerts = Alerts("n1", (("n1", 1), ("n2", 2), ("n3", 3)))
-        started = ev.Started(boot_id=boot, incarnation=1, stored=STORED, wall=self.wall, alert_records=tuple(self.kept))
+        started = ev.ManagerStarted(
+            boot_id=boot, incarnation=1, stored=STORED, wall_time=self.wall, alert_records=tuple(self.kept)
+        )
         self.give(started)
 
-    def handle(self, event: ev.Routed) -> list[fx.Effect]:
-        return self.alerts.handle(event, ClusterMoment(self.now, self.wall, self.state, str))
+    def handle(self, event: ev.RoutedEvent) -> list[fx.Effect]:
+        return self.alerts.handle(event, ClusterEventContext(self.now, self.wall, self.state, str))
 
     def carry_out(self, effect: fx.Effect) -> None:
         match effect:
             case fx.JournalAlert():
-                self.kept = [effect.record] if effect.replaces else [*self.kept, effect.record]
+                self.kept = [effect.record] if effect.replaces_journal else [*self.kept, effect.record]
             case fx.RunAlert():
                 self.running.append(effect)
 
@@ -77,14 +79,14 @@ class AlertsRig(Rig):
         seen = group.View(id=ViewId(self.view_number, 1), nodes=ids, members=ids, transitional=ids)
         self.give(group.ViewChanged(view=seen))
 
-    def _situation(self, online: tuple[str, ...], *, quorate: bool, dc: str = "n1") -> ev.Situation:
-        return ev.Situation(
+    def _situation(self, online: tuple[str, ...], *, quorate: bool, dc: str = "n1") -> ev.ClusterSituation:
+        return ev.ClusterSituation(
             view=None,
             synced=True,
             node="n1",
             dc=dc,
             online=online,
-            graced=(),
+            nodes_in_grace_period=(),
             absent=(),
             rights=msgspec.structs.replace(NO_RIGHTS, quorate=quorate),
             boot_ids=(),
@@ -130,7 +132,7 @@ class AlertsRig(Rig):
             **more,
         )
         self.state.fences[id] = FenceState(request=request, result=result)
-        self.give(ev.Applied(entry=result, view_index=1, mine=False))
+        self.give(ev.EntryApplied(entry=result, view_index=1, is_own=False))
 
     def lost(self, name: str) -> None:
         self.state.record(name).presence = Presence.LOST

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from quorate.core import events as ev
-from quorate.core.alerts.queue import LANE_EVENTS_MAX, RUNNING_MAX
+from quorate.core.alerts.queue import LANE_EVENTS_MAX, RUNNING_AGENTS_MAX
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import FenceState
 from quorate.model import alerts as model
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE
-from quorate.model.cib.private import set_private
+from quorate.model.cib.private import set_private_attribute
 from quorate.model.messages import protocol
 from tests.build import attribute_set, meta, parameters
 
@@ -72,10 +72,10 @@ def test_a_failure_is_told_as_the_fail_count_that_it_raises():
     status.set_attribute(node.state.cib, "n1", "fail-count-web#monitor_10000", "1")
     status.set_attribute(node.state.cib, "n1", "last-failure-web#monitor_10000", str(node.wall))
     for mine in (False, True):
-        node.give(ev.Applied(entry=result, view_index=1, mine=mine))
+        node.give(ev.EntryApplied(entry=result, view_index=1, is_own=mine))
     assert node.all_told() == []
     status.set_attribute(node.state.cib, "n1", "fail-count-web#monitor_10000", "2")
-    node.give(ev.Applied(entry=result, view_index=2, mine=True))
+    node.give(ev.EntryApplied(entry=result, view_index=2, is_own=True))
     [call] = node.all_told()
     assert (call.event.values["attribute_name"], call.event.values["attribute_value"]) == (
         "fail-count-web#monitor_10000",
@@ -118,7 +118,7 @@ def test_a_void_fencing_and_the_same_one_again_are_no_news():
     node.fenced(void=True)
     assert node.all_told() == []
     node.fenced("f9")
-    node.give(ev.Applied(entry=node.state.fences["f9"].result, view_index=2, mine=False))  # type: ignore[arg-type]
+    node.give(ev.EntryApplied(entry=node.state.fences["f9"].result, view_index=2, is_own=False))  # type: ignore[arg-type]
     assert kinds(node) == ["fencing"]
 
 
@@ -129,7 +129,7 @@ def test_attributes_are_told_to_those_who_select_them_by_the_node_where_they_wer
     def update(name: str, value: str | None, mine: bool = True) -> None:
         entry = entries.AttributeUpdate(request="", node="n2", name=name, value=value)
         status.set_attribute(node.state.cib, "n2", name, value)
-        node.give(ev.Applied(entry=entry, view_index=1, mine=mine))
+        node.give(ev.EntryApplied(entry=entry, view_index=1, is_own=mine))
 
     update("other", "1")
     update("ping", "0", mine=False)
@@ -203,7 +203,7 @@ def test_what_the_wire_says_again_and_again_is_told_once_an_hour():
 def test_a_test_goes_to_everybody():
     node = AlertsRig(TWO.replace("<recipient", meta("m", quorate_kinds="none") + "<recipient", 1))
     number, effects = node.alerts.on_alert_raised(
-        protocol.AlertRaised(serial=1, text="hello"), node.now, node.wall, node.state
+        protocol.RaiseAlertRequest(serial=1, text="hello"), node.now, node.wall, node.state
     )
     node.take(effects)
     assert (number, [c.event.values["desc"] for c in node.all_told()]) == (2, ["hello", "hello"])
@@ -216,7 +216,7 @@ def test_filters_let_through_what_is_selected_and_own_kinds_by_class_or_by_name(
 
     def passed(inside: str) -> set[str]:
         found = alert(inside)
-        return {kind for kind in (*model.PACEMAKER_KINDS, *model.OWN_KINDS) if found.accepts(kind, "name")}
+        return {kind for kind in (*model.PACEMAKER_KINDS, *model.QUORATE_KINDS) if found.accepts(kind, "name")}
 
     always = {"alerts", "test"}
     fencing = {"fencing", "fencing-owed", "takeover"}
@@ -292,7 +292,7 @@ def test_each_recipient_is_told_in_order_one_after_the_other_and_nobody_waits_fo
 
 
 def test_with_more_recipients_than_may_run_at_once_everybody_has_his_turn():
-    people = [str(number) for number in range(RUNNING_MAX + 4)]
+    people = [str(number) for number in range(RUNNING_AGENTS_MAX + 4)]
     recipients = "".join(f'<recipient id="r{n}" value="{n}"/>' for n in people)
     node = AlertsRig(f'<alert id="a" path="/x">{recipients}</alert>')
     for number in range(3):
@@ -465,7 +465,7 @@ def test_a_node_that_is_reloaded_is_not_told_as_lost_unless_it_stays_away(reload
     node = AlertsRig(PLAIN)
     node.view(1, 2, 3)
     node.all_told()
-    set_private(node.state.cib, reloaded, RELOAD_ATTRIBUTE, "1")
+    set_private_attribute(node.state.cib, reloaded, RELOAD_ATTRIBUTE, "1")
     node.view(1, 3)
     node.wait(seconds=1)
     node.view(1, 2, 3)
@@ -483,7 +483,7 @@ def test_a_node_that_is_reloaded_is_not_told_as_lost_unless_it_stays_away(reload
 @pytest.mark.parametrize(("reloaded", "cause"), [("n2", "the peer said good-bye"), ("n1", "as found")])
 def test_links_are_no_news_while_one_end_is_reloaded_unless_they_stay_down(reloaded: str, cause: str) -> None:
     node = AlertsRig(PLAIN)
-    set_private(node.state.cib, reloaded, RELOAD_ATTRIBUTE, "1")
+    set_private_attribute(node.state.cib, reloaded, RELOAD_ATTRIBUTE, "1")
     for link in ("net1", "net2"):
         node.report("link-down", peer="n2", link=link, cause=cause)
     node.wait(seconds=1)
@@ -497,7 +497,7 @@ def test_links_are_no_news_while_one_end_is_reloaded_unless_they_stay_down(reloa
 
 def test_a_link_that_fails_by_itself_meanwhile_is_told() -> None:
     node = AlertsRig(PLAIN)
-    set_private(node.state.cib, "n2", RELOAD_ATTRIBUTE, "1")
+    set_private_attribute(node.state.cib, "n2", RELOAD_ATTRIBUTE, "1")
     node.report("link-down", peer="n2", link="net1", cause="silent")
     node.report("link-down", peer="n3", link="net1", cause="the peer said good-bye")
     assert [call.event.values["node"] for call in node.all_told()] == ["n2", "n3"]

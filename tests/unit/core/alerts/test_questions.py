@@ -40,7 +40,7 @@ def told(node: AlertsRig) -> list[tuple[str, str, bool]]:
 
 def word(node: AlertsRig, said: str = "no", by: str = "anna@x") -> None:
     entry = entries.TakeoverWord(request="q", node="n3", boot_id="b3", word=said, user=by)
-    node.give(ev.Applied(entry=entry, view_index=1, mine=False))
+    node.give(ev.EntryApplied(entry=entry, view_index=1, is_own=False))
 
 
 def test_everybody_is_told_and_the_first_on_duty_is_asked(node: AlertsRig):
@@ -52,7 +52,7 @@ def test_everybody_is_told_and_the_first_on_duty_is_asked(node: AlertsRig):
 def test_the_question_names_its_node_its_boot_and_its_end(node: AlertsRig):
     postpone(node)
     [asked] = [c.event.question for c in node.all_told() if c.event.question is not None]
-    assert (asked.target, asked.boot_id, asked.until) == ("n3", "b3", WALL + 300)
+    assert (asked.target, asked.boot_id, asked.fail_over_at) == ("n3", "b3", WALL + 300)
 
 
 def test_a_question_does_not_wait_behind_what_else_is_to_be_told(node: AlertsRig):
@@ -80,8 +80,10 @@ def test_a_lane_full_of_questions_leaves_out_the_oldest(node: AlertsRig):
     postpone(node)
     node.wait(seconds=(LANE_EVENTS_MAX + 5) * 360)  # anna's agent never ends, and it is her turn every six minutes
     [hers] = [lane for lane in node.alerts._queue._lanes.values() if lane.recipient == "anna"]
-    assert len(hers.waiting) == LANE_EVENTS_MAX
-    assert hers.waiting[1] > hers.waiting[-1] > hers.waiting[0], "the one that is being told stays"
+    assert len(hers.waiting_sequences) == LANE_EVENTS_MAX
+    assert hers.waiting_sequences[1] > hers.waiting_sequences[-1] > hers.waiting_sequences[0], (
+        "the one that is being told stays"
+    )
 
 
 def test_an_alert_that_asks_nobody_is_told_like_the_others():

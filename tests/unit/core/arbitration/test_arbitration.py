@@ -16,7 +16,7 @@ from quorate.model import entries
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings import Quorum
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from tests.rig import Rig
 
 LOCK = Arbiter(name="lock", kind="lock")
@@ -33,7 +33,7 @@ class ArbitrationRig(Rig):
         super().__init__(1_000 * SECOND)
         self.place = (5, 3)
         self.serves = True
-        weight = sum(arbiter.weight for arbiter in arbiters)
+        weight = sum(arbiter.quorum_votes for arbiter in arbiters)
         self.electorate = Electorate(votes=votes or {"n1": 1, "n2": 1}, arbiter_votes=weight)
         self.machine = Arbitration(
             node="n1",
@@ -43,7 +43,7 @@ class ArbitrationRig(Rig):
             electorate=self.electorate,
             epoch_and_lineage=lambda: self.place,
             is_active_member=lambda: self.serves,
-            all_have=lambda index: True,
+            all_members_have_entry=lambda index: True,
         )
         self.asked: list[Question] = []
         self.logged: list[entries.ArbiterGrant] = []
@@ -61,11 +61,11 @@ class ArbitrationRig(Rig):
         match effect:
             case fx.AskArbiter():
                 self.asked.append(effect.question)
-            case fx.Log():
+            case fx.SubmitEntry():
                 entry: Any = effect.entry
                 self.logged.append(entry)
                 if self.log_works:
-                    self.take(self.machine.on_entry_applied(entry, self.now, mine=True, index=1))
+                    self.take(self.machine.on_entry_applied(entry, self.now, is_from_this_node=True, index=1))
 
     def view(
         self, *, alone: bool = True, dc: bool = True, votes: int = 0, lost: tuple[LostNode, ...] = (LOST,)
@@ -88,9 +88,9 @@ class ArbitrationRig(Rig):
             is_dc=dc,
             votes=votes or (1 if alone else 2),
             max_member_votes=1,
-            complete=not alone,
+            has_all_voters=not alone,
             members=("n1",) if alone else ("n1", "n2"),
-            lost=lost if alone else (),
+            lost_nodes=lost if alone else (),
             has_most_services=leads,
         )
         self.take(self.machine.update_facts(facts, self.now))
@@ -102,7 +102,7 @@ class ArbitrationRig(Rig):
 
     @property
     def granted(self) -> int:
-        return self.machine.status(self.now).granted
+        return self.machine.status(self.now).granted_votes
 
     def operations(self) -> list[Operation]:
         return [question.operation for question in self.asked]
@@ -122,7 +122,7 @@ def test_smart_asks_only_once_a_node_is_lost() -> None:
 
 
 def test_hold_asks_while_all_are_here_and_renews() -> None:
-    one = ArbitrationRig(Arbiter(name="lock", kind="lock", hold=True))
+    one = ArbitrationRig(Arbiter(name="lock", kind="lock", always_holds_grant=True))
     one.view(alone=False)
     assert one.operations() == [Operation.ACQUIRE]
     one.answer(Verdict.GRANTED, token=9)
@@ -195,9 +195,9 @@ def test_a_grant_counts_from_the_asking_less_the_drift() -> None:
     asked_at = one.now
     one.now += 1_500 * MILLISECOND
     one.answer(Verdict.GRANTED, token=1)
-    end = asked_at + LOCK.valid_ms * MILLISECOND
-    assert one.machine.status(end - 1).granted == 1
-    assert one.machine.status(end).granted == 0
+    end = asked_at + LOCK.grant_validity_ms * MILLISECOND
+    assert one.machine.status(end - 1).granted_votes == 1
+    assert one.machine.status(end).granted_votes == 0
 
 
 def test_a_renewal_that_is_not_answered_ends_the_votes_at_that_instant() -> None:
@@ -205,7 +205,7 @@ def test_a_renewal_that_is_not_answered_ends_the_votes_at_that_instant() -> None
     one.view()
     one.answer(Verdict.GRANTED, token=1)
     before = one.machine.version
-    one.wait(LOCK.valid_ms - 1)
+    one.wait(LOCK.grant_validity_ms - 1)
     assert one.granted == 1
     one.wait(2)
     assert one.granted == 0 and one.machine.version > before
@@ -227,12 +227,12 @@ def test_another_member_counts_less_by_a_token() -> None:
         other.machine.on_entry_applied(
             entries.ArbiterGrant(arbiter="lock", key=1, verdict="granted", counts_ms=7_000, token=1),
             other.now,
-            mine=False,
+            is_from_this_node=False,
             index=1,
         )
     )
-    assert other.machine.status(other.now + 5_999 * MILLISECOND).granted == 1
-    assert other.machine.status(other.now + 6_000 * MILLISECOND).granted == 0
+    assert other.machine.status(other.now + 5_999 * MILLISECOND).granted_votes == 1
+    assert other.machine.status(other.now + 6_000 * MILLISECOND).granted_votes == 0
 
 
 def test_a_new_view_begins_without_grants_and_drops_late_answers() -> None:
@@ -253,7 +253,7 @@ def test_who_acquires_shows_the_token_of_a_lease_that_it_still_has() -> None:
     one.answer(Verdict.GRANTED, token=4)
     one.view()
     assert [question.token for question in one.asked] == [0, 4]
-    one.wait(LOCK.valid_ms)
+    one.wait(LOCK.grant_validity_ms)
     one.view()
     assert (one.operations()[-1], one.asked[-1].token) == (Operation.ACQUIRE, 0)
 
@@ -335,7 +335,14 @@ def test_a_member_that_is_still_joining_the_new_view_is_not_lost(joining: tuple[
     one.answer(Verdict.GRANTED, token=7)
     one.take(one.machine.on_view_changed(one.now))
     facts = ArbitrationFacts(
-        synced=True, is_dc=True, votes=1, max_member_votes=1, complete=False, members=("n1",), lost=(), joining=joining
+        synced=True,
+        is_dc=True,
+        votes=1,
+        max_member_votes=1,
+        has_all_voters=False,
+        members=("n1",),
+        lost_nodes=(),
+        joining=joining,
     )
     one.take(one.machine.update_facts(facts, one.now))
     one.take(one.machine.leave(one.now))
@@ -348,23 +355,23 @@ def test_the_moment_of_thought_comes_once_for_each_loss_and_is_bounded() -> None
     one.view()
     moment = 2 * LOCK.timeout_ms * MILLISECOND
     began = one.now
-    assert one.machine.status(began + moment - 1).grace
-    assert not one.machine.status(began + moment).grace
+    assert one.machine.status(began + moment - 1).is_in_grace_period
+    assert not one.machine.status(began + moment).is_in_grace_period
     one.now += SECOND
     one.view()
     one.now += SECOND
     one.view()
-    assert not one.machine.status(began + moment).grace, "views in a row do not prolong it"
+    assert not one.machine.status(began + moment).is_in_grace_period, "views in a row do not prolong it"
 
 
 def test_an_objection_counts_and_silence_when_the_last_word_has_run_out() -> None:
     one = ArbitrationRig(GATE)
     one.machine.note_quorum(one.now, quorate=True)
     one.view()
-    assert one.machine.status(one.now).unheard == ("gate",)
+    assert one.machine.status(one.now).unanswered_vetoers == ("gate",)
     one.answer(Verdict.CLEAR)
     assert one.machine.status(one.now).objections == ()
-    one.wait(GATE.valid_ms + 1)
+    one.wait(GATE.grant_validity_ms + 1)
     assert one.machine.status(one.now).objections == ("gate:silent",)
     one.answer(Verdict.OBJECTS, detail="10.0.0.1 does not answer")
     assert one.machine.status(one.now).objections == ("gate:objects",)
@@ -468,7 +475,7 @@ def test_an_unknown_word_in_the_log_changes_nothing() -> None:
     one.view()
     one.take(
         one.machine.on_entry_applied(
-            entries.ArbiterGrant(arbiter="lock", key=1, verdict="perhaps"), one.now, mine=False, index=1
+            entries.ArbiterGrant(arbiter="lock", key=1, verdict="perhaps"), one.now, is_from_this_node=False, index=1
         )
     )
     assert one.granted == 0 and one.reports[-1].code == "arbiter-word-unknown"
@@ -478,8 +485,8 @@ def test_an_unknown_word_in_the_log_changes_nothing() -> None:
 @pytest.mark.parametrize("drift_ppm", [0, 10_000, 200_000])
 def test_a_lease_lasts_for_those_who_count_a_token_less(token_ms: int, drift_ppm: int) -> None:
     lock = Arbiter(name="lock", kind="lock", drift_ppm=drift_ppm)
-    asked = msgspec.structs.replace(lock, lease_ms=lock.lease_for_token(token_ms))
-    assert asked.valid_ms - token_ms > lock.interval_ms + 2 * lock.timeout_ms
+    asked = msgspec.structs.replace(lock, lease_ms=lock.lease_for_token_timeout(token_ms))
+    assert asked.grant_validity_ms - token_ms > lock.interval_ms + 2 * lock.timeout_ms
     assert asked.lease_ms >= lock.lease_ms
 
 
@@ -524,26 +531,32 @@ def test_an_arbiter_that_gets_other_votes_is_asked_once_for_both_settings() -> N
     heavy = msgspec.structs.replace(LOCK, votes=2)
     following = Electorate(votes=one.electorate.votes, arbiter_votes=2, former=one.electorate)
     coming = msgspec.structs.replace(heavy, name=f"lock{COMING}")
-    one.machine.reconfigure((LOCK,), following, one.now, leaving=frozenset({"lock"}), coming=(coming,))
+    one.machine.reconfigure(
+        (LOCK,), following, one.now, leaving_arbiters=frozenset({"lock"}), incoming_arbiters=(coming,)
+    )
     one.view()
     one.answer(Verdict.GRANTED, token=4)
     assert one.operations() == [Operation.ACQUIRE]
     standing = one.machine.status(one.now)
-    assert (standing.granted - standing.leaving, standing.granted - standing.coming) == (2, 1)
+    assert (standing.granted_votes - standing.leaving_votes, standing.granted_votes - standing.incoming_votes) == (2, 1)
     one.machine.reconfigure((heavy,), msgspec.structs.replace(following, former=None), one.now)
     assert one.granted == 2, "the grant counts on"
 
 
 def changing(one: ArbitrationRig, following: Arbiter) -> Electorate:
     """The first step from the present arbiter to this one, as every member takes it. Returns who votes after the second."""
-    agreed = Agreed(
+    agreed = AgreedSettings(
         cluster="c", nodes=(), links=(), engine="heartbeat", token_ms=1000, quorum=Quorum(), arbiters=(LOCK,)
     )
     step = agreement.begin_change(agreed, msgspec.structs.replace(agreed, arbiters=(following,)))
-    after = Electorate(votes=one.electorate.votes, arbiter_votes=following.weight)
+    after = Electorate(votes=one.electorate.votes, arbiter_votes=following.quorum_votes)
     both = msgspec.structs.replace(after, former=one.electorate)
     one.machine.reconfigure(
-        agreement.arbiters_of(step), both, one.now, agreement.leaving_arbiters(step), agreement.incoming_arbiters(step)
+        agreement.arbiters_to_ask(step),
+        both,
+        one.now,
+        agreement.leaving_arbiters(step),
+        agreement.incoming_arbiters(step),
     )
     return after
 
@@ -569,7 +582,7 @@ def test_a_grant_with_two_names_is_not_taken_back_but_runs_out() -> None:
     one.view(votes=2)
     one.answer(Verdict.GRANTED, token=4)
     one.facts(alone=False, votes=4)
-    one.wait(LOCK.valid_ms - 100)
+    one.wait(LOCK.grant_validity_ms - 100)
     assert one.operations() == [Operation.ACQUIRE] and one.granted
     one.wait(1_000)
     assert one.operations() == [Operation.ACQUIRE, Operation.RELEASE] and not one.granted

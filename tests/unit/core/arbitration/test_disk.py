@@ -9,7 +9,7 @@ import pytest
 from quorate.core.arbitration import disk, disk_timing
 from quorate.core.arbitration import disk_format as form
 from quorate.core.arbitration.disk_format import Fault, Header, Letter, Record
-from quorate.core.arbitration.disk_timing import NO_WATCHDOG_WAIT_MS, DiskTimeouts, Eviction, EvictionResult
+from quorate.core.arbitration.disk_timing import NO_WATCHDOG_WAIT_MS, DiskTimeouts, EvictionResult, PoisonPillEviction
 from quorate.model.arbiters import Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import say
@@ -17,7 +17,7 @@ from quorate.model.words import in_words
 from tests.rig import Rig
 
 BOOT, FORMER = b"b" * 16, b"f" * 16
-HEADER = Header(disk=b"d" * 16, key=b"o" * 32, block_bytes=512, cluster="c", created=0, base_term=10, nodes=(1, 2))
+HEADER = Header(disk=b"d" * 16, key=b"o" * 32, block_bytes=512, cluster="c", created_at=0, base_term=10, nodes=(1, 2))
 SETUP = disk.Setup(
     arbiter="qd",
     header=HEADER,
@@ -104,14 +104,28 @@ def letter(boot: bytes = BOOT, number: int = 77, how: str = "off") -> Letter:
 
 
 def test_the_own_slot_is_read_before_it_is_written_and_promises_are_kept() -> None:
-    own = Record(node_id=1, boot=FORMER, sequence=40, decided=12, term=13, ballot=96, accepted=64, released=11)
+    own = Record(
+        node_id=1,
+        boot=FORMER,
+        sequence=40,
+        decided_term=12,
+        ballot_term=13,
+        ballot=96,
+        accepted_ballot=64,
+        released_term=11,
+    )
     machine = begun(own=own)
     assert isinstance(machine.pending, disk.Read)
     machine.serve()
     written = machine.all_of(disk.Write)[0]
     assert isinstance(written, disk.Write)
     assert (written.record.sequence, written.record.boot) == (41, BOOT)
-    assert (written.record.decided, written.record.term, written.record.ballot, written.record.accepted) == (
+    assert (
+        written.record.decided_term,
+        written.record.ballot_term,
+        written.record.ballot,
+        written.record.accepted_ballot,
+    ) == (
         12,
         13,
         96,
@@ -120,7 +134,7 @@ def test_the_own_slot_is_read_before_it_is_written_and_promises_are_kept() -> No
 
 
 def test_a_damaged_own_slot_is_not_written_over() -> None:
-    machine = begun(own=Fault(what=DAMAGED, damaged=True))
+    machine = begun(own=Fault(what=DAMAGED, is_damaged=True))
     machine.serve()
     machine.beat()
     assert machine.all_of(disk.Write) == []
@@ -325,12 +339,14 @@ def test_a_disk_that_lags_is_found_by_what_it_reads() -> None:
 def test_a_node_that_came_later_may_hold_the_lease() -> None:
     machine = begun()
     machine.serve()
-    holder = form.Value(slot=2, boot=b"3" * 16)
-    learned = msgspec.structs.replace(PEER, decided=12, holder=holder)
+    holder = form.LeaseHolder(slot=2, boot=b"3" * 16)
+    learned = msgspec.structs.replace(PEER, decided_term=12, holder=holder)
     machine.slots[1] = learned
     machine.give(disk.QuestionReceived(client=1, question=question()))
     machine.serve()
-    machine.slots.append(Record(node_id=3, boot=holder.boot, sequence=1, decided=12, holder=holder, lease_ms=8_000))
+    machine.slots.append(
+        Record(node_id=3, boot=holder.boot, sequence=1, decided_term=12, holder=holder, lease_ms=8_000)
+    )
     machine.give(disk.QuestionReceived(client=2, question=question()))
     machine.serve()
     first, second = (effect.answer for effect in machine.all_of(disk.DiskReply) if isinstance(effect, disk.DiskReply))
@@ -343,11 +359,11 @@ TARGET = Record(node_id=2, boot=b"p" * 16, sequence=10, death_ms=9_000)
 TO_TARGET = letter(boot=b"p" * 16)
 
 
-def eviction(record: Record = TARGET, is_named: bool = False) -> Eviction:
-    return Eviction("n2", record, TO_TARGET, 0, drift_ppm=10_000, is_named=is_named)
+def eviction(record: Record = TARGET, is_named: bool = False) -> PoisonPillEviction:
+    return PoisonPillEviction("n2", record, TO_TARGET, 0, drift_ppm=10_000, is_boot_named=is_named)
 
 
-def look(made: Eviction, record: Record, box: Letter | None, at: int) -> EvictionResult | None:
+def look(made: PoisonPillEviction, record: Record, box: Letter | None, at: int) -> EvictionResult | None:
     """A reading that takes no time."""
     return made.check(record, box, at, at)
 
@@ -361,7 +377,7 @@ def test_an_answer_and_then_silence_is_off() -> None:
     assert look(made, answered, TO_TARGET, SECOND + disk_timing.QUIET_MS * MILLISECOND - 1) is None
     outcome = look(made, answered, TO_TARGET, 4 * SECOND)
     assert outcome is not None
-    assert outcome.off
+    assert outcome.is_off
 
 
 @pytest.mark.parametrize(
@@ -380,7 +396,7 @@ def test_silence_is_longer_than_beats_and_the_nodes_end_take(target: Record, nee
     assert look(made, answered, TO_TARGET, needs * MILLISECOND - 1) is None
     outcome = look(made, answered, TO_TARGET, needs * MILLISECOND)
     assert outcome is not None
-    assert outcome.off
+    assert outcome.is_off
 
 
 def test_a_reading_that_takes_long_is_not_the_nodes_silence() -> None:
@@ -399,7 +415,7 @@ def test_who_answers_and_writes_on_is_not_off() -> None:
         if outcome is not None:
             break
     assert outcome is not None
-    assert not outcome.off
+    assert not outcome.is_off
     assert "does not obey" in outcome.text
 
 
@@ -410,7 +426,7 @@ def test_silence_is_off_after_what_the_watchdog_needs_and_not_before() -> None:
     assert look(made, TARGET, TO_TARGET, wait - 1) is None
     outcome = look(made, TARGET, TO_TARGET, wait)
     assert outcome is not None
-    assert outcome.off
+    assert outcome.is_off
 
 
 def test_time_counts_only_while_the_letter_is_in_the_box() -> None:
@@ -422,7 +438,7 @@ def test_time_counts_only_while_the_letter_is_in_the_box() -> None:
     assert look(made, TARGET, TO_TARGET, 12 * SECOND) is None
     outcome = look(made, TARGET, TO_TARGET, 17 * SECOND)
     assert outcome is not None
-    assert outcome.off
+    assert outcome.is_off
 
 
 def test_without_a_watchdog_silence_is_a_failure() -> None:
@@ -430,7 +446,7 @@ def test_without_a_watchdog_silence_is_a_failure() -> None:
     assert look(made, msgspec.structs.replace(TARGET, death_ms=0), TO_TARGET, SECOND) is None
     outcome = look(made, msgspec.structs.replace(TARGET, death_ms=0), TO_TARGET, NO_WATCHDOG_WAIT_MS * MILLISECOND)
     assert outcome is not None
-    assert not outcome.off
+    assert not outcome.is_off
     assert "silence proves nothing" in outcome.text
 
 
@@ -446,7 +462,7 @@ def test_another_boot_in_the_slot_is_the_end_of_the_one_that_was_certainly_meant
         assert look(made, msgspec.structs.replace(TARGET, sequence=11), TO_TARGET, SECOND) is None
     outcome = look(made, msgspec.structs.replace(TARGET, boot=b"q" * 16, sequence=12), TO_TARGET, 2 * SECOND)
     assert outcome is not None
-    assert outcome.off is off
+    assert outcome.is_off is off
 
 
 def test_the_boot_that_is_meant_may_come_to_the_disk_after_its_letter() -> None:
@@ -461,28 +477,30 @@ def test_the_boot_that_is_meant_may_come_to_the_disk_after_its_letter() -> None:
         made, msgspec.structs.replace(TARGET, sequence=11), TO_TARGET, 7 * SECOND + made.wait_ms * MILLISECOND
     )
     assert outcome is not None
-    assert outcome.off
+    assert outcome.is_off
 
 
 def test_a_node_that_never_wrote_gets_no_letter() -> None:
-    assert Eviction.refusal_reason("n2", Record(node_id=2, boot=form.NO_BOOT)) == say("disk.never-written", node="n2")
-    assert Eviction.refusal_reason("n2", Fault(what=DAMAGED)) == say("disk.slot", node="n2", fault=DAMAGED)
+    assert PoisonPillEviction.refusal_reason("n2", Record(node_id=2, boot=form.NO_BOOT)) == say(
+        "disk.never-written", node="n2"
+    )
+    assert PoisonPillEviction.refusal_reason("n2", Fault(what=DAMAGED)) == say("disk.slot", node="n2", fault=DAMAGED)
 
 
 def test_the_defaults_add_up() -> None:
-    assert disk_timing.timing_problems(DiskTimeouts(token_ms=1_000, watchdog_ms=15_000, fence_ms=60_000)) == ()
+    assert disk_timing.timing_problems(DiskTimeouts(token_ms=1_000, watchdog_ms=15_000, fence_timeout_ms=60_000)) == ()
 
 
 @pytest.mark.parametrize(
     ("times", "said"),
     [
-        (DiskTimeouts(token_ms=1_000, fence_ms=60_000), "disk fencing without a watchdog"),
-        (DiskTimeouts(token_ms=1_000, watchdog_ms=15_000, fence_ms=20_000), "raise pcmk_off_timeout"),
+        (DiskTimeouts(token_ms=1_000, fence_timeout_ms=60_000), "disk fencing without a watchdog"),
+        (DiskTimeouts(token_ms=1_000, watchdog_ms=15_000, fence_timeout_ms=20_000), "raise pcmk_off_timeout"),
         (DiskTimeouts(token_ms=1_000, watchdog_ms=15_000, pill_timeout_ms=5_000), "letter_wait of 5000 ms is shorter"),
         (DiskTimeouts(token_ms=1_000, watchdog_ms=1_000), "resets healthy nodes"),
         (DiskTimeouts(token_ms=1_000, interval_ms=2_000), "one slow read resets the node"),
         (DiskTimeouts(token_ms=1_000, lease_ms=3_000), "make lease_ms 8000 or more"),
-        (DiskTimeouts(token_ms=1_000, timeout_ms=100, ask_ms=1_000), "use 1000 or more"),
+        (DiskTimeouts(token_ms=1_000, timeout_ms=100, request_interval_ms=1_000), "use 1000 or more"),
         (DiskTimeouts(token_ms=1_000, watchdog_ms=90_000), "shorten timeout_ms under [watchdog]"),
     ],
 )
@@ -494,7 +512,7 @@ def test_a_letters_time_covers_the_slowest_way_to_the_end() -> None:
     """A node loses disk and peers in the same moment: it is content for `watch_ms` or until its manager has said that the
     view is smaller, stale for the watchdog `STALE_MS` later, and then its watchdog runs."""
     times = DiskTimeouts(token_ms=1_000, watchdog_ms=15_000)
-    slowest = max(times.watch_ms, times.token_ms + disk_timing.VIEW_MS) + disk_timing.STALE_MS + 15_000
+    slowest = max(times.watch_ms, times.token_ms + disk_timing.VIEW_CHANGE_MS) + disk_timing.LIVENESS_STALE_MS + 15_000
     assert disk_timing.death_ms(times) > slowest
     assert disk_timing.pill_wait_ms(disk_timing.death_ms(times), 10_000) > disk_timing.death_ms(times) * 1.02
     assert disk_timing.death_ms(DiskTimeouts(token_ms=1_000)) == 0

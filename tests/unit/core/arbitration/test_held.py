@@ -15,7 +15,7 @@ from quorate.model.entries import ArbiterGrant
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.arbiters import ArbiterModel
 
-LOCK = Arbiter(name="lock", kind="lock", hold=True)
+LOCK = Arbiter(name="lock", kind="lock", always_holds_grant=True)
 SETTLED_MS = 3 * LOCK.interval_ms
 
 
@@ -47,7 +47,7 @@ class Cluster:
             electorate=self.electorate,
             epoch_and_lineage=lambda: (self.epoch, 1),
             is_active_member=lambda: self.serving == name,
-            all_have=lambda index: not self.deaf.intersection(self.sides[name]),
+            all_members_have_entry=lambda index: not self.deaf.intersection(self.sides[name]),
         )
 
     def view(self, *sides: tuple[str, ...]) -> None:
@@ -61,9 +61,9 @@ class Cluster:
                 is_dc=side[0] == name,
                 votes=len(side),
                 max_member_votes=1,
-                complete=len(side) == len(self.names),
+                has_all_voters=len(side) == len(self.names),
                 members=side,
-                lost=tuple(LostNode(name=other, boot_id="b") for other in self.names if other not in side),
+                lost_nodes=tuple(LostNode(name=other, boot_id="b") for other in self.names if other not in side),
             )
             self._carry_out(name, self.machines[name].update_facts(facts, self.now))
 
@@ -90,11 +90,13 @@ class Cluster:
                         self.released_early += any(self.counted(member) for member in self.sides[by])
                     answer = self.model.answer(question, by, self.now)
                     todo.extend((by, each) for each in machine.on_answer(answer, self.now))
-                case fx.Log(entry=entry):
+                case fx.SubmitEntry(entry=entry):
                     assert isinstance(entry, ArbiterGrant)
                     for member in self.sides[by]:
                         if member not in self.deaf:
-                            said = self.machines[member].on_entry_applied(entry, self.now, mine=member == by, index=1)
+                            said = self.machines[member].on_entry_applied(
+                                entry, self.now, is_from_this_node=member == by, index=1
+                            )
                             todo.extend((member, each) for each in said)
                 case fx.SetTimer(at=at):
                     self.timers[by] = at
@@ -116,7 +118,7 @@ class Cluster:
 
     def counted(self, name: str) -> int:
         """The votes of the arbiter, as this member counts them."""
-        return self.machines[name].status(self.now).granted
+        return self.machines[name].status(self.now).granted_votes
 
 
 def test_the_member_that_serves_holds_it_and_all_count_it() -> None:
@@ -240,5 +242,5 @@ def test_a_grant_that_is_on_its_way_into_the_log_is_not_the_one_that_was_taken_b
     assert holder._is_counted_elsewhere(line, cluster.now)
     line.withdrawal_index = 1
     assert not holder._is_counted_elsewhere(line, cluster.now)
-    line.until[99] = cluster.now + SECOND
+    line.grant_expiry_by_request[99] = cluster.now + SECOND
     assert holder._is_counted_elsewhere(line, cluster.now)

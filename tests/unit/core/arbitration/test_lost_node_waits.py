@@ -53,7 +53,7 @@ def test_an_operators_word_ends_the_takeover_delay_or_makes_it_endless() -> None
 def test_each_wait_holds_back_only_the_nodes_that_it_is_for() -> None:
     def held(is_postponed: bool = False, never_seen: bool = False, regained: bool = False) -> set[Presence]:
         given = {"is_postponed": is_postponed, "awaits_never_seen": never_seen, "has_regained_quorum": regained}
-        return {presence for presence in Presence if waits.is_held_back(presence, **given)}
+        return {presence for presence in Presence if waits.is_fencing_held_back(presence, **given)}
 
     assert held() == set()
     assert held(is_postponed=True) == set(Presence)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.core.quorum.stop_timeouts import longest_stop_ms, stop_ms
+from quorate.core.quorum.stop_timeouts import longest_stop_ms, stop_timeout_ms
 from quorate.model.cib import Cib
 
 PAIR = '<meta_attributes id="t">{}<nvpair id="v" name="timeout" value="5min"/></meta_attributes>'
@@ -32,4 +32,4 @@ def test_the_timeout_counts_wherever_it_stands(stop: str) -> None:
         )
     )
     cib.invalidate_caches()
-    assert longest_stop_ms(cib) == stop_ms(cib, "a") == 300_000
+    assert longest_stop_ms(cib) == stop_timeout_ms(cib, "a") == 300_000

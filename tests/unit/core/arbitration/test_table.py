@@ -11,7 +11,13 @@ from click.testing import CliRunner
 
 from quorate.cli.arbiters import arbiters as command
 from quorate.cli.arbiters import format_table
-from quorate.core.arbitration.table import VERDICTS, Decision, answering_arbiters, decide, decisions
+from quorate.core.arbitration.table import (
+    VERDICTS,
+    PartitionDecision,
+    answering_arbiters,
+    decide_for_partition,
+    decision_table,
+)
 from quorate.core.quorum.rights import POLICIES, Electorate
 from quorate.model.arbiters import Arbiter, Nature
 
@@ -34,17 +40,17 @@ NODES = {"n1": 2, "n2": 2}  # two votes each, so that up to three arbiters have 
 
 
 def electorate(arbiters: tuple[Arbiter, ...], votes: dict[str, int] | None = None, **more: object) -> Electorate:
-    return Electorate(votes=votes or NODES, arbiter_votes=sum(a.weight for a in arbiters), **more)  # type: ignore[arg-type]
+    return Electorate(votes=votes or NODES, arbiter_votes=sum(a.quorum_votes for a in arbiters), **more)  # type: ignore[arg-type]
 
 
-def both_sides(arbiters: tuple[Arbiter, ...], policy: str) -> Iterator[tuple[Decision, Decision]]:
+def both_sides(arbiters: tuple[Arbiter, ...], policy: str) -> Iterator[tuple[PartitionDecision, PartitionDecision]]:
     """Each node alone, each with its own words and its own clock; an arbiter that votes grants to one of them at most."""
     voters = electorate(arbiters)
     asked = answering_arbiters(arbiters)
     words = list(itertools.product(*(VERDICTS[arbiter.nature] for arbiter in asked)))
     rows = {
         node: {
-            (said, thinking): decide(voters, arbiters, (node,), said, policy=policy, in_grace=thinking)
+            (said, thinking): decide_for_partition(voters, arbiters, (node,), said, policy=policy, in_grace=thinking)
             for said in words
             for thinking in (True, False)
         }
@@ -64,10 +70,12 @@ def test_two_nodes_never_fence_each_other_and_never_both_take_over(arbiters: tup
     rows = 0
     for one, other in both_sides(arbiters, policy):
         rows += 1
-        assert not (one.rights_while_lost.fence and other.rights_while_lost.fence), (one, other)
-        assert not (one.rights_while_lost.write and other.rights_while_lost.write), (one, other)
-        assert not (one.rights_after_fencing.take_over and other.rights_after_fencing.take_over), (one, other)
-        assert not one.rights_while_lost.take_over and not other.rights_while_lost.take_over, "the other is not settled"
+        assert not (one.rights_while_lost.may_fence and other.rights_while_lost.may_fence), (one, other)
+        assert not (one.rights_while_lost.may_write and other.rights_while_lost.may_write), (one, other)
+        assert not (one.rights_after_fencing.may_take_over and other.rights_after_fencing.may_take_over), (one, other)
+        assert not one.rights_while_lost.may_take_over and not other.rights_while_lost.may_take_over, (
+            "the other is not settled"
+        )
     assert rows > 10
 
 
@@ -76,7 +84,10 @@ def test_at_rest_one_side_keeps_at_most(arbiters: tuple[Arbiter, ...]) -> None:
     """With the policy stop, once both moments of thought are over."""
     for one, other in both_sides(arbiters, "stop"):
         if not one.in_grace and not other.in_grace:
-            assert not (one.rights_while_lost.keep and other.rights_while_lost.keep), (one, other)
+            assert not (one.rights_while_lost.may_keep_services and other.rights_while_lost.may_keep_services), (
+                one,
+                other,
+            )
 
 
 @pytest.mark.parametrize("arbiters", [(GATE,), (LOCK, GATE), (GATE, HEALTH)], ids=lambda e: "+".join(a.name for a in e))
@@ -89,38 +100,54 @@ def test_an_objection_takes_all_rights_and_consent_gives_none(
     voters = electorate(arbiters, two_node=two_node and not votes)
     without = [arbiter for arbiter in arbiters if arbiter.nature is Nature.VOTE]
     for words in itertools.product(*(VERDICTS[arbiter.nature] for arbiter in answering_arbiters(arbiters))):
-        row = decide(voters, arbiters, ("n1",), words, policy=policy)
+        row = decide_for_partition(voters, arbiters, ("n1",), words, policy=policy)
         granted = row.rights_while_lost
         vetoes = [word for arbiter, word in zip(arbiters, words, strict=True) if arbiter.nature is Nature.VETO]
         if set(vetoes) != {"clear"}:
-            assert not (granted.keep or granted.fence or granted.write or granted.take_over or granted.quorate)
+            assert not (
+                granted.may_keep_services
+                or granted.may_fence
+                or granted.may_write
+                or granted.may_take_over
+                or granted.quorate
+            )
         else:
             votes_only = [w for a, w in zip(arbiters, words, strict=True) if a.nature is Nature.VOTE]
-            bare = decide(voters, without, ("n1",), votes_only, policy=policy).rights_while_lost
-            assert (bare.keep, bare.fence, bare.write) == (granted.keep, granted.fence, granted.write)
+            bare = decide_for_partition(voters, without, ("n1",), votes_only, policy=policy).rights_while_lost
+            assert (bare.may_keep_services, bare.may_fence, bare.may_write) == (
+                granted.may_keep_services,
+                granted.may_fence,
+                granted.may_write,
+            )
 
 
 def test_while_all_are_here_an_objection_changes_nothing() -> None:
     voters = electorate((GATE,))
     for word in VERDICTS[Nature.VETO]:
-        granted = decide(voters, (GATE,), ("n1", "n2"), (word,)).rights_while_lost
-        assert granted.keep and granted.fence and granted.write and granted.take_over
+        granted = decide_for_partition(voters, (GATE,), ("n1", "n2"), (word,)).rights_while_lost
+        assert granted.may_keep_services and granted.may_fence and granted.may_write and granted.may_take_over
 
 
 def test_an_arbiter_that_is_down_costs_nothing_while_both_are_here_and_nothing_is_taken_over_without_it() -> None:
     voters = electorate((LOCK,))
-    assert decide(voters, (LOCK,), ("n1", "n2"), ("silent",)).rights_while_lost.take_over
-    alone = decide(voters, (LOCK,), ("n1",), ("silent",))
-    assert not (alone.rights_while_lost.keep or alone.rights_while_lost.fence or alone.rights_after_fencing.take_over)
+    assert decide_for_partition(voters, (LOCK,), ("n1", "n2"), ("silent",)).rights_while_lost.may_take_over
+    alone = decide_for_partition(voters, (LOCK,), ("n1",), ("silent",))
+    assert not (
+        alone.rights_while_lost.may_keep_services
+        or alone.rights_while_lost.may_fence
+        or alone.rights_after_fencing.may_take_over
+    )
 
 
 def test_the_moment_of_thought_gives_the_right_to_keep_alone() -> None:
     for arbiters in VOTING:
-        for row in decisions(electorate(arbiters), arbiters):
-            if row.rights_while_lost.deliberating:
-                assert row.in_grace and row.rights_while_lost.keep
+        for row in decision_table(electorate(arbiters), arbiters):
+            if row.rights_while_lost.is_decision_pending:
+                assert row.in_grace and row.rights_while_lost.may_keep_services
                 assert not (
-                    row.rights_while_lost.fence or row.rights_while_lost.write or row.rights_while_lost.take_over
+                    row.rights_while_lost.may_fence
+                    or row.rights_while_lost.may_write
+                    or row.rights_while_lost.may_take_over
                 )
 
 
@@ -130,13 +157,17 @@ def test_a_tie_is_broken_for_one_side(size: int) -> None:
     voters = Electorate(votes=dict.fromkeys(names, 1), tie_breakers=tuple(names))
     for side in itertools.combinations(names, size // 2):
         other = [name for name in names if name not in side]
-        one, two = decide(voters, (), side, ()), decide(voters, (), other, ())
-        assert one.rights_while_lost.fence is ("n1" in side) and two.rights_while_lost.fence is ("n1" not in side)
+        one, two = decide_for_partition(voters, (), side, ()), decide_for_partition(voters, (), other, ())
+        assert one.rights_while_lost.may_fence is ("n1" in side) and two.rights_while_lost.may_fence is (
+            "n1" not in side
+        )
 
 
 def test_what_a_side_does_is_a_code() -> None:
     found = {
-        row.outcome.code for policy in POLICIES for row in decisions(electorate((LOCK, GATE)), (LOCK, GATE), policy)
+        row.outcome.code
+        for policy in POLICIES
+        for row in decision_table(electorate((LOCK, GATE)), (LOCK, GATE), policy)
     }
     assert found >= {f"decisions.{name}" for name in ("deliberates", "takes-over", "keeps", "stops")}
 

@@ -16,9 +16,9 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import Controller
 from quorate.core.fencing import Fencer
-from quorate.core.parts import ClusterMoment
+from quorate.core.parts import ClusterEventContext
 from quorate.core.quorum.conditions import Presence, is_present
-from quorate.core.replication.apply import Rules, apply_entry, write_node_state
+from quorate.core.replication.apply import ApplyContext, apply_entry, write_node_state
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
@@ -28,7 +28,9 @@ from quorate.model.ids import SECOND, ViewId
 from tests import build
 from tests.rig import Rig, all_of
 
-RIGHTS = ev.Rights(keep=True, fence=True, write=True, take_over=True, quorate=True, policy="stop")
+RIGHTS = ev.PartitionRights(
+    may_keep_services=True, may_fence=True, may_write=True, may_take_over=True, quorate=True, policy="stop"
+)
 WALL = 1_700_000_000
 
 
@@ -75,14 +77,14 @@ class ControllerRig(Rig):
         self._index = 0
         self.trace: list[object] = []  # effects and entries in the order in which they were asked for
         self._queue: deque[ev.Event | ev.InternalEvent] = deque()
-        stored = ev.StoredState(promised=0, position=entries.Position(0, 0), cib=None)
-        self.give(ev.Started(boot_id="boot-1", incarnation=7, stored=stored, wall=WALL))
+        stored = ev.StoredState(promised_epoch=0, position=entries.Position(0, 0), cib=None)
+        self.give(ev.ManagerStarted(boot_id="boot-1", incarnation=7, stored=stored, wall_time=WALL))
 
     @property
-    def moment(self) -> ClusterMoment:
-        return ClusterMoment(self.now, WALL, self.state, "n{}".format)
+    def moment(self) -> ClusterEventContext:
+        return ClusterEventContext(self.now, WALL, self.state, "n{}".format)
 
-    def handle(self, event: ev.Routed) -> list[fx.Effect]:
+    def handle(self, event: ev.RoutedEvent) -> list[fx.Effect]:
         return [*self.fencer.handle(event, self.moment), *self.controller.handle(event, self.moment)]
 
     def give(self, event: ev.Event | ev.InternalEvent) -> list[fx.Effect]:
@@ -98,11 +100,11 @@ class ControllerRig(Rig):
     def take(self, effects: Iterable[fx.Effect]) -> list[fx.Effect]:
         """Entries go to the log, and are not among the effects."""
         effects = list(effects)
-        entries_logged = [effect.entry for effect in all_of(effects, fx.Log)]
-        self.trace += [effect.entry if isinstance(effect, fx.Log) else effect for effect in effects]
+        entries_logged = [effect.entry for effect in all_of(effects, fx.SubmitEntry)]
+        self.trace += [effect.entry if isinstance(effect, fx.SubmitEntry) else effect for effect in effects]
         self.logged += entries_logged
         self.transit += entries_logged
-        return super().take(effect for effect in effects if not isinstance(effect, fx.Log))
+        return super().take(effect for effect in effects if not isinstance(effect, fx.SubmitEntry))
 
     def carry_out(self, effect: fx.Effect) -> None:
         if isinstance(effect, fx.LoadMetadata) and self.metadata is not None:
@@ -121,19 +123,19 @@ class ControllerRig(Rig):
 
     def _apply(self, entry: entries.Entry, mine: bool) -> list[ev.InternalEvent]:
         self._index += 1
-        outcome = apply_entry(self.state, entry, Rules(feature_set="3.16.1", lineage_reached=True))
-        if outcome.void:
+        outcome = apply_entry(self.state, entry, ApplyContext(feature_set="3.16.1", can_commit_configuration=True))
+        if outcome.is_void:
             return [ev.EntryLost(entry=entry, cause=outcome.message)] if mine else []
         return [
-            ev.Applied(
+            ev.EntryApplied(
                 entry=entry,
                 view_index=self._index,
-                mine=mine,
+                is_own=mine,
                 rc=outcome.rc,
                 message=outcome.message,
-                changed=outcome.changed,
+                changed=outcome.has_changed_state,
             ),
-            ev.Committed(entry=entry, view_index=self._index, mine=mine),
+            ev.EntryCommitted(entry=entry, view_index=self._index, is_own=mine),
         ]
 
     def deliver(self) -> list[fx.Effect]:
@@ -170,18 +172,18 @@ class ControllerRig(Rig):
         self._view += 1
         present = self.state.presences
         view = View(id=ViewId(self._view, 1), nodes=(), members=(), transitional=())
-        facts = ev.Situation(
+        facts = ev.ClusterSituation(
             view=view,
             synced=self.synced,
             node=self.node,
             dc=self.dc if self.synced else None,
             online=tuple(name for name, p in present.items() if p is Presence.ONLINE),
-            graced=tuple(name for name, p in present.items() if p is Presence.GRACED),
+            nodes_in_grace_period=tuple(name for name, p in present.items() if p is Presence.IN_GRACE_PERIOD),
             absent=tuple(name for name, p in present.items() if not is_present(p)),
             rights=self.rights,
             boot_ids=tuple(self.state.boot_ids.items()),
             incarnation=7,
-            exclusive=self.exclusive,
+            has_exclusive_fencing=self.exclusive,
         )
         return self.give(msgspec.structs.replace(facts, **changes))  # type: ignore[arg-type]
 
@@ -202,7 +204,7 @@ class ControllerRig(Rig):
     def schedule(self, *synapses: Synapse, **options: object) -> list[fx.Effect]:
         """Answer the last run of the scheduler."""
         graph = Graph(synapses=synapses, **options)  # type: ignore[arg-type]
-        return self.give(ev.Scheduled(key=self.runs()[-1], graph=graph))
+        return self.give(ev.SchedulerFinished(key=self.runs()[-1], graph=graph))
 
     def result(self, key: str, rc: int = 0, status: int = 0) -> list[fx.Effect]:
         """The executor's result of a request."""
@@ -212,7 +214,9 @@ class ControllerRig(Rig):
     def again(self, action: Action) -> Action:
         """The same operation as one that is under way, as the scheduler marks it."""
         same = (action.node, action.resource, action.operation)
-        key = next(key for key, one in self.state.pending.items() if (one.node, one.resource, one.operation) == same)
+        key = next(
+            key for key, one in self.state.pending_actions.items() if (one.node, one.resource, one.operation) == same
+        )
         return msgspec.structs.replace(action, in_flight_key=key)
 
     def agent_exits(self, rc: int = 0, **facts: object) -> list[fx.Effect]:

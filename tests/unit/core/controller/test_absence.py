@@ -31,11 +31,11 @@ def test_who_got_its_quorum_back_gives_the_others_a_moment_to_come_back_too() ->
     """A switch is on again: links prove themselves one after the other, and the last one is not shot for it."""
     rig = active(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
     rig.presence(n3="lost", n2="lost")
-    rig.rights = msgspec.structs.replace(RIGHTS, fence=False, quorate=False, take_over=False)
+    rig.rights = msgspec.structs.replace(RIGHTS, may_fence=False, quorate=False, may_take_over=False)
     rig.situation()
     rig.schedule()
     rig.presence(n2="online")
-    rig.rights = msgspec.structs.replace(RIGHTS, take_over=False)
+    rig.rights = msgspec.structs.replace(RIGHTS, may_take_over=False)
     rig.situation()
     rig.schedule(synapse(fencing(1, "n3")))
     rig.wait(1_900)
@@ -82,7 +82,7 @@ def test_the_grace_is_counted_by_all_so_that_a_new_dc_does_not_prolong_it() -> N
 def test_nodes_never_seen_are_not_shot_while_they_boot() -> None:
     rig = ControllerRig(cib_with({"dc-deadtime": "20s"}, device("f", pcmk_host_list="n1 n2 n3")))
     rig.presence(n1="online", n2="online")
-    rig.rights = msgspec.structs.replace(RIGHTS, take_over=False)
+    rig.rights = msgspec.structs.replace(RIGHTS, may_take_over=False)
     rig.situation()
     starting = operation(3, "start", "a", "n1")
     rig.schedule(synapse(fencing(1, "n3")), synapse(operation(2, "monitor", "a", "n1")), synapse(starting))
@@ -112,7 +112,7 @@ def test_without_fencing_the_absent_lapse_with_a_warning() -> None:
     assert isinstance(lapsed, entries.PeerLapsed)
     assert (lapsed.node, lapsed.boot_id, lapsed.cause) == ("n3", "boot-n3", "stonith-disabled")
     assert "fencing-disabled" in rig.codes()
-    assert rig.state.presence("n3") is Presence.LAPSED
+    assert rig.state.presence("n3") is Presence.PRESUMED_OFF
     assert len(rig.runs()) == 2
 
 
@@ -139,7 +139,7 @@ def test_without_fencing_nothing_is_computed_before_the_lapse_is_in_the_log() ->
 
 def test_without_quorum_nobody_lapses() -> None:
     rig = active(cib_with({"stonith-enabled": "false"}))
-    rig.rights = msgspec.structs.replace(RIGHTS, fence=False, take_over=False, quorate=False)
+    rig.rights = msgspec.structs.replace(RIGHTS, may_fence=False, may_take_over=False, quorate=False)
     rig.presence(n2="lost", n3="lost")
     rig.situation()
     assert rig.logged == []
@@ -214,7 +214,7 @@ def test_a_fencing_that_fails_blocks_what_waits_for_it_and_is_tried_again() -> N
 
 def test_no_right_no_fencing() -> None:
     rig = active(cib_with(resources=device("f", pcmk_host_list="n1 n2 n3")))
-    rig.rights = msgspec.structs.replace(RIGHTS, fence=False, take_over=False, quorate=False)
+    rig.rights = msgspec.structs.replace(RIGHTS, may_fence=False, may_take_over=False, quorate=False)
     rig.presence(n2="lost", n3="lost")
     rig.situation()
     rig.schedule(synapse(fencing(1, "n3")))

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import msgspec
 import pytest
 
-from quorate.core.controller.backoff import FREE_ATTEMPTS, FREE_ATTEMPTS_ANYWHERE, Backoff
+from quorate.core.controller.backoff import UNDELAYED_ATTEMPTS, UNDELAYED_CLUSTER_ATTEMPTS, ActionBackoff
 from quorate.core.controller.requests import action_request
 from quorate.model.cib.status import RC_REFUSED
 from quorate.model.entries import HistoryCleared
@@ -25,7 +25,7 @@ class Loop:
 
     def __init__(self, resource: str, **attributes: str) -> None:
         self.told: list[str] = []
-        self.pauses = Backoff(lambda action, times: self.told.append(f"{action.resource} on {action.node}"))
+        self.pauses = ActionBackoff(lambda action, times: self.told.append(f"{action.resource} on {action.node}"))
         self.now = 100 * SECOND
         self._resource, self._attributes = resource, attributes
 
@@ -69,7 +69,7 @@ def test_a_service_that_wanders_over_many_nodes_comes_to_rest() -> None:
     ]
 
 
-@pytest.mark.parametrize("resource, times", [("a", FREE_ATTEMPTS_ANYWHERE + 3), ("a:0", FREE_ATTEMPTS + 3)])
+@pytest.mark.parametrize("resource, times", [("a", UNDELAYED_CLUSTER_ATTEMPTS + 3), ("a:0", UNDELAYED_ATTEMPTS + 3)])
 def test_the_first_try_on_a_node_waits_for_nothing(resource: str, times: int) -> None:
     loop = Loop(resource, **(UNIQUE if ":" in resource else {}))
     for _ in range(times):
@@ -90,7 +90,7 @@ def test_instances_that_are_alike_do_not_wait_for_one_another() -> None:
 
 
 def test_looking_for_a_service_on_all_nodes_at_once_is_no_wandering() -> None:
-    pauses = Backoff(lambda action, times: None)
+    pauses = ActionBackoff(lambda action, times: None)
     for _ in range(2):
         for number in range(40):
             probe = operation(1, "monitor", "a", f"n{number}")
@@ -100,7 +100,7 @@ def test_looking_for_a_service_on_all_nodes_at_once_is_no_wandering() -> None:
 
 def test_after_a_change_of_the_configuration_it_is_tried_once_at_once_and_counted_on() -> None:
     loop = Loop("a")
-    for _ in range(FREE_ATTEMPTS + 3):
+    for _ in range(UNDELAYED_ATTEMPTS + 3):
         loop.begin("n1")
     assert loop.held("n1") == 7
     loop.pauses.skip_next_pauses()
@@ -115,11 +115,11 @@ def test_a_cleanup_is_about_what_it_names() -> None:
     loop = Loop("a")
     for resource in ("a", "b", "c:0"):  # so often that the pauses are as long as they get
         for node in ("n1", "n2"):
-            for _ in range(FREE_ATTEMPTS + 6):
+            for _ in range(UNDELAYED_ATTEMPTS + 6):
                 loop.begin(node, resource)
     loop.pauses.reset_counts(HistoryCleared(request="", node="n1", resource="a"))
     loop.pauses.reset_counts(HistoryCleared(request="", node=None, resource="c"))
-    for _ in range(FREE_ATTEMPTS - 1):
+    for _ in range(UNDELAYED_ATTEMPTS - 1):
         assert not loop.held("n1", "a")
         loop.begin("n1", "a")
     places = [(resource, node) for resource in ("a", "b", "c:0") for node in ("n1", "n2")]
@@ -141,9 +141,9 @@ def test_what_was_refused_on_one_node_is_not_held_up_for_it_on_another() -> None
 def test_an_agent_that_writes_to_the_configuration_while_it_runs_has_mended_nothing(writer: str, waits: bool) -> None:
     rig = ControllerRig()
     rig.all_online()
-    for _ in range(FREE_ATTEMPTS + 3):
+    for _ in range(UNDELAYED_ATTEMPTS + 3):
         rig.schedule(synapse(operation(1, "start", "a", "n1")))
-        while "a" not in [request.resource for request in rig.state.pending.values()]:
+        while "a" not in [request.resource for request in rig.state.pending_actions.values()]:
             rig.wait(500)
         rig.foreign(msgspec.structs.replace(change(), origin=writer))
         rig.result(rig.requests()[-1].key, rc=1)

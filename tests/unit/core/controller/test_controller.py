@@ -76,7 +76,7 @@ def test_a_warning_is_told_when_it_is_new() -> None:
     rig = active()
     for messages in (("a",), ("a",), ("a", "b"), (), ("a",)):
         rig.foreign(change())
-        rig.give(ev.Scheduled(key=rig.runs()[-1], graph=Graph(synapses=()), messages=messages))
+        rig.give(ev.SchedulerFinished(key=rig.runs()[-1], graph=Graph(synapses=()), messages=messages))
         rig.wait(1000)
     told = [
         effect.fields["text"] for effect in rig.effects if isinstance(effect, fx.Report) and effect.code == "scheduler"
@@ -110,7 +110,7 @@ def test_ceaseless_changes_do_not_starve_the_cluster() -> None:
 
 def test_the_right_to_take_over_disturbs_no_transition() -> None:
     rig = ControllerRig()
-    rig.rights = msgspec.structs.replace(RIGHTS, take_over=False)
+    rig.rights = msgspec.structs.replace(RIGHTS, may_take_over=False)
     rig.all_online()
     rig.schedule(synapse(operation(1, "start", "a", "n1")))
     rig.rights = RIGHTS
@@ -173,7 +173,7 @@ def test_a_date_in_the_graph_schedules_again() -> None:
 def test_a_failing_scheduler_is_tried_again_later() -> None:
     rig = ControllerRig()
     rig.all_online()
-    rig.give(ev.Scheduled(key=1, graph=None, error="boom"))
+    rig.give(ev.SchedulerFinished(key=1, graph=None, error="boom"))
     assert "scheduling-failed" in rig.codes()
     assert rig.runs() == [1]
     rig.wait(10_000)
@@ -182,19 +182,23 @@ def test_a_failing_scheduler_is_tried_again_later() -> None:
 
 def test_a_stale_answer_is_ignored() -> None:
     rig = active()
-    rig.give(ev.Scheduled(key=1, graph=Graph(synapses=(synapse(operation(1, "start", "a", "n1")),))))
+    rig.give(ev.SchedulerFinished(key=1, graph=Graph(synapses=(synapse(operation(1, "start", "a", "n1")),))))
     assert rig.requests() == []
 
 
 def test_options_are_read_from_the_configuration() -> None:
     rig = ControllerRig(cib_with({"stonith-enabled": "off", "no-quorum-policy": "freeze", "dc-deadtime": "2min"}))
     options = rig.controller.options(rig.state)
-    assert (options.stonith_enabled, options.policy, options.dc_deadtime_ms) == (False, "freeze", 120_000)
+    assert (options.stonith_enabled, options.effective_no_quorum_policy, options.dc_deadtime_ms) == (
+        False,
+        "freeze",
+        120_000,
+    )
 
 
 def test_effects_for_the_driver_only() -> None:
     rig = active()
-    assert all(not isinstance(effect, fx.Log) for effect in rig.effects)
+    assert all(not isinstance(effect, fx.SubmitEntry) for effect in rig.effects)
 
 
 def test_a_stream_of_writes_is_scheduled_for_a_few_times_a_second() -> None:

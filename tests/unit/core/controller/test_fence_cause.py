@@ -12,7 +12,7 @@ from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib
 from quorate.model.cib.failures import failed_resource
 from quorate.model.graph import Action
-from quorate.model.sentences import Said
+from quorate.model.sentences import LocalizedText
 from quorate.model.words import in_words
 from tests.build import NOW, history, live_cib, primitive
 
@@ -29,7 +29,7 @@ def fenced(root: etree._Element) -> tuple[Action, ReplicatedState]:
     return action, ReplicatedState(cib=Cib.parse(etree.tostring(root)))
 
 
-def cause(root: etree._Element, presence: Presence = Presence.ONLINE) -> Said:
+def cause(root: etree._Element, presence: Presence = Presence.ONLINE) -> LocalizedText:
     action, state = fenced(root)
     record = state.record(action.node or "")
     record.id, record.presence = 1, presence

@@ -23,7 +23,7 @@ def test_entries_in_transit_are_awaited_before_computing_anew() -> None:
     rig.all_online()
     rig.hold = True
     rig.schedule(synapse(operation(1, "start", "a", "n1")))
-    rig.rights = msgspec.structs.replace(RIGHTS, quorate=False, why=(("fence", "votes"),))
+    rig.rights = msgspec.structs.replace(RIGHTS, quorate=False, denial_reasons=(("fence", "votes"),))
     rig.situation()
     assert rig.runs() == [1]
     rig.deliver()
@@ -102,7 +102,7 @@ def test_an_executor_that_never_answers() -> None:
     result = rig.logged[-1]
     assert isinstance(result, entries.ActionResult)
     assert (result.status, result.rc, result.executor) == (2, 1, "n2")
-    assert rig.state.pending == {}
+    assert rig.state.pending_actions == {}
     assert rig.runs() == [1, 2]
 
 

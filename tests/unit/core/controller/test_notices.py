@@ -6,7 +6,7 @@ import msgspec
 
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import mark_stopped
-from quorate.core.replication.notices import Notice
+from quorate.core.replication.notices import OwedNotice
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 
@@ -138,7 +138,7 @@ def test_the_debt_travels_with_the_state_and_an_older_state_has_none() -> None:
     assert (
         again.owed_notices
         == state.owed_notices
-        == {("n2", "s"): Notice(request("promote", "n2"), (("n2", "s"), ("n3", "s")))}
+        == {("n2", "s"): OwedNotice(request("promote", "n2"), (("n2", "s"), ("n3", "s")))}
     )
     row = msgspec.msgpack.decode(state.encode())
     older = ReplicatedState.decode(msgspec.msgpack.encode(row[:6]), state.position)

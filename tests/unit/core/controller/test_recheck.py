@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from quorate.core.controller.scheduler_runs import WALL_CLOCK_POLL_NS, Recheck
+from quorate.core.controller.scheduler_runs import WALL_CLOCK_POLL_NS, RecheckSchedule
 from quorate.model.ids import SECOND
 
 WALL = 1_700_000_000
 
 
-def looks(recheck: Recheck, wall_at: dict[int, int], until: int = 4_000) -> int | None:
+def looks(recheck: RecheckSchedule, wall_at: dict[int, int], until: int = 4_000) -> int | None:
     """The second in which it is due; `wall_at`: by how much the clock is ahead from a second on."""
     now = 0
     while (
@@ -25,8 +25,8 @@ def ahead(wall_at: dict[int, int], now: int) -> int:
     return max((value for second, value in wall_at.items() if now >= second * SECOND), default=0, key=abs)
 
 
-def made(interval_ms: int = 0, date: int | None = None) -> Recheck:
-    recheck = Recheck()
+def made(interval_ms: int = 0, date: int | None = None) -> RecheckSchedule:
+    recheck = RecheckSchedule()
     recheck.begin(interval_ms, date, 0)
     return recheck
 

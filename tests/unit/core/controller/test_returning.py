@@ -116,11 +116,11 @@ def test_who_is_lost_for_good_is_not_awaited() -> None:
 def test_when_its_time_is_over_the_fencing_does_not_wait_for_the_new_plan() -> None:
     """This side got its quorum back a moment ago, and nobody tells that the moment is over."""
     rig = lost()
-    rig.rights = msgspec.structs.replace(RIGHTS, fence=False, quorate=False, take_over=False)
+    rig.rights = msgspec.structs.replace(RIGHTS, may_fence=False, quorate=False, may_take_over=False)
     rig.situation()
     assert is_awaited(rig), "without quorum nobody is fenced"
     rig.schedule()
-    rig.rights = msgspec.structs.replace(RIGHTS, take_over=False)
+    rig.rights = msgspec.structs.replace(RIGHTS, may_take_over=False)
     rig.situation()
     assert is_awaited(rig)
     rig.schedule(synapse(fencing(1, "n3")))
@@ -136,7 +136,7 @@ def test_when_somebody_has_it_fenced_all_goes_on() -> None:
     rig = lost()
     rig.situation(postponed=("n3",))
     rig.schedule(synapse(fencing(1, "n3")))
-    asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off")
+    asked = protocol.FenceNodeRequest(serial=1, request="q1", target="n3", action="off")
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, 1_700_000_000))
     assert is_fenced(rig) and not is_awaited(rig)
 

@@ -7,18 +7,18 @@ from quorate.core.corosync import messages as packets
 from quorate.core.corosync.interface import (
     CorosyncFound,
     CorosyncLost,
-    Drained,
     Effect,
     Event,
+    GroupMessageReceived,
+    GroupStreamDrained,
     JoinGroup,
     ManagerRequest,
     MembersChanged,
-    Multicast,
-    Paused,
+    MulticastResult,
+    ProcessPaused,
     QuorumChanged,
-    Received,
-    Ring,
-    Sent,
+    RingId,
+    SendMulticast,
     TimerFired,
     ToManager,
     TotemChanged,
@@ -29,7 +29,7 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId, ViewId
 from tests.rig import Rig
 
-RING = Ring(8, 1)
+RING = RingId(8, 1)
 
 
 class CorosyncRig(Rig):
@@ -52,10 +52,10 @@ class CorosyncRig(Rig):
     def carry_out(self, effect: Effect) -> None:
         if isinstance(effect, ToManager):
             self.told.append(effect.event)
-        elif isinstance(effect, Multicast):
+        elif isinstance(effect, SendMulticast):
             if self.takes:
                 self.sent.append(effect.data)
-            self._waiting.append(Sent(accepted=self.takes))
+            self._waiting.append(MulticastResult(accepted=self.takes))
 
     def does(self, *events: Event) -> list[Effect]:
         """Give these events, and then Corosync's answers to what was sent."""
@@ -68,12 +68,16 @@ class CorosyncRig(Rig):
     def back(self) -> None:
         """Everything sent comes back."""
         while self.sent:
-            self.does(Received(node=1, data=self.sent.pop(0)))
-            self.does(Drained())
+            self.does(GroupMessageReceived(node=1, data=self.sent.pop(0)))
+            self.does(GroupStreamDrained())
 
     def joins(self, *nodes: int) -> None:
-        self.does(ManagerRequest(request=group.Join(incarnation=5)))
-        self.does(MembersChanged(members=(1,), joined=(1,)), TotemChanged(ring=RING, nodes=nodes or (1,)), Drained())
+        self.does(ManagerRequest(request=group.JoinRequest(incarnation=5)))
+        self.does(
+            MembersChanged(members=(1,), joined=(1,)),
+            TotemChanged(ring=RING, nodes=nodes or (1,)),
+            GroupStreamDrained(),
+        )
 
     def views(self) -> list[group.View]:
         return [event.view for event in self.told if isinstance(event, group.ViewChanged)]
@@ -82,7 +86,7 @@ class CorosyncRig(Rig):
         return [(event.token, event.cause) for event in self.told if isinstance(event, group.SubmissionLost)]
 
 
-def quorum(ring: Ring = RING) -> QuorumChanged:
+def quorum(ring: RingId = RING) -> QuorumChanged:
     return QuorumChanged(ring=ring, nodes=(1,), quorate=True)
 
 
@@ -90,7 +94,7 @@ def test_no_view_before_quorum_has_spoken_of_the_ring() -> None:
     one = CorosyncRig()
     one.joins()
     one.back()
-    one.does(quorum(Ring(4, 1)))
+    one.does(quorum(RingId(4, 1)))
     one.back()
     assert one.views() == []
     one.does(quorum())
@@ -107,9 +111,11 @@ def test_a_corosync_that_has_just_started_is_alone_without_quorum_for_a_moment()
     one.back()
     assert one.views() == []
     one.now = SECOND // 2
-    one.does(TotemChanged(ring=Ring(12, 1), nodes=(1, 2)), QuorumChanged(ring=Ring(12, 1), nodes=(1, 2), quorate=True))
+    one.does(
+        TotemChanged(ring=RingId(12, 1), nodes=(1, 2)), QuorumChanged(ring=RingId(12, 1), nodes=(1, 2), quorate=True)
+    )
     one.back()
-    assert [(view.id, view.vetoed) for view in one.views()] == [(ViewId(12, 1, 0), False)]
+    assert [(view.id, view.is_quorum_vetoed) for view in one.views()] == [(ViewId(12, 1, 0), False)]
 
 
 def test_one_that_stays_alone_is_told_so() -> None:
@@ -119,14 +125,14 @@ def test_one_that_stays_alone_is_told_so() -> None:
     one.now = 2 * SECOND
     one.does(TimerFired(name="hold"))
     one.back()
-    assert [view.vetoed for view in one.views()] == [True]
+    assert [view.is_quorum_vetoed for view in one.views()] == [True]
 
 
 def test_a_view_waits_for_the_standing_of_every_engine() -> None:
     one = CorosyncRig()
     one.joins(1, 2)
     one.does(quorum())
-    one.does(MembersChanged(members=(1, 2), joined=(2,)), Drained())
+    one.does(MembersChanged(members=(1, 2), joined=(2,)), GroupStreamDrained())
     one.back()
     assert one.views() == []
 
@@ -136,10 +142,10 @@ def test_queued_is_not_delivered() -> None:
     one.joins()
     one.does(quorum())
     one.back()
-    one.does(ManagerRequest(request=group.Submit(token=1, payload=b"x")))
-    assert one.sent and not any(isinstance(event, group.Delivered) for event in one.told)
+    one.does(ManagerRequest(request=group.SubmitRequest(token=1, payload=b"x")))
+    assert one.sent and not any(isinstance(event, group.MessageDelivered) for event in one.told)
     one.back()
-    assert [event.token for event in one.told if isinstance(event, group.Delivered)] == [1]
+    assert [event.token for event in one.told if isinstance(event, group.MessageDelivered)] == [1]
 
 
 def test_in_a_new_ring_the_fate_of_what_was_sent_is_unknown_and_the_rest_goes_on() -> None:
@@ -147,15 +153,15 @@ def test_in_a_new_ring_the_fate_of_what_was_sent_is_unknown_and_the_rest_goes_on
     one.joins()
     one.does(quorum())
     one.back()
-    one.does(ManagerRequest(request=group.Submit(token=1, payload=b"sent")))
+    one.does(ManagerRequest(request=group.SubmitRequest(token=1, payload=b"sent")))
     former = one.sent.pop()
-    one.does(TotemChanged(ring=Ring(12, 1), nodes=(1,)))
-    one.does(ManagerRequest(request=group.Submit(token=2, payload=b"waits")))
-    one.does(Received(node=1, data=former))  # Corosync sent it in the new ring
-    one.does(quorum(Ring(12, 1)))
+    one.does(TotemChanged(ring=RingId(12, 1), nodes=(1,)))
+    one.does(ManagerRequest(request=group.SubmitRequest(token=2, payload=b"waits")))
+    one.does(GroupMessageReceived(node=1, data=former))  # Corosync sent it in the new ring
+    one.does(quorum(RingId(12, 1)))
     one.back()
     assert one.lost() == [(1, "view-change")]
-    assert [event.payload for event in one.told if isinstance(event, group.Delivered)] == [b"waits"]
+    assert [event.payload for event in one.told if isinstance(event, group.MessageDelivered)] == [b"waits"]
 
 
 def test_in_the_same_ring_it_is_sent_again() -> None:
@@ -163,13 +169,13 @@ def test_in_the_same_ring_it_is_sent_again() -> None:
     one.joins()
     one.does(quorum())
     one.back()
-    one.does(ManagerRequest(request=group.Submit(token=1, payload=b"x")))
+    one.does(ManagerRequest(request=group.SubmitRequest(token=1, payload=b"x")))
     former = one.sent.pop()
-    one.does(MembersChanged(members=(1, 2), joined=(2,)), Received(node=1, data=former))
-    one.does(MembersChanged(members=(1,), left=(2,)), Drained())
+    one.does(MembersChanged(members=(1, 2), joined=(2,)), GroupMessageReceived(node=1, data=former))
+    one.does(MembersChanged(members=(1,), left=(2,)), GroupStreamDrained())
     one.back()
     assert one.lost() == [] and one.views()[-1].id.minor == one.views()[-2].id.minor + 1
-    assert [event.token for event in one.told if isinstance(event, group.Delivered)] == [1]
+    assert [event.token for event in one.told if isinstance(event, group.MessageDelivered)] == [1]
 
 
 def test_try_again_is_tried_again_later_and_longer() -> None:
@@ -191,10 +197,10 @@ def test_corosyncs_death_is_told_and_begins_anew() -> None:
     one.joins()
     one.does(quorum())
     one.back()
-    one.does(ManagerRequest(request=group.Submit(token=1, payload=b"x")))
+    one.does(ManagerRequest(request=group.SubmitRequest(token=1, payload=b"x")))
     one.does(CorosyncLost(cause="gone"))
-    assert one.lost() == [(1, "view-change")] and isinstance(one.told[-1], group.EngineGone)
-    one.does(ManagerRequest(request=group.Submit(token=2, payload=b"y")))
+    assert one.lost() == [(1, "view-change")] and isinstance(one.told[-1], group.EngineDied)
+    one.does(ManagerRequest(request=group.SubmitRequest(token=2, payload=b"y")))
     assert one.lost()[-1] == (2, "left")
     assert any(isinstance(effect, JoinGroup) for effect in one.does(CorosyncFound()))
 
@@ -206,7 +212,7 @@ def test_who_slept_does_not_believe_that_the_others_are_gone() -> None:
     one.back()
     assert one.views()[-1].nodes == (1, 2)
     one.now = 9 * SECOND
-    one.does(Paused(gap_ms=5000), TotemChanged(ring=Ring(12, 1), nodes=(1,)), quorum(Ring(12, 1)))
+    one.does(ProcessPaused(gap_ms=5000), TotemChanged(ring=RingId(12, 1), nodes=(1,)), quorum(RingId(12, 1)))
     one.back()
     assert len(one.views()) == 1
     one.now += 3 * SECOND
@@ -221,17 +227,17 @@ def test_a_gap_in_the_stream_is_noticed() -> None:
     one.does(quorum())
     one.back()
     view = one.views()[-1].id
-    lost = packets.encode(packets.Data(view, 2, (packets.SubmissionPiece(2, True, b"second"),)))
-    one.does(Received(node=1, data=lost), Drained())
+    lost = packets.encode(packets.SubmissionPacket(view, 2, (packets.SubmissionPiece(2, True, b"second"),)))
+    one.does(GroupMessageReceived(node=1, data=lost), GroupStreamDrained())
     one.back()
-    assert not any(isinstance(event, group.Delivered) for event in one.told)
+    assert not any(isinstance(event, group.MessageDelivered) for event in one.told)
     assert one.views()[-1].id > view
 
 
 def test_garbage_is_survived() -> None:
     one = CorosyncRig()
     one.joins()
-    one.does(quorum(), Received(node=7, data=b"\xff\x00nonsense"))
+    one.does(quorum(), GroupMessageReceived(node=7, data=b"\xff\x00nonsense"))
     one.back()
     assert one.views()
 
@@ -258,10 +264,10 @@ def test_votequorums_no_is_a_veto_in_the_view() -> None:
     one.joins()
     one.does(quorum())
     one.back()
-    assert not one.views()[-1].vetoed
+    assert not one.views()[-1].is_quorum_vetoed
     one.does(QuorumChanged(ring=RING, nodes=(1,), quorate=False))
     one.back()
-    assert one.views()[-1].vetoed
+    assert one.views()[-1].is_quorum_vetoed
     one.does(quorum())
     one.back()
-    assert not one.views()[-1].vetoed and len(one.views()) == 3
+    assert not one.views()[-1].is_quorum_vetoed and len(one.views()) == 3

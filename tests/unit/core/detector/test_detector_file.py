@@ -15,11 +15,11 @@ from quorate.cli import detect as command
 from quorate.cli.detect import detect
 from quorate.core.detector import (
     AddressObservation,
+    ClusterObservation,
+    ExpectedNodeRole,
     NodeObservation,
-    Observation,
+    ProbeAnswer,
     ProbeFailure,
-    Role,
-    Truth,
     check_observation,
 )
 from quorate.host.detector import report
@@ -98,18 +98,22 @@ def test_a_file_that_cannot_be_used_is_unknown_not_well(tmp_path: Path, content:
     assert done.return_value == 3 and sentence in done.output and "Traceback" not in done.output
 
 
-def seen() -> Observation:
-    return Observation(
+def seen() -> ClusterObservation:
+    return ClusterObservation(
         nodes=(
             NodeObservation(
                 name="n1",
-                role=Role.PRIMARY,
-                alive=Truth.YES,
+                role=ExpectedNodeRole.PRIMARY,
+                alive=ProbeAnswer.YES,
                 macs=frozenset({"52:54:00:00:00:01"}),
-                services={"web": Truth.YES},
+                services={"web": ProbeAnswer.YES},
             ),
             NodeObservation(
-                name="n2", role=Role.STANDBY, alive=Truth.UNKNOWN, macs=frozenset({"52:54:00:00:00:02"}), dc="n2"
+                name="n2",
+                role=ExpectedNodeRole.STANDBY,
+                alive=ProbeAnswer.UNKNOWN,
+                macs=frozenset({"52:54:00:00:00:02"}),
+                dc="n2",
             ),
         ),
         addresses=(AddressObservation(address="192.0.2.100", macs=frozenset({"52:54:00:00:00:02"})),),
@@ -136,7 +140,7 @@ class Looks:
     """Stands for the looker: sees whether the primary's service lives while the standby holds the address (None: all well),
     one after the other; then the command is to end."""
 
-    def __init__(self, *web: Truth | None) -> None:
+    def __init__(self, *web: ProbeAnswer | None) -> None:
         self._web = list(web)
 
     async def run_round(self) -> ProbeRound:
@@ -144,10 +148,10 @@ class Looks:
         if not self._web:
             os.kill(os.getpid(), signal.SIGTERM)
         there = seen()
-        services = {"web": web or Truth.YES}
+        services = {"web": web or ProbeAnswer.YES}
         nodes = (msgspec.structs.replace(there.nodes[0], services=services), there.nodes[1])
         addresses = there.addresses if web is not None else ()
-        return ProbeRound(observation=Observation(nodes=nodes, addresses=addresses), mismatches=())
+        return ProbeRound(observation=ClusterObservation(nodes=nodes, addresses=addresses), mismatches=())
 
 
 def run(monkeypatch: pytest.MonkeyPatch, path: Path, looks: Looks, *more: str) -> tuple[int, list[str]]:
@@ -159,14 +163,14 @@ def run(monkeypatch: pytest.MonkeyPatch, path: Path, looks: Looks, *more: str) -
 
 
 def test_between_two_troubles_nothing_is_all_well(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    looks = Looks(*[Truth.YES] * 3, *[Truth.NO] * 3, *[None] * 3)
+    looks = Looks(*[ProbeAnswer.YES] * 3, *[ProbeAnswer.NO] * 3, *[None] * 3)
     assert run(monkeypatch, tmp_path / "x", looks, "--watch") == (0, ["CRITICAL", "WARNING", "OK"])
 
 
 def test_one_run_tells_what_it_has_seen_though_it_changes_all_the_time(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    assert run(monkeypatch, tmp_path / "x", Looks(*[Truth.YES, Truth.NO] * 3)) == (2, ["CRITICAL"])
+    assert run(monkeypatch, tmp_path / "x", Looks(*[ProbeAnswer.YES, ProbeAnswer.NO] * 3)) == (2, ["CRITICAL"])
 
 
 def test_what_nodes_say_is_read_with_care() -> None:

@@ -8,32 +8,34 @@ import pytest
 
 from quorate.core.detector import (
     AddressObservation,
+    ClusterObservation,
     DetectorFinding,
+    ExpectedNodeRole,
     FindingDebouncer,
     NodeObservation,
-    Observation,
     PluginState,
+    ProbeAnswer,
     ProbeFailure,
-    Role,
-    Truth,
     check_observation,
     worst_state,
 )
 
 VIP = "192.0.2.100"
-YES, NO, UNKNOWN = Truth.YES, Truth.NO, Truth.UNKNOWN
+YES, NO, UNKNOWN = ProbeAnswer.YES, ProbeAnswer.NO, ProbeAnswer.UNKNOWN
 MAC1, MAC2, STRANGER = "52:54:00:00:00:01", "52:54:00:00:00:02", "52:54:00:00:00:99"
 
 
-def node(name: str, role: Role, mac: str, *, alive: Truth = YES, web: Truth = YES, **more: object) -> NodeObservation:
+def node(
+    name: str, role: ExpectedNodeRole, mac: str, *, alive: ProbeAnswer = YES, web: ProbeAnswer = YES, **more: object
+) -> NodeObservation:
     return NodeObservation(name=name, role=role, alive=alive, macs=frozenset({mac}), services={"web": web}, **more)  # type: ignore[arg-type]
 
 
 def codes(*macs: str, first: dict[str, object] | None = None, second: dict[str, object] | None = None) -> list[str]:
-    seen = Observation(
+    seen = ClusterObservation(
         nodes=(
-            node("n1", Role.PRIMARY, MAC1, **(first or {})),  # type: ignore[arg-type]
-            node("n2", Role.STANDBY, MAC2, **(second or {})),  # type: ignore[arg-type]
+            node("n1", ExpectedNodeRole.PRIMARY, MAC1, **(first or {})),  # type: ignore[arg-type]
+            node("n2", ExpectedNodeRole.STANDBY, MAC2, **(second or {})),  # type: ignore[arg-type]
         ),
         addresses=(AddressObservation(address=VIP, macs=frozenset(macs)),),
     )
@@ -73,8 +75,8 @@ def test_a_virtual_mac_is_no_stranger_and_does_not_say_who_holds_the_address() -
 
 
 def test_two_cards_of_one_machine_are_no_duplicate() -> None:
-    both = NodeObservation(name="n1", role=Role.PRIMARY, alive=YES, macs=frozenset({MAC1, MAC2}))
-    seen = Observation(nodes=(both,), addresses=(AddressObservation(address=VIP, macs=frozenset({MAC1, MAC2})),))
+    both = NodeObservation(name="n1", role=ExpectedNodeRole.PRIMARY, alive=YES, macs=frozenset({MAC1, MAC2}))
+    seen = ClusterObservation(nodes=(both,), addresses=(AddressObservation(address=VIP, macs=frozenset({MAC1, MAC2})),))
     assert check_observation(seen) == ()
 
 
@@ -82,12 +84,12 @@ def test_nobody_holds_it_when_nobody_answers_or_all_say_so() -> None:
     assert codes() == ["nobody-holds"]
     both = {"holds": {VIP: NO}}
     unasked = AddressObservation(address=VIP, was_probed=False)
-    all_say = Observation(
-        nodes=(node("n1", Role.PRIMARY, MAC1, **both), node("n2", Role.STANDBY, MAC2, **both)),  # type: ignore[arg-type]
+    all_say = ClusterObservation(
+        nodes=(node("n1", ExpectedNodeRole.PRIMARY, MAC1, **both), node("n2", ExpectedNodeRole.STANDBY, MAC2, **both)),  # type: ignore[arg-type]
         addresses=(unasked,),
     )
     assert [finding.code for finding in check_observation(all_say)] == ["nobody-holds"]
-    nobody_said = Observation(nodes=(node("n1", Role.PRIMARY, MAC1),), addresses=(unasked,))
+    nobody_said = ClusterObservation(nodes=(node("n1", ExpectedNodeRole.PRIMARY, MAC1),), addresses=(unasked,))
     assert check_observation(nobody_said) == ()
 
 
@@ -101,16 +103,16 @@ def test_two_dcs_and_two_holders_of_a_lock() -> None:
 
 
 def test_a_look_that_failed_is_never_all_well() -> None:
-    seen = Observation(nodes=(), addresses=(), failures=(ProbeFailure(subject="n1", problem="no"),))
+    seen = ClusterObservation(nodes=(), addresses=(), failures=(ProbeFailure(subject="n1", problem="no"),))
     assert worst_state(check_observation(seen)) is PluginState.UNKNOWN
 
 
 def test_an_address_may_have_its_own_primary() -> None:
-    nodes = (node("n1", Role.ANY, MAC1), node("n2", Role.ANY, MAC2))
+    nodes = (node("n1", ExpectedNodeRole.ANY, MAC1), node("n2", ExpectedNodeRole.ANY, MAC2))
     there = AddressObservation(address=VIP, macs=frozenset({MAC2}), primary="n1")
-    assert [f.code for f in check_observation(Observation(nodes=nodes, addresses=(there,)))] == ["split-brain"]
+    assert [f.code for f in check_observation(ClusterObservation(nodes=nodes, addresses=(there,)))] == ["split-brain"]
     free = AddressObservation(address=VIP, macs=frozenset({MAC2}))
-    assert check_observation(Observation(nodes=nodes, addresses=(free,))) == ()
+    assert check_observation(ClusterObservation(nodes=nodes, addresses=(free,))) == ()
 
 
 def test_every_combination_of_two_nodes() -> None:
@@ -154,7 +156,7 @@ def test_what_is_told_changes_when_it_is_confirmed(
     confirmation = FindingDebouncer(2)
     for findings in looks:
         confirmation.add_round(findings)
-    assert (list(confirmation.confirmed_findings), confirmation.is_waiting) == (told, is_waiting)
+    assert (list(confirmation.confirmed_findings), confirmation.needs_another_round) == (told, is_waiting)
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.detector.keepalived import check_configurations, primaries
+from quorate.core.detector.keepalived import check_configurations, primary_nodes_by_address
 from quorate.model.files.keepalived import IncludeReader, KeepalivedConf, parse
 from quorate.model.sentences import say
 from quorate.model.words import in_words
@@ -71,7 +71,7 @@ def test_an_instance_is_read_whole() -> None:
 )
 def test_what_cannot_be_read_is_told_with_its_line(text: str, line: int, what: str) -> None:
     problems = parse(text).problems
-    assert any(problem.line == line and what in in_words(problem.what) for problem in problems), problems
+    assert any(problem.line == line and what in in_words(problem.message) for problem in problems), problems
 
 
 FILES = {
@@ -105,7 +105,7 @@ def test_a_mistake_in_an_included_file_names_that_file() -> None:
 def test_an_include_that_cannot_be_followed_is_told() -> None:
     def problems(text: str, include: IncludeReader | None = included) -> list[str]:
         return [
-            in_words(problem.what).partition(":")[0] for problem in parse(text, file="top", include=include).problems
+            in_words(problem.message).partition(":")[0] for problem in parse(text, file="top", include=include).problems
         ]
 
     assert problems("include circle") == ["circle is nested too deeply"]
@@ -165,8 +165,8 @@ def test_no_secret_is_shown() -> None:
 
 def test_who_should_hold_an_address_has_the_highest_priority() -> None:
     configurations: dict[str, KeepalivedConf] = {"n1": parse(FILE, "n1"), "n2": parse(FILE, "n2")}
-    assert primaries(configurations) == {"192.0.2.100": "n1", "2001:db8::100": "n1"}
-    assert primaries({name: parse(FILE, "n1") for name in ("n1", "n2")})["192.0.2.100"] == ""
+    assert primary_nodes_by_address(configurations) == {"192.0.2.100": "n1", "2001:db8::100": "n1"}
+    assert primary_nodes_by_address({name: parse(FILE, "n1") for name in ("n1", "n2")})["192.0.2.100"] == ""
 
 
 @pytest.mark.parametrize(
@@ -180,7 +180,7 @@ def test_who_should_hold_an_address_has_the_highest_priority() -> None:
 )
 def test_who_does_not_take_an_address_back_need_not_hold_it(state: str, keeps: str, primary: str) -> None:
     first = parse(FILE.replace("state MASTER", f"state {state}\n{keeps}"), "n1")
-    assert primaries({"n1": first, "n2": parse(FILE, "n2")})["192.0.2.100"] == primary
+    assert primary_nodes_by_address({"n1": first, "n2": parse(FILE, "n2")})["192.0.2.100"] == primary
 
 
 def in_instance(*lines: str) -> KeepalivedConf:
@@ -223,7 +223,9 @@ def test_comments_quotes_and_definitions_as_keepalived_reads_them(line: str, fie
 )
 def test_what_keepalived_takes_otherwise_than_it_was_meant(lines: list[str], what: str, state: str) -> None:
     read = in_instance(*lines)
-    assert [what in in_words(problem.what) for problem in read.problems] == [True] and read.instances[0].state == state
+    assert [what in in_words(problem.message) for problem in read.problems] == [True] and read.instances[
+        0
+    ].state == state
 
 
 def test_a_file_from_another_editor() -> None:
@@ -232,9 +234,9 @@ def test_a_file_from_another_editor() -> None:
         == 51
     )
     marked = parse("\ufeffvrrp_instance a {\nvirtual_router_id 7\n}\n")
-    assert marked.problems[0].what == say("vrrp.marked") and marked.instances == ()
+    assert marked.problems[0].message == say("vrrp.marked") and marked.instances == ()
     wide = parse(FILE.encode("utf-16").decode(errors="replace"))
-    assert wide.problems[0].what == say("vrrp.no-utf8") and wide.instances == ()
+    assert wide.problems[0].message == say("vrrp.no-utf8") and wide.instances == ()
 
 
 def test_the_global_version_counts_for_instances_above_it() -> None:
@@ -248,12 +250,12 @@ def test_the_global_version_counts_for_instances_above_it() -> None:
 
 def test_a_space_that_is_none_is_named() -> None:
     read = in_instance("priority\u00a0150")
-    assert [problem.what.code for problem in read.problems] == ["vrrp.unseen"] and read.instances[0].priority == 100
+    assert [problem.message.code for problem in read.problems] == ["vrrp.unseen"] and read.instances[0].priority == 100
 
 
 def test_definitions_of_definitions_have_an_end() -> None:
     read = parse("$A=$A$A x\n$B=" + "y" * 60_000 + "\n$A\n" + "$B\n" * 100_000)
-    assert read.problems[-1].what.code == "vrrp.too-long"
+    assert read.problems[-1].message.code == "vrrp.too-long"
 
 
 def test_a_file_without_an_instance_is_told() -> None:
@@ -296,10 +298,10 @@ def test_repeated_lines_inside_a_block_and_in_each_other() -> None:
 
 def test_repetitions_in_repetitions_have_an_end() -> None:
     read = parse("~SEQ(A,1)" * 3_000 + " x\n" + FILE, "n1")
-    assert read.problems[0].what.code == "vrrp.no-sequence" and read.instances[0].router_id == 51
+    assert read.problems[0].message.code == "vrrp.no-sequence" and read.instances[0].router_id == 51
 
 
 def test_repeated_lines_have_an_end() -> None:
-    assert parse("~SEQ(A, 999999999) ~SEQ(B, 999999999) x\n").problems[-1].what.code == "vrrp.too-long"
+    assert parse("~SEQ(A, 999999999) ~SEQ(B, 999999999) x\n").problems[-1].message.code == "vrrp.too-long"
     for wrong in ("~SEQ(A) x", "~SEQ(A, 1, 0, 5) x", "~SEQ(A, b) x", "~LST({A, B}, 1) x"):
-        assert [each.what.code for each in parse(wrong).problems] == ["vrrp.no-sequence"]
+        assert [each.message.code for each in parse(wrong).problems] == ["vrrp.no-sequence"]

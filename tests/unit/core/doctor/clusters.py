@@ -6,7 +6,7 @@ import re
 
 import msgspec
 
-from quorate.core.doctor import Diagnosis, Facts, Running, examine
+from quorate.core.doctor import DoctorDiagnosis, DoctorFacts, RunningClusterFacts, examine_cluster
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
@@ -124,7 +124,14 @@ def tried(**nodes: FencingAttempts) -> dict[str, FencingAttempts]:
 def status(**changes: object) -> protocol.StatusReply:
     nodes = tuple(
         protocol.NodeInfo(
-            id=number, name=f"n{number}", in_view=True, manager=True, synced=True, boot_id="", feature_set="", votes=1
+            id=number,
+            name=f"n{number}",
+            in_view=True,
+            has_manager=True,
+            synced=True,
+            boot_id="",
+            feature_set="",
+            votes=1,
         )
         for number in (1, 2)
     )
@@ -138,21 +145,21 @@ def status(**changes: object) -> protocol.StatusReply:
     return protocol.StatusReply(**values)
 
 
-def facts(text: str = SETTINGS, configuration: Cib | None = None, **changes: object) -> Facts:
+def facts(text: str = SETTINGS, configuration: Cib | None = None, **changes: object) -> DoctorFacts:
     """Sound, but for what is given."""
-    found = Facts(
+    found = DoctorFacts(
         settings=Settings.parse(text, "quorate.toml"),
         cib=configuration or pair_cib(POWER, WEB, status=started("power")),
         now=NOW,
         fencing_attempts=tried(),
-        running=Running(status=status()),
+        running_cluster=RunningClusterFacts(status=status()),
     )
     return msgspec.structs.replace(found, **changes)  # type: ignore[arg-type]
 
 
-def codes(given: Facts) -> list[str]:
+def codes(given: DoctorFacts) -> list[str]:
     return [finding.code for finding in diagnosed(given).findings]
 
 
-def diagnosed(given: Facts) -> Diagnosis:
-    return examine(given)
+def diagnosed(given: DoctorFacts) -> DoctorDiagnosis:
+    return examine_cluster(given)

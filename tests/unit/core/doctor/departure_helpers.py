@@ -51,7 +51,7 @@ def status(count: int = 4, up: tuple[str, ...] = NAMES, *, granted: int = 0, arb
             id=number,
             name=name,
             in_view=name in up,
-            manager=name in up,
+            has_manager=name in up,
             synced=name in up,
             boot_id="b",
             feature_set="3",
@@ -59,5 +59,5 @@ def status(count: int = 4, up: tuple[str, ...] = NAMES, *, granted: int = 0, arb
         )
         for number, name in enumerate(NAMES[:count], start=1)
     )
-    here = sum(node.manager for node in nodes) + granted
+    here = sum(node.has_manager for node in nodes) + granted
     return protocol.StatusReply(serial=1, nodes=nodes, quorate=True, votes=here, expected_votes=count + arbiters)

@@ -6,10 +6,10 @@ import pytest
 
 from quorate.core.doctor.dependencies import (
     DeviceDependency,
-    EarlyStart,
+    StartBeforeMount,
+    dependency_findings,
     device_dependencies,
     find_early_starts,
-    findings,
 )
 
 from .bonds_helpers import colocation, heartbeat, order
@@ -46,8 +46,8 @@ def test_a_service_needs_no_fence_device(constraint: str, by: str) -> None:
 
 def test_a_device_in_a_group_stops_what_comes_after_it() -> None:
     configuration = pair_cib(f'<group id="g">{POWER}{VM}{service("web")}</group>', status=started("power"))
-    (finding,) = findings(facts(configuration=configuration))
-    assert (finding.code, finding.lines) == ("bound-to-device", ("crm configure edit",))
+    (finding,) = dependency_findings(facts(configuration=configuration))
+    assert (finding.code, finding.remedy_lines) == ("bound-to-device", ("crm configure edit",))
 
 
 DATA = heartbeat("fs", "Filesystem", device="/dev/drbd0", directory="/srv/db/")
@@ -70,18 +70,18 @@ MYSQL = heartbeat("db", "mysql", datadir="/srv/db/mysql", config="/etc/my.cnf")
 )
 def test_data_on_a_file_system_wait_until_it_is_mounted(resources: str, constraints: str, early: bool) -> None:
     found = find_early_starts(pair_cib(POWER, resources, constraints=constraints))
-    assert found == ((EarlyStart(service="db", disk="fs", path="/srv/db/mysql"),) if early else ())
+    assert found == ((StartBeforeMount(service="db", mount_resource="fs", path="/srv/db/mysql"),) if early else ())
 
 
 def test_a_file_system_within_another_one_waits_for_it_and_data_for_the_nearest() -> None:
     inner = heartbeat("inner", "Filesystem", device="/dev/sdb", directory="/srv/db/mysql")
     assert find_early_starts(pair_cib(DATA, inner, MYSQL)) == (
-        EarlyStart(service="inner", disk="fs", path="/srv/db/mysql"),
-        EarlyStart(service="db", disk="inner", path="/srv/db/mysql"),
+        StartBeforeMount(service="inner", mount_resource="fs", path="/srv/db/mysql"),
+        StartBeforeMount(service="db", mount_resource="inner", path="/srv/db/mysql"),
     )
 
 
 def test_the_remedy_orders_the_groups() -> None:
     configuration = pair_cib(POWER, f'<group id="disks">{DATA}</group>', MYSQL, status=started("power"))
-    (finding,) = findings(facts(configuration=configuration))
-    assert finding.lines == ("crm configure order disks-then-db Mandatory: disks db",)
+    (finding,) = dependency_findings(facts(configuration=configuration))
+    assert finding.remedy_lines == ("crm configure order disks-then-db Mandatory: disks db",)

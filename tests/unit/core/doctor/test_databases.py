@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.doctor.dependencies import data_left_behind, databases_with_local_data
+from quorate.core.doctor.dependencies import databases_with_local_data, local_data_findings
 from quorate.core.doctor.primitives import all_primitives
 
 from .bonds_helpers import colocation, heartbeat, order
@@ -40,4 +40,4 @@ PROMOTABLE = '<meta_attributes id="c-m"><nvpair id="c-p" name="promotable" value
 def test_a_database_needs_its_data_where_it_runs(resources: str, constraints: str, found: bool) -> None:
     configuration = pair_cib(resources, constraints=constraints)
     assert databases_with_local_data(configuration, all_primitives(configuration)) == (("db",) if found else ())
-    assert [each.code for each in data_left_behind(facts(configuration=configuration))] == ["data-stays"] * found
+    assert [each.code for each in local_data_findings(facts(configuration=configuration))] == ["data-stays"] * found

@@ -20,7 +20,7 @@ WEB, DB = ("web", "n1"), ("db", "n4")
 
 def test_one_of_a_healthy_cluster_costs_nothing() -> None:
     cost = impact_of_leaving(running(WEB, DB), status(), Settings.parse(FOUR, "f"), ["n1"], NOW)
-    assert cost.is_harmless and cost.members == 3
+    assert cost.is_harmless and cost.remaining_members == 3
 
 
 @pytest.mark.parametrize("text", [FOUR, None])
@@ -60,7 +60,7 @@ def test_an_arbiters_vote_counts() -> None:
 def asked(**last: str) -> protocol.StatusReply:
     """Two nodes that are up, and lock services that have granted nothing yet; `last`: what each has said when it was looked at."""
     arbiters = tuple(
-        protocol.ArbiterState(name=name, kind="lock", granted=False, last=word) for name, word in last.items()
+        protocol.ArbiterState(name=name, kind="lock", granted=False, last_verdict=word) for name, word in last.items()
     )
     return msgspec.structs.replace(status(2, arbiters=len(arbiters)), arbiters=arbiters)
 
@@ -70,7 +70,7 @@ def test_a_free_arbiter_gives_its_vote_to_who_is_left(last: str) -> None:
     settings, cib = Settings.parse(SETTINGS.replace("two_node = true", "") + LOCK, "f"), running(WEB, count=2)
     for chosen in (settings, None):  # None: a user who may not read the file
         cost = impact_of_leaving(cib, asked(office=last), chosen, ["n1"], NOW)
-        assert cost.is_harmless and cost.arbiters == ("office",)
+        assert cost.is_harmless and cost.needed_arbiters == ("office",)
         assert in_words(cost.message) == "after this 1 of 2 nodes is left; quorum is kept with the vote of office"
 
 
@@ -78,7 +78,9 @@ def test_a_free_arbiter_gives_its_vote_to_who_is_left(last: str) -> None:
 def test_an_arbiter_that_does_not_help_keeps_no_quorum(last: str, silent: tuple[str, ...]) -> None:
     settings, cib = Settings.parse(SETTINGS.replace("two_node = true", "") + LOCK, "f"), running(WEB, count=2)
     cost = impact_of_leaving(cib, asked(office=last), settings, ["n1"], NOW, silent_arbiters=silent)
-    assert in_words(cost.message) == "after this 1 of 2 nodes is left: no quorum; web stops" and not cost.arbiters
+    assert (
+        in_words(cost.message) == "after this 1 of 2 nodes is left: no quorum; web stops" and not cost.needed_arbiters
+    )
 
 
 def test_an_arbiter_that_nobody_needs_is_not_named() -> None:
@@ -86,13 +88,13 @@ def test_an_arbiter_that_nobody_needs_is_not_named() -> None:
     cost = impact_of_leaving(
         cib, msgspec.structs.replace(status(arbiters=1), arbiters=asked(office="free").arbiters), settings, ["n2"], NOW
     )
-    assert cost.is_harmless and not cost.arbiters
+    assert cost.is_harmless and not cost.needed_arbiters
 
 
 def test_a_service_that_only_one_node_may_run() -> None:
     bans = "".join(f'<rsc_location id="b{n}" rsc="web" node="n{n}" score="-INFINITY"/>' for n in (2, 3, 4))
     cib = running(WEB, DB, constraints=bans)
-    assert impact_of_leaving(cib, status(), Settings.parse(FOUR, "f"), ["n1"], NOW).losses == say(
+    assert impact_of_leaving(cib, status(), Settings.parse(FOUR, "f"), ["n1"], NOW).losses_message == say(
         "doctor.services-stop", services=("web",)
     )
     assert services_lost_by_standby(cib, ["n1"], NOW) == ("web",)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.model.sentences import say
-from quorate.model.state.drills import Drill, DrillRecord, ReadinessProblem, ServiceCheck
+from quorate.model.state.drills import Drill, DrillRecord, ReadinessProblem, ServiceReadinessCheck
 from quorate.model.words import in_words
 
 from .clusters import DAY, NOW, codes, diagnosed, facts
@@ -14,9 +14,12 @@ LACK = ReadinessProblem(
 
 
 def record(*, checked_at: int = NOW, drilled_at: int = NOW, service: str = "web", outcome: str = "done") -> DrillRecord:
-    drill = Drill(id="d", service=service, at=drilled_at, user="root", is_hard=False, version="0.1.0", outcome=outcome)
+    drill = Drill(
+        id="d", service=service, at=drilled_at, user="root", cuts_power=False, cib_version="0.1.0", outcome=outcome
+    )
     return DrillRecord(
-        checks=(ServiceCheck(service=service, at=checked_at, nodes=("n1", "n2"), problems=(LACK,)),), drills=(drill,)
+        checks=(ServiceReadinessCheck(service=service, checked_at=checked_at, nodes=("n1", "n2"), problems=(LACK,)),),
+        drills=(drill,),
     )
 
 

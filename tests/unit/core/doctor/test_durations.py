@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.doctor import examine
+from quorate.core.doctor import examine_cluster
 from quorate.core.doctor.operation_timeouts import timeout_mismatches
 from quorate.model.cib import Cib
 from quorate.model.state.durations import (
@@ -12,7 +12,7 @@ from quorate.model.state.durations import (
     action_key,
     encode_durations,
     merge_durations,
-    parse,
+    parse_durations,
     with_run,
     with_timeout,
 )
@@ -78,18 +78,20 @@ def test_a_time_out_of_a_template_is_changed_there() -> None:
     took |= {action_key(name, "start"): ActionStats(runs=9, longest_ms=19_000) for name in ("one", "two")}
     took |= {action_key("one", "monitor", 60_000): ActionStats(runs=900, longest_ms=900)}
     (finding,) = (
-        each for each in examine(facts(configuration=cib, durations=took)).findings if each.code == "timeout-short"
+        each
+        for each in examine_cluster(facts(configuration=cib, durations=took)).findings
+        if each.code == "timeout-short"
     )
-    assert finding.lines == (
+    assert finding.remedy_lines == (
         "crm configure set one.start.timeout 60s",
         "crm configure set base.monitor.10s.timeout 60s",
         "crm configure set two.start.timeout 60s",
     )
-    assert [each.fix_command for each in timeout_mismatches(cib, took) if not each.is_short] == [
+    assert [each.fix_command for each in timeout_mismatches(cib, took) if not each.is_too_short] == [
         "crm configure set base.monitor.60s.timeout 90s"
     ]
     took |= {action_key("two", "monitor", 60_000): ActionStats(runs=900, longest_ms=900_000)}  # it needs the long time
-    assert [each for each in timeout_mismatches(cib, took) if not each.is_short] == []
+    assert [each for each in timeout_mismatches(cib, took) if not each.is_too_short] == []
 
 
 def test_the_doctor_says_it_with_the_commands() -> None:
@@ -97,8 +99,8 @@ def test_the_doctor_says_it_with_the_commands() -> None:
         action_key("db", "stop"): ActionStats(runs=1, longest_ms=15_000),
         action_key("db", "monitor", 60_000): ActionStats(runs=99, longest_ms=10),
     }
-    found = examine(facts(configuration=Cib.parse(DOCUMENT.encode()), durations=took)).findings
-    assert {each.code: each.lines for each in found if each.code.startswith("timeout-")} == {
+    found = examine_cluster(facts(configuration=Cib.parse(DOCUMENT.encode()), durations=took)).findings
+    assert {each.code: each.remedy_lines for each in found if each.code.startswith("timeout-")} == {
         "timeout-short": ("crm configure set db.stop.timeout 60s",),
         "timeout-long": ("crm configure set db.monitor.60s.timeout 60s",),
     }
@@ -108,15 +110,15 @@ def test_what_is_kept_of_many_runs() -> None:
     took = ActionStats()
     for ms, day in ((500, 0), (900, 1), (700, 2)):
         took = with_run(took, ms, day * 86_400)
-    assert took == ActionStats(runs=3, longest_ms=900, at=86_400)
+    assert took == ActionStats(runs=3, longest_ms=900, longest_at=86_400)
     assert with_run(took, 100, 92 * 86_400).longest_ms == 100  # a longest run of three months ago counts no more
     assert with_timeout(with_timeout(took, 20_000), 10_000) == ActionStats(
-        runs=3, longest_ms=900, at=86_400, timeouts=2, longest_timeout_ms=20_000
+        runs=3, longest_ms=900, longest_at=86_400, timeouts=2, longest_timeout_ms=20_000
     )
 
 
 def test_the_file_of_durations_is_read_back_and_merged() -> None:
-    found = {action_key("db", "start"): ActionStats(runs=1, longest_ms=5, at=7)}
-    assert parse(encode_durations(found)) == found
-    assert parse(b"?") == parse(b"[]") == {}
-    assert merge_durations(found, found) == {action_key("db", "start"): ActionStats(runs=2, longest_ms=5, at=7)}
+    found = {action_key("db", "start"): ActionStats(runs=1, longest_ms=5, longest_at=7)}
+    assert parse_durations(encode_durations(found)) == found
+    assert parse_durations(b"?") == parse_durations(b"[]") == {}
+    assert merge_durations(found, found) == {action_key("db", "start"): ActionStats(runs=2, longest_ms=5, longest_at=7)}

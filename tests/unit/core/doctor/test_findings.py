@@ -6,17 +6,17 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.core.doctor import (
-    CODES,
-    Facts,
+    FINDING_CODES,
+    DoctorFacts,
     MachineFacts,
     MachineProblem,
     NetworkInterface,
-    Peer,
-    Running,
+    PeerFacts,
+    RunningClusterFacts,
     Severity,
     dependencies,
     disk_space_problem,
-    examine,
+    examine_cluster,
     live,
     operation_timeouts,
     outages,
@@ -60,23 +60,25 @@ U, W, A, B = Severity.UNSAFE, Severity.WARNING, Severity.ADVICE, Severity.BROKEN
 
 
 def machine(code: str, *, fatal: bool = False) -> MachineFacts:
-    return MachineFacts(problems=(MachineProblem(code=code, place="here", text="it is broken; mend it", fatal=fatal),))
+    return MachineFacts(
+        problems=(MachineProblem(code=code, place="here", text="it is broken; mend it", is_fatal=fatal),)
+    )
 
 
 def cards(one: str, other: str, carrier: str = "eth0") -> MachineFacts:
     own = {
-        "10.0.0.1": NetworkInterface(interface="a", network=one, carrier="eth0"),
-        "10.0.1.1": NetworkInterface(interface="b", network=other, carrier=carrier),
+        "10.0.0.1": NetworkInterface(interface="a", network=one, underlying_nic="eth0"),
+        "10.0.1.1": NetworkInterface(interface="b", network=other, underlying_nic=carrier),
     }
     return MachineFacts(interfaces=own)
 
 
-def running(**changes: object) -> Running:
-    return Running(status=status(**changes))
+def running(**changes: object) -> RunningClusterFacts:
+    return RunningClusterFacts(status=status(**changes))
 
 
-def of_peer(**values: object) -> Running:
-    return Running(status=status(), peers={"n2": Peer(version="1", **values)})  # type: ignore[arg-type]
+def of_peer(**values: object) -> RunningClusterFacts:
+    return RunningClusterFacts(status=status(), peers={"n2": PeerFacts(version="1", **values)})  # type: ignore[arg-type]
 
 
 NO_ARBITER = SETTINGS.replace("two_node = true", "")
@@ -96,7 +98,7 @@ REFERENCES = '<resource_ref id="c1"/><resource_ref id="c2"/>'
 UNTIL = '<rule id="r" score="INFINITY"><date_expression id="e" operation="lt" end="2030-01-01"/></rule>'
 
 
-def placed(constraints: str, inside: str = "") -> Facts:
+def placed(constraints: str, inside: str = "") -> DoctorFacts:
     clones = "".join(f'<clone id="c{n}">{inside.format(n)}{service(f"s{n}")}</clone>' for n in (1, 2))
     return facts(configuration=pair_cib(POWER, WEB, clones, constraints=constraints, status=started("power")))
 
@@ -125,7 +127,7 @@ ADDRESSES = [service(name).replace("<operations>", IP.format(name)) for name in 
 
 # code, severity, facts in which it is found
 FAR = '<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
-BITES: list[tuple[str, Severity, Facts]] = [
+BITES: list[tuple[str, Severity, DoctorFacts]] = [
     ("cannot-run", B, facts(machine=machine("machine", fatal=True))),
     ("machine", W, facts(machine=machine("machine"))),
     ("disk-full", W, facts(machine=machine("disk-full"))),
@@ -262,7 +264,14 @@ BITES: list[tuple[str, Severity, Facts]] = [
                 nodes=(
                     *status().nodes[:1],
                     NodeInfo(
-                        id=2, name="n2", in_view=False, manager=False, synced=False, boot_id="", feature_set="", votes=1
+                        id=2,
+                        name="n2",
+                        in_view=False,
+                        has_manager=False,
+                        synced=False,
+                        boot_id="",
+                        feature_set="",
+                        votes=1,
                     ),
                 )
             )
@@ -271,7 +280,11 @@ BITES: list[tuple[str, Severity, Facts]] = [
     (
         "waiting",
         U,
-        facts(running=running(waiting=(WaitReason(code="nodes", text="WAITING FOR n2. Start it", stops_all=True),))),
+        facts(
+            running=running(
+                waiting=(WaitReason(code="nodes", text="WAITING FOR n2. Start it", blocks_all_starts=True),)
+            )
+        ),
     ),
     ("waiting", W, facts(running=running(waiting=(WaitReason(code="engine", text="n2 answers"),)))),
     (
@@ -286,7 +299,7 @@ BITES: list[tuple[str, Severity, Facts]] = [
         facts(running=running(links=(LinkState(peer="n2", link="net1", kind="udp", address="", up=False),))),
     ),
     ("settings-differ", W, facts(running=of_peer(digest="another"))),
-    ("versions-differ", A, facts(running=Running(status=status(), peers={"n2": Peer(version="2")}))),
+    ("versions-differ", A, facts(running=RunningClusterFacts(status=status(), peers={"n2": PeerFacts(version="2")}))),
     (
         "versions-differ",
         U,
@@ -309,7 +322,9 @@ BITES: list[tuple[str, Severity, Facts]] = [
     (
         "zones-differ",
         A,
-        facts(machine=MachineFacts(zone="UTC", offsets=(0,)), running=of_peer(zone="Asia/Shanghai", offsets=(28_800,))),
+        facts(
+            machine=MachineFacts(zone="UTC", utc_offsets=(0,)), running=of_peer(zone="Asia/Shanghai", offsets=(28_800,))
+        ),
     ),
     ("accepted-unknown", A, facts(SETTINGS + '[doctor]\naccepted = { no-such-thing = "because" }\n')),
 ]
@@ -318,10 +333,10 @@ BITES: list[tuple[str, Severity, Facts]] = [
 @pytest.mark.parametrize(
     ("code", "severity", "given"), BITES, ids=[f"{code}-{n}" for n, (code, _, _) in enumerate(BITES)]
 )
-def test_each_defect_is_found_with_its_severity_and_a_remedy(code: str, severity: Severity, given: Facts) -> None:
+def test_each_defect_is_found_with_its_severity_and_a_remedy(code: str, severity: Severity, given: DoctorFacts) -> None:
     found = [finding for finding in diagnosed(given).findings if finding.code == code]
     assert [finding.severity for finding in found[:1]] == [severity]
-    assert all(in_words(said) for each in found for said in (each.problem, each.remedy, each.where))
+    assert all(in_words(said) for each in found for said in (each.problem, each.remedy, each.location))
 
 
 def test_every_finding_has_a_case() -> None:
@@ -330,11 +345,11 @@ def test_every_finding_has_a_case() -> None:
         *outages.CODES,
         *dependencies.CODES,
         *outages.DRILL_CODES,
-        dependencies.DATA_STAYS,
+        dependencies.LOCAL_DATA_CODE,
     }  # they have own files
     elsewhere |= {"port-closed", "unconfined", "denied", *promises.CODES}
-    elsewhere |= {"no-service-groups", *operation_timeouts.CODES, live.UNHEALTHY, storage.NFS_CLIENTS}
-    assert {code for code, _, _ in BITES} == set(CODES) - elsewhere
+    elsewhere |= {"no-service-groups", *operation_timeouts.CODES, live.NODE_UNHEALTHY_CODE, storage.NFS_CLIENTS_CODE}
+    assert {code for code, _, _ in BITES} == set(FINDING_CODES) - elsewhere
 
 
 SOUND = {
@@ -408,7 +423,7 @@ def test_the_worst_stands_first() -> None:
 def test_an_accepted_finding_is_set_aside_with_its_reason_and_a_broken_node_is_not() -> None:
     text = SETTINGS + '[doctor.accepted]\nfencing-untested = "done by hand in May"\ncannot-run = "so what"\n'
     diagnosis = diagnosed(facts(text, fencing_attempts={}, machine=machine("machine", fatal=True)))
-    assert [(finding.code, reason) for finding, reason in diagnosis.accepted] == [
+    assert [(finding.code, reason) for finding, reason in diagnosis.accepted_findings] == [
         ("fencing-untested", "done by hand in May")
     ]
     assert [finding.code for finding in diagnosis.findings] == ["cannot-run"]
@@ -424,16 +439,20 @@ def test_a_cause_takes_the_place_of_the_silent_path_and_ends_with_it() -> None:
         code="cause-blocked", text="Something drops it; look at the firewalls", at=NOW, peer="n2", link="net1"
     )
     key = NetworkProblem(code="wire-wrong-key", text="Not made with this key; copy the key file", at=NOW, link="net0")
-    (found,) = diagnosed(facts(running=Running(status=status(links=(down,)), network_problems=(cause,)))).findings
+    (found,) = diagnosed(
+        facts(running=RunningClusterFacts(status=status(links=(down,)), network_problems=(cause,)))
+    ).findings
     assert (found.code, found.problem, found.remedy) == ("cause-blocked", "Something drops it", "Look at the firewalls")
-    assert codes(facts(running=Running(status=status(), network_problems=(cause, key)))) == ["wire-wrong-key"]
+    assert codes(facts(running=RunningClusterFacts(status=status(), network_problems=(cause, key)))) == [
+        "wire-wrong-key"
+    ]
 
 
 def test_a_device_that_fences_nobody_is_neither_switched_on_nor_tried() -> None:
     useless = device("sbd", "external/sbd")
     found = diagnosed(facts(configuration=pair_cib(useless, WEB, **UNFENCED))).findings
     (disabled,) = [each for each in found if each.code == "fencing-disabled"]
-    assert "crm configure primitive fence-n1 " in disabled.lines[0]
+    assert "crm configure primitive fence-n1 " in disabled.remedy_lines[0]
     names = codes(facts(configuration=pair_cib(useless, WEB, status=started("sbd")), fencing_attempts={}))
     assert "node-without-device" in names and "fencing-untested" not in names
 
@@ -444,7 +463,9 @@ def test_one_cause_is_told_once_for_all_peers() -> None:
     dead = tuple(
         NetworkProblem(code="cause-network-dead", text=text, at=NOW, peer=each.peer, link="net1") for each in down
     )
-    assert codes(facts(running=Running(status=status(links=down), network_problems=dead))) == ["cause-network-dead"]
+    assert codes(facts(running=RunningClusterFacts(status=status(links=down), network_problems=dead))) == [
+        "cause-network-dead"
+    ]
 
 
 @pytest.mark.parametrize(
@@ -455,7 +476,7 @@ def test_one_cause_is_told_once_for_all_peers() -> None:
     ],
 )
 def test_a_file_that_is_missing_is_no_service_that_does_not_run(text: str, remedy: str) -> None:
-    problem = MachineProblem(code="arbiter-faulty", place="quorate.toml: arbiter office", text=text, fatal=False)
+    problem = MachineProblem(code="arbiter-faulty", place="quorate.toml: arbiter office", text=text, is_fatal=False)
     (found,) = diagnosed(facts(ARBITRATED, machine=MachineFacts(problems=(problem,)))).findings
     assert in_words(found.remedy).startswith(remedy)
 
@@ -476,29 +497,33 @@ def test_the_cause_of_a_one_way_fault_is_shown_as_long_as_the_engine_tells_the_f
         code="cause-one-way-blocked", text="Something drops it; look", at=NOW, peer="n2", link="net1"
     )
     fault = NetworkProblem(code="wire-one-way", text="It works one way only; check", at=NOW, peer="n2", link="net1")
-    assert codes(facts(running=Running(status=status(), network_problems=(fault,)))) == ["wire-one-way"]
-    assert codes(facts(running=Running(status=status(), network_problems=(cause, fault)))) == ["cause-one-way-blocked"]
-    assert codes(facts(running=Running(status=status(), network_problems=(cause,)))) == []
+    assert codes(facts(running=RunningClusterFacts(status=status(), network_problems=(fault,)))) == ["wire-one-way"]
+    assert codes(facts(running=RunningClusterFacts(status=status(), network_problems=(cause, fault)))) == [
+        "cause-one-way-blocked"
+    ]
+    assert codes(facts(running=RunningClusterFacts(status=status(), network_problems=(cause,)))) == []
 
 
 def test_what_another_node_lacks_is_told_with_its_name() -> None:
     said = with_remedy(say("machine.no-watchdog", device="/dev/watchdog", error="none"), say("machine.load-watchdog"))
     problem = MachineProblem(
-        code="watchdog-missing", place="quorate.toml: watchdog", said=said, lines=("modprobe softdog",), fatal=False
+        code="watchdog-missing", place="quorate.toml: watchdog", said=said, lines=("modprobe softdog",), is_fatal=False
     )
-    examined = peer_requests.Examined(version="1", digest="", wall_ms=0, problems=(problem.with_english_texts(),))
+    examined = peer_requests.NodeExamination(
+        version="1", digest="", wall_ms=0, problems=(problem.with_english_texts(),)
+    )
     sent = peer_requests.decode_examined(peer_requests.encode(examined))
     (found,) = diagnosed(facts(running=of_peer(problems=sent.problems))).findings
     assert (
         found.severity is U
-        and in_words(found.where) == "n2, quorate.toml: watchdog"
-        and found.lines == ("modprobe softdog",)
+        and in_words(found.location) == "n2, quorate.toml: watchdog"
+        and found.remedy_lines == ("modprobe softdog",)
     )
     assert in_words(found.problem, "chinese").startswith("/dev/watchdog：none，")
 
 
 def test_a_node_of_an_earlier_release_has_sent_a_text() -> None:
-    problem = MachineProblem(place="quorate.toml: watchdog", text="/dev/watchdog: none; load it", fatal=False)
+    problem = MachineProblem(place="quorate.toml: watchdog", text="/dev/watchdog: none; load it", is_fatal=False)
     (found,) = diagnosed(facts(running=of_peer(problems=(problem,)))).findings
     assert (found.problem, found.remedy) == ("/dev/watchdog: none", "Load it")
 
@@ -513,27 +538,27 @@ def test_watchdogs_that_are_waited_for_must_be_said_to_be_there(watchdog: str) -
         if not each.is_intended
     )
     written = () if watchdog else tuple(WATCHDOG.splitlines())
-    assert (found.code, found.lines) == ("no-fencing", (*written, "crm configure property have-watchdog=true"))
+    assert (found.code, found.remedy_lines) == ("no-fencing", (*written, "crm configure property have-watchdog=true"))
     mended = pair_cib(WEB, have_watchdog="true", stonith_watchdog_timeout="40s")
     assert codes(facts(three() + WATCHDOG, mended, running=None)) == ["self-fencing"]
     (two,) = diagnosed(facts(configuration=configuration)).findings  # each may go on alone: no wait is long enough
-    assert "primitive fence-n1" in two.lines[0]
+    assert "primitive fence-n1" in two.remedy_lines[0]
 
 
 def test_a_way_of_fencing_that_an_arbiter_offers_is_proposed_whole() -> None:
     disk = diagnosed(facts(NO_ARBITER + DISK + WATCHDOG, pair_cib(WEB)))
-    assert "stonith:fence_quorate_disk" in next(f for f in disk.findings if f.code == "no-fencing").lines[0]
+    assert "stonith:fence_quorate_disk" in next(f for f in disk.findings if f.code == "no-fencing").remedy_lines[0]
 
 
 def test_lines_for_the_file_can_be_written_into_it() -> None:
     """What the doctor says to write is what the reader takes."""
     (one_path,) = diagnosed(facts(ONE_PATH)).findings
-    written = "\n".join(one_path.lines).replace("ADDRESS", "10.9.0.1", 1).replace("ADDRESS", "10.9.0.2")
+    written = "\n".join(one_path.remedy_lines).replace("ADDRESS", "10.9.0.1", 1).replace("ADDRESS", "10.9.0.2")
     mended = ONE_PATH + written
     assert codes(facts(mended)) == []
     assert Settings.parse(mended, "f").links[1].name == "net1"
     (majority,) = diagnosed(facts(NO_ARBITER.replace("[quorum]\n", ""))).findings
-    assert codes(facts(NO_ARBITER.replace("[quorum]\n", "") + "\n".join(majority.lines))) == []
+    assert codes(facts(NO_ARBITER.replace("[quorum]\n", "") + "\n".join(majority.remedy_lines))) == []
 
 
 @pytest.mark.parametrize(
@@ -558,13 +583,13 @@ def test_lines_for_the_file_can_be_written_into_it() -> None:
 )
 def test_the_remedy_for_a_node_without_device_follows_from_the_reason(configuration: Cib, line: str) -> None:
     found = diagnosed(facts(configuration=configuration, running=None)).findings
-    (lines,) = (each.lines for each in found if each.code == "node-without-device")
+    (lines,) = (each.remedy_lines for each in found if each.code == "node-without-device")
     assert len(lines) == 1 and lines[0].endswith(f" {line}")
 
 
 def test_delays_that_are_in_the_way_of_the_head_start_are_taken_out() -> None:
     (found,) = diagnosed(facts(configuration=delayed("5s"), fencing_attempts=TOOK_4_S)).findings
-    assert found.lines == (
+    assert found.remedy_lines == (
         "crm_resource --resource power --delete-parameter pcmk_delay_base",
         "crm configure property priority-fencing-delay=6s",
     )
@@ -590,21 +615,21 @@ def test_orders_and_sets_count_towards_the_slowest_stop() -> None:
 
 
 def test_a_node_that_is_off_is_one_finding_and_not_one_for_each_silent_path() -> None:
-    away = tuple(replace(node, in_view=node.id == 1, manager=node.id == 1) for node in status().nodes)
+    away = tuple(replace(node, in_view=node.id == 1, has_manager=node.id == 1) for node in status().nodes)
     silent = NetworkProblem(code="cause-no-answer", text="Nothing answers: n2 is off", at=NOW, peer="n2", link="net1")
     blocked = NetworkProblem(
         code="cause-blocked", text="It answers, but is not heard; n2 lives: look", at=NOW, peer="n2", link="net0"
     )
     links = tuple(LinkState(peer="n2", link=name, kind="udp", address="", up=False) for name in ("net0", "net1"))
     found = diagnosed(
-        facts(running=Running(status=status(nodes=away, links=links), network_problems=(silent, blocked)))
+        facts(running=RunningClusterFacts(status=status(nodes=away, links=links), network_problems=(silent, blocked)))
     ).findings
     assert [each.code for each in found] == ["node-absent", "cause-blocked"]
     assert found[1].remedy == "n2 lives: look"  # a node's name is written as it is
 
 
-def remedies(code: str, about: Facts) -> list[tuple[str, tuple[str, ...]]]:
-    return [(in_words(each.remedy), each.lines) for each in diagnosed(about).findings if each.code == code]
+def remedies(code: str, about: DoctorFacts) -> list[tuple[str, tuple[str, ...]]]:
+    return [(in_words(each.remedy), each.remedy_lines) for each in diagnosed(about).findings if each.code == code]
 
 
 def test_a_remedy_changes_the_option_under_the_name_that_counts() -> None:
@@ -645,14 +670,14 @@ def test_what_waits_for_a_person_is_to_be_decided_now() -> None:
 
 def test_a_machine_without_power_is_switched_on_before_quorate_is_started_there() -> None:
     for presence, is_off in (("left", False), ("down", True), ("lost", True)):
-        away = replace(status().nodes[1], in_view=False, manager=False, presence=presence)
+        away = replace(status().nodes[1], in_view=False, has_manager=False, presence=presence)
         ((remedy, lines),) = remedies("node-absent", facts(running=running(nodes=(status().nodes[0], away))))
         assert remedy.startswith("Power on n2") == is_off and lines == ("systemctl enable --now quorate",)
 
 
 def test_a_missing_file_of_an_arbiter_is_no_silent_service() -> None:
     text = "authority /etc/quorate/ca.pem: cannot be read: No such file; correct its place or its rights"
-    problem = MachineProblem(place="arbiter office", said=text, fatal=False, code="arbiter-faulty")
+    problem = MachineProblem(place="arbiter office", said=text, is_fatal=False, code="arbiter-faulty")
     ((remedy, _),) = remedies("arbiter-faulty", facts(machine=MachineFacts(problems=(problem,))))
     assert remedy == "Correct its place or its rights"
 
@@ -661,7 +686,7 @@ def test_two_nodes_without_any_defence_are_told_what_is_not_started() -> None:
     found = {
         word: next(
             in_words(finding.problem)
-            for finding in examine(
+            for finding in examine_cluster(
                 facts(configuration=pair_cib(WEB, two_nodes_without_defence=word, **UNFENCED))
             ).findings
             if finding.code == "fencing-disabled"
@@ -693,5 +718,5 @@ def test_what_the_cluster_waits_for_has_its_remedy(said, what, remedy) -> None:
 
 def test_the_grace_that_is_advised_is_longer_than_a_long_token() -> None:
     slow = facts(SETTINGS.replace('node = "n1"', 'node = "n1"\ntoken_ms = 11000', 1))
-    (finding,) = (each for each in examine(slow).findings if each.code == "grace-short")
-    assert finding.lines == ("manager_grace_ms = 22000",) and "22000" in in_words(finding.remedy)
+    (finding,) = (each for each in examine_cluster(slow).findings if each.code == "grace-short")
+    assert finding.remedy_lines == ("manager_grace_ms = 22000",) and "22000" in in_words(finding.remedy)

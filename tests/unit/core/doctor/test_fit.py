@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.doctor import verdict
+from quorate.core.doctor import summarize_health
 from quorate.core.doctor.next_loss import MemoryShortage, memory_shortages
 from quorate.model.state.usage import NodeUsage, ServiceUsage
 from quorate.model.words import in_words
@@ -17,12 +17,12 @@ def node(name: str, total: int = 64, others: int = 4, **services: int) -> NodeUs
     told = tuple(
         ServiceUsage(name=each, memory_mib=size * GIB // 2, peak_mib=size * GIB) for each, size in services.items()
     )
-    return NodeUsage(node=name, total_mib=total * GIB, others_mib=others * GIB, services=told)
+    return NodeUsage(node=name, total_mib=total * GIB, non_service_mib=others * GIB, services=told)
 
 
 def found(state: State, *usage: NodeUsage) -> list[tuple[str, str, str, str, tuple[str, ...]]]:
     return [
-        (each.lost, each.node, each.needed_gib, each.available_gib, each.services)
+        (each.lost_node, each.node, each.needed_gib, each.available_gib, each.services)
         for each in memory_shortages(state.cib, NOW, usage)
     ]
 
@@ -37,7 +37,7 @@ def test_two_services_that_do_not_fit_on_one_node() -> None:
 
 
 def test_the_verdict_says_it_before_it_happens() -> None:
-    (point,) = verdict(TWO.cib, NOW, TWO.reply(usage=(node("n1", total=128, app=30), node("n2", db=37))))
+    (point,) = summarize_health(TWO.cib, NOW, TWO.reply(usage=(node("n1", total=128, app=30), node("n2", db=37))))
     assert in_words(point.message) == "If n1 is lost, n2 needs 71 GiB of memory and has 64: app starts there"
     assert (point.code, point.level, point.commands) == ("next-crowded", "warning", ("quorate usage",))
 
@@ -79,7 +79,11 @@ def test_a_stopped_service_needs_nothing() -> None:
 
 
 def test_sizes_are_never_shown_as_if_they_fitted() -> None:
-    each = MemoryShortage(lost="n1", node="n2", needs_mib=64 * GIB + 30, has_mib=64 * GIB + 20, services=("app",))
+    each = MemoryShortage(
+        lost_node="n1", node="n2", needed_mib=64 * GIB + 30, total_mib=64 * GIB + 20, services=("app",)
+    )
     assert (each.needed_gib, each.available_gib) == ("65", "64")
-    small = MemoryShortage(lost="n1", node="n2", needs_mib=2 * GIB + 30, has_mib=2 * GIB + 20, services=("app",))
+    small = MemoryShortage(
+        lost_node="n1", node="n2", needed_mib=2 * GIB + 30, total_mib=2 * GIB + 20, services=("app",)
+    )
     assert (small.needed_gib, small.available_gib) == ("2.1", "2")

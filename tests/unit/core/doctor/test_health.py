@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.doctor import Running, Severity, examine
-from quorate.core.doctor.live import HEALTH_STRATEGY_COMMAND, UNHEALTHY
+from quorate.core.doctor import RunningClusterFacts, Severity, examine_cluster
+from quorate.core.doctor.live import HEALTH_STRATEGY_COMMAND, NODE_UNHEALTHY_CODE
 from quorate.model.words import in_words
 
 from .clusters import facts
@@ -15,8 +15,12 @@ RED = {2: {"#health-disk": "red", "#health-cpu": "green", "shift": "red"}}
 
 
 def told(state: State) -> list[tuple[Severity, str, tuple[str, ...]]]:
-    found = examine(facts(configuration=state.cib, running=Running(status=state.reply()), now=NOW)).findings
-    return [(each.severity, in_words(each.problem), each.lines) for each in found if each.code == UNHEALTHY]
+    found = examine_cluster(
+        facts(configuration=state.cib, running=RunningClusterFacts(status=state.reply()), now=NOW)
+    ).findings
+    return [
+        (each.severity, in_words(each.problem), each.remedy_lines) for each in found if each.code == NODE_UNHEALTHY_CODE
+    ]
 
 
 def test_nothing_follows_by_default() -> None:

@@ -57,4 +57,4 @@ def test_a_node_that_is_not_let_in_is_not_waited_for() -> None:
 
 def test_what_the_cluster_waits_for_is_waited_for() -> None:
     waiting = protocol.WaitReason(code="fencing", text="n4 was lost and is not fenced")
-    assert objection(msgspec.structs.replace(status(), waiting=(waiting,))) == "n4 was lost and is not fenced"
+    assert objection(msgspec.structs.replace(status(), wait_reasons=(waiting,))) == "n4 was lost and is not fenced"

@@ -32,4 +32,4 @@ def promotable(inner: str) -> str:
 )
 def test_a_promoted_instance_needs_a_monitor_of_its_own(resource: str, lines: tuple[str, ...]) -> None:
     found = services.findings(facts(configuration=pair_cib(POWER, resource, status=started("power"))))
-    assert [finding.lines for finding in found if finding.code == "no-monitor"] == ([lines] if lines else [])
+    assert [finding.remedy_lines for finding in found if finding.code == "no-monitor"] == ([lines] if lines else [])

@@ -22,14 +22,14 @@ def test_each_service_is_looked_at_once_though_many_ways_lead_to_it(monkeypatch:
     found = cluster(up(*names), resources="".join(map(resource, names)), constraints="".join(constraints), size=2)
     ws = next_loss.constrained_working_set(found.cib, NOW)
     looks: list[str] = []
-    see = next_loss.node_available
+    see = next_loss.is_node_available
 
     def counted(node: Node, score: int = 0) -> bool:
         looks.append(node.name)
         return see(node, score)
 
-    monkeypatch.setattr(next_loss, "node_available", counted)
-    assert next_loss.find_pinned(ws, ws.resource_by_id["a0"]) is None, "it could follow the last one"
+    monkeypatch.setattr(next_loss, "is_node_available", counted)
+    assert next_loss.find_pinned_service(ws, ws.resource_by_id["a0"]) is None, "it could follow the last one"
     assert len(looks) < 10 * len(names)
-    last = next_loss.find_pinned(ws, ws.resource_by_id[names[-1]])
+    last = next_loss.find_pinned_service(ws, ws.resource_by_id[names[-1]])
     assert last is not None and (last.node, last.reason) == ("n1", "configured")

@@ -16,7 +16,7 @@ BARE = pair_cib(POWER, WEB, status=started("power"))
 
 def found(configuration: Cib) -> list[tuple[Severity, tuple[str, ...]]]:
     told = diagnosed(facts(configuration=configuration)).findings
-    return [(each.severity, each.lines) for each in told if each.code == "storage-nfs-clients"]
+    return [(each.severity, each.remedy_lines) for each in told if each.code == "storage-nfs-clients"]
 
 
 def test_files_that_cannot_leave_a_controller_are_found() -> None:

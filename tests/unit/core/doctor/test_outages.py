@@ -5,7 +5,16 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from quorate.core.doctor import Facts, Finding, MachineFacts, Rank, Running, Severity, examine, verdict
+from quorate.core.doctor import (
+    DoctorFacts,
+    Finding,
+    MachineFacts,
+    RunningClusterFacts,
+    Severity,
+    VerdictRank,
+    examine_cluster,
+    summarize_health,
+)
 from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.messages.protocol import WaitReason
 from quorate.model.sentences import say
@@ -22,13 +31,13 @@ from .verdict_helpers import MATRIX
 U, W, A = Severity.UNSAFE, Severity.WARNING, Severity.ADVICE
 
 
-def of(name: str) -> Facts:
+def of(name: str) -> DoctorFacts:
     state, more, _ = MATRIX[name]
-    return facts(configuration=state.cib, running=Running(status=state.reply(**more)), now=NOW)
+    return facts(configuration=state.cib, running=RunningClusterFacts(status=state.reply(**more)), now=NOW)
 
 
 def first(name: str) -> Finding:
-    return examine(of(name)).findings[0]
+    return examine_cluster(of(name)).findings[0]
 
 
 @pytest.mark.parametrize(
@@ -43,7 +52,7 @@ def first(name: str) -> Finding:
 def test_what_is_down_stands_first(name: str, code: str, severity: Severity) -> None:
     found = first(name)
     assert (found.code, found.severity, found.is_down) == (code, severity, True)
-    assert found.lines and in_words(found.remedy)
+    assert found.remedy_lines and in_words(found.remedy)
 
 
 @pytest.mark.parametrize(
@@ -89,8 +98,8 @@ def test_what_is_down_stands_first(name: str, code: str, severity: Severity) -> 
 )
 def test_a_command_stands_where_it_is_meant_and_when(name: str, code: str, remedy: str, lines: tuple[str, ...]) -> None:
     seen = replace(of(name), fencing_attempts={"n2": FencingAttempts(succeeded_at=AT - 3600, device="power")})
-    (found,) = [each for each in examine(seen).findings if each.code == code]
-    assert (in_words(found.remedy), found.lines) == (remedy, lines)
+    (found,) = [each for each in examine_cluster(seen).findings if each.code == code]
+    assert (in_words(found.remedy), found.remedy_lines) == (remedy, lines)
 
 
 @pytest.mark.parametrize(
@@ -118,7 +127,9 @@ def test_a_command_stands_where_it_is_meant_and_when(name: str, code: str, remed
 )
 def test_what_needs_a_thought_between_is_no_block_to_paste(name: str, code: str, first: str, last: str) -> None:
     found = GatheredFacts(facts=of(name), sources="")
-    (paragraph,) = [each for each in format_report(examine(found.facts), found).split("\n\n") if f"  {code}  " in each]
+    (paragraph,) = [
+        each for each in format_report(examine_cluster(found.facts), found).split("\n\n") if f"  {code}  " in each
+    ]
     assert first in " ".join(paragraph.split())
     assert [line.strip() for line in paragraph.splitlines() if line.startswith("    ")] == [last]
 
@@ -126,9 +137,9 @@ def test_what_needs_a_thought_between_is_no_block_to_paste(name: str, code: str,
 def test_a_silent_arbiter_is_told_with_what_it_may_cost() -> None:
     places = ("quorate.toml: arbiter lock", "quorate.toml: arbiter other")
     problems = tuple(
-        MachineProblem(fatal=False, place=place, said="no answer", code="arbiter-faulty") for place in places
+        MachineProblem(is_fatal=False, place=place, said="no answer", code="arbiter-faulty") for place in places
     )
-    found = examine(replace(of("the arbiter is silent"), machine=MachineFacts(problems=problems))).findings
+    found = examine_cluster(replace(of("the arbiter is silent"), machine=MachineFacts(problems=problems))).findings
     told = [in_words(each.problem) for each in found if each.code == "arbiter-faulty"]
     assert told == [
         "No answer. If a node is lost before it does, the cluster may lose quorum and stop all services",
@@ -148,7 +159,7 @@ def test_a_silent_arbiter_is_told_with_what_it_may_cost() -> None:
     ],
 )
 def test_what_would_be_down_is_found(name: str, code: str, severity: Severity) -> None:
-    assert [each.severity for each in examine(of(name)).findings if each.code == code and not each.is_down] == [
+    assert [each.severity for each in examine_cluster(of(name)).findings if each.code == code and not each.is_down] == [
         severity
     ]
 
@@ -156,7 +167,7 @@ def test_what_would_be_down_is_found(name: str, code: str, severity: Severity) -
 @pytest.mark.parametrize("name", ["a service is being started", "a new service, which is looked for first"])
 def test_what_passes_by_itself_calls_nobody(name: str) -> None:
     found = GatheredFacts(facts=of(name), sources="")
-    diagnosis = examine(found.facts)
+    diagnosis = examine_cluster(found.facts)
     assert (exit_code(diagnosis, found), verdict_line(diagnosis, found)) == (
         0,
         "SOUND: nothing is missing, 1 thing is under way",
@@ -176,7 +187,7 @@ def test_what_passes_by_itself_calls_nobody(name: str) -> None:
     ],
 )
 def test_the_next_step_fits_the_reason(name: str, lines: tuple[str, ...]) -> None:
-    assert first(name).lines == lines
+    assert first(name).remedy_lines == lines
 
 
 @pytest.mark.parametrize(
@@ -188,14 +199,16 @@ def test_the_next_step_fits_the_reason(name: str, lines: tuple[str, ...]) -> Non
     ],
 )
 def test_what_rests_is_woken_by_one_command(name: str, line: str) -> None:
-    assert [each.lines for each in examine(of(name)).findings if each.code in ("not-managed", "no-other-node")] == [
-        (line,)
-    ]
+    assert [
+        each.remedy_lines
+        for each in examine_cluster(of(name)).findings
+        if each.code in ("not-managed", "no-other-node")
+    ] == [(line,)]
 
 
 def test_a_ticket_at_the_other_site_is_told_and_calls_nobody() -> None:
     found = GatheredFacts(facts=of("the ticket is at the other site"), sources="")
-    diagnosis = examine(found.facts)
+    diagnosis = examine_cluster(found.facts)
     assert [each.code for each in diagnosis.findings] == ["ticket-elsewhere"]
     assert (exit_code(diagnosis, found), verdict_line(diagnosis, found)) == (
         0,
@@ -230,17 +243,17 @@ def test_a_ticket_at_the_other_site_is_told_and_calls_nobody() -> None:
 )
 def test_nobody_is_sent_to_the_wrong_machine(name: str, code: str, what: str, remedy: str) -> None:
     state, more, _ = MATRIX[name]
-    seen = facts(configuration=state.cib, running=Running(status=state.reply(**more)), now=NOW)
-    (found,) = [each for each in examine(seen).findings if each.code == code]
+    seen = facts(configuration=state.cib, running=RunningClusterFacts(status=state.reply(**more)), now=NOW)
+    (found,) = [each for each in examine_cluster(seen).findings if each.code == code]
     assert in_words(found.problem).startswith(what) and in_words(found.remedy).startswith(remedy)
 
 
 def test_the_reason_and_its_age_are_told() -> None:
-    found = examine(replace(of("a service has failed on every node"), now=AT + 601)).findings[0]
+    found = examine_cluster(replace(of("a service has failed on every node"), now=AT + 601)).findings[0]
     assert (
         in_words(found.problem) == "app is down. Start failed on n1, n2 and n3: exit code 1. This began 10 minutes ago"
     )
-    assert found.lines == ("quorate explain app", "crm resource cleanup app")
+    assert found.remedy_lines == ("quorate explain app", "crm resource cleanup app")
 
 
 def test_what_waits_for_a_lost_node_comes_before_what_only_failed() -> None:
@@ -251,8 +264,8 @@ def test_what_waits_for_a_lost_node_comes_before_what_only_failed() -> None:
         said=say("manager.takeover-open", node="n2"),
     )
     state, _, _ = MATRIX["the fence device is dead, and a node is lost"]
-    seen = facts(configuration=state.cib, running=Running(status=state.reply(waiting=(waits,))))
-    codes = [each.code for each in examine(seen).findings]
+    seen = facts(configuration=state.cib, running=RunningClusterFacts(status=state.reply(waiting=(waits,))))
+    codes = [each.code for each in examine_cluster(seen).findings]
     assert codes[0] == "waiting" and "device-stopped" in codes
 
 
@@ -260,7 +273,7 @@ def test_what_waits_for_a_lost_node_comes_before_what_only_failed() -> None:
 def test_the_doctor_begins_with_what_everybody_says_first(name: str) -> None:
     """Where a service is down. Of lost nodes, quorum and a standstill the manager tells, and the doctor shows that (`waiting`)."""
     state, more, codes = MATRIX[name]
-    (point, *_), findings = verdict(state.cib, NOW, state.reply(**more)), examine(of(name)).findings
+    (point, *_), findings = summarize_health(state.cib, NOW, state.reply(**more)), examine_cluster(of(name)).findings
     by_manager = (
         "no-quorum",
         "quorum-ignored",
@@ -272,12 +285,12 @@ def test_the_doctor_begins_with_what_everybody_says_first(name: str) -> None:
         "lost",
         "at-work",
     )
-    if point.rank is Rank.DOWN and point.code not in by_manager:
+    if point.rank is VerdictRank.OUTAGE and point.code not in by_manager:
         assert findings[0].is_down and in_words(point.message) in in_words(findings[0].problem)
     elif "waiting" not in more:
         assert codes.split()[0] in by_manager or not any(finding.is_down for finding in findings)
 
 
 def test_a_planned_configuration_has_no_outage() -> None:
-    found = examine(replace(of("a service has failed on every node"), is_planned=True)).findings
+    found = examine_cluster(replace(of("a service has failed on every node"), is_planned=True)).findings
     assert not any(each.is_down for each in found)

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from quorate.arbiter_servers.lock_service.config import PORT_DEFAULT
-from quorate.core.doctor import Facts, Finding, MachineFacts, Peer, Running, Severity, promises
+from quorate.core.doctor import DoctorFacts, Finding, MachineFacts, PeerFacts, RunningClusterFacts, Severity, promises
 from quorate.core.doctor.facts import planned_promises, timing_of
-from quorate.core.doctor.quorum import LOCK_SERVICE_LINES
+from quorate.core.doctor.quorum import LOCK_ARBITER_EXAMPLE_LINES
 from quorate.core.manager.configuration import ManagerConfiguration
 from quorate.model.messages.protocol import NodePromise
 from quorate.model.promises import Promise, failover_ms
@@ -30,25 +30,27 @@ VIRTUAL = MachineFacts(is_virtual=True)
 AUTOMATIC = Promise(off_ms=7_000, has_watchdog=True, reason="auto")
 
 
-def unfenced(*resources: str, settings: str = GUARDED, **options: str) -> Facts:
+def unfenced(*resources: str, settings: str = GUARDED, **options: str) -> DoctorFacts:
     return facts(settings, pair_cib(WEB, *resources, stonith_enabled="false", **options), running=None)
 
 
-def fenced(*resources: str, settings: str = GUARDED, machine: MachineFacts | None = None, **options: str) -> Facts:
+def fenced(
+    *resources: str, settings: str = GUARDED, machine: MachineFacts | None = None, **options: str
+) -> DoctorFacts:
     return facts(settings, pair_cib(WEB, *resources, **options), running=None, machine=machine or MachineFacts())
 
 
-def stated(of_n2: Promise = AUTOMATIC, peer: Peer | None = None, **changes: object) -> Facts:
+def stated(of_n2: Promise = AUTOMATIC, peer: PeerFacts | None = None, **changes: object) -> DoctorFacts:
     """Return the facts of a running cluster whose nodes have stated their promises."""
     entries = tuple(
         NodePromise(node=node, promise=promise, failover_ms=failover_ms(promise.off_ms, 1_000), is_assumed=False)
         for node, promise in (("n1", AUTOMATIC), ("n2", of_n2))
     )
-    running = Running(status=status(promises=entries, **changes), peers={"n2": peer} if peer else {})
+    running = RunningClusterFacts(status=status(promises=entries, **changes), peers={"n2": peer} if peer else {})
     return facts(GUARDED, pair_cib(WEB, stonith_enabled="false", failover_time="auto"), running=running)
 
 
-def finding(code: str, given: Facts) -> Finding:
+def finding(code: str, given: DoctorFacts) -> Finding:
     (found,) = (each for each in diagnosed(given).findings if each.code == code)
     return found
 
@@ -58,14 +60,14 @@ CASES = [
     ("self-fencing", A, unfenced(failover_time="auto")),
     ("pause-not-covered", A, fenced(POWER, machine=VIRTUAL)),
     ("pause-not-covered", A, fenced(POWER, machine=MachineFacts(watchdog_identity="Software Watchdog"))),
-    ("pause-not-covered", A, stated(peer=Peer(version="1", watchdog_identity="i6300ESB timer"))),
+    ("pause-not-covered", A, stated(peer=PeerFacts(version="1", watchdog_identity="i6300ESB timer"))),
     ("failover-slow", A, unfenced()),
     ("failover-slow", A, fenced(*BMCS, failover_time="auto")),
     ("failover-time-short", W, unfenced(failover_time="3s")),
     ("failover-time-database", A, unfenced(primitive("db", "", "ocf:heartbeat:pgsql"), failover_time="auto")),
     ("failover-time-unused", A, stated(banner_messages=(say("promise.older-release", nodes=("n2",)),))),
     ("renewal-late", W, stated(renewal_gap_ms=4_000)),
-    ("renewal-late", W, stated(peer=Peer(version="1", renewal_gap_ms=3_500))),
+    ("renewal-late", W, stated(peer=PeerFacts(version="1", renewal_gap_ms=3_500))),
     ("watchdog-slow", A, stated(Promise(off_ms=12_000, has_watchdog=True, reason="slow-watchdog"))),
     ("watchdog-unarmed", W, stated(Promise(off_ms=7_000, reason="auto"))),
     ("watchdog-unarmed", U, stated(Promise(reason="unarmed"))),
@@ -81,11 +83,11 @@ CASES = [
 
 
 @pytest.mark.parametrize(("code", "severity", "given"), CASES, ids=[f"{case[0]}-{n}" for n, case in enumerate(CASES)])
-def test_each_case_is_found_in_every_language(code: str, severity: Severity, given: Facts) -> None:
+def test_each_case_is_found_in_every_language(code: str, severity: Severity, given: DoctorFacts) -> None:
     found = finding(code, given)
     assert found.severity is severity
     assert all(
-        in_words(said, language) for said in (found.problem, found.remedy, found.where) for language in LANGUAGES
+        in_words(said, language) for said in (found.problem, found.remedy, found.location) for language in LANGUAGES
     )
 
 
@@ -110,7 +112,7 @@ def test_every_code_has_a_case() -> None:
         stated(renewal_gap_ms=3_000),
     ],
 )
-def test_a_sound_cluster_only_learns_its_promise(given: Facts) -> None:
+def test_a_sound_cluster_only_learns_its_promise(given: DoctorFacts) -> None:
     assert codes(given) == ["self-fencing"]
     assert finding("self-fencing", given).is_intended
 
@@ -128,33 +130,33 @@ def test_the_promise_is_shown_with_its_time_and_price() -> None:
 
 def test_an_upgraded_cluster_gets_one_command_for_ten_seconds() -> None:
     found = finding("failover-slow", unfenced())
-    assert found.lines == ("crm configure property failover-time=10s",) and found.is_intended
+    assert found.remedy_lines == ("crm configure property failover-time=10s",) and found.is_intended
     assert "about 40 s" in in_words(found.problem) and "cut off for 7 s" in in_words(found.remedy)
     assert "about 10 s" in in_words(finding("self-fencing", unfenced(failover_time="10s")).problem)
 
 
 @pytest.mark.parametrize("name", ["failover_time", "stonith_watchdog_timeout"])
 def test_the_advised_time_is_the_shortest_that_can_be_kept(name: str) -> None:
-    def with_time(value: str) -> Facts:
+    def with_time(value: str) -> DoctorFacts:
         return fenced(**({"have_watchdog": "true", "stonith_watchdog_timeout": "30s"} | {name: value}))
 
-    (line,) = diagnosed(with_time("2s")).findings[0].lines
+    (line,) = diagnosed(with_time("2s")).findings[0].remedy_lines
     seconds = int(line.rpartition("=")[2].removesuffix("s"))
     assert codes(with_time(f"{seconds}s")) == ["self-fencing"] != codes(with_time(f"{seconds - 1}s"))
 
 
 def test_the_lines_against_shared_power_remove_the_finding() -> None:
-    lines = finding("shared-power", fenced(*BMCS, settings=SETTINGS)).lines
+    lines = finding("shared-power", fenced(*BMCS, settings=SETTINGS)).remedy_lines
     repaired = fenced(*BMCS, settings=PAIR + "\n".join(lines).replace("HOST", "192.0.2.9"))
     assert "shared-power" not in codes(repaired)
     assert all(
         entry.promise.has_watchdog for entry in planned_promises(repaired.settings, pair_cib(WEB), repaired.options)
     )
-    assert any(f":{PORT_DEFAULT}" in line for line in LOCK_SERVICE_LINES)
+    assert any(f":{PORT_DEFAULT}" in line for line in LOCK_ARBITER_EXAMPLE_LINES)
 
 
 def test_three_nodes_need_no_arbiter_against_shared_power() -> None:
-    assert finding("shared-power", fenced(*BMCS, settings=three())).lines == tuple(WATCHDOG.splitlines())
+    assert finding("shared-power", fenced(*BMCS, settings=three())).remedy_lines == tuple(WATCHDOG.splitlines())
 
 
 def test_a_node_without_a_device_is_not_unsafe_if_it_self_fences() -> None:
@@ -166,7 +168,7 @@ def test_a_node_without_a_device_is_not_unsafe_if_it_self_fences() -> None:
 def test_the_doctor_computes_with_the_times_of_the_manager(toml: str) -> None:
     settings = Settings.parse(toml, "quorate.toml")
     configuration = ManagerConfiguration.from_settings(settings, "1")
-    assert timing_of(settings) == configuration.timing(shares_quorum=configuration.electorate.shares_quorum)
+    assert timing_of(settings) == configuration.timing(shares_quorum=configuration.electorate.allows_dual_quorum)
 
 
 @pytest.mark.parametrize(
@@ -181,7 +183,7 @@ def test_the_doctor_computes_with_the_times_of_the_manager(toml: str) -> None:
 def test_a_virtual_machine_is_recognised(tmp_path: Path, name: str, content: str, is_virtual: bool) -> None:
     (tmp_path / name).parent.mkdir(parents=True)
     (tmp_path / name).write_text(content)
-    assert machine.is_virtual(tmp_path) is is_virtual
+    assert machine.is_virtual_machine(tmp_path) is is_virtual
 
 
 def test_what_is_only_worth_knowing_is_no_next_step() -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.doctor import MachineFacts, Severity, examine
+from quorate.core.doctor import MachineFacts, Severity, examine_cluster
 from quorate.model.words import in_words
 from quorate.tools.doctor.machine import cgroup_problems
 
@@ -29,7 +29,7 @@ CONTAINER = "30 21 0:26 / /sys/fs/cgroup ro,nosuid - cgroup2 cgroup rw\n"
 def test_services_need_a_writable_mount(tmp_path: Path, mounts: str, told: str) -> None:
     (tmp_path / "mountinfo").write_text(mounts)
     machine = MachineFacts(problems=tuple(cgroup_problems(tmp_path / "mountinfo")))
-    found = [each for each in examine(facts(machine=machine)).findings if each.code == "no-service-groups"]
+    found = [each for each in examine_cluster(facts(machine=machine)).findings if each.code == "no-service-groups"]
     assert [each.severity for each in found] == [Severity.ADVICE] * bool(told)
     assert all(in_words(each.problem).startswith(told) and "cgroup2" in in_words(each.remedy) for each in found)
 

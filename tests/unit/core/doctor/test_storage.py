@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.doctor import CODES, Facts, MachineFacts, MachineProblem, Severity
+from quorate.core.doctor import FINDING_CODES, DoctorFacts, MachineFacts, MachineProblem, Severity
 from quorate.core.doctor.storage import CODES as OWN
-from quorate.core.doctor.storage import FILE_CODES
+from quorate.core.doctor.storage import SYSTEM_FILE_CODES
 from quorate.model.cib import Cib
-from quorate.tools.doctor.storage_files import has_storage_sets, is_admitted, problems
+from quorate.tools.doctor.storage_files import has_storage_sets, lvm_filter_admits, storage_problems
 from tests.unit.tools.storage.configuration import with_set
 
 from .clusters import POWER, WEB, diagnosed, facts, pair_cib, started
@@ -35,10 +35,12 @@ def rebuilt() -> Cib:
 
 
 def machine(code: str) -> MachineFacts:
-    return MachineFacts(problems=(MachineProblem(code=code, place="here", text="it is missing; make it", fatal=False),))
+    return MachineFacts(
+        problems=(MachineProblem(code=code, place="here", text="it is missing; make it", is_fatal=False),)
+    )
 
 
-def codes(given: Facts) -> dict[str, Severity]:
+def codes(given: DoctorFacts) -> dict[str, Severity]:
     return {
         finding.code: finding.severity for finding in diagnosed(given).findings if finding.code.startswith("storage-")
     }
@@ -68,13 +70,13 @@ def test_each_trap_in_the_configuration_is_found(code: str) -> None:
 
 
 def test_what_is_in_files_counts_only_where_there_are_sets() -> None:
-    for code in FILE_CODES:
+    for code in SYSTEM_FILE_CODES:
         assert codes(facts(configuration=storage(), machine=machine(code))) == {code: W}
         assert codes(facts(machine=machine(code))) == {}
 
 
 def test_every_finding_has_a_case() -> None:
-    assert {*BITES, *FILE_CODES} == set(OWN) and set(OWN) <= set(CODES)
+    assert {*BITES, *SYSTEM_FILE_CODES} == set(OWN) and set(OWN) <= set(FINDING_CODES)
 
 
 FILTER = 'devices {\n global_filter = [ "a|^/dev/md|", "r|.*|" ]\n}\nglobal { system_id_source = "uname" }\n'
@@ -99,7 +101,7 @@ def controller(tmp_path: Path) -> Path:
 
 
 def found(root: Path) -> list[str]:
-    return [problem.code for problem in problems(root)]
+    return [problem.code for problem in storage_problems(root)]
 
 
 def test_a_controller_that_is_prepared_has_no_traps(controller: Path) -> None:
@@ -124,7 +126,7 @@ def test_each_trap_in_a_file_is_found(controller: Path, file: str, text: str, co
 
 def test_the_directory_of_reservations_is_where_the_kernel_looks_for_it(controller: Path) -> None:
     (controller / "etc/target").mkdir()
-    (problem,) = problems(controller)
+    (problem,) = storage_problems(controller)
     assert problem.code == "storage-reservations" and problem.lines == ("mkdir -p /etc/target/pr",)
     (controller / "sys/kernel/config/target").mkdir(parents=True)
     (controller / "sys/kernel/config/target/dbroot").write_text("/var/target\n")
@@ -134,7 +136,7 @@ def test_the_directory_of_reservations_is_where_the_kernel_looks_for_it(controll
 def test_the_rule_for_fronts_stands_behind_those_of_the_device_mapper(controller: Path) -> None:
     """LVM's own numbers are not Debian's."""
     (controller / "usr/lib/udev/rules.d/10-dm.rules").write_text("")
-    (problem,) = problems(controller)
+    (problem,) = storage_problems(controller)
     assert problem.code == "storage-udev-rules" and "/etc/udev/rules.d/12-front.rules" in str(problem)
     (controller / "etc/udev/rules.d/12-front.rules").write_text(RULE)
     assert found(controller) == []
@@ -160,9 +162,9 @@ def test_a_machine_without_such_programs_has_no_such_traps(tmp_path: Path) -> No
 
 def test_filters_are_read_as_lvm_reads_them() -> None:
     own = ["a|^/dev/sda3$|", "a(^/dev/md)", "r/.*/"]
-    assert [is_admitted(own, name) for name in ("/dev/sda3", "/dev/md11", "/dev/sdb")] == [True, True, False]
-    assert is_admitted([], "/dev/sdb") and is_admitted(["r|cdrom|"], "/dev/sdb")
-    assert is_admitted(["a|(|"], "/dev/sdb")  # LVM refuses such a file itself
+    assert [lvm_filter_admits(own, name) for name in ("/dev/sda3", "/dev/md11", "/dev/sdb")] == [True, True, False]
+    assert lvm_filter_admits([], "/dev/sdb") and lvm_filter_admits(["r|cdrom|"], "/dev/sdb")
+    assert lvm_filter_admits(["a|(|"], "/dev/sdb")  # LVM refuses such a file itself
 
 
 def test_a_node_tells_others_of_them_only_if_it_has_sets(tmp_path: Path) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from quorate.core.doctor import Facts, Running, examine
+from quorate.core.doctor import DoctorFacts, RunningClusterFacts, examine_cluster
 from quorate.model.messages.protocol import FenceRecord, NetworkProblem, WaitReason
 from quorate.model.words import in_words
 
@@ -29,16 +29,16 @@ def fenced(state: str = "success", device: str = "power") -> FenceRecord:
     )
 
 
-def with_n2(*, away: bool = False, **more: object) -> Facts:
+def with_n2(*, away: bool = False, **more: object) -> DoctorFacts:
     reply = status(**more)
     nodes = tuple(
-        replace(node, in_view=False, manager=False) if away and node.name == "n1" else node for node in reply.nodes
+        replace(node, in_view=False, has_manager=False) if away and node.name == "n1" else node for node in reply.nodes
     )
-    return facts(fencing_attempts={}, running=Running(status=replace(reply, nodes=nodes)))
+    return facts(fencing_attempts={}, running=RunningClusterFacts(status=replace(reply, nodes=nodes)))
 
 
-def lines(seen: Facts) -> dict[str, tuple[str, ...]]:
-    return {each.code: each.lines for each in examine(seen).findings}
+def lines(seen: DoctorFacts) -> dict[str, tuple[str, ...]]:
+    return {each.code: each.remedy_lines for each in examine_cluster(seen).findings}
 
 
 @pytest.mark.parametrize(
@@ -55,7 +55,7 @@ def test_what_the_cluster_remembers_counts(fence: FenceRecord, told: str) -> Non
 
 
 def test_a_failure_that_the_cluster_remembers_is_told() -> None:
-    found = examine(with_n2(fences=(fenced("failed"),))).findings[0]
+    found = examine_cluster(with_n2(fences=(fenced("failed"),))).findings[0]
     assert found.code == "fencing-failed" and "no answer" in in_words(found.problem)
 
 
@@ -69,9 +69,9 @@ def test_a_node_whose_own_cables_are_out_says_nothing_of_the_others() -> None:
         NetworkProblem(code="wire-send-error", text=f"{link}: eth0 has no carrier", at=NOW, link=link)
         for link in ("net0", "net1")
     )
-    first, *others = examine(facts(running=Running(status=reply, network_problems=out))).findings
+    first, *others = examine_cluster(facts(running=RunningClusterFacts(status=reply, network_problems=out))).findings
     assert first.code == "wire-send-error" and "n1 cannot send on net0 and net1" in in_words(first.problem)
-    assert not any("--confirm" in f"{in_words(each.remedy)} {each.lines}" for each in others)
+    assert not any("--confirm" in f"{in_words(each.remedy)} {each.remedy_lines}" for each in others)
 
 
 def test_nobody_is_told_to_reboot_the_node_that_is_left() -> None:

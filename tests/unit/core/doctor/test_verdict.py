@@ -8,11 +8,11 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.console.reading.snapshot import build_snapshot
-from quorate.console.reading.status import status
-from quorate.core.doctor import Point, format_point, format_point_with_command, verdict
+from quorate.console.reading.status import build_console_status
+from quorate.core.doctor import VerdictPoint, format_point, format_point_with_command, summarize_health
 from quorate.core.doctor.findings import make_point
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, rights
+from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, compute_rights
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
@@ -37,9 +37,9 @@ from .states import (
 from .verdict_helpers import ALL_UP, EVERYWHERE, MATRIX, ONE, ONE_UP, SILENT
 
 
-def points(name: str) -> tuple[Point, ...]:
+def points(name: str) -> tuple[VerdictPoint, ...]:
     state, more, _ = MATRIX[name]
-    return verdict(state.cib, NOW, state.reply(**more))
+    return summarize_health(state.cib, NOW, state.reply(**more))
 
 
 @pytest.mark.parametrize("name", MATRIX)
@@ -78,7 +78,7 @@ def test_the_reason_stands_with_it(name: str, why: str) -> None:
 
 def test_of_several_services_the_first_says_why() -> None:
     state = cluster(up("power"), fails={"app": EVERYWHERE, "ip": EVERYWHERE}, resources=APP + WEB + POWER)
-    (found, *_) = verdict(state.cib, NOW, state.reply())
+    (found, *_) = summarize_health(state.cib, NOW, state.reply())
     assert (
         in_words(found.message) == "app and web are down"
         and in_words(found.reason) == "app: start failed on n1, n2 and n3: exit code 1"
@@ -87,7 +87,7 @@ def test_of_several_services_the_first_says_why() -> None:
 
 def test_what_an_agent_has_written_ends_with_one_full_stop() -> None:
     state = cluster(up("power") + failed("app", reason="address already assigned."), standby=(2, 3), **ONE)
-    told = in_words(format_point(verdict(state.cib, AT + 120, state.reply())[0], AT + 120))
+    told = in_words(format_point(summarize_health(state.cib, AT + 120, state.reply())[0], AT + 120))
     assert told == "app is down. Start failed on n1: address already assigned. This began 2 minutes ago"
 
 
@@ -97,7 +97,7 @@ def test_a_node_in_maintenance_goes_on_serving() -> None:
     state = cluster(ONE_UP, up("other"), size=2, resources=APP + resource("other") + POWER)
     node = b'<node id="2" uname="n2"'
     cib = Cib.parse(state.cib.serialize().replace(node + b"/>", node + b">" + rests + b"</node>"))
-    assert [in_words(point.message) for point in verdict(cib, NOW, state.reply())] == [
+    assert [in_words(point.message) for point in summarize_health(cib, NOW, state.reply())] == [
         "app runs on n1 alone: n2 is in maintenance",
         "other is not managed: the cluster does not restart it after a failure",
     ]
@@ -108,12 +108,12 @@ def test_who_may_read_only_the_configuration_is_not_told_that_all_is_down() -> N
     hidden = state.cib.root.find("status")
     assert hidden is not None
     state.cib.root.remove(hidden)
-    assert [point.code for point in verdict(state.cib, NOW, state.reply())] == ["nodes-hidden"]
+    assert [point.code for point in summarize_health(state.cib, NOW, state.reply())] == ["nodes-hidden"]
 
 
 def test_nobody_is_told_to_manage_what_is_blocked() -> None:
     state = cluster(ONE_UP, up("app"), resources=resource("app", multiple_active="block") + POWER)
-    assert [point.code for point in verdict(state.cib, NOW, state.reply())] == ["found-twice"]
+    assert [point.code for point in summarize_health(state.cib, NOW, state.reply())] == ["found-twice"]
 
 
 @pytest.mark.parametrize(
@@ -131,7 +131,7 @@ def test_nobody_is_told_to_manage_what_is_blocked() -> None:
 )
 def test_of_two_copies_it_is_said_who_ends_them(meta: dict[str, str], step: str) -> None:
     state = cluster(ONE_UP, up("app"), resources=resource("app", **meta) + POWER)
-    assert in_words(verdict(state.cib, NOW, state.reply())[0].step).startswith(step)
+    assert in_words(summarize_health(state.cib, NOW, state.reply())[0].next_step).startswith(step)
 
 
 def test_what_may_run_a_second_time_is_not_known() -> None:
@@ -158,7 +158,10 @@ def test_who_is_not_heard_is_named(dead: tuple[str, ...], said: str) -> None:
         for peer in ("n2", "n3")
         for link in "ab"
     )
-    assert in_words(verdict(state.cib, NOW, state.reply(links=links))[0].message) == f"All services are running. {said}"
+    assert (
+        in_words(summarize_health(state.cib, NOW, state.reply(links=links))[0].message)
+        == f"All services are running. {said}"
+    )
 
 
 def test_after_a_cleanup_a_service_may_move_at_once() -> None:
@@ -173,16 +176,22 @@ def test_after_a_cleanup_a_service_may_move_at_once() -> None:
         )
         found = schedule(cib.root, NOW).working_set
         assert found is not None
-        return {rsc.assigned.name for rsc in found.resources if rsc.id in ("app", "disk") and rsc.assigned is not None}
+        return {
+            rsc.assigned_node.name
+            for rsc in found.resources
+            if rsc.id in ("app", "disk") and rsc.assigned_node is not None
+        }
 
     assert (places(fails={"app": (2, 3), "disk": (2, 3)}), len(places())) == ({"n1"}, 2)
-    assert in_words(points("it has failed on the other nodes")[0].step).endswith("; the service may then move at once")
+    assert in_words(points("it has failed on the other nodes")[0].next_step).endswith(
+        "; the service may then move at once"
+    )
 
 
 def test_remote_nodes_count_as_nodes() -> None:
     far = resource("far", "ocf:pacemaker:remote")
     state = cluster(ONE_UP, resources=APP + far + POWER)  # nobody is connected to it
-    assert [in_words(point.message) for point in verdict(state.cib, NOW, state.reply())] == [
+    assert [in_words(point.message) for point in summarize_health(state.cib, NOW, state.reply())] == [
         "far is lost. All services are running"
     ]
 
@@ -250,9 +259,9 @@ def test_what_helps_stands_with_what_is_said(name: str, said: str, commands: str
 def test_when_a_command_is_right_stands_before_it(name: str, step: str, command: str) -> None:
     state, more, _ = MATRIX[name]
     first = points(name)[0]
-    assert (in_words(first.step), first.command_line) == (step, command)
+    assert (in_words(first.next_step), first.command_line) == (step, command)
     assert in_words(format_point_with_command(first, NOW)).endswith(f"{step} `{command}`")
-    shown = status(build_snapshot(state.reply(**more), LocalTime(NOW, UTC)), {})
+    shown = build_console_status(build_snapshot(state.reply(**more), LocalTime(NOW, UTC)), {})
     assert (shown.verdict.text.endswith(step), shown.verdict.command) == (True, command)  # as the API has it
     assert (shown.notes[-1].text, shown.notes[-1].command) == (step, command)  # as the page has it
 
@@ -275,7 +284,7 @@ def test_when_a_command_is_right_stands_before_it(name: str, step: str, command:
     ],
 )
 def test_how_nodes_are_brought_back_depends_on_why_they_are_away(name: str, step: str) -> None:
-    assert in_words(points(name)[0].step) == step
+    assert in_words(points(name)[0].next_step) == step
 
 
 def test_the_node_whose_loss_would_hurt_is_named() -> None:
@@ -292,7 +301,7 @@ def test_the_node_whose_loss_would_hurt_is_named() -> None:
 def test_who_has_lost_all_others_is_sent_to_look_there_first() -> None:
     first = points("this partition has no quorum")[0]
     assert in_words(first.message) == "This partition has no quorum and starts nothing"
-    assert in_words(first.step).startswith("n2 and n3 may be up and running services: check there first")
+    assert in_words(first.next_step).startswith("n2 and n3 may be up and running services: check there first")
 
 
 def test_of_nodes_that_failed_differently_the_last_gives_the_reason() -> None:
@@ -301,14 +310,14 @@ def test_of_nodes_that_failed_differently_the_last_gives_the_reason() -> None:
         failed("app", at=AT + 9, reason="no disk"),
         failed("app", reason="no route"),
     )
-    found = verdict(cluster(*reasons, standby=EVERYWHERE, **ONE).cib, NOW, cluster(**ONE).reply())[0]
+    found = summarize_health(cluster(*reasons, standby=EVERYWHERE, **ONE).cib, NOW, cluster(**ONE).reply())[0]
     assert in_words(found.reason) == "start failed on n1, n2 and n3: last on n2, no disk"
 
 
 def test_a_silent_arbiter_costs_nothing_where_the_nodes_have_votes_to_spare() -> None:
     state = cluster(ALL_UP, size=5)
     assert (
-        in_words(verdict(state.cib, NOW, state.reply(**SILENT))[0].message)
+        in_words(summarize_health(state.cib, NOW, state.reply(**SILENT))[0].message)
         == "All services are running. The arbiter lock does not answer"
     )
 
@@ -316,7 +325,7 @@ def test_a_silent_arbiter_costs_nothing_where_the_nodes_have_votes_to_spare() ->
 @pytest.mark.parametrize("policy", ["stop", "ignore"])
 def test_a_silent_arbiter_that_may_object_costs_all_services_when_a_node_is_lost(policy: str) -> None:
     state = cluster(ALL_UP, size=5, no_quorum_policy=policy)
-    first = verdict(state.cib, NOW, state.reply(arbiter=GATE, silent=True))[0]
+    first = summarize_health(state.cib, NOW, state.reply(arbiter=GATE, silent=True))[0]
     assert in_words(first.message) == (
         "All services are running. The arbiter gate does not answer. If a node is lost before it does, the cluster may lose "
         "quorum and stop all services"
@@ -325,13 +334,13 @@ def test_a_silent_arbiter_that_may_object_costs_all_services_when_a_node_is_lost
     here = {"n1": Presence.ONLINE, "n2": Presence.ONLINE, "n3": Presence.LOST}
     known = QuorumFacts(
         presences=here,
-        seen_all=True,
+        has_seen_all_nodes=True,
         synced=True,
         writable=True,
         policy=policy,
         arbiter_answers=ArbiterAnswers(objections=("gate:silent",)),
     )
-    assert not rights(electorate, known).keep
+    assert not compute_rights(electorate, known).may_keep_services
 
 
 def test_it_is_down_since_the_first_of_the_last_failures() -> None:
@@ -343,7 +352,7 @@ def test_it_is_down_since_the_first_of_the_last_failures() -> None:
         "app", ran("app", "monitor", 7, at=AT + 5000, interval_ms=9000), ran("app", "stop", at=AT + 5001)
     )
     state = cluster(long_ago, elsewhere, standby=EVERYWHERE, **ONE)
-    assert verdict(state.cib, AT + 6000, state.reply())[0].since == AT + 5000
+    assert summarize_health(state.cib, AT + 6000, state.reply())[0].since == AT + 5000
 
 
 @pytest.mark.parametrize(
@@ -365,7 +374,7 @@ def test_how_long_ago_it_began_is_told_in_a_fitting_unit(seconds: int, told: str
 def test_what_is_tried_again_and_again_has_no_known_beginning() -> None:
     state = cluster(fails={"app": EVERYWHERE}, **ONE)
     again = Cib.parse(state.cib.serialize().replace(b'value="INFINITY"', b'value="7"'))
-    assert verdict(again, NOW, state.reply())[0].since is None
+    assert summarize_health(again, NOW, state.reply())[0].since is None
 
 
 def test_a_failure_that_keeps_it_from_a_node_says_so() -> None:
@@ -379,7 +388,9 @@ def test_a_failure_that_keeps_it_from_a_node_says_so() -> None:
 def test_a_start_that_ran_out_of_time_gets_the_advice_of_a_longer_timeout(status: int, is_advised: bool) -> None:
     failed = history("app", ran("app", "start", 1, status=status), ran("app", "stop", at=AT + 1))
     state = cluster(failed, failed, failed, **ONE)
-    assert ("longer timeout" in in_words(format_point(verdict(state.cib, NOW, state.reply())[0], NOW))) is is_advised
+    assert (
+        "longer timeout" in in_words(format_point(summarize_health(state.cib, NOW, state.reply())[0], NOW))
+    ) is is_advised
 
 
 def test_a_service_that_is_only_probed_is_not_said_to_be_started() -> None:

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
-from quorate.core.parts import Moment
+from quorate.core.parts import EventContext
 from quorate.model.entries import ActionCancel, ActionRequest, ActionResult, HistoryCleared
 from quorate.model.ids import SECOND
 from tests.rig import Rig, only
@@ -25,12 +25,12 @@ class ExecutorRig(Rig):
         super().__init__(1_000 * SECOND)
         self.executor = Executor("a", lambda resource: 300_000 if resource == "database" else 20_000)
         self.metadata = metadata
-        self.give(ev.Started(boot_id="b", incarnation=1, stored=NOTHING, wall=5_000))
+        self.give(ev.ManagerStarted(boot_id="b", incarnation=1, stored=NOTHING, wall_time=5_000))
         self.rights(take_over=take_over, keep=keep)
 
     def handle(self, event: ev.Event | ev.InternalEvent) -> list[fx.Effect]:
         """A question for metadata is answered at once; the effects of the answer take its place."""
-        effects = self.executor.handle(event, Moment(self.now))
+        effects = self.executor.handle(event, EventContext(self.now))
         for effect in list(effects):
             if isinstance(effect, fx.LoadMetadata) and self.metadata is not None:
                 effects.remove(effect)
@@ -39,17 +39,23 @@ class ExecutorRig(Rig):
 
     def rights(self, *, take_over: bool, keep: bool = True, fence: bool = False) -> None:
         why = () if take_over else (("take-over", "unsettled:c"),)
-        rights = ev.Rights(
-            keep=keep, fence=fence, write=True, take_over=take_over, quorate=keep, policy="stop", why=why
+        rights = ev.PartitionRights(
+            may_keep_services=keep,
+            may_fence=fence,
+            may_write=True,
+            may_take_over=take_over,
+            quorate=keep,
+            policy="stop",
+            denial_reasons=why,
         )
         self.give(
-            ev.Situation(
+            ev.ClusterSituation(
                 view=None,
                 synced=True,
                 node="a",
                 dc="a",
                 online=("a",),
-                graced=(),
+                nodes_in_grace_period=(),
                 absent=(),
                 rights=rights,
                 boot_ids=(),
@@ -58,7 +64,7 @@ class ExecutorRig(Rig):
         )
 
     def commit(self, entry: ActionRequest | ActionCancel | HistoryCleared) -> list[fx.Effect]:
-        return self.give(ev.Committed(entry=entry, view_index=1, mine=False))
+        return self.give(ev.EntryCommitted(entry=entry, view_index=1, is_own=False))
 
     def exit(self, run: fx.RunAgent | fx.RunFenceAgent, rc: int = 0, **more: object) -> list[fx.Effect]:
         values: dict[str, object] = {"started_at": 5_100, "execution_ms": 20} | more
@@ -69,7 +75,7 @@ class ExecutorRig(Rig):
         return self.exit(only(self.commit(entry), fx.RunAgent), rc, **more)
 
 
-NOTHING = ev.StoredState(promised=0, position=None, cib=None)  # type: ignore[arg-type]
+NOTHING = ev.StoredState(promised_epoch=0, position=None, cib=None)  # type: ignore[arg-type]
 numbers = iter(range(1, 1_000_000))
 
 
@@ -93,7 +99,7 @@ def request(operation: str = "start", interval_ms: int = 0, resource: str = "r",
 
 
 def result(effects: Iterable[fx.Effect]) -> ActionResult:
-    entry = only(effects, fx.Log).entry
+    entry = only(effects, fx.SubmitEntry).entry
     assert isinstance(entry, ActionResult)
     return entry
 

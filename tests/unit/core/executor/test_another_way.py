@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.events import AgentExited
-from quorate.core.executor.results import exit_outcome, read_facts
+from quorate.core.executor.results import exit_outcome, read_parameter_metadata
 from quorate.model.cib.status import COMPLETE, ERROR
 from quorate.model.entries import ActionRequest
 from quorate.model.words import in_words
@@ -70,5 +70,5 @@ def test_what_a_failure_says(operation: str, rc: int, told: tuple[int, int]) -> 
     ],
 )
 def test_which_parameters_need_a_restart(api: str, actions: str, restart: tuple[str, ...] | None) -> None:
-    facts = read_facts(METADATA.format(api=api, actions=actions).encode())
-    assert facts is not None and facts.restart == restart
+    facts = read_parameter_metadata(METADATA.format(api=api, actions=actions).encode())
+    assert facts is not None and facts.restart_parameters == restart

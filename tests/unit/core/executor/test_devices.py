@@ -44,7 +44,7 @@ def test_a_device_that_does_not_answer_is_not_registered() -> None:
     assert (told.rc, told.status) == (1, 2)
     assert told.reason == "Fence agent did not complete within 20s; pcmk_monitor_timeout makes it longer"
     assert not rig.executor._devices.is_registered(("a", "fd"))
-    assert (result(rig.commit(device("promote"))).rc, rig.executor.running_keys() != ()) == (3, True)
+    assert (result(rig.commit(device("promote"))).rc, rig.executor.in_flight_transition_keys() != ()) == (3, True)
 
 
 def test_the_time_is_told_that_the_agent_had() -> None:

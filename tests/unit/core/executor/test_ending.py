@@ -45,7 +45,7 @@ def test_what_ends_is_told_that_it_is_a_clone() -> None:
 
 def test_a_manager_that_is_started_again_knows_what_to_stop_with() -> None:
     rig = ExecutorRig()
-    rig.executor.restore_activities([request("start", parameters={"ip": "10.0.0.1"})])
+    rig.executor.restore_activating_requests([request("start", parameters={"ip": "10.0.0.1"})])
     rig.done(request("monitor", parameters={"ip": "10.0.0.2"}))
     assert only(rig.commit(request("stop", parameters={})), fx.RunAgent).parameters == {"ip": "10.0.0.1"}
 
@@ -54,7 +54,7 @@ def test_a_manager_that_is_started_again_looks_for_what_was_started() -> None:
     """The parameters were changed meanwhile: the digest says that the resource does not run with them yet."""
     changed = request("monitor", parameters={"ip": "10.0.0.2"})
     rig = ExecutorRig()
-    rig.executor.restore_activities([request("start", parameters={"ip": "10.0.0.1"})])
+    rig.executor.restore_activating_requests([request("start", parameters={"ip": "10.0.0.1"})])
     run = only(rig.commit(changed), fx.RunAgent)
     assert run.parameters == {"ip": "10.0.0.1"}
     assert (
@@ -90,7 +90,7 @@ def test_what_was_deleted_is_looked_for_and_stopped_as_what_it_was(is_new: bool)
     rig.done(request("start", parameters={"ip": "10.0.0.1"}))
     if is_new:
         former, rig = rig, ExecutorRig()
-        rig.executor.restore_activities(former.executor.activities())
+        rig.executor.restore_activating_requests(former.executor.activating_requests())
     rig.commit(HistoryCleared(request="q", node="a", resource="r"))
     bare = {"crm_feature_set": "3.16.1"}
     run = only(rig.commit(request("stop", parameters=bare)), fx.RunAgent)

@@ -6,8 +6,8 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.executor.machine import PARALLEL_MAX
-from quorate.core.replication.outbox import QUEUE_FULL
+from quorate.core.executor.machine import PARALLEL_AGENTS_MAX
+from quorate.core.replication.outbox import QUEUE_FULL_CAUSE
 from quorate.model.entries import ActionResult
 from quorate.model.ids import MILLISECOND, SECOND
 from tests.rig import all_of, only
@@ -20,7 +20,7 @@ def test_an_action_runs_and_its_result_is_logged() -> None:
     start = request()
     run = only(rig.commit(start), fx.RunAgent)
     assert (run.operation, run.resource, run.timeout_ms, run.parameters) == ("start", "r", 20_000, {"foo": "1"})
-    assert rig.executor.running_keys() == (start.key,)
+    assert rig.executor.in_flight_transition_keys() == (start.key,)
     told = result(rig.exit(run))
     assert (told.key, told.rc, told.status, told.call_id, told.started_at, told.execution_ms) == (
         start.key,
@@ -30,9 +30,9 @@ def test_an_action_runs_and_its_result_is_logged() -> None:
         5_100,
         20,
     )
-    assert rig.executor.running_keys() == (start.key,)  # not in the log yet
-    rig.give(ev.Applied(entry=told, view_index=2, mine=True))
-    assert rig.executor.running_keys() == () and rig.executor.active_resources() == ("r",)
+    assert rig.executor.in_flight_transition_keys() == (start.key,)  # not in the log yet
+    rig.give(ev.EntryApplied(entry=told, view_index=2, is_own=True))
+    assert rig.executor.in_flight_transition_keys() == () and rig.executor.active_resources() == ("r",)
 
 
 def test_other_nodes_actions_and_repeated_ones_are_not_run() -> None:
@@ -81,7 +81,7 @@ def test_a_lost_result_is_logged_again_until_it_is_applied() -> None:
     rig = ExecutorRig()
     told = result(rig.done(request()))
     assert result(rig.give(ev.EntryLost(entry=told, cause="view"))) == told
-    rig.give(ev.Applied(entry=told, view_index=3, mine=True))
+    rig.give(ev.EntryApplied(entry=told, view_index=3, is_own=True))
     assert rig.give(ev.EntryLost(entry=told, cause="view")) == []
 
 
@@ -122,8 +122,8 @@ def test_a_result_for_which_the_log_has_no_room_is_said_again_after_a_moment() -
     rig = ExecutorRig()
     run = only(rig.commit(request("stop")), fx.RunAgent)
     told = result(rig.exit(run))
-    refused = rig.give(ev.EntryLost(entry=told, cause=QUEUE_FULL))
-    assert not all_of(refused, fx.Log)
+    refused = rig.give(ev.EntryLost(entry=told, cause=QUEUE_FULL_CAUSE))
+    assert not all_of(refused, fx.SubmitEntry)
     timer = only(refused, fx.SetTimer)
     rig.now = timer.at
     assert result(rig.give(ev.TimerFired(name=timer.name))) == told
@@ -133,7 +133,11 @@ def test_an_operation_waits_for_its_start_delay() -> None:
     rig = ExecutorRig()
     effects = rig.commit(request(start_delay_ms=3_000))
     timer = only(effects, fx.SetTimer)
-    assert timer.at == rig.now + 3 * SECOND and not all_of(effects, fx.RunAgent) and rig.executor.running_keys()
+    assert (
+        timer.at == rig.now + 3 * SECOND
+        and not all_of(effects, fx.RunAgent)
+        and rig.executor.in_flight_transition_keys()
+    )
     rig.now = timer.at
     assert only(rig.give(ev.TimerFired(name=timer.name)), fx.RunAgent).operation == "start"
 
@@ -148,7 +152,7 @@ def test_a_stop_that_comes_before_a_delayed_start_takes_its_place() -> None:
 
 def test_too_many_agents_wait_but_stops_do_not() -> None:
     rig = ExecutorRig()
-    runs = [only(rig.commit(request("monitor", resource=f"r{n}")), fx.RunAgent) for n in range(PARALLEL_MAX)]
+    runs = [only(rig.commit(request("monitor", resource=f"r{n}")), fx.RunAgent) for n in range(PARALLEL_AGENTS_MAX)]
     assert not all_of(rig.commit(request("monitor", resource="more")), fx.RunAgent)
     assert only(rig.commit(request("stop", resource="urgent")), fx.RunAgent)
     assert only(rig.exit(runs[0], rc=7), fx.RunAgent).resource == "more"
@@ -189,7 +193,7 @@ def test_the_right_is_asked_at_the_moment_of_execution() -> None:
     run = only(rig.commit(request("stop")), fx.RunAgent)
     rig.commit(request())
     rig.rights(take_over=False)
-    told = [effect.entry for effect in all_of(rig.exit(run), fx.Log)]
+    told = [effect.entry for effect in all_of(rig.exit(run), fx.SubmitEntry)]
     assert [(entry.operation, entry.rc) for entry in told if isinstance(entry, ActionResult)] == [
         ("stop", 0),
         ("start", 99),

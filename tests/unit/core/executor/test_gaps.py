@@ -13,15 +13,15 @@ from quorate.model.cib.recovery import is_monitored_on_event, predict_recovery
 from quorate.model.cib.status import set_attribute
 from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.daily.configuration import Piece, format_cib, format_primitive
-from quorate.simulation.campaigns.daily.run import Day
+from quorate.simulation.campaigns.daily.configuration import ConfigurationPiece, format_cib, format_primitive
+from quorate.simulation.campaigns.daily.run import SimulatedDay
 from tests import REPO_ROOT
 
 from .rig import NOTHING, ExecutorRig, request
 
-UNKNOWN = ev.ServiceStopHint(about="service", name="r")
-CRASHED = ev.ServiceStopHint(about="service", name="r", has_crashed=True)
-STOPPED = ev.ServiceStopHint(about="service", name="r", was_stopped=True)
+UNKNOWN = ev.ServiceStopHint(subject_kind="service", name="r")
+CRASHED = ev.ServiceStopHint(subject_kind="service", name="r", has_crashed=True)
+STOPPED = ev.ServiceStopHint(subject_kind="service", name="r", was_stopped=True)
 
 
 class Node(ExecutorRig):
@@ -33,7 +33,7 @@ class Node(ExecutorRig):
         self.executor = Executor(
             "a", lambda resource: 20_000, predict_recovery=lambda monitor: recovery, is_remote=is_remote
         )
-        self.give(ev.Started(boot_id="b", incarnation=1, stored=NOTHING, wall=5_000))
+        self.give(ev.ManagerStarted(boot_id="b", incarnation=1, stored=NOTHING, wall_time=5_000))
         self.rights(take_over=True)
         self.began = self.now + 10 * SECOND
         self.ask("start")
@@ -54,7 +54,7 @@ class Node(ExecutorRig):
         self.perform(self.give(event))
 
     def perform(self, effects):
-        for entry in [effect.entry for effect in effects if isinstance(effect, fx.Log)]:
+        for entry in [effect.entry for effect in effects if isinstance(effect, fx.SubmitEntry)]:
             self.logged.append((self.seconds, entry))
             if isinstance(entry, HistoryCleared):
                 self.commit(entry)
@@ -160,7 +160,7 @@ def test_a_start_is_tried_until_the_gap_is_over():
     node = recovering(start=6)
     node.ask("start")
     node.wait(2.5)
-    assert node.executor.running_keys() and node.results("start") == []
+    assert node.executor.in_flight_transition_keys() and node.results("start") == []
     node.codes.clear()
     node.wait(200)
     assert node.results("start") == [(3, 0)] and node.clearings() == [] and node.runs[-1] == (3, "start")
@@ -280,7 +280,9 @@ def test_the_probes_end_after_ten_minutes_and_are_not_logged():
 
 
 def predict(meta, failures=0, **monitor):
-    cib = Cib.parse(format_cib(["a"], [Piece(id="r", xml=format_primitive("r", "Service", meta=meta))], {}, 0))
+    cib = Cib.parse(
+        format_cib(["a"], [ConfigurationPiece(id="r", xml=format_primitive("r", "Service", meta=meta))], {}, 0)
+    )
     set_attribute(cib, "a", "fail-count-r#monitor_60000", str(failures))
     return predict_recovery(cib, request("monitor", 60_000, **monitor))
 
@@ -322,8 +324,12 @@ def test_a_regular_monitor_that_has_looked_before_the_event_does_not_end_the_wai
 def test_the_manuals_command_turns_events_off():
     page = (REPO_ROOT / "docs/services.md").read_text()
     (command,) = [line for line in page.splitlines() if line.startswith("crm ") and "monitor-on-event" in line]
-    day = Day(
-        1, run_crm, fixed_cib=format_cib(["n1", "n2"], [Piece(id="web", xml=format_primitive("web", "Service"))], {}, 0)
+    day = SimulatedDay(
+        1,
+        run_crm,
+        fixed_cib=format_cib(
+            ["n1", "n2"], [ConfigurationPiece(id="web", xml=format_primitive("web", "Service"))], {}, 0
+        ),
     )
     for node in day.cluster.nodes.values():
         node.boot()

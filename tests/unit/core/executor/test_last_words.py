@@ -10,7 +10,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.agents.error_output import (
-    ADDED_CHARACTERS_MIN,
+    EXCERPT_CHARACTERS_MIN,
     LOG_LINES_MAX,
     REASON_CHARACTERS_MAX,
     full_reason,
@@ -88,7 +88,7 @@ def test_a_monitor_is_news_by_its_outcome_and_its_words_are_told_when_they_chang
     news = []
     for errors in ("down at 12:00", "down at 12:00", "down at 12:10", "", "down at 12:10"):
         effects = rig.exit(run, 1, errors=errors)
-        news.append((len(all_of(effects, fx.Log)), [text for _, text in said(effects)]))
+        news.append((len(all_of(effects, fx.SubmitEntry)), [text for _, text in said(effects)]))
         timer = only(effects, fx.SetTimer)
         rig.now = timer.at
         run = only(rig.give(fired(timer)), fx.RunAgent)
@@ -109,7 +109,7 @@ def test_what_is_long_keeps_its_beginning_and_its_end() -> None:
     own = "r" * 200
     assert (
         full_reason(own, None, "y" * 500).startswith(f"{own}; yyy")
-        and len(full_reason(own, None, "y" * 500)) == 202 + ADDED_CHARACTERS_MIN
+        and len(full_reason(own, None, "y" * 500)) == 202 + EXCERPT_CHARACTERS_MIN
     )
     logged = log_lines("\n".join(str(number) for number in range(LOG_LINES_MAX + 5)))
     assert logged[0] == "(5 earlier lines are left out)" and logged[1] == "5" and len(logged) == LOG_LINES_MAX + 1

@@ -28,7 +28,7 @@ def test_a_result_waits_a_little_for_the_metadata() -> None:
     assert only(effects, fx.LoadMetadata).agent == "ocf:p:d"
     held = rig.exit(only(effects, fx.RunAgent))
     timer = only(held, fx.SetTimer)
-    assert not all_of(held, fx.Log) and len(rig.executor.running_keys()) == 1
+    assert not all_of(held, fx.SubmitEntry) and len(rig.executor.in_flight_transition_keys()) == 1
     assert not all_of(rig.commit(request("monitor", resource="o")), fx.LoadMetadata)  # it is on its way
     told = result(rig.give(ev.TimerFired(name=timer.name)))
     assert told.restart_digest is None
@@ -39,7 +39,7 @@ def test_a_result_waits_a_little_for_the_metadata() -> None:
 def test_metadata_that_is_not_to_be_had_holds_nothing_up() -> None:
     rig = ExecutorRig(metadata=None)
     run = only(rig.commit(request()), fx.RunAgent)
-    assert not all_of(rig.exit(run), fx.Log)
+    assert not all_of(rig.exit(run), fx.SubmitEntry)
     effects = rig.give(ev.MetadataLoaded(agent="ocf:p:d", xml=None, error="it is broken"))
     assert result(effects).rc == 0 and only(effects, fx.Report).fields["error"] == "it is broken"
     again = rig.commit(request("promote"))

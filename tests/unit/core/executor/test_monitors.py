@@ -15,7 +15,7 @@ def test_a_monitor_comes_back_and_reports_changes_only() -> None:
     rig = ExecutorRig()
     monitor = request("monitor", 10_000)
     run = only(rig.commit(monitor), fx.RunAgent)
-    assert rig.executor.running_keys() == (monitor.key,)
+    assert rig.executor.in_flight_transition_keys() == (monitor.key,)
     effects = rig.exit(run)
     assert result(effects).changed_at == 5_100
     timer = only(effects, fx.SetTimer)
@@ -24,7 +24,7 @@ def test_a_monitor_comes_back_and_reports_changes_only() -> None:
         rig.now += 10 * SECOND
         run = only(rig.give(ev.TimerFired(name=timer.name)), fx.RunAgent)
         effects = rig.exit(run, rc, reason=reason, started_at=5_200 + rc)
-        assert len(all_of(effects, fx.Log)) == news and only(effects, fx.SetTimer).name == timer.name
+        assert len(all_of(effects, fx.SubmitEntry)) == news and only(effects, fx.SetTimer).name == timer.name
         if news:
             assert (result(effects).rc, result(effects).call_id) == (rc, 1)
     assert rig.give(ev.TimerFired(name="executor-a:r:monitor:99")) == []
@@ -70,7 +70,7 @@ def test_a_state_change_cancels_monitors_and_waits_for_the_one_in_flight() -> No
     effects = rig.commit(request("stop"))
     assert only(effects, fx.KillAgent).key == run.key and only(effects, fx.CancelTimer).name == timer.name
     after = rig.exit(run, killed=True)
-    assert only(after, fx.RunAgent).operation == "stop" and not all_of(after, fx.Log)
+    assert only(after, fx.RunAgent).operation == "stop" and not all_of(after, fx.SubmitEntry)
 
 
 def test_probe_and_notify_leave_monitors_alone() -> None:

@@ -12,8 +12,8 @@ from tests.rig import all_of, only
 
 from .rig import ExecutorRig, request, result
 
-ENDED = ev.ServiceStopHint(about="service", name="r")
-SUPERVISED = ev.ServiceStopHint(about="service", name="r", is_supervised=True)
+ENDED = ev.ServiceStopHint(subject_kind="service", name="r")
+SUPERVISED = ev.ServiceStopHint(subject_kind="service", name="r", is_supervised=True)
 
 
 class Served(ExecutorRig):
@@ -46,7 +46,7 @@ def test_the_monitor_runs_at_once_and_its_bad_answer_counts() -> None:
 def test_a_good_answer_is_no_news_and_the_monitor_goes_on_as_before() -> None:
     rig = Served()
     effects = rig.exit(rig.next_run(rig.give(ENDED)))
-    assert only(effects, fx.SetTimer).at == rig.now + 50 * SECOND and not all_of(effects, fx.Log)
+    assert only(effects, fx.SetTimer).at == rig.now + 50 * SECOND and not all_of(effects, fx.SubmitEntry)
 
 
 def test_without_a_recurring_monitor_nobody_is_asked() -> None:
@@ -63,7 +63,7 @@ def test_what_a_supervisor_starts_again_has_not_failed(answers: tuple[int, ...])
     for rc in answers:
         run = rig.next_run(effects)
         effects = rig.exit(run, rc)
-        assert not all_of(effects, fx.Log)
+        assert not all_of(effects, fx.SubmitEntry)
     assert 40 * SECOND < only(effects, fx.SetTimer).at - rig.now < 50 * SECOND
 
 
@@ -81,7 +81,7 @@ def test_what_no_supervisor_starts_again_has_failed_after_three_answers() -> Non
 def test_a_machine_that_stops_ends_services_in_its_own_order() -> None:
     rig = Served()
     effects = rig.exit(rig.next_run(rig.give(ENDED)), 7, is_system_shutdown=True)
-    assert not all_of(effects, fx.Log)
+    assert not all_of(effects, fx.SubmitEntry)
     assert rig.executor.active_services() == ("r",)
 
 
@@ -131,7 +131,7 @@ def test_during_an_action_events_are_passed_over() -> None:
 def test_events_of_other_services_and_of_no_service_begin_nothing() -> None:
     rig = Served()
     for about, name in (("service", "other"), ("address", "10.0.0.5"), ("mount", "/srv")):
-        assert rig.give(ev.ServiceStopHint(about=about, name=name)) == []  # type: ignore[arg-type]
+        assert rig.give(ev.ServiceStopHint(subject_kind=about, name=name)) == []  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(
@@ -145,7 +145,7 @@ def test_events_of_other_services_and_of_no_service_begin_nothing() -> None:
 )
 def test_an_address_or_a_mount_concerns_who_has_it_among_the_parameters(about: str, parameter: str, told: str) -> None:
     rig = Served(parameters={"it": parameter})
-    assert rig.next_run(rig.give(ev.ServiceStopHint(about=about, name=told))).operation == "monitor"  # type: ignore[arg-type]
+    assert rig.next_run(rig.give(ev.ServiceStopHint(subject_kind=about, name=told))).operation == "monitor"  # type: ignore[arg-type]
 
 
 def test_of_whom_nobody_tells_is_known_while_it_runs() -> None:

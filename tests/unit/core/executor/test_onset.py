@@ -13,7 +13,7 @@ from tests.rig import all_of, only
 
 from .rig import ExecutorRig, request
 
-ENDED = ev.ServiceStopHint(about="service", name="r")
+ENDED = ev.ServiceStopHint(subject_kind="service", name="r")
 
 
 class Monitored(ExecutorRig):
@@ -33,12 +33,12 @@ class Monitored(ExecutorRig):
         self.now = max(self.now, self.timer.at)
         return only(self.give(ev.TimerFired(name=self.timer.name)), fx.RunAgent)
 
-    def answer(self, rc: int, run: fx.RunAgent | None = None, **fields: object) -> list[fx.Log]:
+    def answer(self, rc: int, run: fx.RunAgent | None = None, **fields: object) -> list[fx.SubmitEntry]:
         run = run or self.begin_monitor()
         self.now += 100 * MILLISECOND
         effects = self.exit(run, rc, **fields)
         self.timer = only(effects, fx.SetTimer)
-        return all_of(effects, fx.Log)
+        return all_of(effects, fx.SubmitEntry)
 
     def fail(self, rc: int = 7, **fields: object) -> entries.ServiceEvent | None:
         """Let the monitor fail until that is logged, and return the event of the result."""
@@ -55,10 +55,10 @@ class Monitored(ExecutorRig):
     ("news", "fields", "kind"),
     [
         (ENDED, {}, "process"),
-        (ev.ServiceStopHint(about="service", name="r", is_supervised=True), {}, "process"),
+        (ev.ServiceStopHint(subject_kind="service", name="r", is_supervised=True), {}, "process"),
         (ENDED, {"agent_class": "systemd", "provider": None}, "unit"),
-        (ev.ServiceStopHint(about="address", name="10.0.0.9"), {"parameters": {"ip": "10.0.0.9"}}, "address"),
-        (ev.ServiceStopHint(about="mount", name="/srv"), {"parameters": {"directory": "/srv/"}}, "mount"),
+        (ev.ServiceStopHint(subject_kind="address", name="10.0.0.9"), {"parameters": {"ip": "10.0.0.9"}}, "address"),
+        (ev.ServiceStopHint(subject_kind="mount", name="/srv"), {"parameters": {"directory": "/srv/"}}, "mount"),
     ],
 )
 def test_a_failure_names_its_event_even_if_the_answer_was_held_back(
@@ -68,7 +68,7 @@ def test_a_failure_names_its_event_even_if_the_answer_was_held_back(
     at = rig.report(news)
     event = rig.fail()
     assert (event.kind, event.age_ms, event.is_confirmed) == (kind, rig.age_ms(at), True)
-    assert event.name == (request(**fields).agent if news.about == "service" else news.name)
+    assert event.name == (request(**fields).agent if news.subject_kind == "service" else news.name)
 
 
 def test_an_event_that_a_good_answer_refuted_is_not_named() -> None:
@@ -80,7 +80,7 @@ def test_an_event_that_a_good_answer_refuted_is_not_named() -> None:
 
 def test_a_gap_from_which_the_service_recovered_is_not_the_beginning_of_a_later_failure() -> None:
     rig = Monitored()
-    rig.report(ev.ServiceStopHint(about="service", name="r", is_supervised=True))
+    rig.report(ev.ServiceStopHint(subject_kind="service", name="r", is_supervised=True))
     assert rig.answer(7) == rig.answer(0) == []
     rig.now += 5 * SECOND
     at = rig.report()
@@ -89,7 +89,7 @@ def test_a_gap_from_which_the_service_recovered_is_not_the_beginning_of_a_later_
 
 def test_the_first_of_several_events_is_the_beginning() -> None:
     rig = Monitored()
-    at = rig.report(ev.ServiceStopHint(about="service", name="r", is_supervised=True))
+    at = rig.report(ev.ServiceStopHint(subject_kind="service", name="r", is_supervised=True))
     assert rig.answer(7) == []
     rig.report()
     assert rig.fail().age_ms == rig.age_ms(at)
@@ -108,8 +108,8 @@ def test_a_good_answer_does_not_refute_an_event_that_came_while_the_monitor_ran(
 
 def test_an_event_of_another_service_is_not_named() -> None:
     rig = Monitored(parameters={"ip": "10.0.0.9"})
-    rig.report(ev.ServiceStopHint(about="service", name="other"))
-    rig.report(ev.ServiceStopHint(about="address", name="10.0.0.8"))
+    rig.report(ev.ServiceStopHint(subject_kind="service", name="other"))
+    rig.report(ev.ServiceStopHint(subject_kind="address", name="10.0.0.8"))
     assert rig.fail() is None
 
 
@@ -152,5 +152,5 @@ def test_the_events_of_a_restart_are_forgotten() -> None:
     rig.report()
     rig.done(request("stop"))
     rig.done(request("start"))
-    logged = only(rig.done(request("monitor", 60_000), 7), fx.Log)
+    logged = only(rig.done(request("monitor", 60_000), 7), fx.SubmitEntry)
     assert logged.entry.event is msgspec.UNSET and b"event" not in msgspec.msgpack.encode(logged.entry)

@@ -7,7 +7,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
-from quorate.core.parts import Moment
+from quorate.core.parts import EventContext
 from quorate.model.entries import ActionRequest
 
 
@@ -30,7 +30,7 @@ def request(resource: str, **more: str) -> ActionRequest:
 
 def test_numbers_and_fence_devices_go_on() -> None:
     executor = Executor("n1", lambda resource: 20_000)
-    executor.restore_activities(
+    executor.restore_activating_requests(
         [request("web"), request("power", agent_class="stonith"), request("other", agent_class="stonith")]
     )
     executor.resume({"web": False, "power": False}, 41)
@@ -43,7 +43,7 @@ def test_numbers_and_fence_devices_go_on() -> None:
 def test_no_remote_node_is_connected_while_an_older_member_is_here() -> None:
     executor = Executor("n1", lambda resource: 20_000, lambda: ("n2",))
     asked = msgspec.structs.replace(request("far"), provider="pacemaker", agent="remote")
-    effects = executor.handle(ev.Committed(entry=asked, view_index=1, mine=True), Moment(0))
+    effects = executor.handle(ev.EntryCommitted(entry=asked, view_index=1, is_own=True), EventContext(0))
     [refused] = [effect for effect in effects if isinstance(effect, fx.Report) and effect.code == "action-refused"]
     assert "n2 runs an older version" in refused.fields["why"]
     assert not any(isinstance(effect, fx.RunAgent) for effect in effects)

@@ -23,8 +23,8 @@ CURL = ProcessSample(
     sockets=(Socket(kind="tcp", state="open", peer="10.0.0.9:80"),),
 )
 SILENT = WaitSample(main_pid=7, window_ms=1000, processes=(CURL,))
-SHELL = ProcessSample(pid=7, parent=6, name="sh", states="RRRR", ran_ms=30, waited_ms=900)
-STARVED = WaitSample(main_pid=7, window_ms=1000, processes=(SHELL,), answered_ms=40)
+SHELL = ProcessSample(pid=7, parent=6, name="sh", states="RRRR", cpu_ms=30, runqueue_wait_ms=900)
+STARVED = WaitSample(main_pid=7, window_ms=1000, processes=(SHELL,), last_reply_age_ms=40)
 NOTHING_KNOWN = WaitSample(
     main_pid=7, window_ms=1000, processes=(ProcessSample(pid=7, parent=6, name="java", states="SSSS", call="futex"),)
 )
@@ -88,9 +88,9 @@ class Monitored(ExecutorRig):
     [
         (True, STARVED, 190),
         (False, STARVED, 1),
-        (True, msgspec.structs.replace(STARVED, answered_ms=-1), 1),
-        (True, msgspec.structs.replace(SILENT, answered_ms=40), 1),
-        (True, msgspec.structs.replace(NOTHING_KNOWN, answered_ms=40), 1),
+        (True, msgspec.structs.replace(STARVED, last_reply_age_ms=-1), 1),
+        (True, msgspec.structs.replace(SILENT, last_reply_age_ms=40), 1),
+        (True, msgspec.structs.replace(NOTHING_KNOWN, last_reply_age_ms=40), 1),
     ],
 )
 def test_a_service_that_is_only_slow_is_told(tells: bool, look: WaitSample, rc: int) -> None:
@@ -99,5 +99,5 @@ def test_a_service_that_is_only_slow_is_told(tells: bool, look: WaitSample, rc: 
     assert ended.rc == rc
     if rc == 190:
         assert ended.status == 0 and "answers its clients" in ended.reason and "of a processor" in ended.reason
-        assert not all_of(late(rig, rig.again(), look), fx.Log)  # no news
+        assert not all_of(late(rig, rig.again(), look), fx.SubmitEntry)  # no news
         assert result(rig.exit(rig.again())).rc == 0

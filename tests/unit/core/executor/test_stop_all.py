@@ -19,7 +19,7 @@ def test_stop_all_goes_backwards_one_at_a_time() -> None:
     rig.rights(take_over=False, keep=False)
     effects = rig.executor.stop_all(rig.now)
     run = only(effects, fx.RunAgent)
-    assert (run.resource, run.operation) == ("third", "stop") and rig.executor.is_stopping
+    assert (run.resource, run.operation) == ("third", "stop") and rig.executor.is_stopping_all
     assert rig.executor.stop_all(rig.now) == []
     effects = rig.exit(run)
     assert result(effects).key.split(":")[1] == "-1"
@@ -30,7 +30,7 @@ def test_stop_all_goes_backwards_one_at_a_time() -> None:
     run = only(rig.exit(waiting), fx.RunAgent)
     assert run.resource == "first"
     reports = {report.code: report for report in all_of(rig.exit(run), fx.Report)}
-    assert reports["stop-all-failed"].fields == {"resources": "second"} and not rig.executor.is_stopping
+    assert reports["stop-all-failed"].fields == {"resources": "second"} and not rig.executor.is_stopping_all
 
 
 def test_stop_all_with_nothing_active_says_so() -> None:
@@ -43,9 +43,9 @@ def test_what_comes_after_stop_all(rc: int, how: str) -> None:
     rig = ExecutorRig()
     rig.done(request())
     run = only(rig.executor.stop_all(rig.now), fx.RunAgent)
-    left, stay = (fx.StopNode(how=how, cause="test") for how in ("left", "exit"))
+    left, stay = (fx.StopNode(mode=how, cause="test") for how in ("left", "exit"))
     assert rig.executor.stop_all(rig.now, on_success=[left], on_failure=[stay]) == []
-    assert only(rig.exit(run, rc), fx.StopNode).how == how
+    assert only(rig.exit(run, rc), fx.StopNode).mode == how
     assert only(ExecutorRig().executor.stop_all(0, on_success=[left]), fx.StopNode) == left
 
 
@@ -66,7 +66,7 @@ def test_a_device_that_did_not_answer_is_no_service() -> None:
     rig.exit(only(rig.commit(device("start")), fx.RunFenceAgent), 1)
     assert rig.executor.active_resources() == ("fd",) and rig.executor.active_services() == ()
     later = ExecutorRig()
-    later.executor.restore_activities(rig.executor.activities())
+    later.executor.restore_activating_requests(rig.executor.activating_requests())
     assert later.executor.active_services() == ()
 
 
@@ -89,24 +89,24 @@ def test_what_the_former_manager_ran_is_stopped_too_until_a_probe_has_spoken() -
     for resource in ("a", "b", "c"):
         former.done(request(resource=resource))
     rig = ExecutorRig()
-    rig.executor.restore_activities(former.executor.activities())
+    rig.executor.restore_activating_requests(former.executor.activating_requests())
     assert rig.executor.active_resources() == ("a", "b", "c")
     rig.done(request("monitor", resource="b", target_rc=7), rc=7)
     rig.done(request(resource="d"))
-    assert [request.resource for request in rig.executor.activities()] == ["a", "c", "d"]
+    assert [request.resource for request in rig.executor.activating_requests()] == ["a", "c", "d"]
     stopped, effects = [], rig.executor.stop_all(rig.now)
     while runs := all_of(effects, fx.RunAgent):
         stopped.append((runs[0].operation, runs[0].resource))
         effects = rig.exit(runs[0])
     assert stopped == [("stop", "d"), ("stop", "c"), ("stop", "a")]
-    assert rig.executor.activities() == ()
+    assert rig.executor.activating_requests() == ()
 
 
 def test_what_nobody_can_tell_counts_as_running_until_it_is_known() -> None:
     former = ExecutorRig()
     former.done(request())
     rig = ExecutorRig()
-    rig.executor.restore_activities(former.executor.activities())
+    rig.executor.restore_activating_requests(former.executor.activating_requests())
     rig.done(request("monitor", target_rc=7), timed_out=True)
     rig.done(request("stop"), rc=1)
     assert rig.executor.active_resources() == ("r",)
@@ -122,8 +122,8 @@ def test_what_nobody_can_tell_counts_as_running_until_it_is_known() -> None:
 def test_what_is_just_being_started_is_stopped_with_the_rest() -> None:
     rig = ExecutorRig()
     start = only(rig.commit(request()), fx.RunAgent)
-    assert [each.resource for each in rig.executor.activities()] == ["r"]
-    assert not all_of(rig.executor.stop_all(rig.now), fx.RunAgent) and rig.executor.is_stopping
+    assert [each.resource for each in rig.executor.activating_requests()] == ["r"]
+    assert not all_of(rig.executor.stop_all(rig.now), fx.RunAgent) and rig.executor.is_stopping_all
     stop = only(rig.exit(start), fx.RunAgent)
     assert stop.operation == "stop"
     assert "all-stopped" in [report.code for report in all_of(rig.exit(stop), fx.Report)]
@@ -140,7 +140,7 @@ def test_what_is_left_alone_runs_on_when_this_node_stops_all() -> None:
     rig = ExecutorRig()
     for name in ("managed", "unmanaged"):
         rig.done(request("start", resource=name))
-    left = fx.StopNode(how="left", cause="")
+    left = fx.StopNode(mode="left", cause="")
     effects = rig.executor.stop_all(rig.now, on_success=(left,), spared=("unmanaged",))
     stop = only(effects, fx.RunAgent)
     assert (stop.resource, stop.operation) == ("managed", "stop")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.fencing.race import NOTICE_TOKENS, UNMEASURED_MS, UNMEASURED_RETRIES_MS
+from quorate.core.fencing.race import DEFAULT_POWER_OFF_MS, DETECTION_SKEW_TOKENS, UNMEASURED_RETRIES_MS
 from quorate.model.cib import status
 from quorate.model.entries import ActionResult
 from tests.build import device
@@ -11,7 +11,7 @@ from tests.unit.core.controller.rig import WALL, ControllerRig, cib_with
 from .fencer_helpers import want
 
 # With a token of a second, and a device that nobody has seen working:
-HEAD_START_MS = NOTICE_TOKENS * 1_000 + UNMEASURED_MS + UNMEASURED_RETRIES_MS
+HEAD_START_MS = DETECTION_SKEW_TOKENS * 1_000 + DEFAULT_POWER_OFF_MS + UNMEASURED_RETRIES_MS
 
 
 def started(rig: ControllerRig, node: str, resource: str, promoted: bool = False) -> ActionResult:
@@ -56,7 +56,7 @@ def half(
     rig.exclusive = False
     rig.presence(n1="online", n2="online")
     if not has_just_begun:
-        rig.fencer.last_owners.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
+        rig.fencer.load_tracker.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
     if serves:
         started(rig, serves, "web")
     rig.situation()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.fencing.plan import choose_executor, delay_ms, levels_for, steps_of, total_timeout_ms
+from quorate.core.fencing.plan import choose_executor, device_delay_ms, levels_for, steps_of, total_timeout_ms
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.agents import AgentError
 from quorate.model.cib import Cib
@@ -15,13 +15,13 @@ from quorate.model.fencing.devices import (
     fencing_levels,
     node_attributes,
     nodes_running_device,
-    parse_agent,
+    parse_agent_capabilities,
     read_devices,
 )
 from tests.build import device
 from tests.unit.core.controller.rig import agent_metadata, cib_with
 
-FACTS = {"fence_test": parse_agent(agent_metadata(), "stonith:fence_test")}
+FACTS = {"fence_test": parse_agent_capabilities(agent_metadata(), "stonith:fence_test")}
 
 
 def one(**options: str) -> object:
@@ -118,7 +118,7 @@ def test_what_the_agent_is_told() -> None:
 )
 def test_the_name_of_the_target(options: dict[str, str], parameters: str, expected: dict[str, str]) -> None:
     (found,) = read_devices(cib_with(resources=device("f", **options)))
-    told = found.agent_parameters(parse_agent(agent_metadata(parameters=parameters), "f"), "off", "n2", 0)
+    told = found.agent_parameters(parse_agent_capabilities(agent_metadata(parameters=parameters), "f"), "off", "n2", 0)
     assert {name: value for name, value in told.items() if name not in ("action", "nodename")} == expected
 
 
@@ -130,15 +130,15 @@ def test_timeouts_and_tries_are_set_for_each_action() -> None:
 
 def test_delays_are_bounded_and_follow_from_the_request() -> None:
     (found,) = read_devices(cib_with(resources=device("f", pcmk_delay_base="2s", pcmk_delay_max="5s")))
-    drawn = [delay_ms(found, "n2", f"request-{number}") for number in range(50)]
+    drawn = [device_delay_ms(found, "n2", f"request-{number}") for number in range(50)]
     assert all(2_000 <= value <= 5_000 for value in drawn)
     assert len(set(drawn)) > 10
-    assert delay_ms(found, "n2", "request-1") == drawn[1]
+    assert device_delay_ms(found, "n2", "request-1") == drawn[1]
 
 
 def test_the_base_delay_may_differ_by_node() -> None:
     (found,) = read_devices(cib_with(resources=device("f", pcmk_delay_base="n1:0s;n2:10s")))
-    assert [delay_ms(found, node, "r") for node in ("n1", "n2", "n3")] == [0, 10_000, 0]
+    assert [device_delay_ms(found, node, "r") for node in ("n1", "n2", "n3")] == [0, 10_000, 0]
 
 
 def test_without_a_topology_each_device_is_a_level_certain_ones_first() -> None:
@@ -184,7 +184,7 @@ def steps(
 ) -> list[tuple[str, str, bool]]:
     level = levels_for(cib, target, facts)[0]
     found = steps_of(level, action, target, "r", 60_000, facts)
-    return [(step.device.id, step.action, step.essential) for step in found]
+    return [(step.device.id, step.action, step.is_essential) for step in found]
 
 
 def test_a_reboot_by_one_device_is_one_step() -> None:
@@ -269,14 +269,14 @@ def test_a_device_that_nobody_may_run_is_passed_over() -> None:
 
 
 def test_unfencing_on_the_target_is_done_there() -> None:
-    facts = {"fence_test": parse_agent(agent_metadata(on='on_target="1" automatic="1"'), "f")}
-    assert facts["fence_test"].on_target and facts["fence_test"].automatic
+    facts = {"fence_test": parse_agent_capabilities(agent_metadata(on='on_target="1" automatic="1"'), "f")}
+    assert facts["fence_test"].unfences_on_target and facts["fence_test"].unfences_on_join
     assert chosen(started_on_n3(), "n1", "on", facts=facts) == "n1"
 
 
 def test_metadata_that_is_none() -> None:
     with pytest.raises(AgentError):
-        parse_agent(b"usage: fence_test", "stonith:fence_test")
+        parse_agent_capabilities(b"usage: fence_test", "stonith:fence_test")
     assert UNKNOWN_AGENT.supports("reboot")
 
 

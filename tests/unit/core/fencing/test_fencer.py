@@ -108,7 +108,7 @@ def test_the_right_is_asked_for_again_after_the_delay() -> None:
     rig = rig_with(device("f", pcmk_host_list="n3", pcmk_delay_base="3s"))
     lost(rig)
     want(rig)
-    rig.rights = msgspec.structs.replace(RIGHTS, fence=False, take_over=False, quorate=False)
+    rig.rights = msgspec.structs.replace(RIGHTS, may_fence=False, may_take_over=False, quorate=False)
     rig.presence(n2="lost")
     rig.situation()
     rig.wait(3_000)
@@ -228,14 +228,16 @@ def test_a_result_found_between_views_is_said_in_the_next() -> None:
 def test_without_quorum_suicide_is_done_by_each_member_itself() -> None:
     for node, ends in (("n1", False), ("n2", True)):
         rig = rig_with(node=node)
-        rig.rights = msgspec.structs.replace(RIGHTS, fence=False, take_over=False, quorate=False, policy="suicide")
+        rig.rights = msgspec.structs.replace(
+            RIGHTS, may_fence=False, may_take_over=False, quorate=False, policy="suicide"
+        )
         rig.presence(n3="lost")
         rig.situation()
         want(rig, target="n2")
         want(rig, target="n3")  # the others are not ours to fence
         assert [(request.target, request.executor) for request in requests(rig)] == [("n2", "n2")]
         stops = [effect for effect in rig.effects if isinstance(effect, fx.StopNode)]
-        assert [stop.how for stop in stops] == (["reboot"] if ends else [])
+        assert [stop.mode for stop in stops] == (["reboot"] if ends else [])
         assert rig.agents() == []
 
 
@@ -386,7 +388,7 @@ def test_an_operators_off_is_not_done_by_a_reboot() -> None:
     rig = rig_with()
     lost(rig)
     want(rig)
-    asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off")
+    asked = protocol.FenceNodeRequest(serial=1, request="q1", target="n3", action="off")
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, 1_700_000_000))
     assert [run.action for run in rig.agents()] == ["reboot"] and rig.fencer.is_in_progress("n3", "off", rig.state)
     rig.agent_exits(rc=0)
@@ -518,7 +520,7 @@ def test_what_a_new_graph_does_not_want_is_dropped() -> None:
     rig.hold = True
     want(rig)
     rig.lose("overflow")
-    rig.fencer.retain_only(())
+    rig.fencer.retain_cluster_requests(())
     rig.wait(300)
     assert len(requests(rig)) == 1
 
@@ -603,7 +605,7 @@ def hears_of_its_fencing(**changes: object) -> ControllerRig:
 
 
 def stops(rig: ControllerRig) -> list[str]:
-    return [effect.how for effect in rig.effects if isinstance(effect, fx.StopNode)]
+    return [effect.mode for effect in rig.effects if isinstance(effect, fx.StopNode)]
 
 
 @pytest.mark.parametrize("action, how", [("reboot", "reboot"), ("off", "off")])

@@ -6,7 +6,12 @@ from typing import Any
 
 import pytest
 
-from quorate.core.fencing.race import NOTICE_TOKENS, UNMEASURED_MS, is_measured, lead_ms
+from quorate.core.fencing.race import (
+    DEFAULT_POWER_OFF_MS,
+    DETECTION_SKEW_TOKENS,
+    are_all_agents_measured,
+    required_lead_ms,
+)
 from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status
@@ -17,7 +22,7 @@ from tests.unit.core.controller.rig import cib_with
 from .fencer_helpers import lost, results, rig_with, want
 
 TOKEN_MS = 1_000
-NOTICE_MS = NOTICE_TOKENS * TOKEN_MS
+NOTICE_MS = DETECTION_SKEW_TOKENS * TOKEN_MS
 
 
 def state(**options: str) -> ReplicatedState:
@@ -42,13 +47,13 @@ def fenced(state: ReplicatedState, took_s: int, **more: Any) -> None:
 
 
 def lead(state: ReplicatedState) -> int:
-    return lead_ms(state, read_devices(state.cib), TOKEN_MS) - NOTICE_MS
+    return required_lead_ms(state, read_devices(state.cib), TOKEN_MS) - NOTICE_MS
 
 
 def test_a_device_that_nobody_has_seen_working_is_given_the_time_of_a_slow_one() -> None:
-    assert lead(state()) == UNMEASURED_MS
-    assert lead(state(delay="3")) == UNMEASURED_MS + 3_000
-    assert not is_measured(state(), read_devices(state().cib))
+    assert lead(state()) == DEFAULT_POWER_OFF_MS
+    assert lead(state(delay="3")) == DEFAULT_POWER_OFF_MS + 3_000
+    assert not are_all_agents_measured(state(), read_devices(state().cib))
 
 
 def test_a_slow_login_makes_the_shot_slow() -> None:
@@ -71,7 +76,7 @@ def test_a_slow_login_makes_the_shot_slow() -> None:
         execution_ms=1_500,
     )
     status.record_result(slow.cib, monitor)
-    assert lead(slow) == UNMEASURED_MS + 3_000
+    assert lead(slow) == DEFAULT_POWER_OFF_MS + 3_000
 
 
 @pytest.mark.parametrize(
@@ -80,11 +85,11 @@ def test_a_slow_login_makes_the_shot_slow() -> None:
         (0, {}, 1_500),
         (7, {}, 12_000),
         (9, {"delay_ms": 7_000}, 4_500),
-        (1, {"delay_ms": 7_000}, UNMEASURED_MS),  # the target was off already
-        (1, {"confirmed": False}, UNMEASURED_MS),
-        (1, {"by_hand": True, "device": "manual"}, UNMEASURED_MS),
-        (1, {"executor": "n3"}, UNMEASURED_MS),  # by another clock
-        (1, {"action": "on"}, UNMEASURED_MS),
+        (1, {"delay_ms": 7_000}, DEFAULT_POWER_OFF_MS),  # the target was off already
+        (1, {"confirmed": False}, DEFAULT_POWER_OFF_MS),
+        (1, {"by_hand": True, "device": "manual"}, DEFAULT_POWER_OFF_MS),
+        (1, {"executor": "n3"}, DEFAULT_POWER_OFF_MS),  # by another clock
+        (1, {"action": "on"}, DEFAULT_POWER_OFF_MS),
         (1, {"took_ms": 400}, 900),
         (1, {"took_ms": 1_600}, 2_400),
         (1, {"took_ms": 400, "executor": "n3"}, 900),

@@ -7,7 +7,7 @@ import pytest
 from quorate.core import events as ev
 from quorate.core.fencing.due_requests import recent_fencing
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.outbox import QUEUE_FULL
+from quorate.core.replication.outbox import QUEUE_FULL_CAUSE
 from quorate.core.replication.state import FenceState
 from quorate.model import entries
 from quorate.model.messages import protocol
@@ -59,15 +59,15 @@ def test_an_operators_word_that_the_log_refuses_is_said_again_after_a_moment_and
     rig = rig_with()
     lost(rig)
     rig.hold = True
-    asked = protocol.FenceConfirmed(serial=1, request="c1", target="n3")
+    asked = protocol.ConfirmFencingRequest(serial=1, request="c1", target="n3")
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
     assert len(results(rig)) == 1
-    rig.lose(QUEUE_FULL)
+    rig.lose(QUEUE_FULL_CAUSE)
     assert len(results(rig)) == 1, "at once it would only be refused again"
     rig.wait(200)
     assert len(results(rig)) == 2
     for _ in range(120):
-        rig.lose(QUEUE_FULL)
+        rig.lose(QUEUE_FULL_CAUSE)
         rig.wait(200)
     said = len(results(rig))
     rig.wait(60_000)
@@ -78,9 +78,9 @@ def test_an_operators_word_is_not_said_again_of_another_boot() -> None:
     rig = rig_with()
     lost(rig)
     rig.hold = True
-    asked = protocol.FenceConfirmed(serial=1, request="c1", target="n3")
+    asked = protocol.ConfirmFencingRequest(serial=1, request="c1", target="n3")
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
-    rig.lose(QUEUE_FULL)
+    rig.lose(QUEUE_FULL_CAUSE)
     rig.state.nodes["n3"].boot_id = "boot-later"
     rig.wait(1_000)
     assert len(results(rig)) == 1
@@ -91,7 +91,7 @@ def test_an_operators_request_that_is_forgotten_is_neither_pursued_nor_done_agai
     """This node was with the minority: the state that it takes over knows nothing of the request. What the device is already doing cannot
     be called back, so all are told."""
     rig = rig_with()
-    asked = protocol.FenceAsked(
+    asked = protocol.FenceNodeRequest(
         serial=1, request="q1", target="n3", action="off", delay_ms=0 if is_under_way else 5_000
     )
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
@@ -104,9 +104,9 @@ def test_an_operators_request_that_is_forgotten_is_neither_pursued_nor_done_agai
 def test_an_operators_request_that_was_lost_twice_is_asked_for_once() -> None:
     rig = rig_with()
     rig.hold = True
-    asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off")
+    asked = protocol.FenceNodeRequest(serial=1, request="q1", target="n3", action="off")
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
-    rig.lose(QUEUE_FULL)
+    rig.lose(QUEUE_FULL_CAUSE)
     rig.wait(200)
     rig.deliver()
     rig.agent_exits(rc=0)
@@ -135,7 +135,7 @@ def test_within_the_tolerance_an_equal_success_serves(
         id="r1", target="n3", boot_id="b", action="off", executor="n2", device="f", confirmed=confirmed, at=WALL
     )
     rig.state.fences["r1"] = FenceState(request=request_for("n2", action="off"), result=result)
-    asked = protocol.FenceAsked(serial=1, request="q", target="n3", action=action, tolerance_ms=tolerance_ms)
+    asked = protocol.FenceNodeRequest(serial=1, request="q", target="n3", action=action, tolerance_ms=tolerance_ms)
     assert (recent_fencing(asked, WALL + 30, rig.state) is not None) is served
 
 

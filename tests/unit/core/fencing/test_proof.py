@@ -7,9 +7,9 @@ import pytest
 from quorate.core.manager.clients.status_page import untrusted_device_banners
 from quorate.model.cib import status
 from quorate.model.fencing.advice import fencing_findings, unfenceable_nodes
-from quorate.model.fencing.agents import UNGUARDED_ATTRIBUTE
+from quorate.model.fencing.agents import UNGUARDED_DISK_AGENTS_ATTRIBUTE
 from quorate.model.migration.configuration import configuration_differences
-from quorate.model.migration.members import Member
+from quorate.model.migration.members import ImportedNode
 from quorate.model.words import in_words
 from tests.build import device
 from tests.unit.core.controller.rig import ControllerRig, cib_with
@@ -53,7 +53,7 @@ def test_a_device_that_ends_nobody_is_not_run_and_its_node_stays_unclean(agent: 
     (banner,) = untrusted_device_banners(rig.state)
     assert in_words(banner).startswith(f"sbd ({agent}) CANNOT STOP A NODE")
     members = [
-        Member(name=f"n{number}", id=number, former_id=str(number), votes=1, addresses={}) for number in (1, 2, 3)
+        ImportedNode(name=f"n{number}", id=number, former_id=str(number), votes=1, addresses={}) for number in (1, 2, 3)
     ]
     assert any(agent in str(each) for each in configuration_differences(cib, members, 0))
 
@@ -82,7 +82,7 @@ def test_what_takes_the_disks_away_counts_unless_the_node_says_that_nothing_ther
     cib = cib_with(resources=device("disks", agent="fence_scsi", **ALL))
     assert fencing_findings(cib, 0) == []
     rig = ControllerRig(cib)
-    status.set_attribute(rig.state.cib, "n3", UNGUARDED_ATTRIBUTE, "fence_scsi fence_mpath")
+    status.set_attribute(rig.state.cib, "n3", UNGUARDED_DISK_AGENTS_ATTRIBUTE, "fence_scsi fence_mpath")
     assert lost(rig).agents() == []
     said = [in_words(each) for each in fencing_findings(rig.state.cib, 0)]
     assert "link the agent's script fence_scsi_check" in said[0] and "node n3 cannot be fenced" in said[1]

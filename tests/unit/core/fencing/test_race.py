@@ -7,11 +7,11 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing import race
-from quorate.core.fencing.last_owners import LastOwners
-from quorate.core.fencing.race import NOTICE_TOKENS, RETRY_TOKENS, UNMEASURED_MS
-from quorate.core.replication.apply import bump_status
+from quorate.core.fencing.last_owners import SharedLoadTracker
+from quorate.core.fencing.race import DEFAULT_POWER_OFF_MS, DETECTION_SKEW_TOKENS, RETRY_TOKENS
+from quorate.core.replication.apply import increment_num_updates
 from quorate.model.cib import options_at, status
-from quorate.model.cib.private import set_private
+from quorate.model.cib.private import set_private_attribute
 from quorate.model.engine import group
 from quorate.model.fencing.devices import read_devices
 from quorate.model.ids import MILLISECOND, SECOND, NodeId, ViewId
@@ -23,13 +23,13 @@ from .fencer_helpers import want
 from .race_helpers import HEAD_START_MS, first_shot_ms, half, started
 
 APART_MS = (
-    round((NOTICE_TOKENS - RETRY_TOKENS) * 1_000) + UNMEASURED_MS
+    round((DETECTION_SKEW_TOKENS - RETRY_TOKENS) * 1_000) + DEFAULT_POWER_OFF_MS
 )  # the least time between orders of the two nodes
 
 
-def just_parted(rig: ControllerRig, node: str, other: str) -> LastOwners:
+def just_parted(rig: ControllerRig, node: str, other: str) -> SharedLoadTracker:
     """What a node knows that has lost the other one."""
-    serving = LastOwners()
+    serving = SharedLoadTracker()
     serving.enter_view([rig.state.record(each).id for each in (node, other)])
     serving.enter_view([rig.state.record(node).id])
     return serving
@@ -63,18 +63,18 @@ def test_a_third_node_that_was_away_before_is_on_neither_side() -> None:
     for node, other in (("n2", "n3"), ("n3", "n2")):
         rig = ControllerRig(cib_with(None, resources=device("f", pcmk_host_list="n1 n2 n3")), node=node)
         rig.presence(n1="unseen", n2="online", n3="online")
-        apart = ev.Situation(
+        apart = ev.ClusterSituation(
             view=None,
             synced=True,
             node=node,
             dc=node,
             online=(node,),
-            graced=(),
+            nodes_in_grace_period=(),
             absent=("n1", other),
             rights=rig.rights,
             boot_ids=(),
             incarnation=7,
-            exclusive=False,
+            has_exclusive_fencing=False,
         )
         rig.presence(**{other: "lost"})
         known = (read_devices(rig.state.cib), 0, options_at(rig.state.cib, WALL), 1_000)
@@ -86,7 +86,7 @@ def test_a_third_node_that_was_away_before_is_on_neither_side() -> None:
 
 def test_against_an_earlier_release_the_delay_is_the_one_that_it_knows() -> None:
     rig = half("n2")
-    rig.fencer.last_owners.has_earlier_release = True
+    rig.fencer.load_tracker.has_older_version = True
     assert first_shot_ms(rig) == 7_000
 
 
@@ -169,12 +169,12 @@ def test_what_one_side_did_before_it_noticed_the_loss_does_not_count() -> None:
     for node in ("n1", "n2"):
         rig = half(node, "n1")
         rig.presence(n1="online", n2="online")
-        serving = rig.fencer.last_owners
+        serving = rig.fencer.load_tracker
         serving.enter_view((1, 2))
         serving.record_loads(10, rig.state)
         if node == "n1":
-            status.erase_node(rig.state.cib, "n1")
-            bump_status(rig.state)
+            status.erase_node_history_and_attributes(rig.state.cib, "n1")
+            increment_num_updates(rig.state)
             serving.record_loads(11, rig.state)
         serving.leave_view(lambda index: index <= 10)
         serving.enter_view((1,) if node == "n1" else (2,))
@@ -193,11 +193,11 @@ def test_the_node_of_a_primary_in_the_store_is_first_if_both_know_of_it(is_new: 
     for node in ("n1", "n2"):
         rig = half(node, "n1")
         rig.presence(n1="online", n2="online")
-        serving = rig.fencer.last_owners
+        serving = rig.fencer.load_tracker
         serving.enter_view((1, 2))
-        set_private(rig.state.cib, "n2", won.ATTRIBUTE, won.format_attribute(won.WonKeysReport(keys=1)))
-        bump_status(rig.state)
-        serving.record_loads(10, rig.state, with_won=is_new)
+        set_private_attribute(rig.state.cib, "n2", won.ATTRIBUTE, won.format_attribute(won.WonKeysReport(won_keys=1)))
+        increment_num_updates(rig.state)
+        serving.record_loads(10, rig.state, include_store_load=is_new)
         serving.leave_view(lambda index: True)
         serving.enter_view((1,) if node == "n1" else (2,))
         rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
@@ -208,11 +208,11 @@ def test_the_node_of_a_primary_in_the_store_is_first_if_both_know_of_it(is_new: 
 
 def test_what_all_have_confirmed_counts_until_a_node_comes() -> None:
     rig = half("n1", serves="")
-    serving = rig.fencer.last_owners
+    serving = rig.fencer.load_tracker
     serving.enter_view((1, 2))
     serving.record_loads(10, rig.state)
     started(rig, "n1", "web")
-    bump_status(rig.state)
+    increment_num_updates(rig.state)
     serving.record_loads(11, rig.state)
     serving.leave_view(lambda index: True)
     serving.enter_view((1,))
@@ -347,18 +347,18 @@ def test_what_was_done_while_the_graph_was_made_is_not_done_twice() -> None:
 def test_one_entry_has_one_resource_counted_anew(monkeypatch: pytest.MonkeyPatch) -> None:
     """With hundreds of resources the count of all, for each result of an action, held the manager up. The sum is the same."""
     rig = half("n1", serves="")
-    serving = rig.fencer.last_owners
+    serving = rig.fencer.load_tracker
     serving.enter_view((1, 2))
     for number in range(20):
         started(rig, "n1", f"d{number}")
-    bump_status(rig.state)
+    increment_num_updates(rig.state)
     serving.record_loads(10, rig.state)
     looked: list[str] = []
     monkeypatch.setattr(
         "quorate.core.fencing.last_owners.resource_priority", lambda cib, resource: looked.append(resource) or 0
     )
     result = started(rig, "n2", "web")
-    bump_status(rig.state)
+    increment_num_updates(rig.state)
     serving.on_entry_applied(result)
     serving.record_loads(11, rig.state)
     assert looked == ["web"]
@@ -387,7 +387,7 @@ def test_what_runs_in_a_guest_counts_for_the_node_that_has_the_guest(connected: 
         del rig.state.nodes["n3"]
         rig.exclusive = False
         rig.presence(n1="online", n2="online")
-        rig.fencer.last_owners.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
+        rig.fencer.load_tracker.enter_view([rig.state.record(each).id for each in ("n1", "n2")])
         for each in ("n1", "n2"):
             started(rig, each, f"vm{each}")
             started(rig, each, f"g{each}")  # the connection

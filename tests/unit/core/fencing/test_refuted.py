@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.core.manager.clients.status_page import fence_records, untrusted_device_banners
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.refuted import RAN_ON, refute_fencing, refuted_devices
+from quorate.core.replication.refuted import STILL_RUNNING_REASON, refute_fencing, refuted_devices
 from quorate.model.engine.group import View
 from quorate.model.ids import ViewId
 from quorate.model.messages import protocol
@@ -29,7 +29,7 @@ def test_a_member_that_stays_after_its_power_is_off_proves_the_device_wrong() ->
     assert results(rig) == []  # a member that is off leaves the view within this time
     rig.wait(1_500)
     (result,) = results(rig)
-    assert result.confirmed and result.reason == RAN_ON  # it hears this, and ends itself
+    assert result.confirmed and result.reason == STILL_RUNNING_REASON  # it hears this, and ends itself
     assert refuted_devices(rig.state) == {"f": "n3"}
     assert fence_records(rig.state)[0].state == "failed"
     assert "fencing-refuted" in rig.codes()
@@ -54,7 +54,9 @@ def test_a_device_that_lied_fences_no_lost_node_until_it_has_proved_itself() -> 
         assert not results(rig)[-1].confirmed and "f is not trusted: it said that n3 is off" in results(rig)[-1].reason
         rig.presence(**{node: "online"})
         rig.situation()
-    asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="reboot")  # the test that the status names
+    asked = protocol.FenceNodeRequest(
+        serial=1, request="q1", target="n3", action="reboot"
+    )  # the test that the status names
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
     assert len(rig.agents()) == 2
     rig.agent_exits(rc=0)
@@ -80,7 +82,7 @@ def test_an_engine_that_is_still_heard_is_no_node_that_is_off() -> None:
 def test_a_wrong_word_of_a_person_is_no_fault_of_a_device() -> None:
     rig = rig_with()
     lost(rig)
-    asked = protocol.FenceConfirmed(serial=1, request="c1", target="n3")
+    asked = protocol.ConfirmFencingRequest(serial=1, request="c1", target="n3")
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
     refute_fencing(rig.state, "n3", "boot-n3")
     assert refuted_devices(rig.state) == {}

@@ -7,7 +7,7 @@ import pytest
 from quorate.core.fencing.plan import levels_for
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
-from quorate.model.fencing.devices import parse_agent
+from quorate.model.fencing.devices import parse_agent_capabilities
 from tests.build import device
 from tests.unit.core.controller.rig import ControllerRig, agent_metadata, cib_with, fencing, operation, synapse
 
@@ -70,8 +70,8 @@ def test_a_node_is_let_in_by_every_device_that_must_and_by_no_other() -> None:
         '<fencing-level id="l2" target="n2" index="2" devices="disk1,disk2"/>'
     )
     facts = {
-        "fence_bmc": parse_agent(agent_metadata(), "stonith:fence_bmc"),
-        "fence_disk": parse_agent(agent_metadata(on='automatic="1" on_target="1"'), "stonith:fence_disk"),
+        "fence_bmc": parse_agent_capabilities(agent_metadata(), "stonith:fence_bmc"),
+        "fence_disk": parse_agent_capabilities(agent_metadata(on='automatic="1" on_target="1"'), "stonith:fence_disk"),
     }
     for topology in ("", levels):
         cib = cib_with(resources=resources, topology=topology)

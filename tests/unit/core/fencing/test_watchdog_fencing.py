@@ -21,7 +21,7 @@ def lost(rig: ControllerRig, **changes: object) -> None:
 
 
 def stops(rig: ControllerRig) -> list[str]:
-    return [effect.how for effect in rig.effects if isinstance(effect, fx.StopNode)]
+    return [effect.mode for effect in rig.effects if isinstance(effect, fx.StopNode)]
 
 
 def test_a_lost_node_counts_as_fenced_once_its_watchdog_has_surely_fired() -> None:
@@ -67,7 +67,7 @@ def test_where_the_watchdog_is_not_counted_on(options: dict[str, str], has_promi
     want(rig)
     rig.wait(25_000)
     assert not any(result.confirmed and result.device == "watchdog" for result in results(rig))
-    assert rig.state.presence("n3") is (Presence.LAPSED if has_promise else Presence.LOST)
+    assert rig.state.presence("n3") is (Presence.PRESUMED_OFF if has_promise else Presence.LOST)
 
 
 def test_a_node_that_promised_only_to_stop_its_services_is_not_said_to_be_off() -> None:
@@ -134,7 +134,7 @@ def test_a_device_may_stand_for_the_watchdogs_of_some_nodes() -> None:
     assert requests(rig)[0].devices == ("dogs", "(lapse)")
     rig.wait(10_100)
     assert results(rig)[0].confirmed and rig.agents() == []
-    assert rig.fencer.devices(rig.state, "n2") == ()
+    assert rig.fencer.device_ids(rig.state, "n2") == ()
     rig = rig_with({}, resources=some)
     lost(rig, lapses=(), lapsed_at=(), watchdogs=())
     want(rig)
@@ -190,7 +190,7 @@ def test_a_lapsed_right_is_the_last_way() -> None:
     assert results(rig) == []
     rig.wait(8_100)
     assert results(rig)[0].confirmed
-    assert rig.state.presence("n3") is Presence.LAPSED, "it has stopped; nobody says that it is off"
+    assert rig.state.presence("n3") is Presence.PRESUMED_OFF, "it has stopped; nobody says that it is off"
 
 
 def test_a_node_whose_right_lapsed_is_not_told_to_go_down() -> None:
@@ -218,7 +218,7 @@ def test_nothing_is_asked_for_against_a_postponed_node_but_by_an_operator() -> N
     want(rig)
     rig.wait(120_000)
     assert requests(rig) == [] and rig.codes().count("fencing-postponed") == 1
-    asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off")
+    asked = protocol.FenceNodeRequest(serial=1, request="q1", target="n3", action="off")
     rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, 1_700_000_000))
     assert [request.id for request in requests(rig)] == ["q1"] and len(rig.agents()) == 1
 

@@ -40,7 +40,7 @@ class Program(msgspec.Struct):
     @property
     def ended(self) -> str:
         last = self.told[-1:]
-        return last[0].cause if last and isinstance(last[0], applications.GroupEnded) else ""
+        return last[0].cause if last and isinstance(last[0], applications.GroupMembershipEnded) else ""
 
 
 class Station:
@@ -67,11 +67,11 @@ class Station:
         self.engine.crash()
         for program in self.cluster.programs.values():
             if program.node == self.node and not program.ended:
-                program.told.append(applications.GroupEnded(cause="crashed"))
+                program.told.append(applications.GroupMembershipEnded(cause="crashed"))
 
     def join(self) -> None:
         self.incarnation += 1
-        self.ask_manager(group.Join(incarnation=self.node * 1000 + self.incarnation))
+        self.ask_manager(group.JoinRequest(incarnation=self.node * 1000 + self.incarnation))
 
     def ask_manager(self, request: group.EngineRequest) -> None:
         self.carry_out(interface.ManagerRequest(request))
@@ -87,7 +87,7 @@ class Station:
         for effect in self.layer.handle(event, self.cluster.world.now):
             match effect:
                 case interface.ToEngine(request=request):
-                    self.engine.request(request)
+                    self.engine.send_request(request)
                 case interface.ToManager(event=told):
                     self.manager.append(told)
                 case interface.ToClient(client=client, event=told):
@@ -95,8 +95,8 @@ class Station:
                         applications.decode_event(applications.encode(told)),
                     )
                 case interface.DisconnectClient(client=client, cause=cause):
-                    self.cluster.programs[client].told.append(applications.GroupEnded(cause=cause))
-                case interface.PauseClient(client=client, held=held):
+                    self.cluster.programs[client].told.append(applications.GroupMembershipEnded(cause=cause))
+                case interface.PauseClient(client=client, is_paused=held):
                     self.cluster.programs[client].held = held
 
 
@@ -117,7 +117,7 @@ class Cluster:
     def program(self, node: int, name: str = "g") -> Program:
         made = Program(node, name, len(self.programs) + 1)
         self.programs[made.number] = made
-        self.ask(made, applications.GroupJoin(name=name))
+        self.ask(made, applications.GroupJoinRequest(name=name))
         return made
 
     def ask(self, program: Program, request: applications.GroupRequest) -> None:
@@ -127,8 +127,8 @@ class Cluster:
     def say(self, program: Program, text: bytes | None = None) -> None:
         program.sent += 1
         payload = b"%d/%d" % (program.number, program.sent) if text is None else text
-        self.ask(program, applications.GroupSend(token=program.sent, payload=payload))
+        self.ask(program, applications.GroupSendRequest(token=program.sent, payload=payload))
 
     def leave(self, program: Program) -> None:
         self.stations[program.node].carry_out(interface.ClientGone(program.number))
-        program.told.append(applications.GroupEnded(cause="left"))
+        program.told.append(applications.GroupMembershipEnded(cause="left"))

@@ -37,15 +37,15 @@ def test_members_join_leave_and_hear_the_same(trio: Cluster) -> None:
     assert tokens == list(range(1, 11))
     three = trio.program(3)
     trio.run(1)
-    assert three.views[0].together == ("n3",) and three.members == ("n1", "n2", "n3")
-    assert one.views[-1].together == ("n1", "n2")
+    assert three.views[0].transitional_members == ("n3",) and three.members == ("n1", "n2", "n3")
+    assert one.views[-1].transitional_members == ("n1", "n2")
     trio.leave(two)
     trio.run(1)
     assert one.members == three.members == ("n1", "n3")
     again = trio.program(2)
     trio.run(1)
-    assert one.members == ("n1", "n2", "n3") and one.views[-1].together == ("n1", "n3")
-    assert again.views[-1].together == ("n2",)
+    assert one.members == ("n1", "n2", "n3") and one.views[-1].transitional_members == ("n1", "n3")
+    assert again.views[-1].transitional_members == ("n2",)
 
 
 def test_a_nodes_death_needs_no_exchange(trio: Cluster) -> None:
@@ -53,7 +53,7 @@ def test_a_nodes_death_needs_no_exchange(trio: Cluster) -> None:
     trio.run(1)
     trio.stations[3].crash()
     trio.run(3)
-    assert one.members == two.members == ("n1", "n2") and one.views[-1].together == ("n1", "n2")
+    assert one.members == two.members == ("n1", "n2") and one.views[-1].transitional_members == ("n1", "n2")
     engine_view = next(e for e in reversed(trio.stations[1].manager) if isinstance(e, group.ViewChanged)).view
     assert one.views[-1].id == (engine_view.id.counter, engine_view.id.coordinator, engine_view.id.minor, 0)
     assert three.ended == "crashed"
@@ -65,13 +65,13 @@ def test_the_managers_traffic_passes_and_programs_are_not_heard_there(trio: Clus
     envelope = applications.ENVELOPE_PREFIX + b"not of ours"
     trio.say(one)
     for token, payload in enumerate((b"plain", envelope, b""), 1):
-        trio.stations[1].ask_manager(group.Submit(token=token, payload=payload))
+        trio.stations[1].ask_manager(group.SubmitRequest(token=token, payload=payload))
     trio.run(1)
     for node in (1, 2, 3):
-        got = [event for event in trio.stations[node].manager if isinstance(event, group.Delivered)]
+        got = [event for event in trio.stations[node].manager if isinstance(event, group.MessageDelivered)]
         assert [event.payload for event in got] == [b"plain", envelope, b""]
         assert [event.token for event in got] == ([1, 2, 3] if node == 1 else [None] * 3)
-    trio.stations[1].ask_manager(group.Submit(token=-5, payload=b"x"))
+    trio.stations[1].ask_manager(group.SubmitRequest(token=-5, payload=b"x"))
     assert trio.stations[1].manager[-1] == group.SubmissionLost(token=-5, cause="token")
     assert not any(isinstance(event, group.SubmissionLost) for event in trio.stations[1].manager[:-1])
 
@@ -86,8 +86,8 @@ def test_without_its_manager_a_node_is_in_no_group_and_may_come_back(trio: Clust
     assert one.members == ("n1",) and waiting.told == []
     trio.stations[2].join()
     trio.run(2)
-    assert one.members == waiting.members == ("n1", "n2") and one.views[-1].together == ("n1",)
-    trio.stations[2].ask_manager(group.Leave())
+    assert one.members == waiting.members == ("n1", "n2") and one.views[-1].transitional_members == ("n1",)
+    trio.stations[2].ask_manager(group.LeaveRequest())
     trio.run(1)
     assert "has left the cluster" in waiting.ended and one.members == ("n1",)
 
@@ -103,9 +103,9 @@ def test_what_cannot_be_is_refused_in_words(trio: Cluster) -> None:
     assert "has not joined a group" in stranger.ended
     trio.run(1)
     trio.say(one, bytes(applications.MESSAGE_BYTES_MAX + 1))
-    (lost,) = [event for event in one.told if isinstance(event, applications.GroupLost)]
+    (lost,) = [event for event in one.told if isinstance(event, applications.GroupMessageLost)]
     assert lost.token == 1 and "65537 bytes" in lost.cause
-    trio.ask(one, applications.GroupJoin(name="second"))
+    trio.ask(one, applications.GroupJoinRequest(name="second"))
     assert "is in group g already" in one.ended
 
 
@@ -120,12 +120,17 @@ def test_programs_use_a_part_of_the_engines_queue_and_are_held_at_the_bound(trio
     assert layer._outstanding_bytes <= OUTSTANDING_BYTES_MAX
     trio.network.heal()
     trio.run(30)
-    assert not one.held and len(one.payloads) + sum(isinstance(e, applications.GroupLost) for e in one.told) == one.sent
+    assert (
+        not one.held
+        and len(one.payloads) + sum(isinstance(e, applications.GroupMessageLost) for e in one.told) == one.sent
+    )
 
 
 def test_what_a_later_version_says_is_left_alone() -> None:
     layer = GroupLayer(NodeId(1), {NodeId(1): "n1"})
     view = group.View(id=ViewId(1, 1), nodes=(NodeId(1),), members=(NodeId(1),), transitional=(NodeId(1),))
     layer.handle(interface.FromEngine(group.ViewChanged(view=view)), 0)
-    unknown = group.Delivered(view=view.id, sender=NodeId(1), payload=applications.ENVELOPE_PREFIX + b"\x92\x63\x00")
+    unknown = group.MessageDelivered(
+        view=view.id, sender=NodeId(1), payload=applications.ENVELOPE_PREFIX + b"\x92\x63\x00"
+    )
     assert layer.handle(interface.FromEngine(unknown), 0) == []

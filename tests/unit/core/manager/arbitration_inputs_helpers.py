@@ -82,11 +82,11 @@ class WithArbiters(Several):
 
     def restart(self, name: str, *ids: int) -> None:
         """The manager is killed and started again; `ids`: whose managers are members then."""
-        facts = [effect.data for effect in self.effects[name] if isinstance(effect, fx.SaveFacts)][-1]
+        facts = [effect.data for effect in self.effects[name] if isinstance(effect, fx.SaveRestartFacts)][-1]
         self.boot(name, f"b-{name}", self.managers[name].situation.incarnation + 1, facts)
         self.managers_are(*ids)
 
-    def rights(self, name: str) -> ev.Rights:
+    def rights(self, name: str) -> ev.PartitionRights:
         return self.managers[name].situation.rights
 
     def told(self, name: str) -> Any:

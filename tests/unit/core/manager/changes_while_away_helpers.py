@@ -6,10 +6,10 @@ from collections.abc import Callable
 
 from quorate.model.arbiters import Arbiter
 from quorate.model.settings import changes
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 
 LOCK = Arbiter(name="office", kind="lock", options={"url": "https://lock.example.net:5480", "token_file": "/token"})
-Change = Callable[[Agreed], Agreed]
+Change = Callable[[AgreedSettings], AgreedSettings]
 
 CHANGES: dict[str, Change] = {
     "arbiter remove": lambda agreed: changes.remove_arbiter(agreed, "office"),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.model.ids import SECOND
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation import idle
 from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
@@ -22,14 +22,14 @@ class Life(AdministeredCluster):
 
     def is_calm(self) -> bool:
         found = [self.agreed_settings(name) for name in self.nodes]
-        is_agreed = all(each is not None and each.former is None and each == found[0] for each in found)
-        return is_agreed and not idle.busy_reason(self) and not idle.missing_service(self)
+        is_agreed = all(each is not None and each.previous_settings is None and each == found[0] for each in found)
+        return is_agreed and not idle.busy_reason(self) and not idle.describe_wrong_service(self)
 
     @property
     def engines(self) -> dict[str, str]:
-        return {name: node.runs_engine for name, node in self.nodes.items()}
+        return {name: node.engine_name for name, node in self.nodes.items()}
 
-    def present_of(self, name: str) -> Agreed:
+    def present_of(self, name: str) -> AgreedSettings:
         agreed = self.agreed_settings(name)
         assert agreed is not None
         return agreed

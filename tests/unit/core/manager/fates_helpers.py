@@ -8,7 +8,7 @@ from typing import Any
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
-from quorate.core.promises.feeding import Enforcer
+from quorate.core.promises.feeding import PromiseEnforcer
 from quorate.model.engine import group
 from quorate.model.entries import Position
 from quorate.model.ids import ViewId
@@ -23,7 +23,7 @@ class Several:
         self.now = 0
         self.counter = 0
         self.nodes = tuple((f"n{i}", i, 1) for i in range(1, count + 1))
-        self.wire: deque[tuple[str, group.Submit]] = deque()
+        self.wire: deque[tuple[str, group.SubmitRequest]] = deque()
         self.managers: dict[str, Manager] = {}
         self.view_of: dict[str, group.View] = {}
         self.deaf: set[str] = set()
@@ -37,30 +37,34 @@ class Several:
 
     def boot(self, name: str, boot_id: str, incarnation: int = 7, facts: bytes = b"") -> None:
         self.managers[name] = Manager(ManagerConfiguration(cluster="c", node=name, nodes=self.nodes, **self.options))
-        tables = [effect.data for effect in self.effects.get(name, ()) if isinstance(effect, fx.SavePromiseTable)]
+        tables = [effect.data for effect in self.effects.get(name, ()) if isinstance(effect, fx.SaveSelfFencePromises)]
         self.answers[name], self.effects[name] = [], []
-        stored = ev.StoredState(promised=0, position=Position(0, 0), cib=None, promises=tables[-1] if tables else b"")
-        started = ev.Started(boot_id=boot_id, incarnation=incarnation, stored=stored, wall=1_700_000_000, facts=facts)
+        stored = ev.StoredState(
+            promised_epoch=0, position=Position(0, 0), cib=None, self_fence_promises=tables[-1] if tables else b""
+        )
+        started = ev.ManagerStarted(
+            boot_id=boot_id, incarnation=incarnation, stored=stored, wall_time=1_700_000_000, facts=facts
+        )
         self.give(name, started)
 
     def give(self, name: str, event: ev.Event) -> None:
         for effect in self.managers[name].handle(event, self.now):
             self.effects[name].append(effect)
             match effect:
-                case fx.ToEngine(request=group.Submit() as submit):
+                case fx.ToEngine(request=group.SubmitRequest() as submit):
                     self.wire.append((name, submit))
                 case (
                     fx.SaveState(key=key)
-                    | fx.SavePromise(key=key)
-                    | fx.SavePromiseTable(key=key)
+                    | fx.SavePromisedEpoch(key=key)
+                    | fx.SaveSelfFencePromises(key=key)
                     | fx.AppendJournal(key=key)
                 ):
                     if name not in self.disk_hangs:
-                        self.give(name, ev.Saved(key=key))
-                case fx.Answer():
+                        self.give(name, ev.SaveFinished(key=key))
+                case fx.AnswerClient():
                     self.answers[name].append(effect.answer)
                 case fx.SetFeederTerms(terms=terms) if name in self.feeders:
-                    enforcer = Enforcer()
+                    enforcer = PromiseEnforcer()
                     enforcer.enforce(enforcer.choose_promise(terms, Renewals(), self.now), self.feeders[name])
                     self.give(name, ev.FeederReported(report=enforcer.report))
 
@@ -82,7 +86,7 @@ class Several:
             view = self.view_of[sender]
             for name, i, _ in self.nodes:
                 if self.view_of[name].id == view.id and name not in self.deaf:
-                    delivered = group.Delivered(
+                    delivered = group.MessageDelivered(
                         view=view.id,
                         sender=int(sender[1:]),
                         payload=submit.payload,

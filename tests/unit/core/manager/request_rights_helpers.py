@@ -31,6 +31,6 @@ GIVEN: dict[str, Any] = {
 def example(kind: type[Any]) -> Any:
     if kind is protocol.CibChange:
         return change(9, OPTION.format("batch-limit", "3").encode())
-    if kind is protocol.AlertRaised:
+    if kind is protocol.RaiseAlertRequest:
         return kind(serial=9)
     return kind(serial=9, **{name: GIVEN[name] for name in kind.__struct_fields__ if name in GIVEN})

@@ -6,7 +6,7 @@ import itertools
 from typing import Any
 
 from quorate.model.messages import protocol
-from quorate.tools.client import _expect
+from quorate.tools.client import _require_reply_type
 
 from .rig import ManagerRig
 
@@ -27,7 +27,7 @@ class UserWire:
         return next(self._serials)
 
     def ask(self, request: protocol.Request, answer: type[Any], *, timeout: float = 0) -> Any:
-        return _expect(self._node.ask(request, user=self._who), answer)
+        return _require_reply_type(self._node.ask(request, user=self._who), answer)
 
     def change(self, request: protocol.Request, request_key: str, *, timeout: float = 0) -> protocol.Reply:
         return self.ask(request, protocol.Reply)

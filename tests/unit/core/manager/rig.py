@@ -24,21 +24,23 @@ class ManagerRig(Rig):
         self.answers: list[protocol.Answer] = []
         self.counter = 0
         self.view: group.View | None = None
-        stored = ev.StoredState(promised=0, position=Position(0, 0), cib=None)
-        self.give(ev.Started(boot_id="b", incarnation=7, stored=stored, wall=1_700_000_000))
+        stored = ev.StoredState(promised_epoch=0, position=Position(0, 0), cib=None)
+        self.give(ev.ManagerStarted(boot_id="b", incarnation=7, stored=stored, wall_time=1_700_000_000))
 
     def handle(self, event: ev.Event) -> list[fx.Effect]:
         return self.manager.handle(event, self.now)
 
     def carry_out(self, effect: fx.Effect) -> None:
         match effect:
-            case fx.ToEngine(request=group.Submit() as submit):
+            case fx.ToEngine(request=group.SubmitRequest() as submit):
                 assert self.view is not None
-                delivered = group.Delivered(view=self.view.id, sender=1, payload=submit.payload, token=submit.token)
+                delivered = group.MessageDelivered(
+                    view=self.view.id, sender=1, payload=submit.payload, token=submit.token
+                )
                 self.give(ev.FromEngine(event=delivered))
-            case fx.SaveState(key=key) | fx.SavePromise(key=key) | fx.AppendJournal(key=key):
-                self.give(ev.Saved(key=key))
-            case fx.Answer():
+            case fx.SaveState(key=key) | fx.SavePromisedEpoch(key=key) | fx.AppendJournal(key=key):
+                self.give(ev.SaveFinished(key=key))
+            case fx.AnswerClient():
                 self.answers.append(effect.answer)
 
     def form(self, *others: int) -> None:

@@ -7,9 +7,9 @@ from collections.abc import Callable
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
 from quorate.model.messages.settings import SettingsReply
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.checkers import FencingChecker, OwnerChecker
+from quorate.simulation.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker
 from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
@@ -19,8 +19,10 @@ class Life(AdministeredCluster):
 
     def __init__(self, *names: str, arbiters: tuple[Arbiter, ...] = ()) -> None:
         super().__init__(World(1), names, arbiters)
-        self.observers += [OwnerChecker(self), FencingChecker(self)]
-        self.until(lambda: self.epoch("n1") == 1 and not idle.busy_reason(self) and not idle.missing_service(self))
+        self.observers += [ExclusiveResourceChecker(self), FencingChecker(self)]
+        self.until(
+            lambda: self.epoch("n1") == 1 and not idle.busy_reason(self) and not idle.describe_wrong_service(self)
+        )
 
     def until(self, is_so: Callable[[], bool]) -> None:
         assert self.wait(is_so, 90 * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy_reason(self)])
@@ -29,17 +31,17 @@ class Life(AdministeredCluster):
         agreed = self.agreed_settings(name)
         return agreed.epoch if agreed is not None else 0
 
-    def tell(self, name: str, following: Agreed | None = None, *, force: bool = False) -> SettingsReply:
+    def tell(self, name: str, following: AgreedSettings | None = None, *, force: bool = False) -> SettingsReply:
         told = self.request_settings(name, following, force=force)
         assert told is not None
         return told
 
-    def holds(self) -> Agreed:
+    def holds(self) -> AgreedSettings:
         agreed = self.tell("n1").agreed
         assert agreed is not None
         return agreed
 
     def restart(self, name: str) -> None:
         self.nodes[name].ask_to_stop()
-        self.until(lambda: self.nodes[name].departed)
+        self.until(lambda: self.nodes[name].has_departed)
         self.nodes[name].start_software()

@@ -12,7 +12,7 @@ from quorate.core import events as ev
 from quorate.core.access import changes
 from quorate.core.replication.stored import replay_journal
 from quorate.model.cib import Cib
-from quorate.model.engine.group import EngineGone
+from quorate.model.engine.group import EngineDied
 from quorate.model.entries import Position
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
@@ -94,7 +94,7 @@ def test_root_that_asks_for_a_user_gets_what_that_user_may(node: ManagerRig) -> 
         assert ask(node, protocol.CibQuery(serial=1, user="eve"), *groups, uid=0).rc == rc
         assert ask(node, protocol.StatusQuery(serial=1, user="eve"), *groups, uid=0).rc == rc
     assert b"<acls" not in ask(node, protocol.CibQuery(serial=1, user="eve"), "operators", uid=0).data
-    assert ask(node, protocol.Shutdown(serial=1, request="s", user="eve"), "operators", uid=0).rc == 4
+    assert ask(node, protocol.ShutdownRequest(serial=1, request="s", user="eve"), "operators", uid=0).rc == 4
     assert b"<acls" in ask(node, protocol.CibQuery(serial=1), uid=0).data
     assert b"<acls" in ask(node, protocol.CibQuery(serial=1, user="hacluster"), uid=0).data
 
@@ -167,7 +167,7 @@ def test_nor_does_he_by_asking_between_two_views() -> None:
     assert node.ask(change(1, ACLS, section="acls", forced=True)).rc == 0
     assert node.ask(change(2, OPTIONS, forced=True)).rc == 0
     before = node.manager.state.cib.config_digest()
-    node.give(ev.FromEngine(event=EngineGone(cause="killed")))
+    node.give(ev.FromEngine(event=EngineDied(cause="killed")))
     node.answers = []
     asked = change(3, OTHER, forced=True)
     node.give(ev.Asked(client=1, uid=1000, user="ann", groups=("operators",), request=asked))
@@ -191,7 +191,7 @@ def test_a_node_that_starts_opens_no_right_by_the_old_lists_on_its_disk() -> Non
 def test_nor_does_one_whose_engine_has_ended() -> None:
     node = ManagerRig()
     node.form()
-    node.give(ev.FromEngine(event=EngineGone(cause="killed")))
+    node.give(ev.FromEngine(event=EngineDied(cause="killed")))
     assert answers(node) == [REFUSED] * 4
 
 
@@ -202,8 +202,8 @@ def answers(node: ManagerRig) -> list[tuple[int, object]]:
     """To requests that need the cluster."""
     found = []
     for request in (
-        protocol.FenceAsked(serial=1, request="f", target="n1", action="off"),
-        protocol.Shutdown(serial=1, request="s"),
+        protocol.FenceNodeRequest(serial=1, request="f", target="n1", action="off"),
+        protocol.ShutdownRequest(serial=1, request="s"),
         protocol.ClearHistory(serial=1, request="c"),
         protocol.AttributeSet(serial=1, request="a", name="colour", value="red"),
     ):

@@ -22,7 +22,7 @@ CASES = {
 
 def test_other_times_or_another_token_make_no_other_third_party() -> None:
     later = msgspec.structs.replace(
-        LOCK, interval_ms=900, lease_ms=5_000, hold=True, options={**LOCK.options, "token_file": "/new"}
+        LOCK, interval_ms=900, lease_ms=5_000, always_holds_grant=True, options={**LOCK.options, "token_file": "/new"}
     )
     assert LOCK.is_equivalent(later)
     assert not LOCK.is_equivalent(msgspec.structs.replace(LOCK, options={**LOCK.options, "name": "another"}))
@@ -42,13 +42,13 @@ def test_the_other_node_goes_on(change: str, lost: str) -> None:
             life.arbiters.add(arbiter)
     life.send_settings_request("n1", following)
     (other,) = {"n1", "n2"} - {lost}
-    while life.agreed_settings(other).former is None:
+    while life.agreed_settings(other).previous_settings is None:
         life.world.step()
     life.nodes[lost].power_off()
     here = life.nodes[other].manager
     life.until(lambda: life.owners("vip") == life.owners("db") == [other])
     assert here.situation.rights.quorate
-    life.until(lambda: life.agreed_settings(other).former is None)
+    life.until(lambda: life.agreed_settings(other).previous_settings is None)
 
 
 def test_a_node_fails_while_a_quorum_disk_moves() -> None:
@@ -56,10 +56,10 @@ def test_a_node_fails_while_a_quorum_disk_moves() -> None:
     disk = Arbiter(name="disk", kind="disk", options={"device": "/dev/old"})
     life = Life("n1", "n2", arbiters=(disk,))
     life.send_settings_request("n1", changes.change_arbiter(life.holds(), "disk", {"device": "/dev/new"}))
-    while life.agreed_settings("n1").former is None:
+    while life.agreed_settings("n1").previous_settings is None:
         life.world.step()
     life.nodes["n2"].power_off()
     here = life.nodes["n1"].manager
     life.until(lambda: life.owners("vip") == life.owners("db") == ["n1"])
     assert here.situation.rights.quorate
-    life.until(lambda: life.agreed_settings("n1").former is None)
+    life.until(lambda: life.agreed_settings("n1").previous_settings is None)

@@ -8,7 +8,7 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.fencing.watchdog_fencing import UNARMED
+from quorate.core.fencing.watchdog_fencing import WATCHDOG_UNARMED_ATTRIBUTE
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter, Operation, Verdict
@@ -20,7 +20,7 @@ from quorate.model.sentences import say
 from .arbitration_inputs_helpers import DELAY, GATE, LOCK, PERSON, WithArbiters
 from .requests_helpers import change
 
-HELD = Arbiter(name="lock", kind="lock", hold=True)
+HELD = Arbiter(name="lock", kind="lock", always_holds_grant=True)
 SUICIDAL = Arbiter(name="gate", kind="reference", options={"addresses": "10.0.0.1", "reboot": "true"})
 
 
@@ -29,18 +29,18 @@ def test_both_together_need_no_arbiter() -> None:
     nodes.words = {("n1", "lock"): Verdict.SILENT, ("n2", "lock"): Verdict.SILENT}
     nodes.views((1, 2))
     for name in ("n1", "n2"):
-        assert nodes.rights(name).take_over and nodes.rights(name).quorate
+        assert nodes.rights(name).may_take_over and nodes.rights(name).quorate
 
 
 def test_parted_one_has_the_grant_and_the_other_stops() -> None:
     nodes = WithArbiters(LOCK)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
-    assert nodes.rights("n2").deliberating, "the side that does not lead asks a moment later"
+    assert nodes.rights("n2").is_decision_pending, "the side that does not lead asks a moment later"
     nodes.later(600)
     one, two = nodes.rights("n1"), nodes.rights("n2")
-    assert one.quorate and one.fence and one.keep and not one.take_over
-    assert not (two.quorate or two.fence or two.keep)
+    assert one.quorate and one.may_fence and one.may_keep_services and not one.may_take_over
+    assert not (two.quorate or two.may_fence or two.may_keep_services)
     assert nodes.managers["n2"].state.cib.root.get("have-quorum") == "0"
     assert nodes.told("n1")["arbiters"][0]["counts"] is True
     assert nodes.told("n1")["votes"] == 2 and nodes.told("n2")["votes"] == 1
@@ -65,11 +65,11 @@ def test_an_arbiter_that_is_silent_leaves_a_moment_and_then_nobody_serves() -> N
     nodes.views((1,), (2,))
     for name in ("n1", "n2"):
         rights = nodes.rights(name)
-        assert rights.keep and rights.deliberating and not (rights.fence or rights.quorate)
+        assert rights.may_keep_services and rights.is_decision_pending and not (rights.may_fence or rights.quorate)
         assert nodes.managers[name].state.cib.root.get("have-quorum") == "1", "nothing is stopped yet"
     nodes.later(2 * LOCK.timeout_ms + 100)
     for name in ("n1", "n2"):
-        assert not nodes.rights(name).keep and not nodes.rights(name).deliberating
+        assert not nodes.rights(name).may_keep_services and not nodes.rights(name).is_decision_pending
 
 
 def test_when_the_holder_dies_the_other_gets_it_after_the_lease() -> None:
@@ -78,10 +78,10 @@ def test_when_the_holder_dies_the_other_gets_it_after_the_lease() -> None:
     assert nodes.holder == "n1" == nodes.managers["n1"].situation.dc
     nodes.words = {("n1", "lock"): None}
     nodes.views((1,), (2,))
-    assert not nodes.rights("n2").keep
+    assert not nodes.rights("n2").may_keep_services
     nodes.later(HELD.lease_ms + HELD.interval_ms)
-    assert nodes.rights("n2").fence and nodes.holder == "n2"
-    assert not nodes.rights("n1").keep, "its own clock has told it before"
+    assert nodes.rights("n2").may_fence and nodes.holder == "n2"
+    assert not nodes.rights("n1").may_keep_services, "its own clock has told it before"
 
 
 def test_a_member_does_not_take_the_dcs_grant_into_a_view_of_its_own() -> None:
@@ -89,8 +89,8 @@ def test_a_member_does_not_take_the_dcs_grant_into_a_view_of_its_own() -> None:
     nodes.views((1, 2))
     nodes.words = {("n2", "lock"): None}
     nodes.views((1,), (2,))
-    assert nodes.managers["n2"].arbitration_inputs.arbiter_verdicts(nodes.now).granted == 0
-    assert not nodes.rights("n2").fence
+    assert nodes.managers["n2"].arbitration_inputs.arbiter_verdicts(nodes.now).granted_votes == 0
+    assert not nodes.rights("n2").may_fence
 
 
 @pytest.mark.parametrize("arbiter", [LOCK, GATE, SUICIDAL], ids=["lock", "reference", "reboot"])
@@ -99,12 +99,12 @@ def test_who_serves_keeps_its_rights_when_the_others_manager_hangs(arbiter: Arbi
     nodes.views((1, 2))
     nodes.later(12_000)
     nodes.managers_are(1)
-    assert nodes.managers["n1"].state.presence("n2") is Presence.GRACED
+    assert nodes.managers["n1"].state.presence("n2") is Presence.IN_GRACE_PERIOD
     nodes.later(10_000)
     nodes.give("n1", ev.TimerFired(name="controller-grace:n2"))
     nodes.run()
     assert nodes.managers["n1"].state.presence("n2") is Presence.LOST
-    assert nodes.rights("n1").keep and nodes.rights("n1").fence
+    assert nodes.rights("n1").may_keep_services and nodes.rights("n1").may_fence
     assert not any(isinstance(effect, fx.StopNode) for effect in nodes.effects["n1"])
     assert not any(isinstance(effect, fx.Report) and effect.code == "quorum-lost" for effect in nodes.effects["n1"])
 
@@ -114,10 +114,10 @@ def test_the_rights_end_with_the_lease() -> None:
     nodes.views((1, 2))
     nodes.views((1,), (2,))
     nodes.words = {("n1", "lock"): Verdict.SILENT}
-    nodes.later(LOCK.valid_ms - LOCK.interval_ms)
-    assert nodes.rights("n1").fence
+    nodes.later(LOCK.grant_validity_ms - LOCK.interval_ms)
+    assert nodes.rights("n1").may_fence
     nodes.later(LOCK.interval_ms + 200)
-    assert not (nodes.rights("n1").fence or nodes.rights("n1").keep)
+    assert not (nodes.rights("n1").may_fence or nodes.rights("n1").may_keep_services)
 
 
 def test_who_leaves_gives_the_grant_back_first() -> None:
@@ -127,9 +127,9 @@ def test_who_leaves_gives_the_grant_back_first() -> None:
     nodes.give("n1", ev.StopRequested())
     nodes.run()
     nodes.managers["n1"]._outputs.inner_queue.clear()
-    committed = ev.Committed(entry=entries.ShutdownDone(node="n1"), view_index=1, mine=True)
+    committed = ev.EntryCommitted(entry=entries.ShutdownDone(node="n1"), view_index=1, is_own=True)
     nodes.managers["n1"]._outputs.inner_queue.append(committed)
-    nodes.give("n1", ev.WallClock(wall=1_700_000_001))
+    nodes.give("n1", ev.WallClock(wall_time=1_700_000_001))
     kinds = [type(effect).__name__ for effect in nodes.effects["n1"]]
     assert nodes.questions[-1][1].operation is Operation.RELEASE and nodes.holder == ""
     assert "StopNode" in kinds
@@ -141,11 +141,11 @@ def test_an_objection_counts_once_a_node_is_lost(verdict: Verdict) -> None:
     nodes.words = {("n1", "gate"): verdict, ("n2", "gate"): Verdict.CLEAR}
     nodes.views((1, 2))
     nodes.later(20_000)
-    assert nodes.rights("n1").take_over
+    assert nodes.rights("n1").may_take_over
     nodes.views((1,), (2,))
     nodes.later(5_000)
-    assert not (nodes.rights("n1").keep or nodes.rights("n1").fence)
-    assert nodes.rights("n2").keep and nodes.rights("n2").fence
+    assert not (nodes.rights("n1").may_keep_services or nodes.rights("n1").may_fence)
+    assert nodes.rights("n2").may_keep_services and nodes.rights("n2").may_fence
 
 
 def test_who_is_objected_to_ends_itself_if_so_configured() -> None:
@@ -154,7 +154,7 @@ def test_who_is_objected_to_ends_itself_if_so_configured() -> None:
     nodes.views((1, 2))
     nodes.views((1,), (2,))
     stops = [effect for effect in nodes.effects["n1"] if isinstance(effect, fx.StopNode)]
-    assert [stop.how for stop in stops] == ["reboot"] and "gate:objects" in stops[0].cause
+    assert [stop.mode for stop in stops] == ["reboot"] and "gate:objects" in stops[0].cause
     assert not any(isinstance(effect, fx.StopNode) for effect in nodes.effects["n2"])
 
 
@@ -168,12 +168,14 @@ def test_a_side_with_one_member_that_is_well_connected_goes_on(verdict: Verdict 
     nodes.views((1, 2), (3,))
     nodes.later(10_000)
     for name in ("n1", "n2"):
-        assert nodes.rights(name).keep and nodes.rights(name).fence
+        assert nodes.rights(name).may_keep_services and nodes.rights(name).may_fence
         assert not any(isinstance(effect, fx.StopNode) for effect in nodes.effects[name])
     nodes.words["n2", "gate"] = Verdict.OBJECTS
     nodes.later(10_000)
     for name in ("n1", "n2"):
-        assert not nodes.rights(name).fence and any(isinstance(effect, fx.StopNode) for effect in nodes.effects[name])
+        assert not nodes.rights(name).may_fence and any(
+            isinstance(effect, fx.StopNode) for effect in nodes.effects[name]
+        )
 
 
 def test_a_node_that_boots_alone_and_is_objected_to_does_not_reboot_for_ever() -> None:
@@ -219,19 +221,21 @@ def test_a_manager_that_is_started_again_has_its_moment_of_thought() -> None:
     assert nodes.rights("n1").quorate
     nodes.words = {("n1", "lock"): None}
     nodes.restart("n1", 1)
-    assert nodes.rights("n1").keep and nodes.rights("n1").deliberating
+    assert nodes.rights("n1").may_keep_services and nodes.rights("n1").is_decision_pending
     nodes.restart("n1", 1)
-    assert not nodes.rights("n1").keep, "one moment for one loss of quorum"
+    assert not nodes.rights("n1").may_keep_services, "one moment for one loss of quorum"
 
 
 def test_a_node_that_states_no_promise_is_waited_for_as_long_as_earlier_releases_need() -> None:
     nodes = WithArbiters(LOCK, watchdog_ms=15_000)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
-    lapses = dict(nodes.managers["n1"].situation.lapses)
+    lapses = dict(nodes.managers["n1"].situation.self_fence_waits_ms)
     least = 4 * 1_000 + 2 * LOCK.timeout_ms + 20_000 + 10_000 + 15_000
     assert lapses == {"n2": least + least // 100 + 1_000}
-    assert nodes.managers["n2"].situation.lapses == (), "without the right to fence there is nothing to wait for"
+    assert nodes.managers["n2"].situation.self_fence_waits_ms == (), (
+        "without the right to fence there is nothing to wait for"
+    )
 
 
 def set_option(nodes: WithArbiters, serial: int, name: str, value: str, **more: Any) -> int:
@@ -247,7 +251,7 @@ def test_without_a_watchdog_only_the_operator_can_say_that_a_node_obeys() -> Non
     nodes = WithArbiters(LOCK)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
-    assert nodes.rights("n1").fence and nodes.managers["n1"].situation.lapses == ()
+    assert nodes.rights("n1").may_fence and nodes.managers["n1"].situation.self_fence_waits_ms == ()
 
 
 def test_who_was_lost_in_maintenance_mode_does_not_lapse_when_that_ends() -> None:
@@ -256,30 +260,30 @@ def test_who_was_lost_in_maintenance_mode_does_not_lapse_when_that_ends() -> Non
     assert set_option(nodes, 1, "maintenance-mode", "true") == 0
     nodes.views((1,), (2,))
     nodes.later(200)
-    assert nodes.rights("n1").fence and nodes.managers["n1"].situation.lapses == ()
+    assert nodes.rights("n1").may_fence and nodes.managers["n1"].situation.self_fence_waits_ms == ()
     assert set_option(nodes, 2, "maintenance-mode", "false", forced=True) == 0
     nodes.later(200)
-    assert nodes.managers["n1"].situation.lapses == ()
+    assert nodes.managers["n1"].situation.self_fence_waits_ms == ()
     nodes.restart("n1", 1)
-    assert nodes.rights("n1").fence and nodes.managers["n1"].situation.lapses == ()
+    assert nodes.rights("n1").may_fence and nodes.managers["n1"].situation.self_fence_waits_ms == ()
 
 
 def test_no_lapse_of_a_node_whose_watchdog_is_not_armed() -> None:
     nodes = WithArbiters(LOCK, watchdog_ms=15_000)
     nodes.views((1, 2))
-    asked = protocol.AttributeSet(serial=1, request="w", name=UNARMED, value="1")
+    asked = protocol.AttributeSet(serial=1, request="w", name=WATCHDOG_UNARMED_ATTRIBUTE, value="1")
     assert nodes.ask("n2", asked).rc == 0
     assert say("manager.watchdog-unarmed", node="n2") in nodes.ask("n1", protocol.StatusQuery(serial=2)).banner_messages
     nodes.views((1,), (2,))
     nodes.later(200)
-    assert nodes.rights("n1").fence and nodes.managers["n1"].situation.lapses == ()
+    assert nodes.rights("n1").may_fence and nodes.managers["n1"].situation.self_fence_waits_ms == ()
 
 
 def lapse_begins(nodes: WithArbiters, name: str) -> dict[str, int]:
     """For each lost node the seconds, from now, at which its lapse began to be counted."""
     situation = nodes.managers[name].situation
-    waits = dict(situation.lapses)
-    return {lost: (at - nodes.now) // SECOND - waits[lost] // 1_000 for lost, at in situation.lapsed_at}
+    waits = dict(situation.self_fence_waits_ms)
+    return {lost: (at - nodes.now) // SECOND - waits[lost] // 1_000 for lost, at in situation.self_fence_deadlines}
 
 
 def test_who_was_isolated_does_not_count_from_its_own_loss() -> None:
@@ -289,7 +293,7 @@ def test_who_was_isolated_does_not_count_from_its_own_loss() -> None:
     nodes.views((1,), (2, 3))
     nodes.now += 100 * SECOND
     nodes.views((1, 3), (2,))
-    assert nodes.managers["n1"].situation.dc == "n1" and nodes.rights("n1").fence
+    assert nodes.managers["n1"].situation.dc == "n1" and nodes.rights("n1").may_fence
     assert lapse_begins(nodes, "n1") == {"n2": 0}
 
 
@@ -308,20 +312,20 @@ def test_lapse_is_not_sound_where_each_of_two_may_go_on() -> None:
     nodes = WithArbiters(GATE, two_node=True, watchdog_ms=15_000)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
-    assert nodes.rights("n1").fence and nodes.managers["n1"].situation.lapses == ()
+    assert nodes.rights("n1").may_fence and nodes.managers["n1"].situation.self_fence_waits_ms == ()
 
 
 def test_a_persons_word_through_the_log() -> None:
     nodes = WithArbiters(PERSON, two_node=True)
     nodes.views((1, 2))
-    refused = nodes.ask("n1", protocol.TakeoverAsked(serial=1, request="w0", node="n2", decision="now"))
+    refused = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=1, request="w0", node="n2", decision="now"))
     assert (refused.rc, refused.said) == (107, say("refusals.is-alive", node="n2"))
     nodes.views((1,), (2,))
-    assert nodes.managers["n1"].situation.postponed == ("n2",)
-    said = nodes.ask("n1", protocol.TakeoverAsked(serial=2, request="w1", node="n2", decision="no"))
-    assert said.rc == 0 and nodes.managers["n1"].situation.postponed == ("n2",)
-    said = nodes.ask("n1", protocol.TakeoverAsked(serial=3, request="w2", node="n2", decision="now"))
-    assert said.rc == 0 and nodes.managers["n1"].situation.postponed == ()
+    assert nodes.managers["n1"].situation.postponed_nodes == ("n2",)
+    said = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=2, request="w1", node="n2", decision="no"))
+    assert said.rc == 0 and nodes.managers["n1"].situation.postponed_nodes == ("n2",)
+    said = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=3, request="w2", node="n2", decision="now"))
+    assert said.rc == 0 and nodes.managers["n1"].situation.postponed_nodes == ()
     nodes.views((1, 2))
     assert nodes.managers["n1"].state.record("n2").failover_decision == "", "it was for that loss"
 
@@ -330,11 +334,11 @@ def test_a_manager_that_is_started_again_knows_what_a_person_has_said() -> None:
     nodes = WithArbiters(DELAY, two_node=True)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
-    said = nodes.ask("n1", protocol.TakeoverAsked(serial=1, request="w", node="n2", decision="no"))
+    said = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=1, request="w", node="n2", decision="no"))
     assert said.rc == 0
     nodes.restart("n1", 1)
     nodes.later(30_000)
-    assert nodes.rights("n1").fence and nodes.managers["n1"].situation.postponed == ("n2",)
+    assert nodes.rights("n1").may_fence and nodes.managers["n1"].situation.postponed_nodes == ("n2",)
 
 
 def test_a_manager_that_is_started_again_takes_the_answer_to_the_question_of_before() -> None:
@@ -344,8 +348,13 @@ def test_a_manager_that_is_started_again_takes_the_answer_to_the_question_of_bef
     record = nodes.managers["n1"].state.nodes["n2"]
     nodes.restart("n1", 1)
     asked = {"node": "n2", "decision": "now", "boot_id": record.boot_id, "once": True}
-    assert nodes.ask("n1", protocol.TakeoverAsked(serial=1, request="w", loss_number=record.losses, **asked)).rc == 0
-    assert nodes.managers["n1"].situation.postponed == ()
+    assert (
+        nodes.ask(
+            "n1", protocol.FailoverDecisionRequest(serial=1, request="w", loss_number=record.loss_count, **asked)
+        ).rc
+        == 0
+    )
+    assert nodes.managers["n1"].situation.postponed_nodes == ()
 
 
 def test_a_delay_does_not_begin_anew_with_the_manager() -> None:
@@ -355,9 +364,9 @@ def test_a_delay_does_not_begin_anew_with_the_manager() -> None:
     for _ in range(2):
         nodes.later(9_000)
         nodes.restart("n1", 1)
-    assert nodes.managers["n1"].situation.postponed == ("n2",)
+    assert nodes.managers["n1"].situation.postponed_nodes == ("n2",)
     nodes.later(2_100)
-    assert nodes.managers["n1"].situation.postponed == ()
+    assert nodes.managers["n1"].situation.postponed_nodes == ()
 
 
 def test_an_answer_about_an_earlier_loss_is_refused() -> None:
@@ -366,23 +375,23 @@ def test_an_answer_about_an_earlier_loss_is_refused() -> None:
         nodes.views((1, 2))
         nodes.views((1,), (2,))
     record = nodes.managers["n1"].state.nodes["n2"]
-    assert record.losses == 2
+    assert record.loss_count == 2
     asked = {"node": "n2", "decision": "now", "boot_id": record.boot_id, "once": True}
-    old = nodes.ask("n1", protocol.TakeoverAsked(serial=1, request="old", loss_number=1, **asked))
+    old = nodes.ask("n1", protocol.FailoverDecisionRequest(serial=1, request="old", loss_number=1, **asked))
     assert (old.rc, old.said) == (107, say("refusals.lost-again", node="n2"))
-    assert nodes.ask("n1", protocol.TakeoverAsked(serial=2, request="new", loss_number=2, **asked)).rc == 0
+    assert nodes.ask("n1", protocol.FailoverDecisionRequest(serial=2, request="new", loss_number=2, **asked)).rc == 0
 
 
 def test_a_grant_satisfies_wait_for_all() -> None:
     nodes = WithArbiters(LOCK, wait_for_all=True)
     nodes.views((1,), (2,))
-    assert [nodes.rights(name).fence for name in ("n1", "n2")].count(True) == 1
+    assert [nodes.rights(name).may_fence for name in ("n1", "n2")].count(True) == 1
 
 
 def test_the_engine_gone_ends_what_was_granted() -> None:
     nodes = WithArbiters(LOCK)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
-    nodes.give("n1", ev.FromEngine(event=group.EngineGone(cause="killed")))
-    assert nodes.managers["n1"].arbitration_inputs.arbiter_verdicts(nodes.now).granted == 0
+    nodes.give("n1", ev.FromEngine(event=group.EngineDied(cause="killed")))
+    assert nodes.managers["n1"].arbitration_inputs.arbiter_verdicts(nodes.now).granted_votes == 0
     assert nodes.managers["n1"].state.presence("n2") is Presence.LOST

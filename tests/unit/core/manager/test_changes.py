@@ -37,7 +37,7 @@ class Watched(ManagerRig):
         sent = [
             each.request.payload
             for each in self.effects
-            if isinstance(each, fx.ToEngine) and isinstance(each.request, group.Submit)
+            if isinstance(each, fx.ToEngine) and isinstance(each.request, group.SubmitRequest)
         ]
         messages = [entries.decode(payload).message for payload in sent]
         return [message for message in messages if isinstance(message, entries.Change)]
@@ -137,7 +137,7 @@ def test_commands_do_the_costly_searches_themselves(node: Watched) -> None:
 
     def run(*args: str) -> tuple[int, str]:
         call, out, err = capturing_invocation("cibadmin", *args)
-        call.wire = wire
+        call.manager_transport = wire
         return cli.execute(call), out.getvalue() + err.getvalue()
 
     last = "//rsc_location[last()]"
@@ -172,7 +172,7 @@ def test_an_older_release_may_have_logged_a_search(node: Watched) -> None:
     assert node.view is not None
     payload = msgspec.msgpack.encode([node.view.id, old])
     assert isinstance(entries.decode(payload).message, entries.Change)
-    node.give(ev.FromEngine(event=group.Delivered(view=node.view.id, sender=1, payload=payload, token=0)))
+    node.give(ev.FromEngine(event=group.MessageDelivered(view=node.view.id, sender=1, payload=payload, token=0)))
     kept = paths.quick_search(node.manager.state.cib.root, "//rsc_location") or []
     assert [each.get("id") for each in kept] == ["l0"]
 

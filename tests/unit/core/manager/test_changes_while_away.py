@@ -7,7 +7,7 @@ import pytest
 from quorate.model.arbiters import Arbiter
 from quorate.model.ids import SECOND
 from quorate.model.settings import changes
-from quorate.model.settings.raw import ChangeError
+from quorate.model.settings.raw import SettingsChangeError
 
 from .changes_while_away_helpers import CHANGES, LOCK
 from .settings_helpers import Life
@@ -28,7 +28,7 @@ def test_a_change_while_a_node_is_away_takes_nobodys_quorum(
     life.wait_until_idle()
     try:
         following = CHANGES[change](life.holds())
-    except ChangeError as error:
+    except SettingsChangeError as error:
         assert str(error)
         return  # refused before anything is asked
     for arbiter in following.arbiters:
@@ -36,11 +36,11 @@ def test_a_change_while_a_node_is_away_takes_nobodys_quorum(
             life.arbiters.add(arbiter)
 
     def lacks_quorum() -> bool:
-        return here.manager.situation.synced and not here.manager.situation.rights.keep
+        return here.manager.situation.synced and not here.manager.situation.rights.may_keep_services
 
     answers = life.send_settings_request("n1", following)
     assert not life.wait(lacks_quorum, 40 * SECOND), (answers, life.holds())
-    assert life.owners("vip") and life.holds().former is None
+    assert life.owners("vip") and life.holds().previous_settings is None
     if answers[0].rc:
         assert answers[0].message and "n2" in [node.name for node in life.holds().nodes]
     back = "n12" if "n12" in [node.name for node in life.holds().nodes] else "n2"
@@ -50,10 +50,10 @@ def test_a_change_while_a_node_is_away_takes_nobodys_quorum(
         life.add_machine(back, life.holds())  # the same machine, which the simulation knows by its name
     else:
         life.nodes[back].start_software()
-    boots = [node.machine.boot for node in life.nodes.values()]
+    boots = [node.machine.boot_count for node in life.nodes.values()]
     assert not life.wait(lacks_quorum, 200 * SECOND)
-    assert back in here.manager.situation.online and life.owners("vip") and set(life.holds().awaited) <= {"n9"}
-    assert boots == [node.machine.boot for node in life.nodes.values()], "a healthy node has ended itself"
+    assert back in here.manager.situation.online and life.owners("vip") and set(life.holds().awaited_nodes) <= {"n9"}
+    assert boots == [node.machine.boot_count for node in life.nodes.values()], "a healthy node has ended itself"
 
 
 @pytest.mark.parametrize("token_ms", [3_000, 6_000, 30_000])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.manager.signs_of_life import ATTRIBUTE, SignOfLife, encode_signs
+from quorate.core.manager.signs_of_life import SIGNS_OF_LIFE_ATTRIBUTE, SignOfLife, encode_signs
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 
@@ -21,14 +21,14 @@ class Parted(Life):
         while len(self.having()) != 1:
             self.world.step()
         self.network.partition([1], [2])
-        self.wires_changed()
+        self.on_network_changed()
 
     def having(self) -> list[str]:
         return [name for name in self.nodes if self.present_of(name).engine == "corosync"]
 
     def heal(self) -> None:
         self.network.heal()
-        self.wires_changed()
+        self.on_network_changed()
         self._look()
 
     def _look(self) -> None:
@@ -37,7 +37,9 @@ class Parted(Life):
             here = manager is not None and other in manager.situation.online
             serial, request = self.new_request("signs")
             value = None if here else encode_signs([SignOfLife(kind="answers", node=other, link="net0")])
-            said = protocol.AttributeSet(serial=serial, request=request, name=ATTRIBUTE, value=value, private=True)
+            said = protocol.AttributeSet(
+                serial=serial, request=request, name=SIGNS_OF_LIFE_ATTRIBUTE, value=value, private=True
+            )
             self.ask(name, said, lambda answer: None)
         self.world.after(2 * SECOND, self._look)
 
@@ -50,10 +52,10 @@ def test_they_find_each_other_when_the_network_is_whole(stonith: str, parted_s: 
     life.until(life.is_calm)
     life.part()
     life.world.run_until(life.world.now + parted_s * SECOND)
-    boots = {name: node.machine.boot for name, node in life.nodes.items()}
+    boots = {name: node.machine.boot_count for name, node in life.nodes.items()}
     life.heal()
     life.until(lambda: life.is_calm() and len(set(life.engines.values())) == 1, 90)
-    assert boots == {name: node.machine.boot for name, node in life.nodes.items()}
+    assert boots == {name: node.machine.boot_count for name, node in life.nodes.items()}
 
 
 def test_a_node_that_is_off_is_not_looked_for() -> None:

@@ -12,7 +12,7 @@ PATIENCE = 5 * SECOND
 
 
 def spared(returning: EngineRestarts, presences: dict[str, Presence], now: int) -> bool:
-    returning.refresh(presences, PATIENCE, now)
+    returning.update_spared_nodes(presences, PATIENCE, now)
     return returning.spared_nodes == ("n2",)
 
 
@@ -36,7 +36,7 @@ def test_a_machine_that_dies_meanwhile_is_noticed() -> None:
     returning = EngineRestarts()
     returning.record_sign("n2", 0)
     assert spared(returning, LOST, 0)
-    assert returning.refresh(LOST, PATIENCE, 0) == SIGN_OF_LIFE_NS
+    assert returning.update_spared_nodes(LOST, PATIENCE, 0) == SIGN_OF_LIFE_NS
     assert not spared(returning, LOST, SIGN_OF_LIFE_NS)
 
 
@@ -108,10 +108,10 @@ def test_a_manager_that_is_started_again_spares_those_whose_engine_changes() -> 
     assert former.engine_change_deadlines() == (("n2", 20 * SECOND),)
     for name, until in former.engine_change_deadlines():
         following.expect_engine_change(name, until)
-    following.refresh({"n2": Presence.ONLINE}, SECOND, 2 * SECOND)
-    following.refresh({"n2": Presence.LOST}, SECOND, 3 * SECOND)
+    following.update_spared_nodes({"n2": Presence.ONLINE}, SECOND, 2 * SECOND)
+    following.update_spared_nodes({"n2": Presence.LOST}, SECOND, 3 * SECOND)
     assert following.spared_nodes == ("n2",)
-    following.refresh({"n2": Presence.LOST}, SECOND, 21 * SECOND)
+    following.update_spared_nodes({"n2": Presence.LOST}, SECOND, 21 * SECOND)
     assert following.spared_nodes == ()
 
 

@@ -33,7 +33,7 @@ def fenced_of(life: Life) -> list[str]:
 def test_a_node_that_returns_with_the_former_engine_finds_the_others(size: int) -> None:
     life = Life(*[f"n{i + 1}" for i in range(size)])
     lost, other = life.change_engine()
-    life.until(lambda: life.present_of(other).former is None)
+    life.until(lambda: life.present_of(other).previous_settings is None)
     life.nodes[lost].boot()
     assert (life.engines[lost], life.engines[other]) == ("heartbeat", "corosync")
     life.until(life.is_calm, 40)
@@ -54,7 +54,7 @@ def pair_that_does_not_wait() -> Life:
 def test_who_may_go_on_alone_looks_first_and_shoots_nobody() -> None:
     life = pair_that_does_not_wait()
     lost, other = life.change_engine()
-    life.until(lambda: life.owners("vip") == [other] and life.present_of(other).former is None)
+    life.until(lambda: life.owners("vip") == [other] and life.present_of(other).previous_settings is None)
     fenced = fenced_of(life)
     life.nodes[lost].boot()
     life.until(life.is_calm, 40)
@@ -68,9 +68,9 @@ def test_who_may_go_on_alone_does_so_when_it_has_looked_once() -> None:
     life.nodes[other].is_unplugged = True
     life.nodes[lost].boot()
     life.until(lambda: life.owners("vip") == [lost], 60)
-    runs = life.nodes[lost].engine_process.run
+    runs = life.nodes[lost].engine_process.run_id
     life.world.run_until(life.world.now + 300 * SECOND)
-    assert (life.engines[lost], life.nodes[lost].engine_process.run) == ("heartbeat", runs), (
+    assert (life.engines[lost], life.nodes[lost].engine_process.run_id) == ("heartbeat", runs), (
         "it serves, and looks for nobody"
     )
 
@@ -95,9 +95,9 @@ def test_who_waits_for_a_node_that_is_off_keeps_its_engine_if_no_change_is_open(
     for node in life.nodes.values():
         node.power_off()
     life.nodes["n1"].boot()
-    runs = life.nodes["n1"].engine_process.run
+    runs = life.nodes["n1"].engine_process.run_id
     life.world.run_until(life.world.now + 300 * SECOND)
-    assert life.nodes["n1"].engine_process.run == runs
+    assert life.nodes["n1"].engine_process.run_id == runs
 
 
 def test_that_a_change_is_open_is_forgotten_after_the_settings_are_kept(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -109,7 +109,7 @@ def test_that_a_change_is_open_is_forgotten_after_the_settings_are_kept(monkeypa
         effects = handle(manager, event, now)
         for effect in effects:
             if isinstance(effect, fx.SaveSettings):
-                told[manager.configuration.node].append(f"kept {effect.agreed.engine}")
+                told[manager.configuration.node].append(f"kept {effect.agreed_settings.engine}")
             elif isinstance(effect, fx.SwitchEngine):
                 told[manager.configuration.node].append("open" if effect.engine_change else "over")
         return effects
@@ -143,6 +143,6 @@ def test_a_change_that_no_supervisor_makes_is_over_in_time() -> None:
         node._switch_engine = lambda wanted, run: None  # type: ignore[method-assign]
     life.send_settings_request("n1", msgspec.structs.replace(life.present_of("n1"), engine="corosync"))
     managers = [node.manager for node in life.nodes.values() if node.manager is not None]
-    life.until(lambda: all(manager.settings.awaits_engine for manager in managers))
-    life.until(lambda: not any(manager.settings.awaits_engine for manager in managers), 10)
+    life.until(lambda: all(manager.settings.is_engine_switch_pending for manager in managers))
+    life.until(lambda: not any(manager.settings.is_engine_switch_pending for manager in managers), 10)
     assert life.is_calm() and set(life.engines.values()) == {"heartbeat"}

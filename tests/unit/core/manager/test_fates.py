@@ -6,8 +6,8 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.attributes import Attributes
-from quorate.core.manager.machine import truncate_at_stop
+from quorate.core.attributes import AttributeDampener
+from quorate.core.manager.machine import truncate_at_stop_node
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.cib import status
@@ -60,7 +60,7 @@ def test_a_step_asked_for_twice_counts_once():
     nodes.give("n1", ev.Asked(client=2, uid=0, user="root", request=step))
     nodes.run()
     assert nodes.ask("n1", protocol.AttributeQuery(serial=9, name="a")).values[0].value == "1"
-    clients = {effect.client for effect in nodes.effects["n1"] if isinstance(effect, fx.Answer)}
+    clients = {effect.client for effect in nodes.effects["n1"] if isinstance(effect, fx.AnswerClient)}
     assert clients == {1, 2}
 
 
@@ -68,7 +68,7 @@ def test_a_fencing_asked_for_again_is_answered_and_not_begun_again():
     """The answer was lost: the same id once more gets the same answer, and nothing goes round in the log."""
     nodes = Several(2, two_node=True)
     nodes.views((1, 2))
-    ask = protocol.FenceAsked(serial=1, request="f", target="n2", action="off", timeout_ms=20_000)
+    ask = protocol.FenceNodeRequest(serial=1, request="f", target="n2", action="off", timeout_ms=20_000)
     assert nodes.ask("n1", ask).rc == 1  # there is no device
     nodes.effects["n1"].clear()
     assert nodes.ask("n1", ask, client=2).rc == 1
@@ -82,7 +82,7 @@ def test_a_fencing_whose_target_boots_meanwhile_is_answered(action: str, rc: int
     nodes.views((1, 2))
     nodes.deaf = {"n1"}
     nodes.views((1, 2))
-    ask = protocol.FenceAsked(serial=1, request="f", target="n2", action=action, timeout_ms=20_000)
+    ask = protocol.FenceNodeRequest(serial=1, request="f", target="n2", action=action, timeout_ms=20_000)
     assert nodes.ask("n1", ask) is None
     nodes.deaf = set()
     nodes.boot("n2", "b-n2-again")
@@ -97,13 +97,13 @@ def test_a_fencing_that_is_given_up_is_not_told_as_a_boot():
     nodes.views((1, 2))
     nodes.deaf = {"n1"}
     nodes.views((1, 2))
-    ask = protocol.FenceAsked(serial=1, request="f", target="n2", action="reboot", timeout_ms=20_000)
+    ask = protocol.FenceNodeRequest(serial=1, request="f", target="n2", action="reboot", timeout_ms=20_000)
     assert nodes.ask("n1", ask) is None
     manager = nodes.managers["n1"]
     manager.fencer.request_fencing(
         "n2", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=nodes.now, state=manager.state
     )
-    manager.fencer.retain_only(())
+    manager.fencer.retain_cluster_requests(())
     nodes.deaf = set()
     nodes.views((1, 2))
     (answer,) = nodes.answers["n1"]
@@ -117,7 +117,9 @@ def test_a_fencing_that_was_interrupted_before_it_began_never_begins() -> None:
     nodes.views((1, 2))
     assert (
         nodes.ask(
-            "n1", protocol.FenceAsked(serial=1, request="f", target="n2", action="off", timeout_ms=60_000), client=3
+            "n1",
+            protocol.FenceNodeRequest(serial=1, request="f", target="n2", action="off", timeout_ms=60_000),
+            client=3,
         )
         is None
     )
@@ -133,7 +135,9 @@ def test_who_gives_up_first_does_not_drop_the_fencing_that_others_wait_for() -> 
     nodes.deaf = {"n1"}
     nodes.views((1, 2))
     for client, timeout_ms in ((1, 5_000), (2, 60_000)):
-        ask = protocol.FenceAsked(serial=1, request=f"f{client}", target="n2", action="off", timeout_ms=timeout_ms)
+        ask = protocol.FenceNodeRequest(
+            serial=1, request=f"f{client}", target="n2", action="off", timeout_ms=timeout_ms
+        )
         assert nodes.ask("n1", ask, client=client) is None
     nodes.now += 6 * SECOND
     nodes.give("n1", ev.TimerFired(name="request-deadline"))
@@ -162,7 +166,7 @@ def test_a_node_that_is_not_let_go_goes_when_the_shutdown_takes_too_long():
     assert timer.at == nodes.now + 90 * SECOND
     nodes.now = timer.at
     nodes.give("n3", ev.TimerFired(name="node-departure"))
-    assert [effect.how for effect in nodes.effects["n3"] if isinstance(effect, fx.StopNode)] == ["left"]
+    assert [effect.mode for effect in nodes.effects["n3"] if isinstance(effect, fx.StopNode)] == ["left"]
 
 
 def test_an_operators_word_that_comes_too_late_does_not_take_a_living_member_for_off():
@@ -170,7 +174,7 @@ def test_an_operators_word_that_comes_too_late_does_not_take_a_living_member_for
     nodes = Several(3)
     nodes.views((1, 2, 3))
     nodes.views((1, 2), (3,))
-    confirmed = protocol.FenceConfirmed(serial=1, request="c", target="n3")
+    confirmed = protocol.ConfirmFencingRequest(serial=1, request="c", target="n3")
     nodes.give("n1", ev.Asked(client=1, uid=0, user="root", request=confirmed))
     nodes.views((1, 2, 3))  # the confirmation was on its way
     presences = {name: manager.state.presence("n3") for name, manager in nodes.managers.items()}
@@ -180,11 +184,11 @@ def test_an_operators_word_that_comes_too_late_does_not_take_a_living_member_for
 
 
 def test_a_manager_that_ends_begins_nothing_more() -> None:
-    begun = fx.ToEngine(request=group.Leave())
+    begun = fx.ToEngine(request=group.LeaveRequest())
     said = fx.Report(severity="notice", code="all-stopped", fields={})
-    end = fx.StopNode(how="left", cause="asked to stop")
-    assert truncate_at_stop([begun, end, begun, said]) == [begun, end, said]
-    assert truncate_at_stop([begun, said]) == [begun, said]
+    end = fx.StopNode(mode="left", cause="asked to stop")
+    assert truncate_at_stop_node([begun, end, begun, said]) == [begun, end, said]
+    assert truncate_at_stop_node([begun, said]) == [begun, said]
 
 
 def test_a_disk_that_does_not_answer_ends_the_manager():
@@ -198,7 +202,7 @@ def test_a_disk_that_does_not_answer_ends_the_manager():
     assert not any(isinstance(effect, fx.StopNode) for effect in nodes.effects["n3"])
     nodes.now += SECOND
     nodes.give("n3", ev.TimerFired(name="replication-disk"))
-    assert any(isinstance(effect, fx.StopNode) and effect.how == "exit" for effect in nodes.effects["n3"])
+    assert any(isinstance(effect, fx.StopNode) and effect.mode == "exit" for effect in nodes.effects["n3"])
     assert any(isinstance(effect, fx.Report) and effect.code == "storage-hangs" for effect in nodes.effects["n3"])
     nodes.give("n1", ev.TimerFired(name="replication-disk"))
     assert not any(isinstance(effect, fx.StopNode) for effect in nodes.effects["n1"])
@@ -268,10 +272,10 @@ def test_what_is_set_at_once_is_not_undone_by_what_was_dampened_before():
 
 
 def test_an_attribute_for_which_there_was_no_room_is_said_again_unless_a_newer_value_waits():
-    attributes = Attributes()
+    attributes = AttributeDampener()
     first, newer = (entries.AttributeUpdate(request=value, node="n1", name="pingd", value=value) for value in "12")
     (timer,) = attributes.on_lost(first, 0, is_queue_full=True)
     assert isinstance(timer, fx.SetTimer)
     attributes.set(newer, 5_000, 0)
     assert attributes.on_lost(first, 0, is_queue_full=True) == []
-    assert attributes.on_timer(timer.name) == [fx.Log(entry=newer)]
+    assert attributes.on_timer(timer.name) == [fx.SubmitEntry(entry=newer)]

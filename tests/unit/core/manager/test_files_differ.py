@@ -8,16 +8,16 @@ import msgspec
 
 from quorate.core.manager import Manager
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.rights import Electorate, QuorumFacts, rights
+from quorate.core.quorum.rights import Electorate, QuorumFacts, compute_rights
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.checkers import FencingChecker, OwnerChecker
-from quorate.simulation.campaigns.life.cluster import AdministeredCluster, first_settings
+from quorate.simulation.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker
+from quorate.simulation.campaigns.life.cluster import AdministeredCluster, initial_settings
 from quorate.simulation.world import World
 
-PAIR, THREE = (Agreed.from_settings(first_settings(names)) for names in (["n1", "n2"], ["n1", "n2", "n3"]))
+PAIR, THREE = (AgreedSettings.from_settings(initial_settings(names)) for names in (["n1", "n2"], ["n1", "n2", "n3"]))
 
 
 class Edited(AdministeredCluster):
@@ -30,7 +30,7 @@ class Edited(AdministeredCluster):
         self.edit_settings_file("n1", THREE)
         for node in self.nodes.values():
             node.boot()
-        self.observers += [OwnerChecker(self), FencingChecker(self)]
+        self.observers += [ExclusiveResourceChecker(self), FencingChecker(self)]
 
     def until(self, is_so: Callable[[], bool]) -> None:
         assert self.wait(is_so, 90 * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy_reason(self)])
@@ -48,7 +48,7 @@ class Edited(AdministeredCluster):
 
     def restart(self, name: str) -> None:
         self.nodes[name].ask_to_stop()
-        self.until(lambda: self.nodes[name].departed)
+        self.until(lambda: self.nodes[name].has_departed)
         self.nodes[name].start_software()
 
 
@@ -57,7 +57,12 @@ def test_they_have_no_rights_together_and_say_what_differs() -> None:
     cluster.pass_time(60)
     for name in ("n1", "n2"):
         rights = cluster.manager(name).situation.rights
-        assert (rights.quorate, rights.fence, rights.write, rights.take_over) == (False, False, False, False)
+        assert (rights.quorate, rights.may_fence, rights.may_write, rights.may_take_over) == (
+            False,
+            False,
+            False,
+            False,
+        )
         assert cluster.agreed_settings(name) is None
     assert not cluster.owners("vip")
     assert "in the quorate.toml of n2 node n3 is missing" in cluster.told("n1")
@@ -70,13 +75,13 @@ def test_neither_side_has_rights_when_they_lose_each_other() -> None:
     cluster.add_machine("n3", THREE)
     cluster.pass_time(30)
     cluster.network.partition([1, 3], [2])
-    cluster.wires_changed()
+    cluster.on_network_changed()
     cluster.pass_time(60)
     assert all(node.machine.is_on for node in cluster.nodes.values())
-    assert all(not cluster.manager(name).situation.rights.fence for name in ("n1", "n2", "n3"))
+    assert all(not cluster.manager(name).situation.rights.may_fence for name in ("n1", "n2", "n3"))
     cluster.nodes["n3"].kill_manager()
     cluster.pass_time(30)
-    assert not cluster.manager("n3").situation.rights.fence
+    assert not cluster.manager("n3").situation.rights.may_fence
     assert "stonith_admin --confirm n2" in cluster.told("n1")
 
 
@@ -99,8 +104,8 @@ def test_a_command_to_stop_is_obeyed_though_nobody_can_let_the_node_go() -> None
         cluster = Edited()
         cluster.pass_time(30)
         serial, request = cluster.new_request("stop")
-        cluster.ask(asked, protocol.Shutdown(serial=serial, request=request, node="n1"), lambda _: None)
-        cluster.until(lambda cluster=cluster: cluster.nodes["n1"].departed)  # type: ignore[misc]
+        cluster.ask(asked, protocol.ShutdownRequest(serial=serial, request=request, node="n1"), lambda _: None)
+        cluster.until(lambda cluster=cluster: cluster.nodes["n1"].has_departed)  # type: ignore[misc]
 
 
 def test_links_and_times_give_no_right_and_may_differ() -> None:
@@ -113,16 +118,29 @@ def test_links_and_times_give_no_right_and_may_differ() -> None:
 
 def test_what_runs_runs_on() -> None:
     presences = {"n1": Presence.ONLINE, "n2": Presence.ONLINE}
-    known = QuorumFacts(presences=presences, seen_all=True, synced=True, writable=True, policy="stop", disputed=True)
-    here = rights(Electorate(votes={"n1": 1, "n2": 1}), known)
-    assert (here.keep, here.deliberating, here.fence, here.write, here.take_over) == (True, True, False, False, False)
+    known = QuorumFacts(
+        presences=presences,
+        has_seen_all_nodes=True,
+        synced=True,
+        writable=True,
+        policy="stop",
+        do_voting_settings_differ=True,
+    )
+    here = compute_rights(Electorate(votes={"n1": 1, "n2": 1}), known)
+    assert (here.may_keep_services, here.is_decision_pending, here.may_fence, here.may_write, here.may_take_over) == (
+        True,
+        True,
+        False,
+        False,
+        False,
+    )
 
 
 def test_who_has_never_met_the_others_waits_for_them() -> None:
     """By its own list it would have a majority, and so have they by theirs."""
     cluster = Edited()
     cluster.network.partition([1, 3], [2])
-    cluster.wires_changed()
+    cluster.on_network_changed()
     cluster.add_machine("n3", THREE)
     cluster.pass_time(90)
     assert cluster.manager("n1").situation.rights.quorate

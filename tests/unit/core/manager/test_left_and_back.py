@@ -16,7 +16,7 @@ def test_what_was_stopped_at_the_end_is_not_taken_for_running_at_the_next_start(
     assert life.wait_until_idle()
     owner = life.nodes[life.owners("vip")[0]]
     owner.ask_to_stop()
-    assert life.wait(lambda: owner.departed, 30 * SECOND)
+    assert life.wait(lambda: owner.has_departed, 30 * SECOND)
     assert not owner.machine.services
     owner.start_software()
     assert life.wait(lambda: owner.manager is not None, 5 * SECOND)
@@ -28,14 +28,16 @@ def test_a_node_that_was_removed_is_not_started_again() -> None:
     life = Life("n1", "n2", "n3")
     gone = life.nodes["n3"]
     gone.ask_to_stop()
-    life.until(lambda: gone.departed and not any(each.is_member for each in life.tell("n1").nodes if each.node == "n3"))
+    life.until(
+        lambda: gone.has_departed and not any(each.is_member for each in life.tell("n1").nodes if each.node == "n3")
+    )
     told = life.tell("n1", remove_node(life.holds(), "n3"))
     assert told.rc == 0 and told.agreed is not None
     gone.machine.disk.settings = told.agreed  # it was there when that was agreed
     gone.start_software()
     life.world.run_until(life.world.now + 5 * SECOND)
-    assert gone.manager is None and gone.departed
+    assert gone.manager is None and gone.has_departed
     gone.power_off()
     gone.boot()
     life.world.run_until(life.world.now + 5 * SECOND)
-    assert gone.manager is None and gone.departed
+    assert gone.manager is None and gone.has_departed

@@ -4,8 +4,8 @@ from quorate.core.manager.settings.meeting import EngineChangeBarrier
 from quorate.model.engine import group
 from quorate.model.ids import NodeId, ViewId
 
-GONE = group.EngineGone(cause="killed")
-WORD = group.Delivered(view=ViewId(1, 1, 0), sender=NodeId(1), payload=b"")
+GONE = group.EngineDied(cause="killed")
+WORD = group.MessageDelivered(view=ViewId(1, 1, 0), sender=NodeId(1), payload=b"")
 
 
 def view(*members: int) -> group.ViewChanged:

@@ -21,16 +21,16 @@ def without_third() -> Several:
     nodes = Several(3)
     nodes.views((1, 2, 3))
     nodes.views((1, 2))
-    assert nodes.ask("n1", protocol.FenceConfirmed(serial=1, request="f", target="n3")).rc == 0
+    assert nodes.ask("n1", protocol.ConfirmFencingRequest(serial=1, request="f", target="n3")).rc == 0
     return nodes
 
 
 def test_a_node_that_is_taken_out_is_neither_fenced_nor_waited_for() -> None:
     nodes = without_third()
-    assert nodes.ask("n2", protocol.NodeRemove(serial=2, request="r", node="n3")).rc == 0
+    assert nodes.ask("n2", protocol.NodeRemovalRequest(serial=2, request="r", node="n3")).rc == 0
     assert configured(nodes) == configured(nodes, "n2") == [("1", "n1"), ("2", "n2")]
     manager = nodes.managers["n1"]
-    assert manager.situation.rights.take_over
+    assert manager.situation.rights.may_take_over
     assert [node.name for node in unpack(manager.state.cib.root, 0).nodes] == ["n1", "n2"]  # nothing is left to fence
 
 
@@ -38,16 +38,16 @@ def test_a_lost_node_is_not_taken_out_and_an_unknown_one_is_told() -> None:
     nodes = Several(3)
     nodes.views((1, 2, 3))
     nodes.views((1, 2))
-    lost = nodes.ask("n1", protocol.NodeRemove(serial=1, request="r", node="n3"))
+    lost = nodes.ask("n1", protocol.NodeRemovalRequest(serial=1, request="r", node="n3"))
     assert (lost.rc, lost.said, lost.message) == (107, said := say("refusals.may-be-on", node="n3"), in_words(said))
-    unknown = nodes.ask("n1", protocol.NodeRemove(serial=2, request="s", node="n4"))
+    unknown = nodes.ask("n1", protocol.NodeRemovalRequest(serial=2, request="s", node="n4"))
     assert (unknown.rc, unknown.said) == (105, say("refusals.no-node", node="n4"))
     assert len(configured(nodes)) == 3
 
 
 def test_a_member_that_the_configuration_does_not_have_gets_its_place_there() -> None:
     nodes = without_third()
-    nodes.ask("n1", protocol.NodeRemove(serial=2, request="r", node="n3"))
+    nodes.ask("n1", protocol.NodeRemovalRequest(serial=2, request="r", node="n3"))
     nodes.boot("n3", "another boot")
     nodes.views((1, 2, 3))
     assert configured(nodes) == configured(nodes, "n3") == [("1", "n1"), ("2", "n2"), ("3", "n3")]

@@ -24,7 +24,7 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib, options_at
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.model.options import CLUSTER_OPTIONS, DEFAULTS, ClusterOptions, Option, ValueKind
+from quorate.model.options import CLUSTER_OPTIONS, DEFAULT_CLUSTER_OPTIONS, ClusterOptions, Option, ValueKind
 from quorate.model.options.reading import field_name
 from quorate.model.time import format_utc_moment
 from quorate.model.zones import LocalTime, fixed_zone
@@ -87,7 +87,7 @@ def test_all_readers_agree_however_it_is_spelt(option: Option) -> None:
 def test_whatever_is_written_is_a_value_or_the_default(option: Option, text: str) -> None:
     found = read_everywhere(cib_with(option.name, text))
     assert all(
-        getattr(found, name) == getattr(DEFAULTS, name)
+        getattr(found, name) == getattr(DEFAULT_CLUSTER_OPTIONS, name)
         for name in found.__struct_fields__
         if name != field_name(option)
     )
@@ -192,8 +192,8 @@ def test_a_misspelt_switch_does_not_take_fencing_away() -> None:
         assert nodes.ask("n1", change).rc == 0
         nodes.views((1,), (2,))
         nodes.later(600)
-        assert nodes.rights("n1").fence
-        lapses[value] = [name for name, _ in nodes.managers["n1"].situation.lapses]
+        assert nodes.rights("n1").may_fence
+        lapses[value] = [name for name, _ in nodes.managers["n1"].situation.self_fence_waits_ms]
     assert lapses == {"ture": [], "true": [], "false": ["n2"]}
 
 
@@ -220,7 +220,7 @@ def test_a_date_turns_an_option_though_nothing_else_happens() -> None:
         ]
         assert [(timer.at - nodes.now) // SECOND for timer in timers] == [60]
         nodes.now = timers[0].at
-        nodes.give(name, ev.WallClock(wall=wall + 60))
+        nodes.give(name, ev.WallClock(wall_time=wall + 60))
         nodes.give(name, ev.TimerFired(name=OPTION_CHANGE_TIMER))
         assert nodes.rights(name).policy == "stop"
         nodes.now -= 60 * SECOND

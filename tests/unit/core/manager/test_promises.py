@@ -26,11 +26,11 @@ def set_option(nodes, name, value):
 
 
 def saved(nodes, name):
-    return [effect for effect in nodes.effects[name] if isinstance(effect, fx.SavePromiseTable)][-1]
+    return [effect for effect in nodes.effects[name] if isinstance(effect, fx.SaveSelfFencePromises)][-1]
 
 
 def waits(nodes):
-    return dict(nodes.managers["n1"].situation.lapses)
+    return dict(nodes.managers["n1"].situation.self_fence_waits_ms)
 
 
 def test_the_wait_follows_the_promise_of_the_lost_node_and_not_the_options_of_the_others():
@@ -86,6 +86,6 @@ def test_a_failover_time_that_cannot_be_kept_is_refused():
 
 def test_an_earlier_release_may_run_again_when_the_failover_time_is_compatible():
     nodes = cluster()
-    assert all(saved(nodes, name).binds_release for name in nodes.managers)
+    assert all(saved(nodes, name).refuses_older_versions for name in nodes.managers)
     assert set_option(nodes, "failover-time", "compatible").rc == 0
-    assert not any(saved(nodes, name).binds_release for name in nodes.managers)
+    assert not any(saved(nodes, name).refuses_older_versions for name in nodes.managers)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.manager.clients.questions import WallTimes
-from quorate.core.manager.waiting_for import REPORT_AFTER_NS, TIMER
+from quorate.core.manager.clients.questions import WallTimeConverter
+from quorate.core.manager.waiting_for import REPORT_AFTER_NS, WAIT_REPORT_TIMER
 from quorate.model.arbiters import Verdict
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
@@ -21,9 +21,9 @@ def status(nodes: Several, name: str = "n1") -> protocol.StatusReply:
     return reply
 
 
-def told(nodes: Several, name: str = "n1") -> list[protocol.Changed]:
+def told(nodes: Several, name: str = "n1") -> list[protocol.ChangeNotification]:
     """Since it was asked last."""
-    found = [each for each in nodes.answers[name] if isinstance(each, protocol.Changed)]
+    found = [each for each in nodes.answers[name] if isinstance(each, protocol.ChangeNotification)]
     nodes.answers[name] = []
     return found
 
@@ -31,25 +31,25 @@ def told(nodes: Several, name: str = "n1") -> list[protocol.Changed]:
 def test_a_postponed_takeover_is_a_question_until_a_person_has_said_now() -> None:
     nodes = WithArbiters(PERSON, count=3)
     nodes.views((1, 2, 3))
-    assert status(nodes).questions == ()
+    assert status(nodes).pending_decisions == ()
     nodes.views((1, 2), (3,))
-    (question,) = status(nodes).questions
-    assert (question.id, question.node, question.choices, question.until) == (
+    (question,) = status(nodes).pending_decisions
+    assert (question.id, question.node, question.choices, question.deadline_at) == (
         "takeover:n3:b-n3",
         "n3",
         ("now", "no"),
         0,
     )
     for word, left in (("no", ("now",)), ("now", ())):
-        request = protocol.TakeoverAsked(
+        request = protocol.FailoverDecisionRequest(
             serial=1, request=word, node="n3", decision=word, boot_id=question.boot_id, loss_number=question.loss_number
         )
         assert nodes.ask("n1", request).rc == 0
-        assert tuple(word for each in status(nodes).questions for word in each.choices) == left
+        assert tuple(word for each in status(nodes).pending_decisions for word in each.choices) == left
 
 
 def takeover(nodes: Several) -> str:
-    (found,) = [each for each in status(nodes).waiting if each.code == "takeover"]
+    (found,) = [each for each in status(nodes).wait_reasons if each.code == "takeover"]
     return found.text
 
 
@@ -66,8 +66,8 @@ def test_only_a_wait_that_ends_by_itself_is_called_one() -> None:
     assert (
         takeover(timed) == f"n3 was lost; the failover begins in 20 s. No action is needed. To decide earlier: {both}"
     )
-    (question,) = status(asked).questions
-    word = protocol.TakeoverAsked(
+    (question,) = status(asked).pending_decisions
+    word = protocol.FailoverDecisionRequest(
         serial=1, request="no", node="n3", decision="no", boot_id=question.boot_id, loss_number=question.loss_number
     )
     assert asked.ask("n1", word).rc == 0
@@ -78,10 +78,10 @@ def test_a_takeover_that_comes_by_itself_says_when_and_always_the_same() -> None
     nodes = WithArbiters(DELAY, count=3)
     nodes.views((1, 2, 3))
     nodes.views((1, 2), (3,))
-    (first,) = status(nodes).questions
-    assert first.until == 1_700_000_000 + 20
+    (first,) = status(nodes).pending_decisions
+    assert first.deadline_at == 1_700_000_000 + 20
     nodes.later(1_500)
-    assert status(nodes).questions == (first,)
+    assert status(nodes).pending_decisions == (first,)
     (lost,) = [node for node in status(nodes).nodes if node.presence == "lost"]
     assert (lost.name, lost.lost_at) == ("n3", 1_700_000_000)
 
@@ -90,13 +90,13 @@ def test_whether_a_node_is_off_is_asked_when_the_cluster_has_waited_for_it() -> 
     nodes = Several(2, two_node=True)
     nodes.views((1, 2))
     nodes.views((1,), (2,))
-    assert status(nodes).waiting and status(nodes).questions == ()  # a device may settle it in a moment
+    assert status(nodes).wait_reasons and status(nodes).pending_decisions == ()  # a device may settle it in a moment
     nodes.now += REPORT_AFTER_NS
-    nodes.give("n1", ev.TimerFired(name=TIMER))
-    (question,) = status(nodes).questions
+    nodes.give("n1", ev.TimerFired(name=WAIT_REPORT_TIMER))
+    (question,) = status(nodes).pending_decisions
     assert (question.node, question.choices) == ("n2", ("off",)) and "not fenced" in question.text
-    assert nodes.ask("n1", protocol.FenceConfirmed(serial=1, request="c", target="n2")).rc == 0
-    assert status(nodes).questions == ()
+    assert nodes.ask("n1", protocol.ConfirmFencingRequest(serial=1, request="c", target="n2")).rc == 0
+    assert status(nodes).pending_decisions == ()
 
 
 def test_arbiters_are_in_the_status() -> None:
@@ -106,14 +106,14 @@ def test_arbiters_are_in_the_status() -> None:
     nodes.words = {("n2", "lock"): Verdict.HELD}
     nodes.views((1,), (2,))
     lock, person = status(nodes).arbiters
-    assert lock.granted and lock.last == "granted"
+    assert lock.granted and lock.last_verdict == "granted"
     assert not person.granted and person.detail == "postpones the failover of n2"
 
 
 def test_who_follows_the_cluster_hears_of_what_no_version_counts() -> None:
     nodes = WithArbiters(LOCK, PERSON)
     nodes.views((1, 2))
-    nodes.ask("n1", protocol.Subscribe(serial=1))
+    nodes.ask("n1", protocol.SubscribeRequest(serial=1))
     assert len(told(nodes)) == 1  # how it stands
     nodes.give("n1", ev.FromEngine(event=group.LinkChanged(peer=2, link="net0", up=False, cause="silent")))
     (changed,) = told(nodes)
@@ -123,7 +123,7 @@ def test_who_follows_the_cluster_hears_of_what_no_version_counts() -> None:
     last = told(nodes)[-1]
     assert last.other_changes > changed.other_changes
     boot_id = nodes.managers["n1"].state.boot_ids["n2"]
-    word = protocol.TakeoverAsked(serial=2, request="w", node="n2", decision="no", boot_id=boot_id)
+    word = protocol.FailoverDecisionRequest(serial=2, request="w", node="n2", decision="no", boot_id=boot_id)
     nodes.give("n1", ev.Asked(client=2, uid=0, user="root", request=word))
     nodes.run()
     assert told(nodes)[-1].other_changes > last.other_changes
@@ -131,7 +131,7 @@ def test_who_follows_the_cluster_hears_of_what_no_version_counts() -> None:
 
 
 def test_a_moment_keeps_its_second() -> None:
-    moments = WallTimes()
+    moments = WallTimeConverter()
     assert moments.wall_time_of(5 * SECOND, 7 * SECOND, 100) == 98
     assert moments.wall_time_of(5 * SECOND, 8 * SECOND, 100) == 98
     for at in range(300):

@@ -9,7 +9,7 @@ from lxml import etree
 
 from quorate.model.cib import Cib, acl
 from quorate.model.messages import protocol
-from quorate.model.secrets import SECRET_NAMES, names_a_secret
+from quorate.model.secrets import SECRET_NAME_PATTERNS, names_a_secret
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 from tests.build import primitive
@@ -142,7 +142,7 @@ def test_a_reader_sees_no_secret(lists: str) -> None:
     """Every name that `crm configure show` masks."""
     names = {
         pattern.replace("[ _.-]", "_").replace("[_.-]", "_").replace("*", star)
-        for pattern in SECRET_NAMES
+        for pattern in SECRET_NAME_PATTERNS
         for star in ("", "x")
     }
     names |= {"passwd", "password", "password_script", "snmp_priv_passwd", "secret_key", "access_key"}

@@ -6,12 +6,12 @@ import msgspec
 import pytest
 
 from quorate.core.manager.clients.liveness_checks import HOLD_NS
-from quorate.core.manager.signs_of_life import ATTRIBUTE, SignOfLife, encode_signs
+from quorate.core.manager.signs_of_life import SIGNS_OF_LIFE_ATTRIBUTE, SignOfLife, encode_signs
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange, SettingsReply
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import rename_node, set_node_addresses
 
 from .engine_search_helpers import Life
@@ -19,10 +19,10 @@ from .engine_search_helpers import Life
 KEY = SignOfLife(kind="key", node="n3", link="net0", address="10.0.0.3")
 
 
-def asked(life: Life, following: Agreed, *, force: bool = False, replaces: str = "") -> SettingsReply:
+def asked(life: Life, following: AgreedSettings, *, force: bool = False, replaces: str = "") -> SettingsReply:
     serial, request = life.new_request("settings")
     answers: list[object] = []
-    change = SettingsChange(serial=serial, request=request, next=following, force=force, replaces=replaces)
+    change = SettingsChange(serial=serial, request=request, next=following, force=force, replaced_node=replaces)
     life.ask("n1", change, answers.append)
     life.until(lambda: answers, 25)
     assert isinstance(answers[0], SettingsReply)
@@ -49,7 +49,7 @@ def stopped() -> Life:
 def sees(life: Life, *signs: SignOfLife) -> None:
     serial, request = life.new_request("signs")
     said = protocol.AttributeSet(
-        serial=serial, request=request, name=ATTRIBUTE, value=encode_signs(signs), private=True
+        serial=serial, request=request, name=SIGNS_OF_LIFE_ATTRIBUTE, value=encode_signs(signs), private=True
     )
     life.ask("n2", said, lambda answer: None)
     life.world.run_until(life.world.now + SECOND)
@@ -73,7 +73,7 @@ def test_a_lost_node_that_may_serve_is_not_replaced_by_any_force(force: bool) ->
     life = Life("n1", "n2", "n3")
     life.fence_device.fail_probability = 1.0
     life.network.partition([1, 2], [3])
-    life.wires_changed()
+    life.on_network_changed()
     life.until(lambda: presence(life) is Presence.LOST)
     told = replaced(life, force=force)
     assert told.rc == 107 and "stonith_admin --confirm n3" in told.message

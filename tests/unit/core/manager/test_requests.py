@@ -10,23 +10,23 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.manager.clients import open_requests
-from quorate.core.parts import Moment
+from quorate.core.parts import EventContext
 from quorate.core.quorum.agreement import settings_xml
 from quorate.core.recording import moments
 from quorate.core.replication.stored import replay_journal
-from quorate.host.manager.own_attributes import OwnAttribute
+from quorate.host.manager.own_attributes import AttributePublisher
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.patchset import diff
+from quorate.model.cib.patchset import create_patchset
 from quorate.model.engine import group
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND, ViewId
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import change_link, remove_node
 from quorate.model.words import can_localize
-from quorate.simulation.campaigns.life.cluster import first_settings
+from quorate.simulation.campaigns.life.cluster import initial_settings
 
 from .requests_helpers import OPTION, change
 from .rig import ManagerRig
@@ -45,7 +45,7 @@ def test_a_change_is_answered_with_its_version_and_remembered():
 
 
 def test_others_leave_root_room_for_requests(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(open_requests, "OPEN_MAX", 3)
+    monkeypatch.setattr(open_requests, "OPEN_REQUESTS_MAX", 3)
     node = ManagerRig()  # before the first view every request waits
     codes = [
         getattr(node.ask(change(number, OPTION), user="hacluster" if number == 9 else "olga"), "rc", None)
@@ -62,7 +62,7 @@ def test_what_is_remembered_of_requests_is_small():
     name = "/" + "x" * 100_000
     refused = node.ask(change(2, b'<crm_config><cluster_property_set id="%b"/></crm_config>' % name.encode()))
     assert refused.rc == 78 and name in refused.message
-    assert sum(len(id) + len(message) for id, (_, message) in node.manager.state.fates.items()) < 3_000
+    assert sum(len(id) + len(message) for id, (_, message) in node.manager.state.request_outcomes.items()) < 3_000
 
 
 @pytest.mark.parametrize("xml", [b"<nonsense", b"<bundle", b"<primitive remote", b"<acl_permission xpath"])
@@ -114,11 +114,11 @@ def test_the_status_between_two_views_is_told_when_the_next_one_stands():
     node = ManagerRig()
     assert node.ask(protocol.StatusQuery(serial=1)).quorate is False  # it has never been in: nothing to wait for
     node.form()
-    node.give(ev.FromEngine(event=group.EngineGone(cause="killed")))
+    node.give(ev.FromEngine(event=group.EngineDied(cause="killed")))
     assert node.ask(protocol.StatusQuery(serial=2)) is None
     node.form()
     assert [(answer.serial, answer.quorate) for answer in node.answers] == [(2, True)]
-    node.give(ev.FromEngine(event=group.EngineGone(cause="killed")))
+    node.give(ev.FromEngine(event=group.EngineDied(cause="killed")))
     assert node.ask(protocol.StatusQuery(serial=3)) is None
     node.pass_deadlines(1)
     assert [(answer.serial, answer.quorate) for answer in node.answers] == [(3, False)]
@@ -133,7 +133,7 @@ def test_restricted_users_read_what_they_may_and_ask_for_nothing_else():
     seen = node.ask(protocol.CibQuery(serial=3), user="alice")
     assert seen.rc == 0 and b"<resources" in seen.data and b"enable-acl" not in seen.data
     assert node.ask(change(4, OPTION), user="alice").rc != 0
-    assert node.ask(protocol.FenceAsked(serial=5, request="f", target="n1", action="off"), user="alice").rc == 4
+    assert node.ask(protocol.FenceNodeRequest(serial=5, request="f", target="n1", action="off"), user="alice").rc == 4
     assert node.ask(protocol.StatusQuery(serial=6), user="mallory").rc == 4
 
 
@@ -145,12 +145,12 @@ def test_a_time_that_no_timer_can_have_ends_no_recording(span_ms: int):
     for request in (
         protocol.WaitIdle(serial=1, timeout_ms=span_ms),
         protocol.AttributeSet(serial=2, request="a", name="a", value="1", delay_ms=span_ms),
-        protocol.FenceAsked(serial=3, request="f", target="n1", action="off", timeout_ms=span_ms),
+        protocol.FenceNodeRequest(serial=3, request="f", target="n1", action="off", timeout_ms=span_ms),
     ):
         asked = ev.Asked(client=1, uid=0, user="root", request=request)
         node.effects.clear()
         node.give(asked)
-        assert moments.encode([(node.now, asked, node.effects)])
+        assert moments.encode_events([(node.now, asked, node.effects)])
 
 
 def test_attributes_count_up_and_are_listed():
@@ -211,7 +211,7 @@ def test_a_step_is_added_when_it_is_applied(monkeypatch):
 
 def test_what_a_node_says_of_itself_before_it_has_joined_is_not_lost():
     node = ManagerRig()
-    OwnAttribute("#health-disk", node.give).publish("red")
+    AttributePublisher("#health-disk", node.give).publish("red")
     node.pass_deadlines(30)
     node.form()
     assert status.get_attribute(node.manager.state.cib, "n1", "#health-disk") == "red"
@@ -235,8 +235,8 @@ def test_a_node_that_nobody_knows_is_neither_fenced_nor_confirmed():
     node = ManagerRig()
     node.form()
     for request in (
-        protocol.FenceAsked(serial=1, request="f", target="n9", action="off"),
-        protocol.FenceConfirmed(serial=2, request="c", target="n9"),
+        protocol.FenceNodeRequest(serial=1, request="f", target="n9", action="off"),
+        protocol.ConfirmFencingRequest(serial=2, request="c", target="n9"),
     ):
         answer = node.ask(request)
         assert answer.rc == 105 and answer.message.startswith("n9 is not a node of this cluster")
@@ -252,7 +252,7 @@ def test_a_failure_by_hand_needs_a_history():
 def test_a_present_node_is_not_removed():
     node = ManagerRig()
     node.form()
-    answer = node.ask(protocol.NodeRemove(serial=1, request="x", node="n1"))
+    answer = node.ask(protocol.NodeRemovalRequest(serial=1, request="x", node="n1"))
     assert (answer.rc, answer.said) == (107, say("refusals.is-member", node="n1"))
 
 
@@ -262,21 +262,23 @@ def test_a_restarted_manager_remembers_who_is_settled():
     record = node.manager.state.record("n2")
     assert record.id == 2
     node.give(ev.FromEngine(event=group.Diagnosis(code="one-way", peer=2, link="net0", fields={})))
-    facts = [effect.data for effect in node.effects if isinstance(effect, fx.SaveFacts)]
+    facts = [effect.data for effect in node.effects if isinstance(effect, fx.SaveRestartFacts)]
     assert facts
     again = Manager(node.manager.configuration)
-    stored = ev.StoredState(promised=3, position=Position(0, 0), cib=None)
-    again.handle(ev.Started(boot_id="b", incarnation=8, stored=stored, wall=1, facts=facts[-1]), 0)
+    stored = ev.StoredState(promised_epoch=3, position=Position(0, 0), cib=None)
+    again.handle(ev.ManagerStarted(boot_id="b", incarnation=8, stored=stored, wall_time=1, facts=facts[-1]), 0)
     other_boot = Manager(node.manager.configuration)
-    other_boot.handle(ev.Started(boot_id="c", incarnation=8, stored=stored, wall=1, facts=facts[-1]), 0)
+    other_boot.handle(ev.ManagerStarted(boot_id="c", incarnation=8, stored=stored, wall_time=1, facts=facts[-1]), 0)
     assert again.replication is not None and other_boot.replication is not None
     assert again.state.presences.keys() >= other_boot.state.presences.keys()
 
 
 def test_a_damaged_disk_is_told():
     manager = Manager(ManagerConfiguration(cluster="c", node="n1", nodes=(("n1", 1, 1),)))
-    stored = ev.StoredState(promised=1, position=Position(1, 0), cib=None, report="cib-3 is damaged; cib-2 is used")
-    effects = manager.handle(ev.Started(boot_id="b", incarnation=1, stored=stored, wall=1), 0)
+    stored = ev.StoredState(
+        promised_epoch=1, position=Position(1, 0), cib=None, damage_report="cib-3 is damaged; cib-2 is used"
+    )
+    effects = manager.handle(ev.ManagerStarted(boot_id="b", incarnation=1, stored=stored, wall_time=1), 0)
     assert any(isinstance(effect, fx.Report) and effect.code == "stored-state" for effect in effects)
 
 
@@ -290,8 +292,8 @@ def test_the_journal_brings_back_the_same_configuration_with_its_stamps():
     saved = [effect for effect in node.effects if isinstance(effect, fx.SaveState)]
     assert records and saved
     first = Manager(node.manager.configuration)
-    stored = ev.StoredState(promised=1, position=records[-1][0], cib=first.state.cib.serialize(), journal=records)
-    first.handle(ev.Started(boot_id="b", incarnation=9, stored=stored, wall=1), 0)
+    stored = ev.StoredState(promised_epoch=1, position=records[-1][0], cib=first.state.cib.serialize(), journal=records)
+    first.handle(ev.ManagerStarted(boot_id="b", incarnation=9, stored=stored, wall_time=1), 0)
     for name in ("cib-last-written", "update-origin", "update-client", "update-user", "epoch"):
         assert first.state.cib.root.get(name) == node.manager.state.cib.root.get(name)
     assert first.state.cib.config_digest() == node.manager.state.cib.config_digest()
@@ -301,7 +303,7 @@ def test_a_veto_of_votequorum_is_told_at_the_top():
     node = ManagerRig()
     node.form()
     assert node.view is not None
-    vetoed = group.View(id=ViewId(9, 1), nodes=(1,), members=(1,), transitional=(1,), vetoed=True)
+    vetoed = group.View(id=ViewId(9, 1), nodes=(1,), members=(1,), transitional=(1,), is_quorum_vetoed=True)
     node.view = vetoed
     node.give(ev.FromEngine(event=group.ViewChanged(view=vetoed)))
     answer = node.ask(protocol.StatusQuery(serial=1))
@@ -314,7 +316,7 @@ def test_a_full_disk_stands_at_the_top_of_the_status():
     node.form()
     warning = say("manager.disk-full", node="n1")
     for shortage, is_told in (("full", True), ("", False)):
-        node.give(ev.Saved(key=77, shortage=shortage))
+        node.give(ev.SaveFinished(key=77, disk_space_warning=shortage))
         assert (warning in node.ask(protocol.StatusQuery(serial=1)).banner_messages) is is_told
 
 
@@ -341,8 +343,8 @@ def test_a_changed_address_is_listed_while_the_engine_goes_on():
     node.give(ev.FromEngine(event=status))
     node.give(ev.FromEngine(event=group.LinkChanged(peer=2, link="net0", up=True, cause="")))
     node.form()
-    changed = change_link(Agreed.from_settings(first_settings(["n1", "n2"])), "net0", {"n2": "10.0.0.9"}, {})
-    agreed = msgspec.structs.replace(changed, epoch=2, identity="a")
+    changed = change_link(AgreedSettings.from_settings(initial_settings(["n1", "n2"])), "net0", {"n2": "10.0.0.9"}, {})
+    agreed = msgspec.structs.replace(changed, epoch=2, cluster_id="a")
     node.manager.state.cib.section("crm_config").append(etree.fromstring(settings_xml(agreed.text)))
     node.manager.state.cib.invalidate_caches()
     node.manager.settings.start()
@@ -355,8 +357,8 @@ def test_links_of_what_was_removed_are_not_listed():
     node.form()
     for peer, link in ((2, "net0"), (2, "former"), (3, "net0")):
         node.give(ev.FromEngine(event=group.LinkChanged(peer=peer, link=link, up=False, cause="silent")))
-    settings = first_settings(["n1", "n2", "n3"])
-    agreed = msgspec.structs.replace(remove_node(Agreed.from_settings(settings), "n3"), epoch=2, identity="a")
+    settings = initial_settings(["n1", "n2", "n3"])
+    agreed = msgspec.structs.replace(remove_node(AgreedSettings.from_settings(settings), "n3"), epoch=2, cluster_id="a")
     node.manager.state.cib.section("crm_config").append(etree.fromstring(settings_xml(agreed.text)))
     node.manager.state.cib.invalidate_caches()
     node.manager.settings.start()
@@ -372,15 +374,15 @@ def test_links_of_what_was_removed_are_not_listed():
 def test_nodes_without_the_new_key_stand_at_the_top_of_the_status():
     node = ManagerRig("n1", "n2", "n3")
     node.form(2)
-    node.give(ev.FromEngine(event=group.KeyState(newest=2, sending_epoch=1, behind=(2, 3))))
+    node.give(ev.FromEngine(event=group.KeyState(newest_epoch=2, sending_epoch=1, lagging_nodes=(2, 3))))
     answer = node.ask(protocol.StatusQuery(serial=1))
-    assert answer.key_epoch == 2 and answer.keys_behind == ("n2", "n3")
+    assert answer.key_epoch == 2 and answer.nodes_with_old_key == ("n2", "n3")
     assert say("manager.key-changes", nodes=("n2", "n3"), epoch=2) in answer.banner_messages
-    node.give(ev.FromEngine(event=group.KeyState(newest=2, sending_epoch=2, behind=())))
+    node.give(ev.FromEngine(event=group.KeyState(newest_epoch=2, sending_epoch=2, lagging_nodes=())))
     answer = node.ask(protocol.StatusQuery(serial=2))
     assert (
         answer.key_epoch == 2
-        and answer.keys_behind == ()
+        and answer.nodes_with_old_key == ()
         and "manager.key-changes" not in [said.code for said in answer.banner_messages]
     )
 
@@ -388,11 +390,11 @@ def test_nodes_without_the_new_key_stand_at_the_top_of_the_status():
 def test_an_engine_that_is_gone_tells_nothing_of_keys():
     node = ManagerRig("n1", "n2")
     node.form(2)
-    node.give(ev.FromEngine(event=group.KeyState(newest=2, sending_epoch=1, behind=(2,))))
-    node.give(ev.FromEngine(event=group.EngineGone(cause="killed")))
+    node.give(ev.FromEngine(event=group.KeyState(newest_epoch=2, sending_epoch=1, lagging_nodes=(2,))))
+    node.give(ev.FromEngine(event=group.EngineDied(cause="killed")))
     node.ask(protocol.StatusQuery(serial=1))
     node.pass_deadlines(1)
-    assert node.answers[-1].keys_behind == ()
+    assert node.answers[-1].nodes_with_old_key == ()
 
 
 @pytest.mark.parametrize("how", ["patch", "xpath", "whole"])
@@ -405,7 +407,7 @@ def test_a_change_that_would_not_repeat_itself_without_the_status_is_kept_as_its
     target = cib.copy()
     target.root.xpath("//nvpair[@id='x']")[0].set("value", "2")
     asked = {
-        "patch": {"kind": "patch", "section": None, "xml": diff(cib, target)},
+        "patch": {"kind": "patch", "section": None, "xml": create_patchset(cib, target)},
         "xpath": {"kind": "replace", "xpath": "//nvpair[@id='x']", "xml": b'<nvpair id="x" name="x" value="2"/>'},
         "whole": {"kind": "replace", "section": None, "xml": target.serialize()},
     }[how]
@@ -438,21 +440,25 @@ def test_a_journal_that_cannot_be_read_claims_no_more_than_what_was_read():
     ):
         manager = Manager(node.manager.configuration)
         last = Position(8, 0) if held == Position(8, 0) else journal[-1][0]
-        stored = ev.StoredState(promised=9, position=last, cib=cib, journal=journal, base=Position(3, 40))
-        manager.handle(ev.Started(boot_id="b", incarnation=9, stored=stored, wall=1), 0)
+        stored = ev.StoredState(promised_epoch=9, position=last, cib=cib, journal=journal, cib_position=Position(3, 40))
+        manager.handle(ev.ManagerStarted(boot_id="b", incarnation=9, stored=stored, wall_time=1), 0)
         assert manager.state.position == held
 
 
 def test_a_restarted_manager_still_says_that_its_configuration_is_a_fork():
     manager = Manager(ManagerRig().manager.configuration)
     stored = ev.StoredState(
-        promised=1, position=Position(1, 1), cib=manager.state.cib.serialize(), dirty=True, forked="n1 by me"
+        promised_epoch=1,
+        position=Position(1, 1),
+        cib=manager.state.cib.serialize(),
+        is_dirty=True,
+        fork_name="n1 by me",
     )
-    manager.handle(ev.Started(boot_id="b", incarnation=2, stored=stored, wall=1), 0)
+    manager.handle(ev.ManagerStarted(boot_id="b", incarnation=2, stored=stored, wall_time=1), 0)
     effects = manager.handle(
         ev.Asked(client=1, uid=0, user="root", request=protocol.StatusQuery(serial=1, cib=False)), 0
     )
-    answer = next(effect.answer for effect in effects if isinstance(effect, fx.Answer))
+    answer = next(effect.answer for effect in effects if isinstance(effect, fx.AnswerClient))
     assert say("manager.forked", where="n1 by me") in answer.banner_messages
 
 
@@ -472,7 +478,9 @@ def started(node: ManagerRig, resource: str) -> None:
         target_rc=0,
         parameters={},
     )
-    for effect in node.manager.executor.handle(ev.Committed(entry=request, view_index=1, mine=True), Moment(node.now)):
+    for effect in node.manager.executor.handle(
+        ev.EntryCommitted(entry=request, view_index=1, is_own=True), EventContext(node.now)
+    ):
         if isinstance(effect, fx.RunAgent):
             node.give(ev.AgentExited(key=effect.key, rc=0, started_at=5, execution_ms=1))
 
@@ -483,11 +491,11 @@ def test_a_restarted_manager_without_a_group_stops_what_its_predecessor_ran():
     started(node, "web")
     assert any(isinstance(effect, fx.SetTimer) and effect.name == "node-facts" for effect in node.effects)
     node.give(ev.TimerFired(name="node-facts"))
-    facts = [effect.data for effect in node.effects if isinstance(effect, fx.SaveFacts)][-1]
-    stored = ev.StoredState(promised=3, position=Position(0, 0), cib=None)
+    facts = [effect.data for effect in node.effects if isinstance(effect, fx.SaveRestartFacts)][-1]
+    stored = ev.StoredState(promised_epoch=3, position=Position(0, 0), cib=None)
     for boot_id, stops in (("b", [("stop", "web")]), ("another", [])):
         again = Manager(node.manager.configuration)
-        again.handle(ev.Started(boot_id=boot_id, incarnation=8, stored=stored, wall=1, facts=facts), 0)
+        again.handle(ev.ManagerStarted(boot_id=boot_id, incarnation=8, stored=stored, wall_time=1, facts=facts), 0)
         effects = again.handle(ev.TimerFired(name="node-no-view"), 5 * SECOND)
         assert [(e.operation, e.resource) for e in effects if isinstance(e, fx.RunAgent)] == stops
 
@@ -497,15 +505,15 @@ def test_without_a_group_the_policy_of_the_stored_configuration_counts():
     node.form()
     started(node, "web")
     node.give(ev.TimerFired(name="node-facts"))
-    facts = [effect.data for effect in node.effects if isinstance(effect, fx.SaveFacts)][-1]
+    facts = [effect.data for effect in node.effects if isinstance(effect, fx.SaveRestartFacts)][-1]
     node.ask(
         change(1, OPTION.replace(b'name="x"', b'name="no-quorum-policy"').replace(b'value="1"', b'value="ignore"'))
     )
     cib = node.manager.state.cib.serialize()
     assert b'value="ignore"' in cib
     again = Manager(node.manager.configuration)
-    stored = ev.StoredState(promised=3, position=Position(1, 1), cib=cib)
-    again.handle(ev.Started(boot_id="b", incarnation=8, stored=stored, wall=1, facts=facts), 0)
+    stored = ev.StoredState(promised_epoch=3, position=Position(1, 1), cib=cib)
+    again.handle(ev.ManagerStarted(boot_id="b", incarnation=8, stored=stored, wall_time=1, facts=facts), 0)
     effects = again.handle(ev.TimerFired(name="node-no-view"), 5 * SECOND)
     assert not [effect for effect in effects if isinstance(effect, fx.RunAgent)]
 
@@ -514,13 +522,13 @@ def test_a_shutdown_by_command_has_an_end_too():
     """`quorate stop` and `crmadmin -K` ask through the log: the patience is the same as for a signal."""
     node = ManagerRig()
     node.form()
-    node.ask(protocol.Shutdown(serial=1, request="s1", node="n1"))
+    node.ask(protocol.ShutdownRequest(serial=1, request="s1", node="n1"))
     armed = [e for e in node.effects if isinstance(e, fx.SetTimer) and e.name == "node-departure"]
     assert [timer.at for timer in armed] == [node.now + 20 * 60 * SECOND]
     node.effects.clear()
-    node.ask(protocol.Shutdown(serial=2, request="s2", node="n1"))
+    node.ask(protocol.ShutdownRequest(serial=2, request="s2", node="n1"))
     assert not [e for e in node.effects if isinstance(e, fx.SetTimer) and e.name == "node-departure"], (
         "counted from the first"
     )
     node.give(ev.TimerFired(name="node-departure"))
-    assert [e.how for e in node.effects if isinstance(e, fx.StopNode)] == ["left"]
+    assert [e.mode for e in node.effects if isinstance(e, fx.StopNode)] == ["left"]

@@ -50,7 +50,7 @@ def node() -> ManagerRig:
 
 def run(node: ManagerRig, who: str, *words: str) -> tuple[int, str, str]:
     call, out, err = capturing_invocation(*words)
-    call.wire = UserWire(node, who)
+    call.manager_transport = UserWire(node, who)
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
@@ -106,7 +106,7 @@ def test_the_values_themselves_are_reduced(node: ManagerRig) -> None:
     half = node.ask(protocol.StatusQuery(serial=1, cib=False), user="half")
     assert half.cib is None and [each.name for each in half.nodes] == ["n1"] and half.quorate == whole.quorate
     assert all("n2" not in text for text in half.banners)
-    assert node.ask(protocol.Shutdown(serial=1, request="s"), user="monitor").rc == 4
+    assert node.ask(protocol.ShutdownRequest(serial=1, request="s"), user="monitor").rc == 4
 
 
 @pytest.fixture

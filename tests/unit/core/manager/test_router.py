@@ -23,7 +23,7 @@ def test_the_table_has_all_parts_of_a_manager() -> None:
 
 def test_every_event_is_heard_by_a_part() -> None:
     heard = {kind for part in PARTS.values() for kind in part.EVENTS}
-    assert set(get_args(ev.Routed)) - heard == {ev.FromEngine, ev.TimerFired}, (
+    assert set(get_args(ev.RoutedEvent)) - heard == {ev.FromEngine, ev.TimerFired}, (
         "the one is unwrapped, the other goes by its name"
     )
 

@@ -8,7 +8,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.doctor import live
-from quorate.core.doctor.facts import Running
+from quorate.core.doctor.facts import RunningClusterFacts
 from quorate.model.graph import Graph
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import WaitReason
@@ -27,14 +27,14 @@ def run(node: ManagerRig, graph: Graph | None) -> None:
     """Answer the scheduler's last run; then the next one is due."""
     keys = [effect.key for effect in node.effects if isinstance(effect, fx.RunScheduler)]
     error, name = (ERROR, INPUT) if graph is None else ("", "")
-    node.give(ev.Scheduled(key=keys[-1], graph=graph, error=error, input_name=name))
+    node.give(ev.SchedulerFinished(key=keys[-1], graph=graph, error=error, input_name=name))
     node.now += 60_000_000_000
     node.give(ev.TimerFired(name="controller-retry"))
 
 
 def told(node: ManagerRig) -> list[WaitReason]:
     reply: protocol.StatusReply = node.ask(protocol.StatusQuery(serial=9))
-    found = [each for each in reply.waiting if each.code == "scheduler"]
+    found = [each for each in reply.wait_reasons if each.code == "scheduler"]
     assert all(each.text in reply.banners for each in found)
     return found
 
@@ -55,7 +55,7 @@ def test_the_second_time_says_what_is_known(node: ManagerRig) -> None:
     assert not told(node)  # it may have been a bad moment
     run(node, None)
     (waiting,) = told(node)
-    assert waiting.stops_all and waiting.command in waiting.text
+    assert waiting.blocks_all_starts and waiting.command in waiting.text
     for part in (
         "THE SCHEDULER IS FAILING on n1",
         ERROR,
@@ -83,5 +83,7 @@ def test_explain_and_doctor_name_it(node: ManagerRig) -> None:
         assert INPUT in format_explanation(
             cib, 0, "web", None, as_json, waiting
         )  # without running the scheduler itself
-    (finding,) = live.waiting_findings(facts(running=Running(status=node.ask(protocol.StatusQuery(serial=9)))))
+    (finding,) = live.waiting_findings(
+        facts(running=RunningClusterFacts(status=node.ask(protocol.StatusQuery(serial=9))))
+    )
     assert in_words(finding.problem).startswith("THE SCHEDULER IS FAILING on n1") and INPUT in in_words(finding.remedy)

@@ -11,11 +11,11 @@ from quorate.core.manager.settings.steps import ring_obstacle
 from quorate.core.quorum import agreement
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import add_node, remove_node, set_options
 from quorate.model.words import in_words
 from quorate.simulation import idle
-from quorate.simulation.campaigns.life.cluster import address, first_settings
+from quorate.simulation.campaigns.life.cluster import initial_settings, node_address
 from quorate.simulation.observers import Observer
 
 from .settings_helpers import Life
@@ -25,12 +25,16 @@ def test_the_first_settings_are_those_of_the_files() -> None:
     life = Life("n1", "n2")
     assert life.agreed_settings("n1") == life.agreed_settings("n2")
     agreed = life.holds()
-    assert (agreed.epoch, agreed.former, agreed.is_equivalent(Agreed.from_settings(first_settings(["n1", "n2"])))) == (
+    assert (
+        agreed.epoch,
+        agreed.previous_settings,
+        agreed.is_equivalent(AgreedSettings.from_settings(initial_settings(["n1", "n2"]))),
+    ) == (
         1,
         None,
         True,
     )
-    assert agreed.identity
+    assert agreed.cluster_id
 
 
 def test_a_time_is_changed_everywhere_and_nothing_moves() -> None:
@@ -38,7 +42,11 @@ def test_a_time_is_changed_everywhere_and_nothing_moves() -> None:
     owner = life.owners("vip")
     told = life.tell("n2", set_options(life.holds(), {"token_ms": "3000"}))
     assert (told.rc, told.message) == (0, "")
-    assert told.agreed is not None and (told.agreed.epoch, told.agreed.token_ms, told.agreed.former) == (2, 3000, None)
+    assert told.agreed is not None and (told.agreed.epoch, told.agreed.token_ms, told.agreed.previous_settings) == (
+        2,
+        3000,
+        None,
+    )
     for node in life.nodes.values():
         assert node.manager is not None and node.manager.configuration.token_ms == 3000
         assert node.machine.disk.settings == told.agreed
@@ -50,16 +58,16 @@ def test_a_cluster_grows_and_shrinks_under_its_service(size: int) -> None:
     names = [f"n{i + 1}" for i in range(size)]
     life = Life(*names)
     owner, new = life.owners("vip"), f"n{size + 1}"
-    told = life.tell("n1", add_node(life.holds(), new, [address(new)]))
+    told = life.tell("n1", add_node(life.holds(), new, [node_address(new)]))
     assert told.rc == 0, told
-    assert told.agreed is not None and told.agreed.awaited == (new,)
+    assert told.agreed is not None and told.agreed.awaited_nodes == (new,)
     life.world.run_until(life.world.now + 60 * SECOND)
     assert life.owners("vip") == owner  # nobody fences it, or waits for it
     life.add_machine(new, told.agreed)
     life.until(
         lambda: (
             life.agreed_settings(new) == life.agreed_settings("n1")
-            and not life.holds().awaited
+            and not life.holds().awaited_nodes
             and not idle.busy_reason(life)
         )
     )
@@ -70,7 +78,8 @@ def test_a_cluster_grows_and_shrinks_under_its_service(size: int) -> None:
     life.nodes[new].ask_to_stop()
     life.until(
         lambda: (
-            life.nodes[new].departed and not any(each.is_member for each in life.tell("n1").nodes if each.node == new)
+            life.nodes[new].has_departed
+            and not any(each.is_member for each in life.tell("n1").nodes if each.node == new)
         )
     )
     assert life.tell("n1", remove_node(life.holds(), new)).rc == 0
@@ -86,13 +95,13 @@ def test_a_cluster_grows_and_shrinks_under_its_service(size: int) -> None:
 
 def test_a_file_that_was_edited_on_one_node_counts_for_nothing_and_is_told() -> None:
     life = Life("n1", "n2")
-    edited = msgspec.structs.replace(life.holds().without_bookkeeping, token_ms=5_000)
+    edited = msgspec.structs.replace(life.holds().without_change_state, token_ms=5_000)
     life.edit_settings_file("n2", edited)
     life.restart("n2")
     life.until(lambda: life.agreed_settings("n2") is not None and not idle.busy_reason(life))
     told = life.tell("n1")
     assert told.agreed is not None and (told.agreed.epoch, told.agreed.token_ms) == (1, 1_000)
-    assert [each.file for each in told.nodes] == [None, edited]
+    assert [each.file_settings for each in told.nodes] == [None, edited]
     for name in ("n1", "n2"):
         manager = life.nodes[name].manager
         assert manager is not None and manager.configuration.token_ms == 1_000
@@ -102,12 +111,12 @@ def test_a_file_that_was_edited_on_one_node_counts_for_nothing_and_is_told() -> 
     assert life.tell("n2", msgspec.structs.replace(edited, epoch=1)).rc == 0  # quorate settings adopt
     told = life.tell("n2")
     assert told.agreed is not None and (told.agreed.epoch, told.agreed.token_ms) == (2, 5_000)
-    assert [each.file for each in told.nodes] == [None, None]
+    assert [each.file_settings for each in told.nodes] == [None, None]
 
 
 def test_files_that_were_edited_alike_everywhere_are_taken() -> None:
     life = Life("n1", "n2")
-    edited = msgspec.structs.replace(life.holds().without_bookkeeping, token_ms=5_000)
+    edited = msgspec.structs.replace(life.holds().without_change_state, token_ms=5_000)
     for name in ("n1", "n2"):
         life.edit_settings_file(name, edited)
         life.restart(name)
@@ -118,15 +127,15 @@ def test_files_that_were_edited_alike_everywhere_are_taken() -> None:
 def test_a_file_that_was_edited_before_the_last_change_is_no_wish() -> None:
     """Left alone, n1 would be all nodes, and bring back the one that was removed."""
     life = Life("n1", "n2")
-    life.edit_settings_file("n1", msgspec.structs.replace(life.holds().without_bookkeeping, token_ms=5_000))
+    life.edit_settings_file("n1", msgspec.structs.replace(life.holds().without_change_state, token_ms=5_000))
     life.restart("n1")
     life.until(lambda: life.agreed_settings("n1") is not None and not idle.busy_reason(life))
     life.nodes["n2"].ask_to_stop()
-    life.until(lambda: life.nodes["n2"].departed and not life.tell("n1").nodes[1].is_member)
+    life.until(lambda: life.nodes["n2"].has_departed and not life.tell("n1").nodes[1].is_member)
     assert life.tell("n1", remove_node(life.holds(), "n2")).rc == 0
     for _ in range(2):
         life.world.run_until(life.world.now + 30 * SECOND)
-        assert life.holds().names == ("n1",) and life.holds().token_ms == 1_000
+        assert life.holds().node_names == ("n1",) and life.holds().token_ms == 1_000
         life.restart("n1")
         life.until(lambda: life.agreed_settings("n1") is not None and not idle.busy_reason(life))
 
@@ -146,7 +155,7 @@ def test_nobody_changes_settings_while_a_node_may_act_by_the_former_ones() -> No
 def test_a_change_that_stops_everything_is_refused_unless_somebody_insists() -> None:
     life = Life("n1", "n2", "n3")
     life.nodes["n3"].ask_to_stop()
-    life.until(lambda: life.nodes["n3"].departed and not life.tell("n1").nodes[2].is_member)
+    life.until(lambda: life.nodes["n3"].has_departed and not life.tell("n1").nodes[2].is_member)
     heavy = set_options(life.holds(), {"votes.n3": "5"})
     refused = life.tell("n1", heavy)
     assert (refused.rc, refused.said) == (106, say("refusals.costs-quorum", votes=2, total=7, needed=4))
@@ -161,7 +170,7 @@ def test_of_two_changes_made_from_the_same_settings_one_is_refused() -> None:
     assert (late.rc, late.said) == (107, say("refusals.settings-old", epoch=2))
 
 
-def on(life: Life, engine: str) -> Agreed:
+def on(life: Life, engine: str) -> AgreedSettings:
     return msgspec.structs.replace(life.holds(), engine=engine)
 
 
@@ -182,7 +191,7 @@ def stops_of(life: Life) -> list[str]:
 
 
 def engines(life: Life) -> set[str]:
-    return {node.runs_engine for node in life.nodes.values()}
+    return {node.engine_name for node in life.nodes.values()}
 
 
 @pytest.mark.parametrize("size", [2, 3])
@@ -192,7 +201,7 @@ def test_all_nodes_change_their_engine_together_and_nothing_moves(size: int) -> 
     for engine in ("corosync", "heartbeat"):
         told = life.tell("n2", on(life, engine))
         assert (told.rc, told.message) == (0, "")
-        assert told.agreed is not None and (told.agreed.engine, told.agreed.former) == (engine, None)
+        assert told.agreed is not None and (told.agreed.engine, told.agreed.previous_settings) == (engine, None)
         assert engines(life) == {engine}
         life.until(lambda: not idle.busy_reason(life))
         assert life.owners("vip") == owner
@@ -209,7 +218,9 @@ def test_where_one_cannot_start_the_new_engine_all_go_back(size: int) -> None:
     assert (
         told.rc == 107 and "the nodes did not form a cluster on corosync within 8 s; heartbeat is back" in told.message
     )
-    life.until(lambda: engines(life) == {"heartbeat"} and not idle.busy_reason(life) and not idle.missing_service(life))
+    life.until(
+        lambda: engines(life) == {"heartbeat"} and not idle.busy_reason(life) and not idle.describe_wrong_service(life)
+    )
     assert life.holds().engine == "heartbeat" and life.epoch("n1") == 1
     assert life.owners("vip") == owner and stops == []
 
@@ -218,9 +229,9 @@ def test_where_one_cannot_start_the_new_engine_all_go_back(size: int) -> None:
 def test_on_a_busy_machine_engines_start_late_and_nothing_is_stopped(there_s: int, back_s: int, code: int) -> None:
     life = Life("n1", "n2", "n3")
     owner, stops = life.owners("vip"), stops_of(life)
-    life.nodes[owner[0]].slow_engines = {"corosync": there_s * SECOND, "heartbeat": back_s * SECOND}
+    life.nodes[owner[0]].engine_start_delays_ns = {"corosync": there_s * SECOND, "heartbeat": back_s * SECOND}
     assert life.tell("n1", on(life, "corosync")).rc == code
-    life.until(lambda: not idle.busy_reason(life) and not idle.missing_service(life))
+    life.until(lambda: not idle.busy_reason(life) and not idle.describe_wrong_service(life))
     assert engines(life) == {"heartbeat" if code else "corosync"}
     assert life.owners("vip") == owner and stops == []
 
@@ -229,14 +240,14 @@ def test_without_fencing_the_others_wait_for_all_stops_of_a_node_that_does_not_c
     """It stops one service after the other. `OwnerChecker` looks whether one runs twice."""
     life = Life("n1")  # so all runs there, and stays
     for name in ("n2", "n3"):
-        following = add_node(life.holds(), name, [address(name)])
+        following = add_node(life.holds(), name, [node_address(name)])
         assert life.tell("n1", following).rc == 0
         life.add_machine(name, life.holds())
-        life.until(lambda: not idle.busy_reason(life) and not idle.missing_service(life))
+        life.until(lambda: not idle.busy_reason(life) and not idle.describe_wrong_service(life))
     assert life.owners("vip") == life.owners("db") == ["n1"]
     assert life.set_option("n1", "stonith-enabled", "false")
     life.agents.duration_override = lambda node, effect: 15 * SECOND if effect.operation == "stop" else None
-    life.nodes["n1"].slow_engines = {"corosync": 200 * SECOND, "heartbeat": 200 * SECOND}
+    life.nodes["n1"].engine_start_delays_ns = {"corosync": 200 * SECOND, "heartbeat": 200 * SECOND}
     life.request_settings("n2", on(life, "corosync"))
     life.until(
         lambda: bool(life.owners("vip") and life.owners("db")) and "vip" not in life.nodes["n1"].machine.services
@@ -246,7 +257,7 @@ def test_without_fencing_the_others_wait_for_all_stops_of_a_node_that_does_not_c
 def test_the_engine_changes_only_while_everybody_is_here() -> None:
     life = Life("n1", "n2", "n3")
     life.nodes["n3"].ask_to_stop()
-    life.until(lambda: life.nodes["n3"].departed and not life.tell("n1").nodes[2].is_member)
+    life.until(lambda: life.nodes["n3"].has_departed and not life.tell("n1").nodes[2].is_member)
     refused = life.tell("n1", on(life, "corosync"))
     assert (refused.rc, refused.said) == (107, say("refusals.engine-needs-all", nodes=("n3",), first="n3"))
     both = msgspec.structs.replace(on(life, "corosync"), token_ms=3000)
@@ -257,10 +268,10 @@ def test_the_engine_changes_only_while_everybody_is_here() -> None:
 @pytest.mark.parametrize("by_cluster", (True, False))
 def test_a_file_that_the_cluster_had_no_time_to_write_is_no_wish(by_cluster: bool) -> None:
     """The manager ended between the agreement and the file: it is started again with one that is behind."""
-    settings = first_settings(["n1", "n2"])
+    settings = initial_settings(["n1", "n2"])
     configuration = ManagerConfiguration.from_settings(settings, "0.1.0")
-    manager = Manager(msgspec.structs.replace(configuration, is_file_written=by_cluster))
-    alone = msgspec.structs.replace(remove_node(Agreed.from_settings(settings), "n2"), epoch=3, identity="a")
+    manager = Manager(msgspec.structs.replace(configuration, is_file_generated=by_cluster))
+    alone = msgspec.structs.replace(remove_node(AgreedSettings.from_settings(settings), "n2"), epoch=3, cluster_id="a")
     manager.state.cib.section("crm_config").append(etree.fromstring(agreement.settings_xml(alone.text)))
     manager.state.cib.invalidate_caches()
     manager.settings.start()
@@ -283,10 +294,10 @@ def test_who_has_only_the_first_step_of_a_change_learns_of_its_end() -> None:
     life = Life("n1", "n2", "n3")
     life.observers.clear()  # whom the others fence is nothing to it
     life.network.partition([life.nodes["n1"].id], [life.nodes[name].id for name in ("n2", "n3")])
-    life.wires_changed()
+    life.on_network_changed()
     manager = life.nodes["n1"].manager
     assert manager is not None and manager.settings.agreed is not None
-    life.until(lambda: not manager.situation.rights.write)
+    life.until(lambda: not manager.situation.rights.may_write)
     first = agreement.begin_change(manager.settings.agreed, remove_node(manager.settings.agreed, "n2"))
     manager.settings.agreed = first
     assert len(manager.settings._on_peer_settings(agreement.complete_change(first))) == 1
@@ -314,5 +325,5 @@ def test_a_member_cannot_take_the_name_of_a_remote_node() -> None:
     cib = manager._cluster.state.cib
     cib.configuration.replace(cib.configuration.find("resources"), etree.fromstring(remote))
     cib.invalidate_caches()
-    told = life.tell("n1", add_node(life.holds(), "n3", [address("n3")]))
+    told = life.tell("n1", add_node(life.holds(), "n3", [node_address("n3")]))
     assert told.rc == 78 and "n3 is a remote node" in told.message

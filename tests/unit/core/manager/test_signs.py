@@ -8,9 +8,16 @@ from typing import Any
 import pytest
 
 from quorate.core import events as ev
-from quorate.core.manager.clients.liveness_checks import HELD_MAX, HOLD_NS
-from quorate.core.manager.signs_of_life import ATTRIBUTE, KINDS, SignOfLife, decode_signs, encode_signs, kind_of
-from quorate.core.manager.waiting_for import REPORT_AFTER_NS, TIMER
+from quorate.core.manager.clients.liveness_checks import HELD_REQUESTS_MAX, HOLD_NS
+from quorate.core.manager.signs_of_life import (
+    SIGN_KINDS,
+    SIGNS_OF_LIFE_ATTRIBUTE,
+    SignOfLife,
+    decode_signs,
+    encode_signs,
+    sign_kind_for_diagnosis,
+)
+from quorate.core.manager.waiting_for import REPORT_AFTER_NS, WAIT_REPORT_TIMER
 from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Verdict
 from quorate.model.ids import SECOND
@@ -27,7 +34,11 @@ def sees(nodes: Several, member: str, *signs: SignOfLife) -> None:
     """As the manager's process of this member tells it (`host/manager/absent_nodes`)."""
     nodes.now += 1
     said = protocol.AttributeSet(
-        serial=1, request=f"sees-{member}-{nodes.now}", name=ATTRIBUTE, value=encode_signs(signs), private=True
+        serial=1,
+        request=f"sees-{member}-{nodes.now}",
+        name=SIGNS_OF_LIFE_ATTRIBUTE,
+        value=encode_signs(signs),
+        private=True,
     )
     assert nodes.ask(member, said).rc == 0
 
@@ -50,11 +61,11 @@ def answer(nodes: Several, name: str, request: protocol.Request) -> Any:
 
 
 def off(forced: bool = False) -> protocol.Request:
-    return protocol.FenceConfirmed(serial=1, request=f"off-{forced}", target="n3", forced=forced)
+    return protocol.ConfirmFencingRequest(serial=1, request=f"off-{forced}", target="n3", forced=forced)
 
 
 def now(forced: bool = False) -> protocol.Request:
-    return protocol.TakeoverAsked(serial=1, request=f"now-{forced}", node="n3", decision="now", forced=forced)
+    return protocol.FailoverDecisionRequest(serial=1, request=f"now-{forced}", node="n3", decision="now", forced=forced)
 
 
 def lost() -> Several:
@@ -106,8 +117,8 @@ def test_no_number_of_words_that_wait_lets_one_more_pass() -> None:
     nodes = lost()
     sees(nodes, "n1", ANSWERS)
     before = len(nodes.answers["n1"])
-    for number in range(HELD_MAX + 1):
-        request = protocol.FenceConfirmed(serial=number, request=f"off-{number}", target="n3")
+    for number in range(HELD_REQUESTS_MAX + 1):
+        request = protocol.ConfirmFencingRequest(serial=number, request=f"off-{number}", target="n3")
         nodes.give("n1", ev.Asked(client=1, uid=0, user="root", request=request))
     nodes.run()
     assert [(each.serial, each.rc) for each in nodes.answers["n1"][before:]] == [(0, 107)]
@@ -121,22 +132,24 @@ def test_an_arbiter_that_has_given_its_vote_to_the_node_is_a_sign() -> None:
     nodes.holder = "n2"
     nodes.views((1,), (2,))
     nodes.later(2_000)
-    refused = answer(nodes, "n1", protocol.FenceConfirmed(serial=1, request="off", target="n2"))
+    refused = answer(nodes, "n1", protocol.ConfirmFencingRequest(serial=1, request="off", target="n2"))
     assert refused.rc == 107 and "lock" in refused.message
 
 
 def test_no_force_removes_a_living_node_that_may_serve() -> None:
     nodes = lost()
     sees(nodes, "n1", ANSWERS)
-    refused = answer(nodes, "n1", protocol.NodeRemove(serial=1, request="remove", node="n3"))
+    refused = answer(nodes, "n1", protocol.NodeRemovalRequest(serial=1, request="remove", node="n3"))
     assert refused.rc == 107 and "stonith_admin --fence n3" in refused.message and "--force" not in refused.message
-    assert answer(nodes, "n1", protocol.NodeRemove(serial=1, request="by-force", node="n3", forced=True)).rc == 107
+    assert (
+        answer(nodes, "n1", protocol.NodeRemovalRequest(serial=1, request="by-force", node="n3", forced=True)).rc == 107
+    )
 
 
 def test_a_node_that_has_stopped_may_be_removed_though_its_machine_is_on_and_not_while_quorate_runs_there() -> None:
     nodes = lost()
     assert answer(nodes, "n1", off()).rc == 0
-    removal = protocol.NodeRemove(serial=1, request="remove", node="n3")
+    removal = protocol.NodeRemovalRequest(serial=1, request="remove", node="n3")
     sees(nodes, "n2", KEY)
     assert answer(nodes, "n1", removal).rc == 107
     sees(nodes, "n2", ANSWERS)
@@ -149,37 +162,40 @@ def status(nodes: Several) -> protocol.StatusReply:
     return reply
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", SIGN_KINDS)
 def test_the_status_names_the_cause_first_and_asks_nobody_to_declare_a_living_node_off(kind: str) -> None:
     nodes = Several(3, wait_for_all=True)
     nodes.views((1, 2), (3,))
-    assert "stonith_admin --confirm n3" in status(nodes).waiting[0].text
+    assert "stonith_admin --confirm n3" in status(nodes).wait_reasons[0].text
     sees(nodes, "n2", SignOfLife(kind=kind, node="n3", link="net0", address="10.0.0.3"))
     nodes.now += REPORT_AFTER_NS
-    nodes.give("n1", ev.TimerFired(name=TIMER))
+    nodes.give("n1", ev.TimerFired(name=WAIT_REPORT_TIMER))
     nodes.now += REPORT_AFTER_NS
-    nodes.give("n1", ev.TimerFired(name=TIMER))
+    nodes.give("n1", ev.TimerFired(name=WAIT_REPORT_TIMER))
     seen = status(nodes)
-    assert seen.waiting[0].text.startswith("n3 IS ALIVE") and not any("--confirm" in each for each in seen.banners)
-    assert seen.questions == ()
+    assert seen.wait_reasons[0].text.startswith("n3 IS ALIVE") and not any("--confirm" in each for each in seen.banners)
+    assert seen.pending_decisions == ()
 
 
 def test_of_a_lost_node_that_lives_only_a_no_is_offered() -> None:
     nodes = lost()
-    assert status(nodes).questions[0].choices == ("now", "no")
+    assert status(nodes).pending_decisions[0].choices == ("now", "no")
     sees(nodes, "n1", ANSWERS)
-    assert status(nodes).questions[0].choices == ("no",)
-    assert "--confirm" not in status(nodes).waiting[0].text and "takeover now" not in status(nodes).waiting[0].text
+    assert status(nodes).pending_decisions[0].choices == ("no",)
+    assert (
+        "--confirm" not in status(nodes).wait_reasons[0].text
+        and "takeover now" not in status(nodes).wait_reasons[0].text
+    )
 
 
 def test_a_node_that_cannot_join_is_told_with_the_cause() -> None:
     nodes = lost()
     assert answer(nodes, "n1", off()).rc == 0
     sees(nodes, "n2", ANSWERS)
-    assert status(nodes).waiting == (), "its machine may be on"
+    assert status(nodes).wait_reasons == (), "its machine may be on"
     sees(nodes, "n2", KEY)
     later(nodes, "n1", 10 * SECOND)
-    (each,) = status(nodes).waiting
+    (each,) = status(nodes).wait_reasons
     assert (
         each.text.startswith("The cluster software runs on n3, but it cannot join") and "a different key" in each.text
     )
@@ -190,7 +206,7 @@ def test_what_is_written_is_read_again_and_a_newer_release_may_say_more() -> Non
     assert text is not None
     assert list(decode_signs(text + " smells|n3|net0|10.0.0.3 answers")) == [KEY, ANSWERS]
     assert encode_signs([]) is None
-    assert [kind_of(code) for code in ("wrong-key", "key-epoch", "other-engine", "version")] == [
+    assert [sign_kind_for_diagnosis(code) for code in ("wrong-key", "key-epoch", "other-engine", "version")] == [
         "key",
         "key",
         "engine",

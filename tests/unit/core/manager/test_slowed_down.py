@@ -15,6 +15,6 @@ def test_what_is_slowed_down_is_waited_for_and_told_once(monkeypatch: pytest.Mon
     said = say("manager.slowed-down", operation="start", resource="db", place="n1", times=5)
     monkeypatch.setattr(node.manager.controller, "delay_messages", lambda: [said])
     reply = node.ask(protocol.StatusQuery(serial=9))
-    assert ("slowed-down", said) in [(each.code, each.said) for each in reply.waiting] and reply.banner_messages.count(
-        said
-    ) == 1
+    assert ("slowed-down", said) in [
+        (each.code, each.said) for each in reply.wait_reasons
+    ] and reply.banner_messages.count(said) == 1

@@ -5,27 +5,34 @@ from __future__ import annotations
 from quorate.core.manager.clients import status_page
 from quorate.core.quorum.conditions import Presence
 from quorate.model.cib import Cib
-from quorate.model.cib.private import set_private
+from quorate.model.cib.private import set_private_attribute
 from quorate.model.store import won
 from quorate.model.words import in_words
 
 
 def test_a_closed_store_names_the_way_out_and_a_waiting_one_is_silent() -> None:
     cib = Cib.parse(b"<cib><configuration/><status/></cib>")
-    set_private(cib, "n1", won.ATTRIBUTE, won.format_attribute(won.WonKeysReport(why="may-be-old", other="n2")))
-    set_private(cib, "n2", won.ATTRIBUTE, won.format_attribute(won.WonKeysReport(keys=1, why="not-off", other="n1")))
+    set_private_attribute(
+        cib, "n1", won.ATTRIBUTE, won.format_attribute(won.WonKeysReport(closed_reason="may-be-old", other_node="n2"))
+    )
+    set_private_attribute(
+        cib,
+        "n2",
+        won.ATTRIBUTE,
+        won.format_attribute(won.WonKeysReport(won_keys=1, closed_reason="not-off", other_node="n1")),
+    )
     said = [in_words(each) for each in status_page.store_banners(cib, ("n1", "n2", "n3"))]
     assert len(said) == 1 and "The store of n1" in said[0] and "quorate store accept-loss n2" in said[0]
 
 
 def test_what_somebody_else_has_written_there_says_nothing() -> None:
     for text in ("", "1", "x,y,z,n2", "1,1,no-such-reason,n2", None):
-        assert won.parse_attribute(text).why == ""
+        assert won.parse_attribute(text).closed_reason == ""
 
 
 def test_what_a_lost_node_has_won_is_told_until_it_is_off() -> None:
     cib = Cib.parse(b"<cib><configuration/><status/></cib>")
     for name in ("n1", "n2"):
-        set_private(cib, name, won.ATTRIBUTE, won.format_attribute(won.WonKeysReport(keys=1)))
+        set_private_attribute(cib, name, won.ATTRIBUTE, won.format_attribute(won.WonKeysReport(won_keys=1)))
     presences = {"n1": Presence.LOST, "n2": Presence.DOWN, "n3": Presence.ONLINE}
-    assert [*status_page.store_holdings(cib, presences)] == [("n1", won.WonKeysReport(keys=1))]
+    assert [*status_page.store_holdings(cib, presences)] == [("n1", won.WonKeysReport(won_keys=1))]

@@ -23,16 +23,16 @@ def made_foreign(life: Life, name: str) -> None:
     """Its disk comes from a cluster that was set up beside this one."""
     disk = life.nodes[name].machine.disk
     assert disk.cib is not None and disk.settings is not None
-    own, other = disk.settings.identity.encode(), b"f" * 32
+    own, other = disk.settings.cluster_id.encode(), b"f" * 32
     disk.cib = disk.cib.replace(own, other)
     disk.journal = [(position, record.replace(own, other)) for position, record in disk.journal]
-    disk.settings = msgspec.structs.replace(disk.settings, identity=other.decode())
+    disk.settings = msgspec.structs.replace(disk.settings, cluster_id=other.decode())
 
 
 def test_it_gets_nothing_and_nobody_fences_it() -> None:
     life = Life("n1", "n2", "n3")
     life.nodes["n3"].ask_to_stop()
-    life.until(lambda: life.nodes["n3"].departed)
+    life.until(lambda: life.nodes["n3"].has_departed)
     made_foreign(life, "n3")
     owner = life.owners("vip")
     life.nodes["n3"].start_software()
@@ -40,17 +40,17 @@ def test_it_gets_nothing_and_nobody_fences_it() -> None:
     assert life.owners("vip") == owner
     assert life.nodes["n3"].machine.is_on
     agreed = life.agreed_settings("n3")
-    assert agreed is not None and agreed.identity == "f" * 32
+    assert agreed is not None and agreed.cluster_id == "f" * 32
     for name in ("n1", "n3"):
         assert say("manager.stranger", node="n3") in warnings(life, name)
     manager = life.nodes["n1"].manager
-    assert manager is not None and manager.situation.online == ("n1", "n2") and manager.situation.rights.take_over
+    assert manager is not None and manager.situation.online == ("n1", "n2") and manager.situation.rights.may_take_over
     life.network.partition([1, 2], [3])
-    life.wires_changed()
+    life.on_network_changed()
     life.world.run_until(life.world.now + 60 * SECOND)
     assert life.owners("vip") == owner
     life.network.heal()
-    life.wires_changed()
+    life.on_network_changed()
     life.restart("n3")  # and its state is moved away
     assert life.nodes["n3"].machine.is_on
 
@@ -58,21 +58,21 @@ def test_it_gets_nothing_and_nobody_fences_it() -> None:
 def test_of_two_clusters_at_work_that_meet_one_stops_and_nobody_is_fenced() -> None:
     life = Life("n1", "n2")
     life.nodes["n2"].ask_to_stop()
-    life.until(lambda: life.nodes["n2"].departed)
+    life.until(lambda: life.nodes["n2"].has_departed)
     made_foreign(life, "n2")
     life.observers.clear()  # there will be two owners: somebody says that n1 is off, and it is not
     life.network.partition([1], [2])
-    life.wires_changed()
+    life.on_network_changed()
     life.nodes["n2"].start_software()
     life.world.run_until(life.world.now + 20 * SECOND)
-    confirmed = protocol.FenceConfirmed(serial=life.new_request("confirm")[0], request="confirm-n1", target="n1")
+    confirmed = protocol.ConfirmFencingRequest(serial=life.new_request("confirm")[0], request="confirm-n1", target="n1")
     life.ask("n2", confirmed, lambda _: None)
     life.until(lambda: len(life.owners("vip")) == 2)
     life.network.heal()
-    life.wires_changed()
+    life.on_network_changed()
     life.until(lambda: len(life.owners("vip")) == 1)
     life.world.run_until(life.world.now + 60 * SECOND)
     (owner,) = life.owners("vip")
     manager = life.nodes[owner].manager
-    assert manager is not None and manager.situation.rights.take_over
-    assert all(node.machine.is_on and node.machine.boot == 1 for node in life.nodes.values())
+    assert manager is not None and manager.situation.rights.may_take_over
+    assert all(node.machine.is_on and node.machine.boot_count == 1 for node in life.nodes.values())

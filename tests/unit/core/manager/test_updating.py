@@ -9,12 +9,12 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts.content import RULES_BY_CODE
-from quorate.core.doctor import format_point_with_command, verdict
-from quorate.core.manager.updating import TIMER
+from quorate.core.doctor import format_point_with_command, summarize_health
+from quorate.core.manager.updating import UPDATE_CHECK_TIMER
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
-from quorate.model.update import RESULT_ATTRIBUTE, OrderResult, Survey, Turn, UpdateStep
+from quorate.model.update import RESULT_ATTRIBUTE, NodeUpdateTurn, OrderResult, PackageSurvey, UpdateStep
 from quorate.model.words import LANGUAGES, in_words
 from quorate.tools.monitor.headlines import top_lines
 
@@ -23,7 +23,9 @@ from .rig import ManagerRig
 
 def wish(node: ManagerRig, verb: Any) -> Any:
     return node.ask(
-        protocol.UpdateChange(serial=1, request=f"update:{verb}", verb=verb, run="r", turns=(Turn(node="n1"),))
+        protocol.UpdateChange(
+            serial=1, request=f"update:{verb}", verb=verb, run_id="r", turns=(NodeUpdateTurn(node="n1"),)
+        )
     )
 
 
@@ -32,10 +34,12 @@ def status(node: ManagerRig) -> Any:
 
 
 def tell(node: ManagerRig, **fields: Any) -> None:
-    word = OrderResult(boot_id="b", key=status(node).updates.run.key, **fields)
+    word = OrderResult(boot_id="b", order_key=status(node).updates.run.order_key, **fields)
     assert (
         node.ask(
-            protocol.AttributeSet(serial=1, request=word.key, name=RESULT_ATTRIBUTE, value=word.text, private=True)
+            protocol.AttributeSet(
+                serial=1, request=word.order_key, name=RESULT_ATTRIBUTE, value=word.text, private=True
+            )
         ).rc
         == 0
     )
@@ -45,7 +49,7 @@ def begun() -> ManagerRig:
     node = ManagerRig()
     node.form()
     assert wish(node, "plan").rc == 0
-    tell(node, outcome="done", survey=Survey(manager="apt", count=1))
+    tell(node, outcome="done", survey=PackageSurvey(package_manager="apt", count=1))
     assert not any("update" in banner for banner in status(node).banners)  # a plan is no news
     assert wish(node, "begin").rc == 0
     return node
@@ -56,7 +60,7 @@ def meet_an_earlier_release(node: ManagerRig) -> None:
     hellos = node.manager.replication._hellos
     hellos["n0"] = msgspec.structs.replace(hellos["n1"], node="n0", rules=entries.UPDATES - 1)
     node.now += 10**10
-    node.give(ev.TimerFired(name=TIMER))
+    node.give(ev.TimerFired(name=UPDATE_CHECK_TIMER))
 
 
 def test_a_stop_is_shown_first_and_is_an_alert() -> None:
@@ -65,7 +69,7 @@ def test_a_stop_is_shown_first_and_is_an_alert() -> None:
     told = status(node)
     cib, cause = Cib.parse(told.cib), "An update has stopped: n1: the disk is full"
     assert [line for line in top_lines(cib.root, 1, told) if cause in line] == [told.banners[0]]
-    first = verdict(cib, 1, told)[0]
+    first = summarize_health(cib, 1, told)[0]
     assert first.level == "warning" and in_words(format_point_with_command(first, 1)).startswith(cause)
     assert all(
         "quorate update resume" in in_words(format_point_with_command(first, 1), language) for language in LANGUAGES

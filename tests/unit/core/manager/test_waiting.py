@@ -24,7 +24,7 @@ class Cluster(Several):
         for name in self.managers:
             for effect in self.effects[name]:  # also what an answer that came too late makes it ask again
                 if isinstance(effect, fx.RunScheduler):
-                    self.give(name, ev.Scheduled(key=effect.key, graph=Graph(synapses=())))
+                    self.give(name, ev.SchedulerFinished(key=effect.key, graph=Graph(synapses=())))
         self.acknowledge()
 
     def acknowledge(self) -> None:
@@ -88,10 +88,10 @@ def test_who_has_left_is_not_counted_upon_when_it_starts_again():
     assert nodes.managers["n1"].feeder_link.had_quorum
     nodes.views((1, 2))
     nodes.views((1,), (2,))
-    nodes.give("n1", ev.FromEngine(event=group.EngineGone(cause="stopped")))
+    nodes.give("n1", ev.FromEngine(event=group.EngineDied(cause="stopped")))
     nodes.give("n1", ev.StopRequested())
-    facts = [effect.data for effect in nodes.effects["n1"] if isinstance(effect, fx.SaveFacts)][-1]
-    assert any(isinstance(effect, fx.StopNode) and effect.how == "left" for effect in nodes.effects["n1"])
+    facts = [effect.data for effect in nodes.effects["n1"] if isinstance(effect, fx.SaveRestartFacts)][-1]
+    assert any(isinstance(effect, fx.StopNode) and effect.mode == "left" for effect in nodes.effects["n1"])
     nodes.boot("n1", "b-n1", incarnation=8, facts=facts)
     assert not nodes.managers["n1"].feeder_link.had_quorum
 
@@ -103,7 +103,7 @@ def test_a_restarted_manager_shows_the_scheduler_who_had_left():
     nodes.managers["n1"].state.record("n2").leaving = True
     nodes.views((1,))
     assert nodes.managers["n1"].state.presence("n2") is Presence.LEFT
-    facts = [effect.data for effect in nodes.effects["n1"] if isinstance(effect, fx.SaveFacts)][-1]
+    facts = [effect.data for effect in nodes.effects["n1"] if isinstance(effect, fx.SaveRestartFacts)][-1]
     nodes.boot("n1", "b-n1", incarnation=8, facts=facts)
     (known,) = nodes.managers["n1"].state.cib.root.xpath("status/node_state[@uname='n2']")
     assert known.get("id") == "2" and known.get("join") == "down"

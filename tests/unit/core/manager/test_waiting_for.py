@@ -9,8 +9,8 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
-from quorate.core.manager.engine_restarts import REFUSED
-from quorate.core.manager.waiting_for import REPORT_AFTER_NS, TIMER
+from quorate.core.manager.engine_restarts import HEARTBEAT_REFUSED_CODE
+from quorate.core.manager.waiting_for import REPORT_AFTER_NS, WAIT_REPORT_TIMER
 from quorate.core.membership.links import FailureDetector
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import FenceState
@@ -31,13 +31,13 @@ from .requests_helpers import change
 
 def waiting(nodes: Several, name: str = "n1") -> list[tuple[str, str]]:
     reply = nodes.ask(name, protocol.StatusQuery(serial=99, cib=False))
-    assert {each.text for each in reply.waiting} <= set(reply.banners)
-    assert all(each.command in each.text for each in reply.waiting)
-    return [(each.code, each.command) for each in reply.waiting]
+    assert {each.text for each in reply.wait_reasons} <= set(reply.banners)
+    assert all(each.command in each.text for each in reply.wait_reasons)
+    return [(each.code, each.command) for each in reply.wait_reasons]
 
 
 def confirm(nodes: Several, target: str) -> int:
-    request = protocol.FenceConfirmed(serial=1, request=f"confirm-{target}", target=target)
+    request = protocol.ConfirmFencingRequest(serial=1, request=f"confirm-{target}", target=target)
     rc: int = nodes.ask("n1", request).rc
     return rc
 
@@ -48,11 +48,11 @@ def test_who_begins_without_one_waits_until_a_person_says_that_it_is_off(size: i
     dead = f"n{size}"
     nodes.views(tuple(range(1, size)), (size,))
     assert waiting(nodes) == [("nodes", f"stonith_admin --confirm {dead}")]
-    assert not nodes.managers["n1"].situation.rights.fence
+    assert not nodes.managers["n1"].situation.rights.may_fence
     assert confirm(nodes, dead) == 0
     assert waiting(nodes) == []
     rights = nodes.managers["n1"].situation.rights
-    assert rights.quorate and rights.take_over
+    assert rights.quorate and rights.may_take_over
 
 
 def test_a_word_does_not_make_a_majority() -> None:
@@ -61,7 +61,7 @@ def test_a_word_does_not_make_a_majority() -> None:
     assert [code for code, _ in waiting(nodes)] == ["votes"]
     assert confirm(nodes, "n2") == confirm(nodes, "n3") == 0
     assert [code for code, _ in waiting(nodes)] == ["votes"]
-    assert not nodes.managers["n1"].situation.rights.fence
+    assert not nodes.managers["n1"].situation.rights.may_fence
 
 
 def is_thin(nodes: Several) -> bool:
@@ -85,7 +85,7 @@ def test_what_waits_for_a_lost_node_stands_above_what_the_next_loss_would_cost()
     nodes.views((1, 2, 3))
     nodes.views((1, 2), (3,))
     reply = nodes.ask("n1", protocol.StatusQuery(serial=98, cib=False))
-    assert reply.banners[0] == reply.waiting[0].text and reply.banner_messages[-1].code == "manager.thin-quorum"
+    assert reply.banners[0] == reply.wait_reasons[0].text and reply.banner_messages[-1].code == "manager.thin-quorum"
 
 
 def test_the_last_of_a_pair_needs_no_other_and_an_arbiter_takes_the_place_of_a_node() -> None:
@@ -114,7 +114,7 @@ def test_an_arbiter_that_waits_itself_has_not_decided_for_the_other_side(holder:
     answer = ArbiterAnswer(arbiter="lock", key=question.key, verdict=Verdict.HELD, holder=holder, detail=detail)
     nodes.give("n1", ev.ArbiterAnswered(answer=answer))
     reply = nodes.ask("n1", protocol.StatusQuery(serial=99, cib=False))
-    (found,) = [each.text for each in reply.waiting if each.code == "arbiter"]
+    (found,) = [each.text for each in reply.wait_reasons if each.code == "arbiter"]
     assert told in found
 
 
@@ -133,8 +133,8 @@ def test_without_a_majority_nobody_is_asked_whether_lost_nodes_are_off() -> None
     nodes.views((1,), (2,), (3,))
     assert [code for code, _ in waiting(nodes)] == ["votes"]
     nodes.now += REPORT_AFTER_NS
-    nodes.give("n1", ev.TimerFired(name=TIMER))
-    assert nodes.ask("n1", protocol.StatusQuery(serial=9, cib=False)).questions == ()
+    nodes.give("n1", ev.TimerFired(name=WAIT_REPORT_TIMER))
+    assert nodes.ask("n1", protocol.StatusQuery(serial=9, cib=False)).pending_decisions == ()
 
 
 DEVICE = (
@@ -255,18 +255,18 @@ def test_the_log_is_told_once_it_has_lasted_and_again_when_it_is_over() -> None:
     nodes = Several(2, two_node=True, wait_for_all=True)
     nodes.views((1,), (2,))
     nodes.now += REPORT_AFTER_NS - 1
-    nodes.give("n1", ev.TimerFired(name=TIMER))
+    nodes.give("n1", ev.TimerFired(name=WAIT_REPORT_TIMER))
     assert reports(nodes) == [], "a common start is no news"
     nodes.now += 1
     for _ in range(3):
-        nodes.give("n1", ev.TimerFired(name=TIMER))
+        nodes.give("n1", ev.TimerFired(name=WAIT_REPORT_TIMER))
     assert reports(nodes) == ["waiting"]
     nodes.views((1, 2))
     assert reports(nodes) == ["waiting", "waiting-ended"]
 
 
 def refuse(nodes: Several, peer: int) -> None:
-    diagnosis = group.Diagnosis(code=REFUSED, peer=NodeId(peer), link="net0", fields={})
+    diagnosis = group.Diagnosis(code=HEARTBEAT_REFUSED_CODE, peer=NodeId(peer), link="net0", fields={})
     nodes.give("n1", ev.FromEngine(event=diagnosis))
 
 
@@ -275,20 +275,20 @@ def test_a_node_whose_engine_has_ended_is_given_a_moment() -> None:
     nodes.views((1, 2, 3))
     refuse(nodes, 3)
     nodes.views((1, 2), (3,))
-    assert nodes.managers["n1"].situation.postponed == ("n3",)
+    assert nodes.managers["n1"].situation.postponed_nodes == ("n3",)
     assert waiting(nodes) == [("engine", "")]
-    (found,) = nodes.ask("n1", protocol.StatusQuery(serial=99, cib=False)).waiting
+    (found,) = nodes.ask("n1", protocol.StatusQuery(serial=99, cib=False)).wait_reasons
     assert re.search(r"is given up to [1-9]\d* s to restart", found.text)
     nodes.views((1, 2, 3))
-    assert waiting(nodes) == [] and nodes.managers["n1"].situation.postponed == ()
+    assert waiting(nodes) == [] and nodes.managers["n1"].situation.postponed_nodes == ()
     refuse(nodes, 3)
     nodes.views((1, 2), (3,))
-    assert nodes.managers["n1"].situation.postponed == ("n3",)
+    assert nodes.managers["n1"].situation.postponed_nodes == ("n3",)
     for _ in range(6):
         nodes.now += SECOND
         refuse(nodes, 3)
     assert nodes.managers["n1"].state.presence("n3") is Presence.LOST
-    assert nodes.managers["n1"].situation.postponed == ()
+    assert nodes.managers["n1"].situation.postponed_nodes == ()
 
 
 def test_the_engine_tells_its_peers_end_by_these_causes() -> None:
@@ -299,4 +299,4 @@ def test_the_engine_tells_its_peers_end_by_these_causes() -> None:
     for beat in range(10, 14):
         detector.on_packet(NodeId(2), "net0", 2, True, beat)
     (restarted,) = detector.on_packet(NodeId(2), "net0", 3, True, 20) or ()
-    assert {left.cause, restarted.cause} == group.ENGINE_EXIT_CAUSES
+    assert {left.cause, restarted.cause} == group.PEER_ENGINE_EXIT_CAUSES

@@ -7,37 +7,43 @@ import itertools
 import msgspec
 import pytest
 
-from quorate.core.membership.causes import LinkCause, LinkEvidence, cause_of
+from quorate.core.membership.causes import LinkEvidence, LinkFailureCause, diagnose_link_failure
 from quorate.model.words.english.reports import SENTENCES
 
 ONE, TWO = frozenset({"52:54:00:00:00:01"}), frozenset({"52:54:00:00:00:01", "52:54:00:00:00:02"})
 NOBODY: frozenset[str] = frozenset()
-SILENT = LinkEvidence(is_heard=False, carrier=True, peer_macs=NOBODY, answers_ping=False)
+SILENT = LinkEvidence(is_heard=False, has_carrier=True, peer_macs=NOBODY, answers_ping=False)
 
 
 @pytest.mark.parametrize(
     ("seen", "cause"),
     [
-        (msgspec.structs.replace(SILENT, carrier=False), LinkCause.OWN_PORT),
-        (msgspec.structs.replace(SILENT, own_macs=ONE), LinkCause.OWN_ADDRESS_TWICE),
-        (msgspec.structs.replace(SILENT, peer_macs=TWO, answers_ping=True), LinkCause.PEER_ADDRESS_TWICE),
+        (msgspec.structs.replace(SILENT, has_carrier=False), LinkFailureCause.OWN_NIC_DOWN),
+        (msgspec.structs.replace(SILENT, macs_claiming_own_address=ONE), LinkFailureCause.OWN_ADDRESS_DUPLICATED),
+        (msgspec.structs.replace(SILENT, peer_macs=TWO, answers_ping=True), LinkFailureCause.PEER_ADDRESS_DUPLICATED),
         (
             msgspec.structs.replace(SILENT, peer_macs=TWO, nic_count=2, answers_ping=True),
-            LinkCause.BLOCKED,
+            LinkFailureCause.BLOCKED,
         ),  # two links over one switch
-        (msgspec.structs.replace(SILENT, is_heard=True, peer_macs=ONE, answers_ping=True), LinkCause.ONE_WAY_BLOCKED),
-        (msgspec.structs.replace(SILENT, is_heard=True, peer_macs=ONE), LinkCause.ONE_WAY_LOSS),
-        (msgspec.structs.replace(SILENT, is_heard=True, answers_ping=None), LinkCause.UNKNOWN),
-        (msgspec.structs.replace(SILENT, peer_macs=ONE), LinkCause.BLOCKED),  # it drops echoes as well
-        (msgspec.structs.replace(SILENT, peer_macs=None, answers_ping=True), LinkCause.BLOCKED),  # behind a router
-        (msgspec.structs.replace(SILENT, others_answer=True), LinkCause.PEER_MISSING),
-        (msgspec.structs.replace(SILENT, others_answer=False), LinkCause.NETWORK_DEAD),
-        (SILENT, LinkCause.NO_ANSWER),
-        (msgspec.structs.replace(SILENT, peer_macs=None, answers_ping=None), LinkCause.UNKNOWN),
+        (
+            msgspec.structs.replace(SILENT, is_heard=True, peer_macs=ONE, answers_ping=True),
+            LinkFailureCause.ONE_WAY_BLOCKED,
+        ),
+        (msgspec.structs.replace(SILENT, is_heard=True, peer_macs=ONE), LinkFailureCause.ONE_WAY_LOSS),
+        (msgspec.structs.replace(SILENT, is_heard=True, answers_ping=None), LinkFailureCause.UNKNOWN),
+        (msgspec.structs.replace(SILENT, peer_macs=ONE), LinkFailureCause.BLOCKED),  # it drops echoes as well
+        (
+            msgspec.structs.replace(SILENT, peer_macs=None, answers_ping=True),
+            LinkFailureCause.BLOCKED,
+        ),  # behind a router
+        (msgspec.structs.replace(SILENT, others_answer=True), LinkFailureCause.PEER_MISSING),
+        (msgspec.structs.replace(SILENT, others_answer=False), LinkFailureCause.NETWORK_DEAD),
+        (SILENT, LinkFailureCause.NO_ANSWER),
+        (msgspec.structs.replace(SILENT, peer_macs=None, answers_ping=None), LinkFailureCause.UNKNOWN),
     ],
 )
-def test_the_cause_follows_from_what_was_seen(seen: LinkEvidence, cause: LinkCause) -> None:
-    assert cause_of(seen) is cause
+def test_the_cause_follows_from_what_was_seen(seen: LinkEvidence, cause: LinkFailureCause) -> None:
+    assert diagnose_link_failure(seen) is cause
 
 
 def test_every_sight_has_a_cause_and_every_cause_a_sentence() -> None:
@@ -51,15 +57,25 @@ def test_every_sight_has_a_cause_and_every_cause_a_sentence() -> None:
         (True, False, None),
     ):
         seen = LinkEvidence(
-            is_heard=heard, carrier=carrier, own_macs=own, peer_macs=peer, answers_ping=echo, others_answer=others
+            is_heard=heard,
+            has_carrier=carrier,
+            macs_claiming_own_address=own,
+            peer_macs=peer,
+            answers_ping=echo,
+            others_answer=others,
         )
-        cause = cause_of(seen)
+        cause = diagnose_link_failure(seen)
         found.add(cause)
-        if cause in (LinkCause.ONE_WAY_BLOCKED, LinkCause.ONE_WAY_LOSS):
+        if cause in (LinkFailureCause.ONE_WAY_BLOCKED, LinkFailureCause.ONE_WAY_LOSS):
             assert heard
-        if cause in (LinkCause.BLOCKED, LinkCause.PEER_MISSING, LinkCause.NETWORK_DEAD, LinkCause.NO_ANSWER):
+        if cause in (
+            LinkFailureCause.BLOCKED,
+            LinkFailureCause.PEER_MISSING,
+            LinkFailureCause.NETWORK_DEAD,
+            LinkFailureCause.NO_ANSWER,
+        ):
             assert not heard and carrier is not False and not own
-        if cause is LinkCause.NETWORK_DEAD:
+        if cause is LinkFailureCause.NETWORK_DEAD:
             assert others is False and not peer and not echo
-    assert found == set(LinkCause)
-    assert all(f"cause-{cause.value}" in SENTENCES for cause in found - {LinkCause.UNKNOWN})
+    assert found == set(LinkFailureCause)
+    assert all(f"cause-{cause.value}" in SENTENCES for cause in found - {LinkFailureCause.UNKNOWN})

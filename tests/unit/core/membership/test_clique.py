@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.core.membership.neighbourhood import Connectivity, wanted_members
-from quorate.model.engine.wire import NO_KEY, ViewKey
+from quorate.core.membership.neighbourhood import Connectivity, choose_clique_members
+from quorate.model.engine.wire import NO_VIEW_KEY, ViewKey
 from tests.examples import at_least
 
 
@@ -18,13 +18,15 @@ def hearings(
 ) -> dict[int, Connectivity]:
     """Symmetric edges."""
     return {
-        n: Connectivity(frozenset(b if a == n else a for a, b in edges if n in (a, b)), (views or {}).get(n, NO_KEY))
+        n: Connectivity(
+            frozenset(b if a == n else a for a, b in edges if n in (a, b)), (views or {}).get(n, NO_VIEW_KEY)
+        )
         for n in range(1, nodes + 1)
     }
 
 
 def wanted(me: int, said: dict[int, Connectivity]) -> tuple[int, ...]:
-    return wanted_members(me, said, len(said))
+    return choose_clique_members(me, said, len(said))
 
 
 def complete(*nodes: int) -> set[tuple[int, int]]:
@@ -37,11 +39,11 @@ def test_all_when_all_hear_each_other() -> None:
 
 
 def test_a_node_that_hears_nobody_wants_a_view_of_itself() -> None:
-    assert wanted(1, {1: Connectivity(frozenset(), NO_KEY)}) == (1,)
+    assert wanted(1, {1: Connectivity(frozenset(), NO_VIEW_KEY)}) == (1,)
 
 
 def test_one_way_hearing_does_not_count() -> None:
-    said = {1: Connectivity(frozenset({2}), NO_KEY), 2: Connectivity(frozenset(), NO_KEY)}
+    said = {1: Connectivity(frozenset({2}), NO_VIEW_KEY), 2: Connectivity(frozenset(), NO_VIEW_KEY)}
     assert wanted(1, said) == (1,)
     assert wanted(2, said) == (2,)
 
@@ -61,7 +63,7 @@ def test_incumbents_win_a_tie() -> None:
 
 def test_a_node_back_from_a_pause_yields_a_tie() -> None:
     said = hearings(3, {(1, 2), (1, 3)})
-    said[2] = Connectivity(said[2].hears, NO_KEY, is_rejoining=True)
+    said[2] = Connectivity(said[2].heard_nodes, NO_VIEW_KEY, is_rejoining=True)
     assert wanted(1, said) == (1, 3)
 
 
@@ -84,7 +86,7 @@ def test_those_who_come_back_from_a_pause_are_no_majority_that_stays() -> None:
     edges = complete(1, 2, 3) | complete(2, 3, 4, 5)
     said = hearings(5, edges, {1: (7, 1), 2: (7, 1), 3: (7, 1), 4: (8, 4), 5: (8, 4)})
     for node in (1, 2, 3):
-        said[node] = Connectivity(said[node].hears, said[node].view, is_rejoining=True)
+        said[node] = Connectivity(said[node].heard_nodes, said[node].view, is_rejoining=True)
     assert wanted(2, said) == (2, 3, 4, 5)
 
 
@@ -92,8 +94,8 @@ def test_the_oldest_wins_a_tie() -> None:
     """3 is healthy; 1 and 2 restarted, and 1 and 3 do not hear each other yet."""
     said = hearings(3, {(1, 2), (2, 3)}, {1: (9, 1), 3: (8, 3)})
     assert wanted(2, said) == (1, 2)
-    said[1] = Connectivity(said[1].hears, said[1].view, since=9)
-    said[3] = Connectivity(said[3].hears, said[3].view, since=4)
+    said[1] = Connectivity(said[1].heard_nodes, said[1].view, member_since=9)
+    said[3] = Connectivity(said[3].heard_nodes, said[3].view, member_since=4)
     assert [wanted(n, said) for n in (1, 2, 3)] == [(1,), (2, 3), (2, 3)]
 
 
@@ -133,7 +135,7 @@ def test_choices_agree_whatever_the_nodes_say_of_themselves(nodes: int, data: st
     edges = set(data.draw(st.lists(st.sampled_from(pairs), unique=True)))
     views = st.sampled_from(((0, 0), (5, 1), (6, 2)))
     said = {
-        n: Connectivity(plain.hears, data.draw(views), data.draw(st.booleans()), data.draw(st.integers(0, 3)))
+        n: Connectivity(plain.heard_nodes, data.draw(views), data.draw(st.booleans()), data.draw(st.integers(0, 3)))
         for n, plain in hearings(nodes, edges).items()
     }
     groups = {n: wanted(n, said) for n in said}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.core.membership.conclusion import MARKS_PER_NODE, conclude_round, is_in_largest_section, pack_marks
-from quorate.model.engine.wire import NO_KEY, Install, StatePacket, ViewCut, ViewKey
+from quorate.model.engine.wire import NO_VIEW_KEY, InstallView, StatePacket, ViewCut, ViewKey
 
 ROUND = (9, 1)
 
@@ -29,15 +29,15 @@ def test_the_cut_is_the_highest_number_the_members_hold_together() -> None:
             3: state(received=9, beyond=((14, 3, 100, 0),)),
         },
     )
-    (section,) = install.sections
-    assert section.cut == 12
+    (section,) = install.cuts
+    assert section.last_block == 12
     assert section.sources == ((1, 10, ()), (2, 8, (11, 12)), (3, 9, ()))
     assert section.transitional == (1, 2, 3)
 
 
 def test_each_old_view_has_its_own_section_and_newcomers_none() -> None:
-    install = conclude_round(ROUND, {1: state((5, 1), 3), 2: state((6, 2), 7), 3: state(NO_KEY)})
-    assert [(s.view, s.cut, s.transitional) for s in install.sections] == [((5, 1), 3, (1,)), ((6, 2), 7, (2,))]
+    install = conclude_round(ROUND, {1: state((5, 1), 3), 2: state((6, 2), 7), 3: state(NO_VIEW_KEY)})
+    assert [(s.view, s.last_block, s.transitional) for s in install.cuts] == [((5, 1), 3, (1,)), ((6, 2), 7, (2,))]
 
 
 def test_marks_are_merged_over_all_views_and_up_to_the_cut_only() -> None:
@@ -54,7 +54,7 @@ def test_marks_are_merged_over_all_views_and_up_to_the_cut_only() -> None:
 def test_who_has_no_manager_or_another_one_did_not_come_along() -> None:
     install = conclude_round(ROUND, {1: state(), 2: state(manager=0), 3: state(manager=8)})
     assert install.members == ((1, 100, 1), (2, 100, 0), (3, 100, 8))
-    assert install.sections[0].transitional == (1,)
+    assert install.cuts[0].transitional == (1,)
 
 
 def test_marks_of_dead_runs_are_bounded() -> None:
@@ -68,10 +68,10 @@ def test_who_comes_with_most_keeps_its_age() -> None:
     """Also who agreed to that view and did not see it begin; of equally many those of the older view."""
     from_older = ViewCut((5, 1), 0, ((3, 0, ()),), ())
     from_newer = ViewCut((6, 1), 0, ((1, 0, ()), (2, 0, ())), ())
-    install = Install((7, 1), (), (from_older, from_newer), ())
+    install = InstallView((7, 1), (), (from_older, from_newer), ())
     assert is_in_largest_section(install, [(6, 1)]) and not is_in_largest_section(install, [(5, 1)])
     assert is_in_largest_section(install, [(5, 1), (6, 1)])
     alone = ViewCut((6, 1), 0, ((1, 0, ()),), ())
-    even = Install((7, 1), (), (from_older, alone), ())
+    even = InstallView((7, 1), (), (from_older, alone), ())
     assert is_in_largest_section(even, [(5, 1)]) and not is_in_largest_section(even, [(6, 1)])
-    assert not is_in_largest_section(Install((7, 1), (), (), ()), [NO_KEY])
+    assert not is_in_largest_section(InstallView((7, 1), (), (), ()), [NO_VIEW_KEY])

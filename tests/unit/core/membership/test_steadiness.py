@@ -22,29 +22,29 @@ def after(subject: AdaptiveTimeout, begin: int, length: int, gap: int = BEAT) ->
 def test_the_wait_shrinks_only_after_a_calm_time_and_not_below_the_shortest() -> None:
     subject = AdaptiveTimeout(TOKEN, 0)
     now = after(subject, 0, CALM_NS - BEAT)
-    assert subject.wait_ns == TOKEN
+    assert subject.timeout_ns == TOKEN
     now = after(subject, now, BEAT)
-    assert subject.wait_ns == TOKEN // 2
+    assert subject.timeout_ns == TOKEN // 2
     after(subject, now, 10 * CALM_NS)
-    assert subject.wait_ns == SHORTEST
+    assert subject.timeout_ns == SHORTEST
 
 
 def test_a_late_packet_makes_it_longer_at_once_and_for_long() -> None:
     subject = AdaptiveTimeout(SHORTEST, 0)
     subject.on_packet(90 * MILLISECOND, SHORTEST, TOKEN, SECOND)
-    assert subject.wait_ns == 2 * SHORTEST
+    assert subject.timeout_ns == 2 * SHORTEST
     now = after(subject, SECOND, CALM_AFTER_INSTABILITY_NS - BEAT)
-    assert subject.wait_ns == 2 * SHORTEST
+    assert subject.timeout_ns == 2 * SHORTEST
     after(subject, now, BEAT)
-    assert subject.wait_ns == SHORTEST
+    assert subject.timeout_ns == SHORTEST
     subject.on_packet(5 * SECOND, SHORTEST, TOKEN, now)
-    assert subject.wait_ns == TOKEN
+    assert subject.timeout_ns == TOKEN
 
 
 def test_it_does_not_shrink_to_what_the_gaps_would_not_bear() -> None:
     subject = AdaptiveTimeout(TOKEN, 0)
     after(subject, 0, 10 * CALM_NS, gap=100 * MILLISECOND)
-    assert subject.wait_ns == TOKEN // 2
+    assert subject.timeout_ns == TOKEN // 2
 
 
 def detector(*links: str, shortest_ms: int = 250) -> FailureDetector:
@@ -69,7 +69,7 @@ def lost(turns: list[LinkChange]) -> list[NodeId]:
 def test_a_peer_with_steady_links_is_lost_after_the_shortest_token() -> None:
     subject = detector()
     last = steady(subject)
-    assert subject.own_wait_ns == subject.wait_ns == SHORTEST
+    assert subject.own_silence_timeout_ns == subject.silence_timeout_ns == SHORTEST
     assert subject.check_timeouts(last + SHORTEST - 1) == []
     assert subject.deadline() == last + SHORTEST
     assert lost(subject.check_timeouts(last + SHORTEST)) == [PEER]
@@ -79,7 +79,7 @@ def test_a_peer_with_steady_links_is_lost_after_the_shortest_token() -> None:
 def test_without_the_setting_only_the_token_counts() -> None:
     subject = detector(shortest_ms=0)
     last = steady(subject)
-    assert subject.wait_ns == TOKEN
+    assert subject.silence_timeout_ns == TOKEN
     assert subject.check_timeouts(last + TOKEN - 1) == []
     assert lost(subject.check_timeouts(last + TOKEN)) == [PEER]
 
@@ -98,7 +98,7 @@ def test_what_another_node_needs_counts_here_too() -> None:
     subject.peers[OTHER].token_ms = 500
     assert subject.check_timeouts(last + 2 * SHORTEST - 1) == []
     subject.peers[OTHER].token_ms = 0  # of a release that does not say
-    assert subject.wait_ns == TOKEN
+    assert subject.silence_timeout_ns == TOKEN
 
 
 def test_silence_from_before_the_end_of_an_own_pause_does_not_count() -> None:
@@ -127,7 +127,7 @@ def test_a_carrier_that_comes_and_goes_is_no_evidence_before_the_link_is_steady(
     last = 0
     for last in range(0, 2 * SECOND, BEAT):
         subject.on_packet(PEER, "cable", 7, True, last)
-    assert subject.hears(PEER) and subject.wait_ns == TOKEN
+    assert subject.hears(PEER) and subject.silence_timeout_ns == TOKEN
     subject.on_carrier_changed("cable", False, last + 1)
     assert subject.check_timeouts(last + TOKEN - 1) == []
     assert subject.deadline() == last + TOKEN

@@ -29,6 +29,6 @@ def test_who_has_no_view_yet_gets_an_age_with_its_first() -> None:
     subject.state_packet((5, 1))  # the Install is lost; the others begin without waiting for it
     subject.freeze()
     states = {**others((6, 1), (5, 1)), 2: subject.state_packet((6, 1))}
-    assert subject.prepare(conclude_round((6, 1), states), 0)
-    subject.complete(0)
-    assert subject.since == 6
+    assert subject.prepare_install(conclude_round((6, 1), states), 0)
+    subject.complete_install(0)
+    assert subject.member_since == 6

@@ -7,17 +7,17 @@ import pytest
 
 from quorate.core.membership.configuration import (
     EngineConfiguration,
-    NotForThisNode,
-    configuration_of,
+    SettingsNotApplicableError,
+    engine_configuration_for,
     next_configuration,
 )
 from quorate.core.messaging.changeover import Changeover, merge_configurations
 from quorate.core.messaging.engine import HeartbeatEngine
-from quorate.core.messaging.interface import LinkProblem, ManagerRequest, Started
+from quorate.core.messaging.interface import ManagerRequest, PacketRefused, Started
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import SerialLink
-from quorate.simulation.campaigns.group.changes import ChangingCluster, make_settings
+from quorate.simulation.campaigns.group.changes import ReconfigurableCluster, make_settings
 
 ME = NodeId(1)
 
@@ -26,14 +26,14 @@ def configuration(
     nodes: tuple[int, ...] = (1, 2, 3), token_ms: int = 1000, epoch: int = 1, **networks: str
 ) -> EngineConfiguration:
     links = {int(name[1:]): network for name, network in networks.items()} or {0: "blue"}
-    return configuration_of(make_settings(nodes, links, token_ms, epoch), ME)
+    return engine_configuration_for(make_settings(nodes, links, token_ms, epoch), ME)
 
 
 def test_meanwhile_it_works_by_all_nodes_and_links_of_both() -> None:
     union = merge_configurations(
         configuration((1, 2), _0="blue", _1="green"), configuration((1, 3), _1="red", _2="blue", epoch=2)
     )
-    assert [node.id for node in union.nodes] == [1, 3, 2] and union.leaving == (2,)
+    assert [node.id for node in union.nodes] == [1, 3, 2] and union.leaving_nodes == (2,)
     assert [(link.number, link.is_leaving) for link in union.links] == [(1, False), (2, False), (0, True)]
     assert [peer for peer, _ in union.links[0].peers] == [3, 2]
 
@@ -45,7 +45,7 @@ def test_the_beat_is_the_faster_and_the_patience_the_longer_until_all_have_it(fo
     assert changeover.current.token_ms == 4000 and changeover.current.heartbeat_interval_ns == SECOND // 10
     assert not changeover.advance((NodeId(2),), (), 9 * SECOND)
     assert not changeover.advance((), (), 10 * SECOND)
-    assert changeover.advance((), (), 11 * SECOND) and changeover.is_over
+    assert changeover.advance((), (), 11 * SECOND) and changeover.is_finished
     assert changeover.current == changeover.target
 
 
@@ -54,18 +54,18 @@ def test_the_beat_is_the_faster_and_the_patience_the_longer_until_all_have_it(fo
 )
 def test_the_token_adapts_meanwhile_only_as_far_as_both_allow(former: int, following: int, meanwhile: int) -> None:
     first, second = (
-        configuration_of(msgspec.structs.replace(configuration().agreed, token_min_ms=ms), ME)
+        engine_configuration_for(msgspec.structs.replace(configuration().agreed, token_min_ms=ms), ME)
         for ms in (former, following)
     )
     changeover = Changeover(first)
     changeover.begin(second, 0)
-    assert not changeover.is_over and changeover.current.token_min_ms == meanwhile
+    assert not changeover.is_finished and changeover.current.token_min_ms == meanwhile
 
 
 def test_what_is_no_business_of_an_engine_is_no_change() -> None:
     present = configuration()
     assert (
-        next_configuration(present, msgspec.structs.replace(present.agreed, identity="other", watchdog_ms=15_000))
+        next_configuration(present, msgspec.structs.replace(present.agreed, cluster_id="other", watchdog_ms=15_000))
         == present
     )
 
@@ -82,7 +82,7 @@ def test_a_removed_node_is_known_until_no_view_has_it() -> None:
     changeover.begin(configuration((1, 2), epoch=2), 0)
     changeover.advance((), (1, 2, 3), 0)
     assert changeover.advance((), (1, 2, 3), SECOND)
-    assert changeover.current.leaving == (3,) and [peer for peer, _ in changeover.current.links[0].peers] == [2]
+    assert changeover.current.leaving_nodes == (3,) and [peer for peer, _ in changeover.current.links[0].peers] == [2]
     assert not changeover.advance((), (1, 2, 3), 2 * SECOND)
     assert changeover.advance((), (1, 2), 3 * SECOND) and changeover.current == changeover.target
 
@@ -90,7 +90,7 @@ def test_a_removed_node_is_known_until_no_view_has_it() -> None:
 def test_settings_that_change_nothing_here_are_taken_at_once() -> None:
     changeover = Changeover(configuration())
     changeover.begin(configuration(epoch=7), 0)
-    assert changeover.is_over and changeover.current.epoch == 7
+    assert changeover.is_finished and changeover.current.epoch == 7
 
 
 def test_it_is_said_once_that_somebody_is_late() -> None:
@@ -101,10 +101,10 @@ def test_it_is_said_once_that_somebody_is_late() -> None:
 
 def test_what_a_running_engine_cannot_take() -> None:
     present = configuration()
-    with pytest.raises(NotForThisNode, match="not in these settings"):
+    with pytest.raises(SettingsNotApplicableError, match="not in these settings"):
         next_configuration(present, make_settings((2, 3), {0: "blue"}, 1000, 2))
     other = msgspec.structs.replace(make_settings((1, 2), {0: "blue"}, 1000, 2), cluster="another")
-    with pytest.raises(NotForThisNode, match="gets another name only while all its nodes are stopped"):
+    with pytest.raises(SettingsNotApplicableError, match="gets another name only while all its nodes are stopped"):
         next_configuration(present, other)
 
 
@@ -112,22 +112,22 @@ def test_another_port_or_another_end_here_is_another_link() -> None:
     first = make_settings((1, 2), {0: "blue"}, 1000)
     link = first.links[0]
     moved = msgspec.structs.replace(first, links=(msgspec.structs.replace(link, port=7000),))
-    assert configuration_of(first, ME).links != configuration_of(moved, ME).links
+    assert engine_configuration_for(first, ME).links != engine_configuration_for(moved, ME).links
 
 
 def test_a_serial_line_that_does_not_end_here_is_none_of_ours() -> None:
     three = make_settings((1, 2, 3), {0: "blue"}, 1000)
     line = SerialLink(name="cable", number=1, baud=115200, devices={"node2": "/dev/ttyS0", "node3": "/dev/ttyS0"})
     three = msgspec.structs.replace(three, links=(*three.links, line))
-    assert len(configuration_of(three, ME).links) == 1
-    assert configuration_of(three, NodeId(2)).links[1].bytes_per_second == 9792
+    assert len(engine_configuration_for(three, ME).links) == 1
+    assert engine_configuration_for(three, NodeId(2)).links[1].bytes_per_second == 9792
 
 
 def test_what_a_node_with_other_settings_sends_is_told_when_it_lasts() -> None:
     engine = HeartbeatEngine(configuration())
     engine.handle(Started(incarnation=1, counter_floor=0), 0)
-    engine.handle(ManagerRequest(request=group.Join(incarnation=5)), 0)
-    trouble = LinkProblem(code="unknown-node", peer=None, link="link0")
+    engine.handle(ManagerRequest(request=group.JoinRequest(incarnation=5)), 0)
+    trouble = PacketRefused(code="unknown-node", peer=None, link="link0")
     told = []
     for tenth in range(1, 250):
         for effect in engine.handle(trouble, tenth * SECOND // 10):
@@ -139,24 +139,24 @@ def test_what_a_node_with_other_settings_sends_is_told_when_it_lasts() -> None:
 def test_a_node_that_comes_back_with_older_settings_is_told_whom_it_does_not_know() -> None:
     """Three of four are together without it, and it could join no view with the fourth."""
     first = make_settings((1, 2, 3), {0: "blue"}, 1000)
-    cluster = ChangingCluster(1, first)
+    cluster = ReconfigurableCluster(1, first)
     cluster.run_until_common_view(20)
     cluster.stop(3)
     cluster.run(3)
     following = make_settings((1, 2, 3, 4), {0: "blue"}, 1000, 2)
-    cluster.change(following, {})
+    cluster.change_settings(following, {})
     cluster.run(1)
     cluster.start(4)
     cluster.run_until_common_view(20)
     seen = {node: len(cluster.events[node]) for node in (1, 2, 3, 4)}
-    cluster.agreed = first  # what node 3 finds on its disk
+    cluster.newest_settings = first  # what node 3 finds on its disk
     cluster.start(3)
     cluster.run(5)
     news = {node: cluster.events[node][count:] for node, count in seen.items()}
     assert not [event for told in news.values() for event in told if isinstance(event, group.ViewChanged)], (
         "nobody is left for it"
     )
-    heard = [event.agreed for event in news[3] if isinstance(event, group.NewerSettingsSeen)]
+    heard = [event.settings for event in news[3] if isinstance(event, group.NewerSettingsSeen)]
     assert heard and heard[0] == following
-    cluster.nodes[3].request(group.Reconfigure(agreed=heard[0]))  # as its manager does
+    cluster.nodes[3].send_request(group.ReconfigureRequest(settings=heard[0]))  # as its manager does
     cluster.run_until_common_view(20)

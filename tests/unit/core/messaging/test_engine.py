@@ -11,16 +11,16 @@ from quorate.core.messaging.interface import (
     Effect,
     EngineReport,
     Event,
-    LinkFault,
-    LinkProblem,
-    ManagerBack,
+    LinkSendFailed,
     ManagerGone,
     ManagerRequest,
+    ManagerRevived,
     PacketReceived,
+    PacketRefused,
     SendPacket,
     Started,
     StopRequested,
-    StoreCounter,
+    StoreViewCounter,
     TimerFired,
     ToManager,
 )
@@ -70,66 +70,68 @@ def test_nothing_happens_before_the_start() -> None:
 def test_a_single_node_cluster_serves_at_once_and_stores_its_counter_first() -> None:
     alone = EngineRig()
     first = next(
-        effect for effect in alone.effects if isinstance(effect, (StoreCounter, EngineReport)) and _is_view(effect)
+        effect for effect in alone.effects if isinstance(effect, (StoreViewCounter, EngineReport)) and _is_view(effect)
     )
-    assert isinstance(first, StoreCounter) and first.value >= 501
-    waited_for = [effect.is_used for effect in alone.effects if isinstance(effect, StoreCounter)]
+    assert isinstance(first, StoreViewCounter) and first.value >= 501
+    waited_for = [effect.must_wait_for_write for effect in alone.effects if isinstance(effect, StoreViewCounter)]
     assert waited_for == [False, True], "early and beside all else, then, before a view counts on it, certainly"
-    events = alone.ask(group.Join(incarnation=9))
+    events = alone.ask(group.JoinRequest(incarnation=9))
     view = next(event.view for event in events if isinstance(event, group.ViewChanged))
     assert view == group.View(id=ViewId(501, 1, 1), nodes=(NodeId(1),), members=(NodeId(1),), transitional=(NodeId(1),))
-    (delivered,) = alone.ask(group.Submit(token=5, payload=b"hello"))
-    assert delivered == group.Delivered(view=view.id, sender=NodeId(1), payload=b"hello", token=5)
+    (delivered,) = alone.ask(group.SubmitRequest(token=5, payload=b"hello"))
+    assert delivered == group.MessageDelivered(view=view.id, sender=NodeId(1), payload=b"hello", token=5)
 
 
-def _is_view(effect: StoreCounter | EngineReport) -> bool:
-    return isinstance(effect, StoreCounter) or effect.code == "view"
+def _is_view(effect: StoreViewCounter | EngineReport) -> bool:
+    return isinstance(effect, StoreViewCounter) or effect.code == "view"
 
 
 def test_a_large_message_is_put_together_in_one_go() -> None:
     alone = EngineRig()
-    alone.ask(group.Join(incarnation=9))
+    alone.ask(group.JoinRequest(incarnation=9))
     payload = bytes(range(256)) * 4000
-    (delivered,) = [e for e in alone.ask(group.Submit(token=1, payload=payload)) if isinstance(e, group.Delivered)]
+    (delivered,) = [
+        e for e in alone.ask(group.SubmitRequest(token=1, payload=payload)) if isinstance(e, group.MessageDelivered)
+    ]
     assert delivered.payload == payload
 
 
 def test_submissions_without_joining_and_too_long_ones_are_lost() -> None:
     alone = EngineRig()
-    assert alone.ask(group.Submit(token=1, payload=b"")) == [group.SubmissionLost(token=1, cause="left")]
-    alone.ask(group.Join(incarnation=9))
-    too_long = group.Submit(token=2, payload=bytes(group.MESSAGE_BYTES_MAX + 1))
+    assert alone.ask(group.SubmitRequest(token=1, payload=b"")) == [group.SubmissionLost(token=1, cause="left")]
+    alone.ask(group.JoinRequest(incarnation=9))
+    too_long = group.SubmitRequest(token=2, payload=bytes(group.MESSAGE_BYTES_MAX + 1))
     assert alone.ask(too_long) == [group.SubmissionLost(token=2, cause="too-long")]
 
 
 def test_room_shrinks_is_told_and_beyond_twice_the_room_submissions_are_refused() -> None:
     alone = EngineRig(nodes=2, queue_bytes=10_000)  # no view yet: everything waits
-    rooms = [e.room_bytes for e in alone.ask(group.Join(incarnation=9)) if isinstance(e, group.FlowControl)]
+    rooms = [e.room_bytes for e in alone.ask(group.JoinRequest(incarnation=9)) if isinstance(e, group.FlowControl)]
     assert rooms == [10_000]
-    events = [e for token in range(25) for e in alone.ask(group.Submit(token=token, payload=bytes(1000)))]
+    events = [e for token in range(25) for e in alone.ask(group.SubmitRequest(token=token, payload=bytes(1000)))]
     told_rooms = [e.room_bytes for e in events if isinstance(e, group.FlowControl)]
     assert told_rooms[-1] == 0 and sorted(told_rooms, reverse=True) == told_rooms
     lost = [e for e in events if isinstance(e, group.SubmissionLost)]
     assert [(e.token, e.cause) for e in lost] == [(token, "overflow") for token in range(20, 25)]
     alone.live(1.5)
-    assert sum(isinstance(e, group.Delivered) for e in told(alone.effects)) == 20
+    assert sum(isinstance(e, group.MessageDelivered) for e in told(alone.effects)) == 20
     assert [e.room_bytes for e in told(alone.effects) if isinstance(e, group.FlowControl)][-1] == 10_000
 
 
 def test_a_gone_manager_leaves_and_is_told_when_it_is_back() -> None:
     alone = EngineRig()
-    alone.ask(group.Join(incarnation=9))
+    alone.ask(group.JoinRequest(incarnation=9))
     assert told(alone.give(ManagerGone(cause="stamp too old"))) == []
-    assert alone.ask(group.Submit(token=1, payload=b"x")) == [group.SubmissionLost(token=1, cause="left")]
-    (gone,) = told(alone.give(ManagerBack()))
-    assert isinstance(gone, group.EngineGone)
-    views = [e.view for e in alone.ask(group.Join(incarnation=10)) if isinstance(e, group.ViewChanged)]
+    assert alone.ask(group.SubmitRequest(token=1, payload=b"x")) == [group.SubmissionLost(token=1, cause="left")]
+    (gone,) = told(alone.give(ManagerRevived()))
+    assert isinstance(gone, group.EngineDied)
+    views = [e.view for e in alone.ask(group.JoinRequest(incarnation=10)) if isinstance(e, group.ViewChanged)]
     assert [view.id.minor for view in views] == [3]
 
 
 def test_its_own_pause_is_told_and_reforms_the_view() -> None:
     alone = EngineRig()
-    alone.ask(group.Join(incarnation=9))
+    alone.ask(group.JoinRequest(incarnation=9))
     events = told(alone.beat(later_ms=1500))
     diagnosis, view = events
     assert diagnosis == group.Diagnosis(code="paused", peer=None, link=None, fields={"gap_ms": "1500"})
@@ -138,11 +140,11 @@ def test_its_own_pause_is_told_and_reforms_the_view() -> None:
 
 def test_troubles_below_are_told_once_in_ten_seconds() -> None:
     alone = EngineRig()
-    alone.ask(group.Join(incarnation=9))
-    trouble = LinkProblem(code="wrong-key", peer=None, link="lan", fields=(("from", "10.0.0.9"),))
+    alone.ask(group.JoinRequest(incarnation=9))
+    trouble = PacketRefused(code="wrong-key", peer=None, link="lan", fields=(("from", "10.0.0.9"),))
     assert len(told(alone.give(trouble))) == 1
     assert told(alone.give(trouble)) == []
-    assert len(told(alone.give(LinkFault(link="lan", cause="no route to host")))) == 1
+    assert len(told(alone.give(LinkSendFailed(link="lan", cause="no route to host")))) == 1
     alone.live(11)
     assert len(told(alone.give(trouble))) == 1
 
@@ -150,8 +152,8 @@ def test_troubles_below_are_told_once_in_ten_seconds() -> None:
 def test_a_link_that_cannot_send_again_is_told_at_once_though_it_was_up_in_between() -> None:
     """The fencer forgets the fault of a link that is up; of two nodes that both lose it soon after, both must know."""
     pair = EngineRig(nodes=2)
-    pair.ask(group.Join(incarnation=9))
-    fault = LinkFault(link="lan", cause="no carrier")
+    pair.ask(group.JoinRequest(incarnation=9))
+    fault = LinkSendFailed(link="lan", cause="no carrier")
     assert len(told(pair.give(fault))) == 1
     assert told(pair.give(fault)) == []
     pair.engine._on_link_changes([LinkChange(peer=NodeId(2), link="lan", up=True, cause="beats heard")], pair.now)
@@ -170,13 +172,13 @@ def test_packets_of_another_view_are_void() -> None:
     alone.live(1.5)
     block = wire.Block(2, 1, wire.KIND_MESSAGES, (b"stale",))
     for packet in (
-        wire.Ordered((3, 2), 1, 1, 0, (block,)),
-        wire.Submitted((3, 1), 1, 0, False, (block,)),
+        wire.OrderedBlocks((3, 2), 1, 1, 0, (block,)),
+        wire.SubmittedBlocks((3, 1), 1, 0, False, (block,)),
         wire.Ack((3, 1), 9, ((1, 5),)),
         wire.OrderProgress((3, 2), 4, 4),
-        wire.Fetch((3, 2), ((1, 4),)),
+        wire.FetchRequest((3, 2), ((1, 4),)),
         wire.FetchReply((3, 2), 1, (block,)),
-        wire.Install((3, 2), ((1, 77, 0), (2, 5, 0)), (), ()),
+        wire.InstallView((3, 2), ((1, 77, 0), (2, 5, 0)), (), ()),
         wire.StatePacket((3, 1), 5, (2, 2), 0, (), (), 0, 0),
     ):
         event = PacketReceived(link="lan", peer=NodeId(2), incarnation=5, packet=packet, size=100)
@@ -186,10 +188,10 @@ def test_packets_of_another_view_are_void() -> None:
 def test_a_proposal_with_nodes_that_are_not_heard_is_refused() -> None:
     alone = EngineRig(nodes=2)
     run = (1 << 100 | 77) & wire.RUN_MASK
-    packet = wire.Propose((9, 2), ((1, run), (2, 5)))
+    packet = wire.ViewProposal((9, 2), ((1, run), (2, 5)))
     effects = alone.give(PacketReceived(link="lan", peer=NodeId(2), incarnation=5, packet=packet, size=100))
     (sent,) = [e.packet for e in effects if isinstance(e, SendPacket)]
-    assert isinstance(sent, wire.Refuse) and sent.unheard == (2,)
+    assert isinstance(sent, wire.ProposalRefusal) and sent.disputed_nodes == (2,)
 
 
 def test_a_stop_says_good_bye_on_every_link_and_ends_all() -> None:

@@ -28,7 +28,7 @@ def told(kinds: tuple[LinkKind, LinkKind]) -> list[tuple[int, group.Diagnosis]]:
             found.append((n, event)) if isinstance(event, group.Diagnosis) else None
         )
         node.start()
-        node.request(group.Join(incarnation=number))
+        node.send_request(group.JoinRequest(incarnation=number))
     while world.step(3 * SECOND):
         pass
     return [(node, event) for node, event in found if event.code == "method-differs"]
@@ -49,5 +49,5 @@ def test_equal_methods_are_not_told() -> None:
 
 def test_the_method_costs_no_byte() -> None:
     """Flags of node and link together are one byte on the wire, as before."""
-    assert (len(wire.METHODS) << wire.METHOD_SHIFT) | wire.NODE_FLAGS_MASK < 128
-    assert {kind.value for kind in LinkKind} == set(wire.METHODS)
+    assert (len(wire.LINK_METHODS) << wire.METHOD_SHIFT) | wire.NODE_FLAGS_MASK < 128
+    assert {kind.value for kind in LinkKind} == set(wire.LINK_METHODS)

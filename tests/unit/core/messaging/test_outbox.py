@@ -26,7 +26,7 @@ def test_control_goes_by_all_links_data_by_the_best() -> None:
     subject, _ = outbox("lan", "ring")
     subject.send_control((PEER,), ack(1))
     subject.send_data((PEER,), ack(2))
-    assert [(e.link, e.packet) for e in subject.take(0) if isinstance(e, SendPacket)] == [
+    assert [(e.link, e.packet) for e in subject.take_effects(0) if isinstance(e, SendPacket)] == [
         ("lan", ack(1)),
         ("ring", ack(1)),
         ("lan", ack(2)),
@@ -40,10 +40,10 @@ def test_large_control_spares_the_slow_link_beside_a_quick_one() -> None:
         for link in ("lan", "serial0"):
             detector.on_packet(PEER, link, 1, True, at)
     subject.send_control((PEER,), large)
-    assert [e.link for e in subject.take(0) if isinstance(e, SendPacket)] == ["lan"]
+    assert [e.link for e in subject.take_effects(0) if isinstance(e, SendPacket)] == ["lan"]
     detector.peers[PEER].links["lan"].up = False
     subject.send_control((PEER,), large)
-    assert {e.link for e in subject.take(0) if isinstance(e, SendPacket)} == {"lan", "serial0"}
+    assert {e.link for e in subject.take_effects(0) if isinstance(e, SendPacket)} == {"lan", "serial0"}
 
 
 def test_what_was_lost_goes_by_every_quick_link() -> None:
@@ -52,12 +52,12 @@ def test_what_was_lost_goes_by_every_quick_link() -> None:
         for link in ("lan", "ring", "serial0"):
             detector.on_packet(PEER, link, 1, True, at)
     subject.resend(PEER, ack(1))
-    assert [e.link for e in subject.take(0) if isinstance(e, SendPacket)] == ["lan", "ring"]
+    assert [e.link for e in subject.take_effects(0) if isinstance(e, SendPacket)] == ["lan", "ring"]
     for link in ("lan", "ring"):
         detector.peers[PEER].links[link].up = False
     detector.peers[PEER].links["serial0"].is_heard_by_peer = True
     subject.resend(PEER, ack(1))
-    assert [e.link for e in subject.take(0) if isinstance(e, SendPacket)] == ["serial0"]
+    assert [e.link for e in subject.take_effects(0) if isinstance(e, SendPacket)] == ["serial0"]
 
 
 def test_a_slow_link_sends_no_faster_than_it_can_and_in_order_of_priority() -> None:
@@ -68,7 +68,7 @@ def test_a_slow_link_sends_no_faster_than_it_can_and_in_order_of_priority() -> N
     now, sent, order = 0, 0, []
     while now < SECOND:
         timers = []
-        for effect in subject.take(now):
+        for effect in subject.take_effects(now):
             if isinstance(effect, SendPacket):
                 sent += wire.datagram_size(effect.packet)
                 order.append(effect.priority)
@@ -86,10 +86,10 @@ def test_only_the_newest_beat_waits_and_the_queue_is_bounded() -> None:
     subject, _ = outbox("serial0")
     for number in range(100):
         subject.send_data((PEER,), wire.FetchReply((1, number), 1, (wire.Block(1, 1, 1, (bytes(200),)),)))
-    assert subject.dropped == 100 - PACED_PACKETS_MAX
+    assert subject.dropped_packets == 100 - PACED_PACKETS_MAX
     for number in range(5):
         subject.send("serial0", (PEER,), ack(number), Priority.BEAT)
-    first = next(e for e in subject.take(0) if isinstance(e, SendPacket))
+    first = next(e for e in subject.take_effects(0) if isinstance(e, SendPacket))
     assert first.packet == ack(4)
 
 
@@ -100,4 +100,8 @@ def test_timers_are_set_once() -> None:
     subject.set_timer("beat", 2 * MILLISECOND)
     subject.cancel_timer("beat")
     subject.cancel_timer("beat")
-    assert subject.take(0) == [SetTimer("beat", MILLISECOND), SetTimer("beat", 2 * MILLISECOND), CancelTimer("beat")]
+    assert subject.take_effects(0) == [
+        SetTimer("beat", MILLISECOND),
+        SetTimer("beat", 2 * MILLISECOND),
+        CancelTimer("beat"),
+    ]

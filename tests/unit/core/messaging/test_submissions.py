@@ -22,8 +22,8 @@ def blocks(queue: SubmissionQueue, must_be_full: bool = False) -> list[wire.Bloc
 def deliver(queue: SubmissionQueue, each: wire.Block) -> list[int | None]:
     queue.on_block_ordered()
     if each.kind == wire.KIND_MESSAGES:
-        return [queue.pop_delivered(each.start + i) for i in range(len(each.items))]
-    return [queue.pop_delivered(each.start)] if each.kind == wire.KIND_LAST else []
+        return [queue.pop_delivered(each.first_submission + i) for i in range(len(each.items))]
+    return [queue.pop_delivered(each.first_submission)] if each.kind == wire.KIND_LAST else []
 
 
 def test_small_ones_share_a_block_large_ones_are_cut() -> None:
@@ -31,7 +31,7 @@ def test_small_ones_share_a_block_large_ones_are_cut() -> None:
     for token, size in ((1, 30), (2, 40), (3, 60), (4, 250), (5, 10)):
         queue.add(token, bytes([token]) * size, False)
     formed = blocks(queue)
-    assert [(b.start, b.kind, len(b.items)) for b in formed] == [
+    assert [(b.first_submission, b.kind, len(b.items)) for b in formed] == [
         (1, wire.KIND_MESSAGES, 2),
         (3, wire.KIND_MESSAGES, 1),
         (4, wire.KIND_FIRST, 1),
@@ -48,7 +48,7 @@ def test_half_empty_blocks_wait_when_much_is_under_way() -> None:
     queue.add(1, bytes(60), False)
     assert queue.next_block(FRAGMENT, True) is None
     queue.add(2, bytes(60), False)
-    assert [b.start for b in blocks(queue, must_be_full=True)] == [1]
+    assert [b.first_submission for b in blocks(queue, must_be_full=True)] == [1]
 
 
 def test_a_new_view_starts_anew_above_the_mark_and_reports_the_rest() -> None:
@@ -58,7 +58,7 @@ def test_a_new_view_starts_anew_above_the_mark_and_reports_the_rest() -> None:
     formed = blocks(queue)
     assert deliver(queue, formed[0]) == [11]
     assert queue.begin_view(high_water_mark=2) == [12]
-    assert [b.start for b in blocks(queue)] == [3, 4]
+    assert [b.first_submission for b in blocks(queue)] == [3, 4]
     assert [entry[0] for entry in queue.outstanding] == [1, 2], "a stream of its own in each view"
 
 
@@ -76,7 +76,7 @@ def test_when_the_manager_goes_nothing_new_is_sent_for_it() -> None:
         queue.add(token, bytes(250), False)
     sent = [queue.next_block(FRAGMENT, False) for _ in range(4)]
     assert queue.forget_manager() == [1, 2]
-    queue.add_control(wire.KIND_LEAVE, 77)
+    queue.add_join_or_leave(wire.KIND_LEAVE, 77)
     rest = blocks(queue)
     assert [(b.kind, b.items) for b in rest] == [(wire.KIND_LEAVE, (b"77",))]
     assert [token for entry in sent if entry for token in deliver(queue, entry[1])] == [None]
@@ -104,13 +104,13 @@ def test_every_submission_is_put_together_again(sizes: list[tuple[int, bool]], i
         queue.on_block_ordered()
         block = entry[1]
         if block.kind == wire.KIND_MESSAGES:
-            for number, item in enumerate(block.items, block.start):
+            for number, item in enumerate(block.items, block.first_submission):
                 got.append((queue.pop_delivered(number), item))
                 last = number
         else:
             parts.append(block.items[0])
             if block.kind == wire.KIND_LAST:
-                got.append((queue.pop_delivered(block.start), b"".join(parts)))
-                last = block.start
+                got.append((queue.pop_delivered(block.first_submission), b"".join(parts)))
+                last = block.first_submission
                 parts.clear()
     assert got == list(payloads.items())

@@ -40,7 +40,7 @@ def test_garbage_is_a_header_or_a_named_fault(data: bytes) -> None:
 def test_the_header_of_any_version_can_be_read() -> None:
     for version, oldest in ((1, 1), (2, 1), (15, 15)):
         header = wire.Header(
-            cluster=1, source=1, link=0, key_epoch=0, incarnation=1, sequence=1, version=version, oldest=oldest
+            cluster=1, source=1, link=0, key_epoch=0, incarnation=1, sequence=1, version=version, oldest_version=oldest
         )
         assert wire.unpack_header(header.pack()) == header
 
@@ -58,21 +58,26 @@ def test_a_packet_that_has_grown_is_read_without_what_is_new() -> None:
     grown = msgspec.msgpack.encode([*msgspec.msgpack.decode(wire.encode(wire.OrderProgress((4, 1), 3, 2))), "new", 7])
     assert wire.decode(grown) == wire.OrderProgress((4, 1), 3, 2)
     short = msgspec.msgpack.encode(msgspec.msgpack.decode(wire.encode(PACKETS[0]))[:14])
-    assert isinstance(beat := wire.decode(short), wire.Heartbeat) and (beat.since, beat.version_range) == (0, (1, 1))
+    assert isinstance(beat := wire.decode(short), wire.Heartbeat) and (beat.seniority, beat.version_range) == (
+        0,
+        (1, 1),
+    )
 
 
 PACKETS: tuple[wire.Packet, ...] = (
-    wire.Heartbeat(1, 2, (3, 1), 4, 5, (2, 3), (2,), (3,), (wire.RelayedRow(4, (1, 1), (2,)),), ((2, 5, 6),), 7, 8, 9),
+    wire.Heartbeat(
+        1, 2, (3, 1), 4, 5, (2, 3), (2,), (3,), (wire.RelayedNodeState(4, (1, 1), (2,)),), ((2, 5, 6),), 7, 8, 9
+    ),
     wire.GoodBye("asked to"),
-    wire.Propose((4, 1), ((1, 2**63 - 1), (2, 5))),
-    wire.Refuse((4, 1), 9, (3,)),
+    wire.ViewProposal((4, 1), ((1, 2**63 - 1), (2, 5))),
+    wire.ProposalRefusal((4, 1), 9, (3,)),
     wire.StatePacket((4, 1), 7, (3, 1), 12, ((14, 2, 7, 3),), ((2, 7, 3, 3),), 2**63 - 1, 0),
-    wire.Install((4, 1), ((1, 7, 1),), (wire.ViewCut((3, 1), 12, ((1, 12, (14,)),), (1,)),), ((2, 7, 3, 3),)),
-    wire.Submitted((4, 1), 1, 0, False, (wire.Block(2, 1, wire.KIND_MESSAGES, (b"a", b"")),)),
-    wire.Ordered((4, 1), 1, 2, 0, (wire.Block(2, 1, wire.KIND_JOIN, (b"77",)),)),
+    wire.InstallView((4, 1), ((1, 7, 1),), (wire.ViewCut((3, 1), 12, ((1, 12, (14,)),), (1,)),), ((2, 7, 3, 3),)),
+    wire.SubmittedBlocks((4, 1), 1, 0, False, (wire.Block(2, 1, wire.KIND_MESSAGES, (b"a", b"")),)),
+    wire.OrderedBlocks((4, 1), 1, 2, 0, (wire.Block(2, 1, wire.KIND_JOIN, (b"77",)),)),
     wire.Ack((4, 1), 3, ((5, 6),)),
     wire.OrderProgress((4, 1), 3, 2),
-    wire.Fetch((4, 1), ((1, 2),)),
+    wire.FetchRequest((4, 1), ((1, 2),)),
     wire.FetchReply((4, 1), 1, ()),
     wire.Challenge(2**63 - 1),
     wire.ChallengeAnswer(0),

@@ -3,13 +3,13 @@
 import msgspec
 import pytest
 
-from quorate.core.promises.choice import Timing, assumed_promise, desired_promise
+from quorate.core.promises.choice import PromiseTiming, assumed_promise, desired_promise
 from quorate.core.promises.table import PromiseTable, decode_table
 from quorate.model.options.reading import read_options
 from quorate.model.promises import Promise, PromiseRecord, failover_ms, wait_ms
 from tests import build
 
-TIMING = Timing(
+TIMING = PromiseTiming(
     token_ms=1_000,
     watchdog_ms=15_000,
     arbiters=(),
@@ -85,10 +85,12 @@ def test_tables_are_merged_entry_by_entry():
         PromiseRecord(promise=Promise(off_ms=off_ms), version=version)
         for off_ms, version in ((7, (1, 9, 0)), (60, (2, 1, 0)))
     )
-    table = PromiseTable(records={"n1": old, "n2": new}, expired={"n1": (3, 1)})
+    table = PromiseTable(records={"n1": old, "n2": new}, expired_in_term={"n1": (3, 1)})
     table.merge(
         decode_table(
-            PromiseTable(records={"n1": new, "n2": old, "n3": old}, expired={"n1": (2, 8)}, owed=new.promise).encode()
+            PromiseTable(
+                records={"n1": new, "n2": old, "n3": old}, expired_in_term={"n1": (2, 8)}, owed=new.promise
+            ).encode()
         )
     )
-    assert table == PromiseTable(records={"n1": new, "n2": new, "n3": old}, expired={"n1": (3, 1)})
+    assert table == PromiseTable(records={"n1": new, "n2": new, "n3": old}, expired_in_term={"n1": (3, 1)})

@@ -3,7 +3,13 @@
 import msgspec
 import pytest
 
-from quorate.core.promises.feeding import Enforcer, Verdict, last_renewal, start_refusal, watchdog_timeout_ms
+from quorate.core.promises.feeding import (
+    FeederAction,
+    PromiseEnforcer,
+    last_renewal_at,
+    start_refusal,
+    watchdog_timeout_ms,
+)
 from quorate.model.ids import MILLISECOND, SECOND, ViewId
 from quorate.model.promises import NOTHING, FeederTerms, Promise, Renewals, VoteRule
 
@@ -26,7 +32,7 @@ def answers(manager_s=1_000, view=None, **seconds):
 
 
 def enforcer_at(second, given, renewals, reset_ms=5_000, enforcer=None):
-    enforcer = enforcer or Enforcer()
+    enforcer = enforcer or PromiseEnforcer()
     enforcer.enforce(enforcer.choose_promise(given, renewals, second * SECOND), reset_ms)
     return enforcer
 
@@ -55,24 +61,24 @@ def pair_with_grant(asked_s, holder):
     ],
 )
 def test_a_renewal_is_the_oldest_answer_that_a_majority_needs(rules, renewals, second):
-    assert last_renewal(terms(rules=rules), renewals, 100 * SECOND) == second * SECOND
+    assert last_renewal_at(terms(rules=rules), renewals, 100 * SECOND) == second * SECOND
 
 
 def test_the_watchdog_is_fed_only_while_it_would_still_reset_the_node_in_time():
     enforcer = enforcer_at(100, terms(), answers(n2=100))
-    verdicts = [enforcer.verdict(ms * MILLISECOND) for ms in (102_000, 102_001, 106_999, 107_000)]
-    assert verdicts == [Verdict.FEED, Verdict.STARVE, Verdict.STARVE, Verdict.SELF_FENCE]
+    verdicts = [enforcer.next_action(ms * MILLISECOND) for ms in (102_000, 102_001, 106_999, 107_000)]
+    assert verdicts == [FeederAction.FEED, FeederAction.STARVE, FeederAction.STARVE, FeederAction.SELF_FENCE]
 
 
 def test_a_late_renewal_or_a_finished_stop_saves_the_node():
     for given, renewals in ((terms(), answers(n2=105)), (terms(is_serving=False), answers(n2=100))):
         enforcer = enforcer_at(106, given, renewals, enforcer=enforcer_at(100, terms(), answers(n2=100)))
-        assert enforcer.verdict(106 * SECOND) is Verdict.FEED
+        assert enforcer.next_action(106 * SECOND) is FeederAction.FEED
 
 
 def test_the_next_feeder_keeps_the_deadline():
     former = enforcer_at(100, terms(), answers(n2=100)).state(100 * SECOND)
-    assert enforcer_at(104, terms(), answers(), enforcer=Enforcer(former)).deadline == 107 * SECOND
+    assert enforcer_at(104, terms(), answers(), enforcer=PromiseEnforcer(former)).deadline == 107 * SECOND
 
 
 def test_services_that_are_found_without_a_renewal_get_the_whole_time_to_stop():

@@ -7,10 +7,18 @@ import itertools
 import pytest
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.last_man import SET, Voters, change_of_voters, current_electorate, next_voters, parse, text_in
-from quorate.core.quorum.rights import Electorate, QuorumFacts, is_quorate
-from quorate.core.replication.apply import operation_of
-from quorate.core.replication.guard import CLIENT, apply_guarded
+from quorate.core.quorum.last_man import (
+    ELECTORATE_SET_ID,
+    Voters,
+    current_electorate,
+    next_voters,
+    parse_voters,
+    voters_change_entry,
+    voters_text,
+)
+from quorate.core.quorum.rights import Electorate, QuorumFacts, check_quorum
+from quorate.core.replication.apply import cib_operation_for
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME, apply_guarded
 from quorate.model.cib import Cib, Operation
 from quorate.model.ids import SECOND
 
@@ -23,7 +31,12 @@ def cib_with(voters: Voters | None) -> Cib:
     cib = Cib.empty(feature_set="3.16.1", cluster_name="c")
     if voters is not None:
         assert (
-            apply_guarded(cib, operation_of(change_of_voters(voters, node="n1", incarnation=1, at=0, client=CLIENT))).rc
+            apply_guarded(
+                cib,
+                cib_operation_for(
+                    voters_change_entry(voters, node="n1", incarnation=1, at=0, client=INTERNAL_CLIENT_NAME)
+                ),
+            ).rc
             == 0
         )
     return cib
@@ -31,34 +44,34 @@ def cib_with(voters: Voters | None) -> Cib:
 
 def quorate(voters: Voters | None, members: tuple[str, ...]) -> bool:
     presences = {name: Presence.ONLINE if name in members else Presence.LOST for name in NAMES}
-    known = QuorumFacts(presences=presences, seen_all=True, synced=True, writable=True, policy="stop")
-    return is_quorate(current_electorate(FIVE, cib_with(voters)), known)[0]
+    known = QuorumFacts(presences=presences, has_seen_all_nodes=True, synced=True, writable=True, policy="stop")
+    return check_quorum(current_electorate(FIVE, cib_with(voters)), known)[0]
 
 
 def test_what_is_written_is_read() -> None:
-    voters = Voters(number=3, names=("n1", "n2"), former=("n1", "n2", "n3"))
-    assert parse(text_in(cib_with(voters))) == voters
-    assert parse("") is None and parse("x n1") is None and parse("3") is None
+    voters = Voters(version=3, names=("n1", "n2"), former=("n1", "n2", "n3"))
+    assert parse_voters(voters_text(cib_with(voters))) == voters
+    assert parse_voters("") is None and parse_voters("x n1") is None and parse_voters("3") is None
 
 
 def test_a_change_has_two_steps() -> None:
     away = {"n4": WINDOW, "n5": WINDOW}
     first = next_voters(FIVE, cib_with(None), ("n1", "n2", "n3"), away, WINDOW)
-    assert first == Voters(number=1, names=("n1", "n2", "n3"), former=NAMES)
+    assert first == Voters(version=1, names=("n1", "n2", "n3"), former=NAMES)
     second = next_voters(FIVE, cib_with(first), ("n1", "n2", "n3"), away, WINDOW)
-    assert second == Voters(number=2, names=("n1", "n2", "n3"))
+    assert second == Voters(version=2, names=("n1", "n2", "n3"))
     assert next_voters(FIVE, cib_with(second), ("n1", "n2", "n3"), away, WINDOW) is None
 
 
 def test_nobody_leaves_before_the_window_and_who_is_back_enters() -> None:
     assert next_voters(FIVE, cib_with(None), ("n1", "n2", "n3"), {"n4": WINDOW - 1, "n5": 0}, WINDOW) is None
-    small = Voters(number=2, names=("n1", "n2", "n3"))
+    small = Voters(version=2, names=("n1", "n2", "n3"))
     back = next_voters(FIVE, cib_with(small), ("n1", "n2", "n3", "n5"), {"n4": WINDOW}, WINDOW)
-    assert back == Voters(number=3, names=("n1", "n2", "n3", "n5"), former=("n1", "n2", "n3"))
+    assert back == Voters(version=3, names=("n1", "n2", "n3", "n5"), former=("n1", "n2", "n3"))
 
 
 def steps(keep: tuple[str, ...], before: tuple[str, ...], number: int) -> list[Voters]:
-    return [Voters(number=number, names=keep, former=before), Voters(number=number + 1, names=keep)]
+    return [Voters(version=number, names=keep, former=before), Voters(version=number + 1, names=keep)]
 
 
 SPLITS = [
@@ -122,35 +135,35 @@ def test_the_fast_count_is_the_real_one() -> None:
 @pytest.mark.parametrize(
     "operation",
     [
-        Operation(kind="delete", xpath=f"//cluster_property_set[@id='{SET}']"),
+        Operation(kind="delete", xpath=f"//cluster_property_set[@id='{ELECTORATE_SET_ID}']"),
         Operation(kind="replace", section="crm_config", xml=b"<crm_config/>"),
         Operation(
             kind="modify",
             section="crm_config",
-            xml=f'<crm_config><cluster_property_set id="{SET}"><nvpair id="{SET}-voters" name="{SET}" value="9 n5"/>'
+            xml=f'<crm_config><cluster_property_set id="{ELECTORATE_SET_ID}"><nvpair id="{ELECTORATE_SET_ID}-voters" name="{ELECTORATE_SET_ID}" value="9 n5"/>'
             "</cluster_property_set></crm_config>".encode(),
         ),
         Operation(  # a pair of that name elsewhere
             kind="modify",
             section="crm_config",
-            xml=f'<crm_config><cluster_property_set id="cib-bootstrap-options"><nvpair id="b-q" name="{SET}"/>'
+            xml=f'<crm_config><cluster_property_set id="cib-bootstrap-options"><nvpair id="b-q" name="{ELECTORATE_SET_ID}"/>'
             "</cluster_property_set></crm_config>".encode(),
         ),
         Operation(  # a rule that would make the set one of those that do not always count
             kind="modify",
             section="crm_config",
-            xml=f'<crm_config><cluster_property_set id="{SET}"><rule id="r" boolean-op="and"><expression id="e" '
+            xml=f'<crm_config><cluster_property_set id="{ELECTORATE_SET_ID}"><rule id="r" boolean-op="and"><expression id="e" '
             'attribute="x" operation="defined"/></rule></cluster_property_set></crm_config>'.encode(),
         ),
     ],
 )
 def test_other_changes_leave_the_electorate_as_it_is(operation: Operation) -> None:
-    voters = Voters(number=2, names=("n1", "n2", "n3"))
+    voters = Voters(version=2, names=("n1", "n2", "n3"))
     cib = cib_with(voters)
     assert apply_guarded(cib, operation).rc == 0
-    assert parse(text_in(cib)) == voters
+    assert parse_voters(voters_text(cib)) == voters
 
 
 def test_without_last_man_standing_the_configuration_says_nothing_about_who_votes() -> None:
     plain = Electorate(votes=dict.fromkeys(NAMES, 1))
-    assert current_electorate(plain, cib_with(Voters(number=2, names=("n1",)))) is plain
+    assert current_electorate(plain, cib_with(Voters(version=2, names=("n1",)))) is plain

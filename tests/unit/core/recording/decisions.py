@@ -15,7 +15,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.recording import moments
-from quorate.core.recording.restoring import restore
+from quorate.core.recording.restoring import restore_manager
 from quorate.model.engine import group
 
 # From runs of that release's simulator, by the name of a wait: a checkpoint in the midst of it, and the next 100 to 120 events.
@@ -34,14 +34,14 @@ def format_decision(effect: fx.Effect) -> str:
         case fx.RunFenceAgent():
             return f"fence-agent {effect.device} {effect.action} {effect.parameters.get('port', '')}"
         case fx.StopNode():
-            return f"stop-node {effect.how}"
+            return f"stop-node {effect.mode}"
         case fx.AskArbiter():
             return f"arbiter {effect.question.arbiter} {effect.question.operation.value}"
-        case fx.ToEngine(request=group.Submit(payload=payload)):
+        case fx.ToEngine(request=group.SubmitRequest(payload=payload)):
             return f"submit {msgspec.msgpack.decode(payload)[1]['type']}"
         case fx.ToEngine():
             return f"engine {type(effect.request).__name__}"
-        case fx.RunScheduler() | fx.KillAgent() | fx.RunAlert() | fx.SwitchEngine() | fx.Answer():
+        case fx.RunScheduler() | fx.KillAgent() | fx.RunAlert() | fx.SwitchEngine() | fx.AnswerClient():
             return type(effect).__name__
     return ""
 
@@ -49,8 +49,10 @@ def format_decision(effect: fx.Effect) -> str:
 def play(wait: str) -> list[list[str]]:
     """Return the decisions for each event after the checkpoint."""
     checkpoint, events = IN_WAITS[wait]
-    manager = restore(checkpoint)
-    handled = (manager.handle(moments.event_of(recorded), recorded.at) for recorded in moments.decode(events))
+    manager = restore_manager(checkpoint)
+    handled = (
+        manager.handle(moments.unpack_event(recorded), recorded.at) for recorded in moments.decode_events(events)
+    )
     return [[decision for decision in map(format_decision, effects) if decision] for effects in handled]
 
 

@@ -6,8 +6,8 @@ from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.model.entries import Position
 
-STARTED = ev.Started(
-    boot_id="b", incarnation=1, stored=ev.StoredState(promised=0, position=Position(0, 0), cib=None), wall=5
+STARTED = ev.ManagerStarted(
+    boot_id="b", incarnation=1, stored=ev.StoredState(promised_epoch=0, position=Position(0, 0), cib=None), wall_time=5
 )
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from quorate.core.recording import checkpoint, migrations, tags
 from quorate.core.recording.reading import CheckpointError
-from quorate.core.recording.restoring import restore
+from quorate.core.recording.restoring import restore_manager
 
 from .tags_helpers import STARTED, new_manager
 
@@ -53,14 +53,14 @@ def record(monkeypatch: pytest.MonkeyPatch, value: object) -> bytes:
 @pytest.fixture
 def retired(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     monkeypatch.setitem(tags.CLASSES, "changing", Before)
-    migrations.RETIRED.update(added := {"obsolete", "obsolete-value", "obsolete.callback"})
+    migrations.RETIRED_TAGS.update(added := {"obsolete", "obsolete-value", "obsolete.callback"})
     yield
-    migrations.RETIRED.difference_update(added)
+    migrations.RETIRED_TAGS.difference_update(added)
 
 
 def test_an_unknown_tag_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(CheckpointError, match="it names obsolete,"):
-        restore(record(monkeypatch, Obsolete()))
+        restore_manager(record(monkeypatch, Obsolete()))
 
 
 @pytest.mark.usefixtures("retired")
@@ -68,14 +68,14 @@ def test_an_unknown_tag_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     "value", [Obsolete(), ObsoleteValue(), Obsolete().callback, (1, (ObsoleteValue(),)), Before(Obsolete())]
 )
 def test_an_attribute_with_a_retired_value_is_dropped(monkeypatch: pytest.MonkeyPatch, value: object) -> None:
-    assert not hasattr(restore(record(monkeypatch, value)), "held")
+    assert not hasattr(restore_manager(record(monkeypatch, value)), "held")
 
 
 @pytest.mark.usefixtures("retired")
 def test_a_retired_value_is_left_out_of_containers_and_optional_fields(monkeypatch: pytest.MonkeyPatch) -> None:
     gone = ObsoleteValue()
     held = [gone, deque([1, gone]), {1, gone}, frozenset({1, gone}), {"a": gone, gone: 2, "b": 1}, Before(1, gone)]
-    assert restore(record(monkeypatch, held)).held == [deque([1]), {1}, frozenset({1}), {"b": 1}, Before(1)]
+    assert restore_manager(record(monkeypatch, held)).held == [deque([1]), {1}, frozenset({1}), {"b": 1}, Before(1)]
 
 
 def test_fields_may_be_reordered_renamed_added_and_removed(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -83,33 +83,35 @@ def test_fields_may_be_reordered_renamed_added_and_removed(monkeypatch: pytest.M
     monkeypatch.setitem(tags.CLASSES, "changing", After)
     monkeypatch.setitem(tags.CLASS_TAGS, After, "changing")
     with pytest.raises(CheckpointError):
-        restore(data)
-    monkeypatch.setitem(migrations.RENAMED, "changing", {"second": "renamed"})
-    assert restore(data).held == After(renamed=2, first=1)
-    monkeypatch.setitem(migrations.REMOVED, "changing", ("first",))
-    assert restore(data).held == After(renamed=2)
+        restore_manager(data)
+    monkeypatch.setitem(migrations.RENAMED_ATTRIBUTES, "changing", {"second": "renamed"})
+    assert restore_manager(data).held == After(renamed=2, first=1)
+    monkeypatch.setitem(migrations.REMOVED_ATTRIBUTES, "changing", ("first",))
+    assert restore_manager(data).held == After(renamed=2)
 
 
 def test_a_removed_attribute_is_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(migrations.REMOVED, "manager", ("held",))
-    assert not hasattr(restore(record(monkeypatch, 1)), "held")
+    monkeypatch.setitem(migrations.REMOVED_ATTRIBUTES, "manager", ("held",))
+    assert not hasattr(restore_manager(record(monkeypatch, 1)), "held")
 
 
 def test_an_added_attribute_is_computed_only_if_it_is_missing(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(
-        migrations.ADDED, "effective-token", {"token_ms": lambda _, manager: manager.configuration.token_ms + 1}
+        migrations.ADDED_ATTRIBUTES,
+        "effective-token",
+        {"token_ms": lambda _, manager: manager.configuration.token_ms + 1},
     )
     manager = new_manager()
     token_ms = manager.effective_token.token_ms
-    assert restore(checkpoint.take_checkpoint(manager)).effective_token.token_ms == token_ms
+    assert restore_manager(checkpoint.take_checkpoint(manager)).effective_token.token_ms == token_ms
     del manager.effective_token.token_ms
-    assert restore(checkpoint.take_checkpoint(manager)).effective_token.token_ms == token_ms + 1
+    assert restore_manager(checkpoint.take_checkpoint(manager)).effective_token.token_ms == token_ms + 1
 
 
 def test_the_replica_gets_the_attributes_that_it_lacks() -> None:
     manager = new_manager()
     manager.handle(STARTED, 1)
-    del manager.replication.seen_all, manager.replication.is_serving
-    restored = restore(checkpoint.take_checkpoint(manager))
-    assert restored.replication.seen_all is False
-    assert restored.replication.is_serving.__self__ is restored
+    del manager.replication.has_seen_all_nodes, manager.replication.is_running_services
+    restored = restore_manager(checkpoint.take_checkpoint(manager))
+    assert restored.replication.has_seen_all_nodes is False
+    assert restored.replication.is_running_services.__self__ is restored

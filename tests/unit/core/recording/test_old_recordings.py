@@ -9,14 +9,14 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
-from quorate.analysis.replay.player import Player
+from quorate.analysis.replay.player import SegmentPlayer
 from quorate.analysis.replay.sources import RecordingSegment
 from quorate.cli import replay
 from quorate.core.manager import Manager
 from quorate.core.recording import checkpoint, migrations, moments
 from quorate.core.recording.masked import mask_recording
 from quorate.core.recording.reading import PickleReader
-from quorate.core.recording.restoring import restore
+from quorate.core.recording.restoring import restore_manager
 from quorate.model.entries import Position
 from quorate.model.state.recording import FrameEncoder, decode_recording
 from quorate.tools.failure import Exit
@@ -43,15 +43,15 @@ CASES = {
 LOCK = CASES["8512d10f-lock-watchdog"].data
 
 
-def new_player(data: bytes) -> Player:
-    return Player(RecordingSegment("00000001.rec", data, decode_recording(data)[0]))
+def new_player(data: bytes) -> SegmentPlayer:
+    return SegmentPlayer(RecordingSegment("00000001.rec", data, decode_recording(data)[0]))
 
 
 @pytest.mark.parametrize("name", CASES)
 def test_a_recording_leads_to_the_state_that_its_release_had(name: str) -> None:
     case = CASES[name]
     player = new_player(case.data)
-    steps = list(player.steps())
+    steps = list(player.replay_events())
     assert player.problem == "" and len(steps) > 20
     assert player.manager.state.position == Position(*case.position)
     assert player.manager.situation.view.members == case.members
@@ -104,33 +104,33 @@ def test_an_old_checkpoint_can_be_written_again() -> None:
     """A report does this when it takes the secrets out."""
     opening, frames = decode_recording(LOCK)
     assert (
-        restore(checkpoint.take_checkpoint(restore(opening.checkpoint))).state.position
-        == restore(opening.checkpoint).state.position
+        restore_manager(checkpoint.take_checkpoint(restore_manager(opening.checkpoint))).state.position
+        == restore_manager(opening.checkpoint).state.position
     )
-    assert mask_recording(opening.checkpoint, moments.decode(next(frames)), PlaceholderMasker()) is None
+    assert mask_recording(opening.checkpoint, moments.decode_events(next(frames)), PlaceholderMasker()) is None
 
 
 def test_a_retired_event_is_skipped_and_is_not_passed_on_in_a_report(monkeypatch: pytest.MonkeyPatch) -> None:
     opening, frames = decode_recording(LOCK)
     events, writer = next(frames), FrameEncoder()
-    obsolete = msgspec.msgpack.encode([(opening.at, "ObsoleteEvent", {}, 0)])
-    data = writer.begin(opening) + writer.encode_frame(obsolete) + writer.encode_frame(events)
+    obsolete = msgspec.msgpack.encode([(opening.boottime_ns, "ObsoleteEvent", {}, 0)])
+    data = writer.encode_header(opening) + writer.encode_frame(obsolete) + writer.encode_frame(events)
     player = new_player(data)
-    assert list(player.steps()) == [] and "ObsoleteEvent" in player.problem
+    assert list(player.replay_events()) == [] and "ObsoleteEvent" in player.problem
 
-    monkeypatch.setattr(moments, "RETIRED", {*migrations.RETIRED, "obsolete-event"})
+    monkeypatch.setattr(moments, "RETIRED_TAGS", {*migrations.RETIRED_TAGS, "obsolete-event"})
     player = new_player(data)
-    assert len(list(player.steps())) == len(list(new_player(LOCK).steps()))
-    assert player.problem == "" and player.differing_count > 0
+    assert len(list(player.replay_events())) == len(list(new_player(LOCK).replay_events()))
+    assert player.problem == "" and player.differing_event_count > 0
     _, passed_on = mask_recording(
-        opening.checkpoint, moments.decode(obsolete) + moments.decode(events), PlaceholderMasker()
+        opening.checkpoint, moments.decode_events(obsolete) + moments.decode_events(events), PlaceholderMasker()
     )
     assert "ObsoleteEvent" not in {event.kind for event in passed_on}
 
 
 def test_replay_fails_only_if_no_recording_can_be_played(tmp_path: Path) -> None:
     damaged = msgspec.structs.replace(decode_recording(LOCK)[0], node="n9", checkpoint=b"damaged")
-    (tmp_path / "00000001.rec").write_bytes(FrameEncoder().begin(damaged))
+    (tmp_path / "00000001.rec").write_bytes(FrameEncoder().encode_header(damaged))
     result = CliRunner().invoke(replay.replay, [str(tmp_path)])
     assert result.exit_code == Exit.DATAERR and "cannot be replayed" in result.output
     (tmp_path / "00000002.rec").write_bytes(LOCK)

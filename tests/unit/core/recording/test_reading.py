@@ -12,19 +12,19 @@ import pytest
 
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
-from quorate.core.manager.effective_token import EffectiveToken
+from quorate.core.manager.effective_token import EffectiveTokenTimeout
 from quorate.core.manager.restart_facts import RestartFacts
 from quorate.core.quorum.conditions import Presence
 from quorate.core.recording import checkpoint
 from quorate.core.recording.reading import CheckpointError, PickleReader
-from quorate.core.recording.restoring import restore
+from quorate.core.recording.restoring import restore_manager
 from quorate.model.entries import FenceResult, Position
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
 NODES = (("n1", 1, 1), ("n2", 2, 1))
-STARTED = ev.Started(
-    boot_id="b", incarnation=1, stored=ev.StoredState(promised=0, position=Position(0, 0), cib=None), wall=5
+STARTED = ev.ManagerStarted(
+    boot_id="b", incarnation=1, stored=ev.StoredState(promised_epoch=0, position=Position(0, 0), cib=None), wall_time=5
 )
 
 
@@ -48,18 +48,18 @@ def read(value: object) -> object:
 
 def test_a_manager_comes_back_with_its_configuration_and_its_wires():
     first = manager()
-    again = restore(checkpoint.take_checkpoint(first))
+    again = restore_manager(checkpoint.take_checkpoint(first))
     assert again.configuration == first.configuration
     assert again.state.cib.serialize() == first.state.cib.serialize()
     assert again.state.cib.configuration_changes == first.state.cib.configuration_changes
-    assert again.executor._stop_ms.__self__ is again  # type: ignore[attr-defined]
+    assert again.executor._stop_timeout_ms.__self__ is again  # type: ignore[attr-defined]
 
 
 def test_so_does_one_that_has_started():
     """Then its log asks it, too."""
     first = manager()
     first.handle(STARTED, 1)
-    again = restore(checkpoint.take_checkpoint(first))
+    again = restore_manager(checkpoint.take_checkpoint(first))
     assert again._cluster.log.active_resources.__self__ is again  # type: ignore[attr-defined]
 
 
@@ -68,7 +68,7 @@ def test_what_an_earlier_release_did_not_have_is_added(name: str):
     """Any attribute, with all that is behind it; a new part works with the restored ones."""
     first = manager()
     delattr(first, name)
-    again = restore(checkpoint.take_checkpoint(first))
+    again = restore_manager(checkpoint.take_checkpoint(first))
     again.handle(STARTED, 1)
     part = getattr(again, name)
     assert getattr(part, "_cluster", again._cluster) is again._cluster
@@ -116,13 +116,13 @@ def test_plain_values_come_back():
     [
         Call(os.system, "true"),
         Call(eval, "1"),
-        Call(getattr, EffectiveToken(1), "pass_time"),
+        Call(getattr, EffectiveTokenTimeout(1), "pass_time"),
         Call(open, "/dev/null"),
         Call(type, "x", (), {}),
         Call(__import__, "os"),
         Call(RestartFacts.load, 1),
         os.path.join,
-        EffectiveToken(1).advance_time,
+        EffectiveTokenTimeout(1).advance_time,
         ValueError("x"),
         msgspec.msgpack.Encoder,
         Call(Presence, "Made", "up"),
@@ -135,29 +135,31 @@ def test_no_function_can_be_named_or_called(value: object):
 
 def test_no_class_is_changed():
     """A pickle may give any object a state, a class too."""
-    before = EffectiveToken.advance_time
-    named = pickle.dumps(EffectiveToken, 5)[2:-1].partition(b"\x8c")[2]
+    before = EffectiveTokenTimeout.advance_time
+    named = pickle.dumps(EffectiveTokenTimeout, 5)[2:-1].partition(b"\x8c")[2]
     attack = b"\x80\x05\x8c" + named + b"N}\x8c\x0cadvance_timeK\x01s\x86b."
-    assert pickle.loads(attack) is EffectiveToken and EffectiveToken.advance_time == 1  # so it would be
-    EffectiveToken.advance_time = before  # type: ignore[method-assign]
+    assert pickle.loads(attack) is EffectiveTokenTimeout and EffectiveTokenTimeout.advance_time == 1  # so it would be
+    EffectiveTokenTimeout.advance_time = before  # type: ignore[method-assign]
     with pytest.raises(CheckpointError):
         PickleReader(attack, {}).read()
-    assert EffectiveToken.advance_time is before
+    assert EffectiveTokenTimeout.advance_time is before
 
 
 @pytest.mark.parametrize("length", [0, 1, 50, 2_000, -1])
 def test_a_truncated_one_is_refused(length: int):
     with pytest.raises(CheckpointError):
-        restore(checkpoint.take_checkpoint(manager())[:length])
+        restore_manager(checkpoint.take_checkpoint(manager())[:length])
 
 
 def test_what_is_no_manager_is_refused():
     with pytest.raises(CheckpointError) as refused:
-        restore(msgspec.msgpack.encode((pickle.dumps([1], 5), ())))
+        restore_manager(msgspec.msgpack.encode((pickle.dumps([1], 5), ())))
     assert refused.value.said == say("recordings.no-manager", kind="list")
 
 
 def test_a_method_needs_its_owner():
     with pytest.raises(CheckpointError) as refused:
-        restore(msgspec.msgpack.encode((pickle.dumps(Call(checkpoint.BoundMethod, "Manager._serves", 3), 5), ())))
+        restore_manager(
+            msgspec.msgpack.encode((pickle.dumps(Call(checkpoint.BoundMethod, "Manager._serves", 3), 5), ()))
+        )
     assert refused.value.said == say("recordings.method", name="Manager._serves")

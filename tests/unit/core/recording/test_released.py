@@ -11,7 +11,7 @@ import pytest
 
 from quorate.core.manager import Manager
 from quorate.core.manager.router import PARTS
-from quorate.core.recording.restoring import restore
+from quorate.core.recording.restoring import restore_manager
 from quorate.model.arbiters import Verdict
 
 from .decisions import IN_WAITS, play
@@ -39,10 +39,10 @@ CHANGED = {
 
 
 def test_a_released_manager_with_an_arbiter_is_built_again_and_goes_on() -> None:
-    arbitration = restore(gzip.decompress(WITH_ARBITER.read_bytes())).arbitration_inputs.arbitration
+    arbitration = restore_manager(gzip.decompress(WITH_ARBITER.read_bytes())).arbitration_inputs.arbitration
     (line,) = arbitration.states
-    assert line.last is not None and line.last.verdict is Verdict.GRANTED
-    assert arbitration.on_timer(line.next_at + 1)
+    assert line.last_answer is not None and line.last_answer.verdict is Verdict.GRANTED
+    assert arbitration.on_timer(line.next_request_at + 1)
 
 
 @pytest.mark.parametrize("wait", IN_WAITS)
@@ -59,7 +59,7 @@ def test_a_released_manager_goes_on_from_the_midst_of_a_wait_with_equal_decision
 
 def test_no_attribute_of_a_released_manager_is_left_under_a_former_name() -> None:
     """Else the present attribute would begin empty, and the part would have forgotten what it knew."""
-    restored = restore(IN_WAITS["lapse"][0])
+    restored = restore_manager(IN_WAITS["lapse"][0])
 
     def compare(old: object, new: object) -> None:
         assert vars(old).keys() == vars(new).keys(), type(new).__name__

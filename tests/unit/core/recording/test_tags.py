@@ -14,7 +14,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.recording import checkpoint, format_1, migrations, moments, tags
-from quorate.core.recording.restoring import restore
+from quorate.core.recording.restoring import restore_manager
 from quorate.model.reports import ExitCode
 from quorate.model.settings import Settings
 
@@ -37,7 +37,10 @@ def test_no_tag_is_used_twice() -> None:
     """A dict would keep the last of two equal keys silently, so the source is read."""
     tables = [node for node in ast.walk(ast.parse(inspect.getsource(tags))) if isinstance(node, ast.Dict)]
     uses = Counter(
-        [*(key.value for table in tables for key in table.keys if isinstance(key, ast.Constant)), *migrations.RETIRED]
+        [
+            *(key.value for table in tables for key in table.keys if isinstance(key, ast.Constant)),
+            *migrations.RETIRED_TAGS,
+        ]
     )
     assert uses.keys() >= tags.CLASSES.keys() | tags.METHODS.keys()
     assert [tag for tag, count in uses.items() if count > 1] == []
@@ -58,17 +61,21 @@ def test_every_released_tag_is_in_use_or_retired() -> None:
     released = {tag for module in format_1.CLASS_TAGS.values() for tag in module.values()} | set(
         format_1.METHOD_TAGS.values()
     )
-    assert released - tags.CLASSES.keys() - tags.METHODS.keys() - migrations.RETIRED == set()
+    assert released - tags.CLASSES.keys() - tags.METHODS.keys() - migrations.RETIRED_TAGS == set()
 
 
 def test_every_released_field_exists_or_is_migrated() -> None:
-    for tag in format_1.FIELDS.keys() - migrations.RETIRED:
+    for tag in format_1.FIELDS.keys() - migrations.RETIRED_TAGS:
         fields = migrations.migrate_names(tag, dict.fromkeys(format_1.FIELDS[tag]))
         assert fields.keys() <= set(tags.CLASSES[tag].__struct_encode_fields__), tag
 
 
 def test_migrations_name_classes_that_exist() -> None:
-    assert {*migrations.ADDED, *migrations.REMOVED, *migrations.RENAMED} <= tags.CLASSES.keys()
+    assert {
+        *migrations.ADDED_ATTRIBUTES,
+        *migrations.REMOVED_ATTRIBUTES,
+        *migrations.RENAMED_ATTRIBUTES,
+    } <= tags.CLASSES.keys()
 
 
 def test_a_checkpoint_names_no_module_of_quorate() -> None:
@@ -83,12 +90,15 @@ def test_a_checkpoint_names_no_module_of_quorate() -> None:
 def test_a_recording_is_replayed_exactly_after_all_classes_are_renamed() -> None:
     manager = new_manager()
     start = checkpoint.take_checkpoint(manager)
-    (recorded,) = moments.decode(moments.encode([(1, STARTED, manager.handle(STARTED, 1))]))
+    (recorded,) = moments.decode_events(moments.encode_events([(1, STARTED, manager.handle(STARTED, 1))]))
     names = {cls: cls.__name__ for cls in tags.CLASSES.values()}
     try:
         for number, cls in enumerate(names):
             cls.__name__ = cls.__qualname__ = f"Renamed{number}"
-        assert moments.digest(restore(start).handle(moments.event_of(recorded), 1)) == recorded.effects
+        assert (
+            moments.digest_effects(restore_manager(start).handle(moments.unpack_event(recorded), 1))
+            == recorded.effects_digest
+        )
         assert pickle_of(checkpoint.take_checkpoint(new_manager())) == pickle_of(start)
     finally:
         for cls, name in names.items():

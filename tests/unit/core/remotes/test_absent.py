@@ -7,9 +7,9 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import ClusterMoment
+from quorate.core.parts import ClusterEventContext
 from quorate.core.remotes import OfflineRemotePoller
-from quorate.core.remotes.offline import BACKOFF_NS_MIN, DC_POLL_NS, NON_DC_POLL_NS, TIMER, offline_remotes
+from quorate.core.remotes.offline import BACKOFF_NS_MIN, DC_POLL_NS, NON_DC_POLL_NS, POLL_TIMER, offline_remotes
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
@@ -68,7 +68,8 @@ def with_connection(*histories: str, wish: str = "", resources: str = CONNECTION
 )
 def test_a_remote_node_is_called_only_while_it_is_away(document: Cib, found: tuple[bool, bool] | None) -> None:
     assert [
-        (each.name, each.address, each.port, each.has_left, each.has_failed) for each in offline_remotes(document)
+        (each.name, each.address, each.port, each.has_requested_shutdown, each.has_start_failed)
+        for each in offline_remotes(document)
     ] == ([("far", "10.0.0.9", remote.PORT, *found)] if found else [])
 
 
@@ -90,7 +91,7 @@ class AbsentRig(Rig):
         self.does(msgspec.structs.replace(situation(), dc=dc))
 
     def handle(self, event: ev.Event) -> list[fx.Effect]:
-        return self.absent.handle(event, ClusterMoment(self.now, 0, ReplicatedState(cib=self.cib), str))
+        return self.absent.handle(event, ClusterEventContext(self.now, 0, ReplicatedState(cib=self.cib), str))
 
     def does(self, event: ev.Event) -> list[fx.Effect]:
         """The effects of an event, without the timer."""
@@ -98,8 +99,8 @@ class AbsentRig(Rig):
 
     def calls(self) -> list[fx.CallRemote]:
         """At the next time that its timer tells."""
-        self.now = self.timers[TIMER]
-        return all_of(self.give(ev.TimerFired(name=TIMER)), fx.CallRemote)
+        self.now = self.timers[POLL_TIMER]
+        return all_of(self.give(ev.TimerFired(name=POLL_TIMER)), fx.CallRemote)
 
     def answers(self, call: fx.CallRemote) -> list[fx.Effect]:
         return self.does(ev.RemoteHeard(node="far", call=call.call, message=self.near.far.node.greeting))
@@ -117,7 +118,7 @@ def test_what_kept_it_away_is_forgotten_when_it_answers() -> None:
     assert (call.address, node.now) == ("10.0.0.9", SECOND + DC_POLL_NS)
     assert node.does(ev.RemoteLost(node="far", call=call.call, cause="no answer")) == []
     (call,) = node.calls()
-    logged = [effect.entry for effect in node.answers(call) if isinstance(effect, fx.Log)]
+    logged = [effect.entry for effect in node.answers(call) if isinstance(effect, fx.SubmitEntry)]
     assert [type(entry) for entry in logged] == [entries.HistoryCleared, entries.AttributeUpdate]
     node.cib = with_connection(UP)
     assert node.calls() == []
@@ -136,8 +137,8 @@ def test_one_that_answers_and_cannot_be_connected_is_called_less_and_less() -> N
 
 def test_others_than_the_dc_call_too_and_who_may_start_nothing_does_not() -> None:
     node = AbsentRig(dc="n2")
-    assert node.timers[TIMER] == SECOND + NON_DC_POLL_NS
-    none = msgspec.structs.replace(situation().rights, take_over=False)
+    assert node.timers[POLL_TIMER] == SECOND + NON_DC_POLL_NS
+    none = msgspec.structs.replace(situation().rights, may_take_over=False)
     node.does(situation(none))
     assert node.calls() == []
 

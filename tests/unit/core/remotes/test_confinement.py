@@ -10,13 +10,13 @@ import pytest
 from quorate.core import events as ev
 from quorate.core.remotes import rights
 from quorate.core.replication import guard
-from quorate.core.replication.apply import Rules, apply_entry
+from quorate.core.replication.apply import ApplyContext, apply_entry
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.update_marks import property_set_xml
 from quorate.model.messages import protocol, remote
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.update import RESULT_ATTRIBUTE, Updates, parse_order_result
 from tests.unit.core.manager.requests_helpers import change
 from tests.unit.core.manager.rig import ManagerRig
@@ -25,7 +25,7 @@ from tests.unit.core.remotes.rights_helpers import ask, attribute, node, on_node
 __all__ = ["node"]
 
 NESTED = '{"x":' + "[" * 3000
-EARLIER = Rules(feature_set="3.16.1", lineage_reached=True, version=9)
+EARLIER = ApplyContext(feature_set="3.16.1", can_commit_configuration=True, version=9)
 
 
 def set_on_member(
@@ -120,7 +120,7 @@ NEEDED_IDS = (
 )
 
 
-@pytest.mark.parametrize("taken", [*sorted(guard.INTERNAL_SETS), *NEEDED_IDS])
+@pytest.mark.parametrize("taken", [*sorted(guard.INTERNAL_SET_IDS), *NEEDED_IDS])
 def test_it_takes_no_id_that_the_cluster_needs(node: ManagerRig, taken: str) -> None:
     xml = on_node("far", "colour", 'uname="far" type="remote"')
     for usual in (b'"nodes-far"', b'"nodes-far-colour"'):
@@ -158,7 +158,7 @@ def test_it_reports_no_result_of_a_connection(node: ManagerRig) -> None:
 def test_nested_json_in_its_attributes_counts_as_no_value(node: ManagerRig) -> None:
     for name in (RESULT_ATTRIBUTE, "#left-running"):
         assert ask(node, protocol.AttributeSet(serial=1, request=name, node="far", name=name, value=NESTED)).rc == 0
-    node.give(ev.WallClock(wall=2_000_000_000))
+    node.give(ev.WallClock(wall_time=2_000_000_000))
     assert isinstance(node.ask(protocol.StatusQuery(serial=1)), protocol.StatusReply)
     assert parse_order_result(NESTED) is None
 
@@ -167,11 +167,11 @@ def test_its_update_result_fits_into_the_configuration() -> None:
     survey = {"manager": "m" * 9000, "kept_back": ["k" * 200] * 900}
     word = parse_order_result(json.dumps({"boot_id": "b", "problem": "\uffff\x00" * 900, "survey": survey}))
     assert word is not None and len(word.text) < 64 * 1024
-    assert property_set_xml(Updates(request=word.problem))
+    assert property_set_xml(Updates(request_id=word.problem))
 
 
 def test_a_message_that_is_too_deep_to_pass_on_is_refused() -> None:
-    said: Said = "why"
+    said: LocalizedText = "why"
     for _ in range(100):
         said = say("flaws.and-remedy", problem=said, remedy="")
     message = remote.ActionOutcome(entry=msgspec.structs.replace(result("db", "stop", "far"), said=said))

@@ -51,7 +51,7 @@ def test_a_failure_with_an_event_is_logged_once(host_knows_events: bool, monkeyp
     near.ask("monitor", "2:1:0:u", 60_000)
     far.exits()
     near.now = far.now = far.now + 10 * SECOND
-    far.do(far.node.handle(ev.ServiceStopHint(about="service", name="web", has_crashed=True), far.now))
+    far.do(far.node.handle(ev.ServiceStopHint(subject_kind="service", name="web", has_crashed=True), far.now))
     for _ in range(100):
         far.fire_next_timer()
         if far.agents:

@@ -116,7 +116,7 @@ def test_passwords_of_what_it_never_runs_are_not_shown(node: ManagerRig) -> None
 def test_a_trusted_one_may_change_all(node: ManagerRig, at: str, resource: str) -> None:  # noqa: F811
     refused = ask(node, change(2, NEW, section="resources"), at)
     assert f"attribute of {resource}" in refused.message
-    trusted = f'<resources><primitive id="{resource}"><meta_attributes id="t">{pair("t", rights.TRUSTED, "true")}'
+    trusted = f'<resources><primitive id="{resource}"><meta_attributes id="t">{pair("t", rights.TRUSTED_META_ATTRIBUTE, "true")}'
     assert (
         node.ask(change(3, f"{trusted}</meta_attributes></primitive></resources>".encode(), section="resources")).rc
         == 0
@@ -126,9 +126,7 @@ def test_a_trusted_one_may_change_all(node: ManagerRig, at: str, resource: str) 
 
 
 def test_all_are_trusted_by_the_defaults_of_resources(node: ManagerRig) -> None:  # noqa: F811
-    defaults = (
-        f'<rsc_defaults><meta_attributes id="t">{pair("t", rights.TRUSTED, "yes")}</meta_attributes></rsc_defaults>'
-    )
+    defaults = f'<rsc_defaults><meta_attributes id="t">{pair("t", rights.TRUSTED_META_ATTRIBUTE, "yes")}</meta_attributes></rsc_defaults>'
     assert node.ask(change(3, defaults.encode(), section="rsc_defaults")).rc == 0
     assert ask(node, change(4, NEW, section="resources"), "inside").rc == 0
 

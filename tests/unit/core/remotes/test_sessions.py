@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from quorate.core import events as ev
-from quorate.core.parts import Moment
-from quorate.core.remotes.hosts import RECONNECT_GRACE_NS, RESULTS_MAX
+from quorate.core.parts import EventContext
+from quorate.core.remotes.hosts import PENDING_RESULTS_MAX, RECONNECT_GRACE_NS
 from quorate.model.cib.status import ERROR, NOT_CONNECTED, RC_REFUSED
 from quorate.model.entries import ActionResult, AttributeUpdate
 from quorate.model.ids import SECOND
@@ -45,17 +45,17 @@ def test_one_that_says_more_than_the_log_takes_is_called_anew() -> None:
     far.exits()
     (said,) = [entry for entry in near.log if isinstance(entry, ActionResult)]
     codes = []
-    for number in range(RESULTS_MAX + 1):  # none of them is applied
+    for number in range(PENDING_RESULTS_MAX + 1):  # none of them is applied
         message = remote.ActionOutcome(entry=msgspec.structs.replace(said, execution_ms=number + 10))
         heard = ev.RemoteHeard(node="far", call=near.call, message=message)
-        codes.append([type(out).__name__ for out in near.hosts.handle(heard, Moment(near.now))])
-    assert codes[:-1] == [["Log"]] * RESULTS_MAX and "HangUp" in codes[-1] and "CallRemote" in codes[-1]
+        codes.append([type(out).__name__ for out in near.hosts.handle(heard, EventContext(near.now))])
+    assert codes[:-1] == [["Log"]] * PENDING_RESULTS_MAX and "HangUp" in codes[-1] and "CallRemote" in codes[-1]
 
 
 def test_its_wish_to_be_emptied_is_logged_once_a_second() -> None:
     near, _ = connected()
     for _ in range(5):
-        near.hear(remote.Leaving())
+        near.hear(remote.RemoteShutdownRequest())
     assert len([entry for entry in near.log if isinstance(entry, AttributeUpdate)]) == 1
 
 
@@ -195,7 +195,11 @@ def test_a_former_host_that_comes_back_does_not_take_it_away() -> None:
 def test_nothing_begins_there_without_the_right_to_it() -> None:
     near, far = connected()
     near.give(
-        situation(msgspec.structs.replace(ALL, take_over=False, keep=False, why=(("take-over", "unsettled:n2"),)))
+        situation(
+            msgspec.structs.replace(
+                ALL, may_take_over=False, may_keep_services=False, denial_reasons=(("take-over", "unsettled:n2"),)
+            )
+        )
     )
     near.ask("start", "1:1:0:u")
     assert far.begun == [] and near.results() == [("web", "start", RC_REFUSED, 4)]
@@ -215,14 +219,14 @@ def test_a_restarted_manager_finds_its_remote_node() -> None:
     near.ask("start", "1:1:0:u")
     far.exits()
     again = Near(far)
-    request = msgspec.structs.replace(near.hosts._remotes["far"].request, operation="start")
+    request = msgspec.structs.replace(near.hosts._connections["far"].request, operation="start")
     again.do(again.hosts.restore_connections([request], again.now))
     assert far.near is again and again.results() == [("far", "monitor", 0, 0)]
 
 
 def test_who_is_told_to_stop_asks_to_be_emptied_first() -> None:
     near, far = connected()
-    far.do(far.node.leave())
+    far.do(far.node.request_shutdown())
     wish = near.log[-1]
     assert isinstance(wish, AttributeUpdate) and (wish.node, wish.name) == ("far", "shutdown")
     assert near.connection("stop", "x") is not None and far.near is None
@@ -231,17 +235,17 @@ def test_who_is_told_to_stop_asks_to_be_emptied_first() -> None:
 def test_a_restarted_manager_waits_until_it_knows_the_cluster() -> None:
     near, far = connected()
     again = Near(far, epoch=0)
-    again.do(again.hosts.restore_connections([near.hosts._remotes["far"].request], again.now))
+    again.do(again.hosts.restore_connections([near.hosts._connections["far"].request], again.now))
     again.passes(PATIENCE_S + 5)
     assert far.near is near and again.said == []
     again.epoch = 7
-    again.give(situation(msgspec.structs.replace(ALL, write=False)))
+    again.give(situation(msgspec.structs.replace(ALL, may_write=False)))
     assert far.near is again
 
 
 def test_the_wish_to_be_emptied_outlives_a_change_of_view() -> None:
     near, far = connected()
-    far.do(far.node.leave())
+    far.do(far.node.request_shutdown())
     (wish,) = near.log
     near.give(ev.EntryLost(entry=wish, cause="view changed"))
     assert near.log == [wish, wish]

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.parts import Moment
-from quorate.core.remotes import RemoteHosts, RemoteNode
+from quorate.core.parts import EventContext
+from quorate.core.remotes import RemoteConnections, RemoteNode
 from quorate.core.remotes.hosts import HostOutput
 from quorate.core.remotes.node import RemoteOutput as NodeOut
 from quorate.core.remotes.node import SendToHost
@@ -15,18 +15,20 @@ from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
 
-ALL = ev.Rights(keep=True, fence=True, write=True, take_over=True, quorate=True, policy="stop")
-NOTHING = ev.StoredState(promised=0, position=entries.Position(0, 0), cib=None)
+ALL = ev.PartitionRights(
+    may_keep_services=True, may_fence=True, may_write=True, may_take_over=True, quorate=True, policy="stop"
+)
+NOTHING = ev.StoredState(promised_epoch=0, position=entries.Position(0, 0), cib=None)
 
 
-def situation(rights: ev.Rights = ALL) -> ev.Situation:
-    return ev.Situation(
+def situation(rights: ev.PartitionRights = ALL) -> ev.ClusterSituation:
+    return ev.ClusterSituation(
         view=None,
         synced=True,
         node="n1",
         dc="n1",
         online=("n1",),
-        graced=(),
+        nodes_in_grace_period=(),
         absent=(),
         rights=rights,
         boot_ids=(),
@@ -52,7 +54,8 @@ class Far:
         self.agents.clear()
         self.do(
             self.node.handle(
-                ev.Started(boot_id=boot_id, incarnation=0, stored=NOTHING, wall=1_000, facts=self.facts), self.now
+                ev.ManagerStarted(boot_id=boot_id, incarnation=0, stored=NOTHING, wall_time=1_000, facts=self.facts),
+                self.now,
             )
         )
 
@@ -67,7 +70,7 @@ class Far:
                     self.told.append(out.parameters.get("p", ""))
                 case fx.SetTimer(name=name, at=at):
                     self.timers[name] = at
-                case fx.SaveFacts(data=data):
+                case fx.SaveRestartFacts(data=data):
                     self.facts = data
                 case fx.KillAgent(key=key):
                     if self.agents.pop(key, None) is not None:
@@ -101,8 +104,8 @@ class Near:
         self.exited: dict[str, ev.AgentExited] = {}
         self.log: list[entries.Entry] = []
         self.said: list[str] = []
-        self.hosts = RemoteHosts(name, lambda: self.epoch, self.count)
-        self.give(ev.Started(boot_id="b", incarnation=1, stored=NOTHING, wall=1_000))
+        self.hosts = RemoteConnections(name, lambda: self.epoch, self.count)
+        self.give(ev.ManagerStarted(boot_id="b", incarnation=1, stored=NOTHING, wall_time=1_000))
         self.give(situation())
 
     def count(self) -> int:
@@ -110,16 +113,16 @@ class Near:
         return self.calls
 
     def give(self, event: ev.Outer | ev.InternalEvent) -> None:
-        self.do(self.hosts.handle(event, Moment(self.now)))
+        self.do(self.hosts.handle(event, EventContext(self.now)))
 
     def do(self, outs: Sequence[HostOutput]) -> None:
         for out in outs:
             match out:
                 case ev.AgentExited():
                     self.exited[out.key] = out
-                case fx.Log(entry=entry):
+                case fx.SubmitEntry(entry=entry):
                     self.log.append(entry)
-                    self.give(ev.Applied(entry=entry, view_index=0, mine=True))
+                    self.give(ev.EntryApplied(entry=entry, view_index=0, is_own=True))
                 case fx.Report(code=code):
                     self.said.append(code)
                 case fx.CallRemote(call=call):
@@ -185,7 +188,7 @@ class Near:
             parameters={"server": "10.0.0.9"},
             meta={},
         )
-        self.do(self.hosts.run(run, self.now))
+        self.do(self.hosts.run_operation(run, self.now))
         return self.exited.get(key)
 
     def ask(
@@ -206,7 +209,7 @@ class Near:
             parameters={"p": p} if p else {},
             meta={},
         )
-        self.give(ev.Committed(entry=request, view_index=1, mine=False))
+        self.give(ev.EntryCommitted(entry=request, view_index=1, is_own=False))
 
     def results(self) -> list[tuple[str, str, int, int]]:
         """resource, operation, rc, op-status of each in the log."""

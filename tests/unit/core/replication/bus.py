@@ -12,8 +12,8 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.quorum.rights import Electorate
-from quorate.core.replication.machine import Replication
-from quorate.core.replication.replica import Identity
+from quorate.core.replication.machine import ReplicationMachine
+from quorate.core.replication.replica import ReplicaIdentity
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
@@ -24,7 +24,7 @@ from quorate.model.ids import ViewId
 class Member(msgspec.Struct):
     name: str
     id: int
-    replica: Replication
+    replica: ReplicationMachine
     view: group.View | None = None
     joined: bool = True
     committed: list[entries.Entry] = msgspec.field(default_factory=list)
@@ -51,12 +51,12 @@ class Bus:
         )
         self.members: dict[str, Member] = {}
         self.counter = 0
-        self.wire: deque[tuple[str, group.Submit]] = deque()
+        self.wire: deque[tuple[str, group.SubmitRequest]] = deque()
         for i, name in enumerate(self.names):
             self.boot(name, i + 1)
 
     def boot(self, name: str, node_id: int, incarnation: int = 1, boot_id: str | None = None) -> Member:
-        identity = Identity(
+        identity = ReplicaIdentity(
             node=name,
             node_id=node_id,
             boot_id=boot_id or f"boot-{name}-{incarnation}",
@@ -66,7 +66,9 @@ class Bus:
             nodes=tuple((n, i + 1) for i, n in enumerate(self.names)),
         )
         state = ReplicatedState(cib=make_cib())
-        member = Member(name=name, id=node_id, replica=Replication(identity, self.electorate, state, 0, lambda: ()))
+        member = Member(
+            name=name, id=node_id, replica=ReplicationMachine(identity, self.electorate, state, 0, lambda: ())
+        )
         self.members[name] = member
         return member
 
@@ -105,21 +107,21 @@ class Bus:
         member = self.members[name]
         for output in outputs:
             match output:
-                case fx.ToEngine(request=group.Submit() as submit):
+                case fx.ToEngine(request=group.SubmitRequest() as submit):
                     self.wire.append((name, submit))
-                case fx.SaveState(key=key) | fx.SavePromise(key=key) | fx.AppendJournal(key=key):
+                case fx.SaveState(key=key) | fx.SavePromisedEpoch(key=key) | fx.AppendJournal(key=key):
                     if member.disk_works:
-                        self.carry(name, member.replica.handle_saved(ev.Saved(key=key)))
+                        self.carry(name, member.replica.handle_saved(ev.SaveFinished(key=key)))
                     else:
                         member.unsaved.append(key)
                 case fx.SaveFork(name=fork):
                     member.forks.append(fork)
                     member.kept.append(output)
-                case fx.StopNode(how=how):
+                case fx.StopNode(mode=how):
                     member.stops.append(how)
                 case fx.Report():
                     member.reports.append(output)
-                case ev.Committed(entry=entry):
+                case ev.EntryCommitted(entry=entry):
                     member.committed.append(entry)
                 case ev.EntryLost(entry=entry):
                     member.lost.append(entry)
@@ -139,7 +141,7 @@ class Bus:
             if member.view is not None and member.view.id == view.id:
                 self.feed(
                     name,
-                    group.Delivered(
+                    group.MessageDelivered(
                         view=view.id,
                         sender=self.members[sender].id,
                         payload=submit.payload,

@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import Rules, apply_entry, write_node_state
+from quorate.core.replication.apply import ApplyContext, apply_entry, write_node_state
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler import schedule
 from quorate.model import entries
 from quorate.model.cib import Cib
 
-RULES = Rules(feature_set="3.16.1", lineage_reached=True)
+RULES = ApplyContext(feature_set="3.16.1", can_commit_configuration=True)
 UUID = "fa2abf77-44e2-40bb-895d-e60b4c6a7e42"
 CIB = b"""<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.9" crm_feature_set="3.16.1"
  have-quorum="1" dc-uuid="1"><configuration><crm_config><cluster_property_set id="o">

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from quorate.core.controller.requests import action_request
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import Rules, apply_entry, write_node_state
+from quorate.core.replication.apply import ApplyContext, apply_entry, write_node_state
 from quorate.core.replication.state import ReplicatedState
-from quorate.core.replication.unseen import set_followed
+from quorate.core.replication.unseen import set_followed_since_boot
 from quorate.core.scheduler import schedule, unpack
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.digests import operation_digest
 from tests.build import primitive
 
-RULES = Rules(feature_set="3.16.1", lineage_reached=True)
+RULES = ApplyContext(feature_set="3.16.1", can_commit_configuration=True)
 NOW = 1_700_000_000
 TIMEOUT = (1, 2)  # rc and status
 
@@ -34,7 +34,7 @@ class Cluster:
     """n1 has just booted; the others have been there for long."""
 
     def __init__(
-        self, resources: str = SVC, constraints: str = "", *, rules: Rules = RULES, fencing: bool = True
+        self, resources: str = SVC, constraints: str = "", *, rules: ApplyContext = RULES, fencing: bool = True
     ) -> None:
         device = '<primitive id="power" class="stonith" type="fence_x"/>' if fencing else ""
         self.state = ReplicatedState(
@@ -54,7 +54,7 @@ class Cluster:
             record = self.state.record(name)
             record.id, record.presence, record.boot_id = number, Presence.ONLINE, f"boot-{name}"
             write_node_state(self.state, name)
-            set_followed(self.state.cib, name, True)
+            set_followed_since_boot(self.state.cib, name, True)
         if fencing:
             self.did("start", "n2", "power")
             for name in ("n1", "n3"):
@@ -83,7 +83,7 @@ class Cluster:
         return key
 
     def ended(self, key: str, rc: int = 0, status: int = 0) -> None:
-        request = self.state.pending[key]
+        request = self.state.pending_actions[key]
         self.at += 1
         apply_entry(
             self.state,

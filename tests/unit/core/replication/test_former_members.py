@@ -8,15 +8,15 @@ from typing import Any
 
 import msgspec
 
-from quorate.core.replication.machine import Replication
+from quorate.core.replication.machine import ReplicationMachine
 from quorate.model import entries
-from quorate.model.cib.status_marks import FOLLOWED_SINCE_BOOT
-from quorate.model.sentences import Said, say
+from quorate.model.cib.status_marks import LOGGED_SINCE_BOOT_ATTRIBUTE
+from quorate.model.sentences import LocalizedText, say
 
 from .bus import Bus
 
 
-class Former(Replication):
+class Former(ReplicationMachine):
     """As in commit ce95ccd: it knows no times of fence devices and no codes of causes, and keeps attributes that are new to it."""
 
     given = b""
@@ -30,12 +30,12 @@ class Former(Replication):
         type(self).given = zlib.decompress(message.state)
         super()._on_snapshot(message)
 
-    def _on_message(self, sender: int, message: Any, *, mine: bool, now: int) -> None:
+    def _on_message(self, sender: int, message: Any, *, is_own: bool, now: int) -> None:
         if isinstance(message, entries.FenceResult):
             message = msgspec.structs.replace(message, took_ms=msgspec.UNSET, said=msgspec.UNSET)
         elif isinstance(message, entries.FenceRequest):
             message = msgspec.structs.replace(message, said=msgspec.UNSET)
-        super()._on_message(sender, message, mine=mine, now=now)
+        super()._on_message(sender, message, is_own=is_own, now=now)
 
 
 GONE = say("reasons.gone")
@@ -84,7 +84,7 @@ def times(bus: Bus) -> list[object]:
     return [result.took_ms for result in results if result is not None]
 
 
-def causes(bus: Bus) -> list[Said]:
+def causes(bus: Bus) -> list[LocalizedText]:
     """As the state has them, and their results."""
     fences = bus.members["n1"].replica.state.fences.values()
     return [said for fence in fences if fence.result is not None for said in (fence.request.why, fence.result.why)]
@@ -116,8 +116,8 @@ def test_it_is_forgotten_when_a_member_of_the_former_release_comes() -> None:
 def test_it_gets_no_word_of_which_nodes_the_log_has_followed() -> None:
     bus = Bus(3)
     bus.views(bus.names)
-    assert FOLLOWED_SINCE_BOOT.encode() in bus.members["n1"].replica.state.encode()
+    assert LOGGED_SINCE_BOOT_ATTRIBUTE.encode() in bus.members["n1"].replica.state.encode()
     bus.boot("n3", 3, incarnation=2).replica.__class__ = Former
     bus.views(bus.names)
-    assert Former.given and FOLLOWED_SINCE_BOOT.encode() not in Former.given
+    assert Former.given and LOGGED_SINCE_BOOT_ATTRIBUTE.encode() not in Former.given
     assert len(digests(bus, *bus.names)) == 1

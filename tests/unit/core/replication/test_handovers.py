@@ -8,8 +8,8 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.handovers import RELOAD_ATTRIBUTE, active_on, hand_over_history, highest_call_id
-from quorate.model.cib.holdings import may_run
-from quorate.model.cib.private import set_private
+from quorate.model.cib.holdings import may_be_running
+from quorate.model.cib.private import set_private_attribute
 from quorate.model.cib.status_marks import is_sought
 
 from .bus import Bus, change
@@ -85,14 +85,14 @@ def test_only_a_planned_replacement_keeps_it_and_only_where_all_members_do(
         state = member.replica.state
         done(state, "start")
         if is_reloaded:
-            set_private(state.cib, "n2", RELOAD_ATTRIBUTE, "1")
+            set_private_attribute(state.cib, "n2", RELOAD_ATTRIBUTE, "1")
     bus.boot("n2", 2, incarnation=2, boot_id="boot-n2-1").replica.active_resources = lambda: ("ip",)
     bus.views(["n1", "n3"])
     bus.views(bus.names)
     is_kept = is_reloaded and rules >= entries.HANDOVERS
     for member in bus.members.values():
         history = status.find_history(member.replica.state.cib, "n2", "ip")
-        assert (history is not None and may_run(history)) is is_kept, member.name
+        assert (history is not None and may_be_running(history)) is is_kept, member.name
     assert len({member.replica.state.digest() for member in bus.members.values()}) == 1
 
 
@@ -114,7 +114,7 @@ def test_what_the_node_did_while_nobody_heard_it_is_looked_for(
     bus.run()
     for member in bus.members.values():
         done(member.replica.state, known)
-        set_private(member.replica.state.cib, "n2", RELOAD_ATTRIBUTE, "1")
+        set_private_attribute(member.replica.state.cib, "n2", RELOAD_ATTRIBUTE, "1")
     bus.views(["n1", "n3"])
     bus.boot("n2", 2, incarnation=2, boot_id="boot-n2-1").replica.active_resources = lambda: active
     if is_alone:

@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import apply_entry, drop_requests, mark_stopped
+from quorate.core.replication.apply import apply_entry, drop_pending_actions, mark_stopped
 from quorate.core.replication.state import ReplicatedState, _NodeRow
 from quorate.core.replication.stored import replay_journal
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import filter_unmanaged
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.holdings import holders, possibly_active, reset_history_for_probing
+from quorate.model.cib.holdings import holder_boot_ids, possibly_active_resources, reset_history_for_probing
 from quorate.model.entries import Position
 
 from .holdings_helpers import CIB, RULES, UUID, cluster, done, tasks
@@ -38,9 +38,9 @@ def test_a_clean_departure_proves_only_what_was_emptied(operations: list[tuple[s
     for operation, rc in operations:
         done(state, operation, rc, target=7 if operation == "monitor" else 0)
     mark_stopped(state, "n2", Presence.LEFT)
-    assert state.presence("n2") is (Presence.HOLDING if holds else Presence.LEFT)
-    assert possibly_active(state.cib, "n2") == (("ip",) if holds else ())
-    assert holders(state.cib) == ({"n2": "boot-n2"} if holds else {})
+    assert state.presence("n2") is (Presence.LEFT_WITH_SERVICES if holds else Presence.LEFT)
+    assert possibly_active_resources(state.cib, "n2") == (("ip",) if holds else ())
+    assert holder_boot_ids(state.cib) == ({"n2": "boot-n2"} if holds else {})
 
 
 def test_an_operation_under_way_is_remembered() -> None:
@@ -61,7 +61,7 @@ def test_an_operation_under_way_is_remembered() -> None:
     )
     apply_entry(state, request, RULES)
     mark_stopped(state, "n2", Presence.LEFT)
-    assert state.presence("n2") is Presence.HOLDING
+    assert state.presence("n2") is Presence.LEFT_WITH_SERVICES
 
 
 @pytest.mark.parametrize("ran", [False, True])
@@ -88,7 +88,7 @@ def test_a_question_that_was_not_heard_any_more_holds_nothing(ran: bool) -> None
     )
     apply_entry(state, probe, RULES)
     mark_stopped(state, "n2", Presence.LEFT)
-    assert state.presence("n2") is (Presence.HOLDING if ran else Presence.LEFT)
+    assert state.presence("n2") is (Presence.LEFT_WITH_SERVICES if ran else Presence.LEFT)
     assert ran or ("stonith", "n2") not in tasks(state)
 
 
@@ -117,19 +117,19 @@ def test_no_cleanup_forgets_it(node: str | None, failures_only: bool) -> None:
     apply_entry(
         state, entries.HistoryCleared(request="q", node=node, resource=None, failures_only=failures_only), RULES
     )
-    assert possibly_active(state.cib, "n2") == ("ip",)
+    assert possibly_active_resources(state.cib, "n2") == ("ip",)
 
 
 def test_the_disk_keeps_who_holds_something_and_nothing_else_of_the_status() -> None:
     state = left_with_a_service()
     back = replay_journal(state.cib.serialize(), ()).cib
     assert [each.get("uname") for each in back.status] == ["n2"]
-    assert possibly_active(back, "n2") == ("ip",)
+    assert possibly_active_resources(back, "n2") == ("ip",)
 
 
 def test_a_snapshot_carries_it_and_who_does_not_know_it_reads_a_node_that_left() -> None:
     state = left_with_a_service()
-    assert ReplicatedState.decode(state.encode(), Position(1, 0)).presence("n2") is Presence.HOLDING
+    assert ReplicatedState.decode(state.encode(), Position(1, 0)).presence("n2") is Presence.LEFT_WITH_SERVICES
     assert _NodeRow("n2", 2, "left", "", 0, "", False).is_holding is False
     assert b"holding" not in state.encode().split(b"</cib>")[1]
 
@@ -159,14 +159,14 @@ def test_to_delete_a_primitive_leaves_the_instances_that_bear_its_name() -> None
     apply_entry(
         state, entries.HistoryCleared(request="q", node="n2", resource="s", failcounts=False, exact=True), RULES
     )
-    assert possibly_active(state.cib, "n2") == ("s:0", "s:1")
+    assert possibly_active_resources(state.cib, "n2") == ("s:0", "s:1")
     apply_entry(
         state, entries.HistoryCleared(request="r", node="n2", resource="s"), RULES
     )  # an operator's refresh means all
     assert {("monitor", "n2")} <= tasks(state)
     for name in ("s:0", "s:1"):
         done(state, "monitor", 7, 7, resource=name)
-    assert possibly_active(state.cib, "n2") == ()
+    assert possibly_active_resources(state.cib, "n2") == ()
 
 
 MAINTENANCE = b'<nvpair id="o-m" name="maintenance-mode" value="true"/>'
@@ -202,14 +202,14 @@ def test_what_was_deleted_while_it_ran_is_looked_for_before_it_is_forgotten(
 ) -> None:
     state = with_a_deleted_one(("start", 0), last)
     apply_entry(state, entries.HistoryCleared(**{"request": "q", "node": None, **clearing}), RULES)
-    assert possibly_active(state.cib, "n2") == ("old",)
+    assert possibly_active_resources(state.cib, "n2") == ("old",)
     if state.cib.status.find(".//lrm_resource[@id='old']/lrm_rsc_op") is None:
         assert old(state) == {"monitor"}
     done(state, "monitor", 0, 7, resource="old")
-    assert possibly_active(state.cib, "n2") == ("old",)
+    assert possibly_active_resources(state.cib, "n2") == ("old",)
     assert old(state) == set(), "it is in maintenance"
     done(state, "monitor", 7, 7, resource="old")
-    assert possibly_active(state.cib, "n2") == ()
+    assert possibly_active_resources(state.cib, "n2") == ()
 
 
 BY_HAND = {
@@ -222,14 +222,16 @@ BY_HAND = {
 
 
 @pytest.mark.parametrize("change", BY_HAND.values(), ids=BY_HAND)
-@pytest.mark.parametrize("presence", [Presence.ONLINE, Presence.HOLDING, Presence.DOWN])
+@pytest.mark.parametrize("presence", [Presence.ONLINE, Presence.LEFT_WITH_SERVICES, Presence.DOWN])
 def test_nor_is_it_forgotten_when_somebody_deletes_the_status(change: dict[str, Any], presence: Presence) -> None:
     state = with_a_deleted_one(("start", 0))
     state.nodes["n2"].presence = presence
     made = entries.Change(**{"request": "q", "origin": "n1", "client": "cibadmin", "user": "root", **change})
     assert apply_entry(state, made, RULES).rc == 0
-    assert possibly_active(state.cib, "n2") == (() if presence is Presence.DOWN else ("old",))
-    assert len(state.cib.status.findall(".//lrm_rsc_op")) == (presence is Presence.HOLDING), "a member can be asked"
+    assert possibly_active_resources(state.cib, "n2") == (() if presence is Presence.DOWN else ("old",))
+    assert len(state.cib.status.findall(".//lrm_rsc_op")) == (presence is Presence.LEFT_WITH_SERVICES), (
+        "a member can be asked"
+    )
     if presence is Presence.ONLINE:
         assert ("stonith", "n2") not in tasks(state)
 
@@ -254,7 +256,7 @@ def test_it_is_looked_for_once_and_then_stopped() -> None:
     )
     apply_entry(state, request, RULES)
     assert old(state) == {"monitor"}, "the same one, which is under way: nothing else happens to it"
-    state.pending.clear()
+    state.pending_actions.clear()
     done(state, "monitor", 0, 7, resource="old")
     assert {"stop", "delete"} <= old(state)
 
@@ -278,8 +280,8 @@ def test_a_stop_that_nobody_knows_the_end_of_is_no_reason_to_forget() -> None:
     )
     apply_entry(state, request, RULES)
     reset_history_for_probing(state.cib, "n2")
-    drop_requests(state, "n2", kept_keys=())
-    assert possibly_active(state.cib, "n2") == ("old",)
+    drop_pending_actions(state, "n2", kept_keys=())
+    assert possibly_active_resources(state.cib, "n2") == ("old",)
     assert old(state) == {"monitor"}
 
 
@@ -290,7 +292,7 @@ def test_what_is_deleted_before_the_probe_has_found_it_is_looked_for_all_the_sam
     state.cib = Cib.parse(
         state.cib.serialize().replace(b'<primitive id="ip" class="ocf" provider="heartbeat" type="Dummy"/>', b"")
     )
-    assert possibly_active(state.cib, "n2") == ("ip",)
+    assert possibly_active_resources(state.cib, "n2") == ("ip",)
     assert ("monitor", "n2") in tasks(state)
 
 
@@ -301,7 +303,7 @@ def test_a_new_manager_remembers_what_no_probe_would_find() -> None:
         done(state, "start", resource=name)
         done(state, "monitor", resource=name, interval_ms=10_000)
     reset_history_for_probing(state.cib, "n2")
-    assert possibly_active(state.cib, "n2") == ("deleted", "ip:0")
+    assert possibly_active_resources(state.cib, "n2") == ("deleted", "ip:0")
     assert {each.get("interval") for each in state.cib.status.iter("lrm_rsc_op")} == {"0"}
 
 

@@ -8,7 +8,7 @@ from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import apply_entry, mark_stopped
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.holdings import possibly_active
+from quorate.model.cib.holdings import possibly_active_resources
 
 from .never_seen_helpers import RULES, Cluster
 
@@ -25,7 +25,9 @@ def test_it_is_started_nowhere_else(asked: bool, fencing: bool) -> None:
     if asked:
         cluster.asked("monitor", "n1")
     mark_stopped(cluster.state, "n1", Presence.LEFT)
-    assert cluster.state.presence("n1") is Presence.HOLDING and possibly_active(cluster.state.cib, "n1") == ("svc",)
+    assert cluster.state.presence("n1") is Presence.LEFT_WITH_SERVICES and possibly_active_resources(
+        cluster.state.cib, "n1"
+    ) == ("svc",)
     assert cluster.where() == ["n1"] and cluster.actions() == set()
 
 

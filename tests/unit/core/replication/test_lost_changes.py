@@ -7,7 +7,13 @@ import pytest
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.entries import MAJORITY_STEP, Position
 from quorate.model.state import history
-from quorate.model.state.history import LINEAGES_MAX, LineageProgress, common_ancestor, includes, with_change
+from quorate.model.state.history import (
+    LINEAGES_MAX,
+    LineageProgress,
+    common_ancestor,
+    contains_all_changes,
+    with_change,
+)
 
 from .bus import Bus, Member, change
 from .machine_helpers import options, settled_down
@@ -23,7 +29,7 @@ def started_again(bus: Bus, name: str) -> Member:
         before.replica.state.position,
         before.replica.state.lineages,
     )
-    after.replica._saving.promised = before.replica.promised
+    after.replica._disk_saver.promised_epoch = before.replica.promised_epoch
     return after
 
 
@@ -48,7 +54,7 @@ def test_of_two_nodes_that_were_alone_one_after_the_other_one_loses_its_change_a
     bus.views(bus.names)
     loser = next(member for member in bus.members.values() if member.kept)
     (kept,) = loser.kept
-    assert kept.lost and kept.base == together
+    assert kept.has_lost_changes and kept.common_position == together
     assert codes(loser) == ["configuration-lost"]
     assert options(bus, "n1") == options(bus, "n2")
     assert len({"o2", "o3"} & options(bus, "n1")) == 1
@@ -90,7 +96,7 @@ def test_the_lineage_of_one_that_was_alone_may_outrank_what_a_majority_had_writt
     started_again(bus, "n1")
     bus.views(["n1", "n3"])
     assert codes(bus.members["n1"]) == ["configuration-lost"]
-    assert bus.members["n1"].kept[0].lost and bus.members["n1"].kept[0].base == position
+    assert bus.members["n1"].kept[0].has_lost_changes and bus.members["n1"].kept[0].common_position == position
 
 
 def test_a_change_that_was_under_way_is_kept_and_nobody_is_alarmed():
@@ -112,7 +118,7 @@ def test_a_change_that_was_under_way_is_kept_and_nobody_is_alarmed():
     bus.run()
     bus.views(bus.names)
     (kept,) = bus.members["n1"].kept
-    assert not kept.lost and "o2" not in options(bus, "n1")
+    assert not kept.has_lost_changes and "o2" not in options(bus, "n1")
 
 
 def test_lineages_are_told_apart_by_their_first_change():
@@ -120,9 +126,13 @@ def test_lineages_are_told_apart_by_their_first_change():
     assert [each.index for each in common] == [2]
     one = with_change(common, Position(MAJORITY_STEP + 1, 1), "c")
     other = with_change(common, Position(MAJORITY_STEP + 1, 1), "d")
-    assert includes(one, common) and not includes(one, other) and not includes(common, one)
+    assert (
+        contains_all_changes(one, common)
+        and not contains_all_changes(one, other)
+        and not contains_all_changes(common, one)
+    )
     assert common_ancestor(one, other) == Position(MAJORITY_STEP, 2)
-    assert includes((), one) is None and includes(one, ()) is None
+    assert contains_all_changes((), one) is None and contains_all_changes(one, ()) is None
 
 
 def test_of_what_is_older_than_all_that_is_remembered_nothing_is_said():
@@ -131,7 +141,7 @@ def test_of_what_is_older_than_all_that_is_remembered_nothing_is_said():
     for number in range(2, LINEAGES_MAX + 5):
         known = with_change(known, Position(number, 1), f"r{number}")
     assert len(known) == LINEAGES_MAX
-    assert includes(known, old) is None
+    assert contains_all_changes(known, old) is None
 
 
 @pytest.mark.parametrize(

@@ -52,7 +52,7 @@ def test_change_waits_for_a_majority_of_disks():
     assert not any(m.committed for m in bus.members.values())
     from quorate.core import events as ev
 
-    bus.carry("n2", bus.members["n2"].replica.handle_saved(ev.Saved(key=bus.members["n2"].unsaved.pop())))
+    bus.carry("n2", bus.members["n2"].replica.handle_saved(ev.SaveFinished(key=bus.members["n2"].unsaved.pop())))
     bus.run()
     assert all(change(1) in m.committed for m in bus.members.values())
 
@@ -61,7 +61,7 @@ def test_a_disk_without_room_is_told_once_and_so_is_its_end():
     replica = Bus(1).members["n1"].replica
     told = []
     for shortage in ("", "full", "full", "", ""):
-        effects = replica.handle_saved(ev.Saved(key=77, shortage=shortage))
+        effects = replica.handle_saved(ev.SaveFinished(key=77, disk_space_warning=shortage))
         told += [effect.code for effect in effects if isinstance(effect, fx.Report)]
     assert told == ["storage-low", "storage-room"]
 
@@ -92,7 +92,7 @@ def test_minoritys_higher_epoch_does_not_win():
         bus.views(["n1"])
     bus.submit("n2", change(7))
     bus.run()
-    bus.members["n1"].replica._saving.promised += 5 * MAJORITY_STEP
+    bus.members["n1"].replica._disk_saver.promised_epoch += 5 * MAJORITY_STEP
     bus.views(bus.names)
     assert "o7" in options(bus, "n1")
 
@@ -104,7 +104,7 @@ def test_forced_write_is_a_named_fork_kept_and_told():
     bus.submit("n1", change(2, forced=True))
     bus.run()
     assert change(2, forced=True) in bus.members["n1"].committed
-    assert bus.members["n1"].replica.state.forked
+    assert bus.members["n1"].replica.state.fork_name
     bus.views(bus.names)
     assert bus.members["n1"].forks
     assert any(r.code == "configuration-lost" for r in bus.members["n1"].reports)
@@ -280,7 +280,7 @@ def test_a_graced_nodes_disk_is_missing_from_a_majority():
     bus.feed("n1", group.ViewChanged(view=view))
     bus.run()
     replica = bus.members["n1"].replica
-    assert replica.state.presence("n2") is Presence.GRACED and replica.state.presence("n3") is Presence.DOWN
+    assert replica.state.presence("n2") is Presence.IN_GRACE_PERIOD and replica.state.presence("n3") is Presence.DOWN
     assert replica.is_synced and not replica.writable
     bus.submit("n1", change(1))
     bus.run()
@@ -365,7 +365,7 @@ def test_being_left_alone_does_not_outrank_what_a_later_majority_writes(writes: 
     for node_id, name in ((2, "n2"), (3, "n3")):
         former = bus.members[name].replica
         again = bus.boot(name, node_id, incarnation=2).replica
-        again.state.position, again._saving.promised = former.state.position, former.promised
+        again.state.position, again._disk_saver.promised_epoch = former.state.position, former.promised_epoch
     bus.views(["n2", "n3"])
     bus.submit("n2", change(7))
     bus.run()
@@ -412,7 +412,7 @@ def test_a_change_is_acknowledged_once_and_after_the_disk():
     bus.submit("n1", change(1))
     assert acks_while_running(bus) == 0 and not bus.members["n1"].committed
     for name, member in bus.members.items():
-        bus.carry(name, member.replica.handle_saved(ev.Saved(key=member.unsaved.pop())))
+        bus.carry(name, member.replica.handle_saved(ev.SaveFinished(key=member.unsaved.pop())))
     assert [ack.durable for ack in acks(bus)] == [ack.received for ack in acks(bus)] and len(acks(bus)) == 3
     bus.run()
     assert bus.members["n1"].committed == [change(1)]
@@ -426,12 +426,12 @@ def test_what_came_is_told_when_the_disk_is_slow():
     bus.submit("n1", change(1))
     bus.run()
     replica = bus.members["n1"].replica
-    assert bus.members["n1"].committed == [change(1)] and not replica.is_applied_everywhere(replica.index)
+    assert bus.members["n1"].committed == [change(1)] and not replica.is_applied_everywhere(replica.applied_index)
     bus.carry("n3", bus.members["n3"].replica.handle_timer(ACK_TIMER, 10**9))
     (ack,) = acks(bus)
     assert ack.received > ack.durable
     bus.run()
-    assert replica.is_applied_everywhere(replica.index)
+    assert replica.is_applied_everywhere(replica.applied_index)
 
 
 def test_an_acknowledgement_that_the_engine_lost_is_said_again_after_a_while():
@@ -449,7 +449,7 @@ def test_an_acknowledgement_that_the_engine_lost_is_said_again_after_a_while():
     assert [sender for sender, _ in bus.wire if sender == "n2"]
     bus.run()
     replica = bus.members["n1"].replica
-    assert bus.members["n1"].committed == [change(1)] and replica.is_applied_everywhere(replica.index)
+    assert bus.members["n1"].committed == [change(1)] and replica.is_applied_everywhere(replica.applied_index)
 
 
 def test_changes_one_after_the_other_are_acknowledged_once_each():
@@ -462,7 +462,7 @@ def test_changes_one_after_the_other_are_acknowledged_once_each():
         bus.submit("n1", change(number))
         assert acks_while_running(bus) == 0
         for name, member in bus.members.items():
-            bus.carry(name, member.replica.handle_saved(ev.Saved(key=member.unsaved.pop())))
+            bus.carry(name, member.replica.handle_saved(ev.SaveFinished(key=member.unsaved.pop())))
         assert acks_while_running(bus) == 3
         for name, member in bus.members.items():
             bus.carry(name, member.replica.handle_timer(ACK_TIMER, 10**9))
@@ -480,13 +480,13 @@ def test_a_forced_write_stays_a_fork_until_the_survivors_lineage_begins():
     settled_down(bus, "n1", "n2")
     settled_down(bus, "n1", "n3")
     survivor = bus.members["n1"]
-    assert survivor.replica.writable and survivor.replica.state.forked
+    assert survivor.replica.writable and survivor.replica.state.fork_name
     bus.views(["n2", "n3"])
     bus.submit("n2", change(7))
     bus.run()
     bus.views(bus.names)
     assert survivor.forks and any(report.code == "configuration-lost" for report in survivor.reports)
-    assert "o7" in options(bus, "n1") and not survivor.replica.state.forked
+    assert "o7" in options(bus, "n1") and not survivor.replica.state.fork_name
 
 
 def test_the_survivors_own_change_makes_its_fork_the_configuration():
@@ -500,7 +500,7 @@ def test_the_survivors_own_change_makes_its_fork_the_configuration():
     bus.submit("n1", change(3))
     bus.run()
     replica = bus.members["n1"].replica
-    assert not replica.state.forked and replica.state.position == Position(replica.epoch, 1)
+    assert not replica.state.fork_name and replica.state.position == Position(replica.epoch, 1)
 
 
 @pytest.mark.parametrize("snapshot", [True, False])
@@ -532,7 +532,7 @@ def test_its_next_boot_stays():
 
 
 def marks(outputs: list[Any]) -> list[tuple[bool, bool]]:
-    return [(effect.dirty, bool(effect.forked)) for effect in outputs if isinstance(effect, fx.SavePromise)]
+    return [(effect.is_dirty, bool(effect.fork_name)) for effect in outputs if isinstance(effect, fx.SavePromisedEpoch)]
 
 
 def test_a_fork_is_on_disk_before_the_change_that_makes_it_one_and_until_it_is_none():
@@ -542,16 +542,16 @@ def test_a_fork_is_on_disk_before_the_change_that_makes_it_one_and_until_it_is_n
     replica = bus.members["n1"].replica
     outputs = replica.submit(change(2, forced=True))
     sent = next(effect.request for effect in outputs if isinstance(effect, fx.ToEngine))
-    assert isinstance(sent, group.Submit) and replica.view is not None
-    said = group.Delivered(view=replica.view.id, sender=1, payload=sent.payload, token=sent.token)
+    assert isinstance(sent, group.SubmitRequest) and replica.view is not None
+    said = group.MessageDelivered(view=replica.view.id, sender=1, payload=sent.payload, token=sent.token)
     outputs = replica.handle_engine(said, 0)
-    kinds = [type(effect) for effect in outputs if isinstance(effect, (fx.SavePromise, fx.AppendJournal))]
-    assert kinds == [fx.SavePromise, fx.AppendJournal] and marks(outputs) == [(False, True)]
+    kinds = [type(effect) for effect in outputs if isinstance(effect, (fx.SavePromisedEpoch, fx.AppendJournal))]
+    assert kinds == [fx.SavePromisedEpoch, fx.AppendJournal] and marks(outputs) == [(False, True)]
     bus.carry("n1", outputs)
     bus.views(bus.names)
-    assert not replica.state.forked
+    assert not replica.state.fork_name
     assert marks(replica.handle_timer("replication-hello", 0)) == [], "what the disk knows is not told twice"
-    assert replica._saving.saved_marks == (False, "")
+    assert replica._disk_saver.saved_marks == (False, "")
 
 
 def test_what_was_never_committed_is_marked_on_disk_when_the_view_ends():
@@ -573,7 +573,7 @@ def test_a_manager_that_was_restarted_knows_its_fork():
     before = bus.members["n1"].replica
     again = bus.boot("n1", 1, incarnation=2, boot_id="boot-n1-1").replica
     again.state.cib, again.state.position = before.state.cib, before.state.position
-    again.restore(dirty=before._saving.dirty, forked=before.state.forked)
+    again.restore(dirty=before._disk_saver.dirty, forked=before.state.fork_name)
     bus.views(bus.names)
     told = [report for report in bus.members["n1"].reports if report.code == "configuration-lost"]
     assert len(told) == 1 and told[0].fields["forked"].startswith("n1 by root at ")
@@ -622,9 +622,9 @@ def test_a_long_hello_on_a_slow_line_is_waited_for_as_long_as_it_comes():
     view = group.View(id=ViewId(99, 1), nodes=(1, 2), members=(1, 2), transitional=(1, 2))
     begun = replica.handle_engine(group.ViewChanged(view=view), 0)
     own = next(each.request for each in begun if isinstance(each, fx.ToEngine))
-    replica.handle_engine(group.Delivered(view=view.id, sender=1, payload=own.payload, token=own.token), 0)
+    replica.handle_engine(group.MessageDelivered(view=view.id, sender=1, payload=own.payload, token=own.token), 0)
     part = entries.encode(view.id, entries.Part(message=1, number=0, count=9, data=b"x"))
-    replica.handle_engine(group.Delivered(view=view.id, sender=2, payload=part, token=None), 2 * SECOND)
+    replica.handle_engine(group.MessageDelivered(view=view.id, sender=2, payload=part, token=None), 2 * SECOND)
 
     def at_the_timer(now: int) -> list[Any]:
         return [type(each).__name__ for each in replica.handle_timer(HELLO_TIMER, now)]
@@ -645,7 +645,7 @@ def test_what_a_view_decided_and_could_not_send_is_void_with_it():
     assert [each.entry for each in lost] == [decided, forced], (
         "who may force it with quorum may not make a fork of it without"
     )
-    assert replica._outbox.waiting == [told]
+    assert replica._outbox.queued_entries == [told]
 
 
 _DIGITS = b"9" * 5_000

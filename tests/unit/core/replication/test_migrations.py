@@ -6,15 +6,15 @@ import pytest
 from lxml import etree
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import Rules, apply_entry, mark_stopped, write_node_state
+from quorate.core.replication.apply import ApplyContext, apply_entry, mark_stopped, write_node_state
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler import schedule, unpack
 from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.digests import operation_digest
-from quorate.model.cib.holdings import possibly_active, reset_history_for_probing
+from quorate.model.cib.holdings import possibly_active_resources, reset_history_for_probing
 
-RULES = Rules(feature_set="3.16.1", lineage_reached=True)
+RULES = ApplyContext(feature_set="3.16.1", can_commit_configuration=True)
 CIB = b"""<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.9" crm_feature_set="3.16.1"
  have-quorum="1" dc-uuid="1"><configuration><crm_config><cluster_property_set id="o">
  <nvpair id="o-s" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>
@@ -108,11 +108,11 @@ def test_who_leaves_before_the_guest_has_arrived_may_have_it(has_ended: bool) ->
         cluster.did("migrate_to", "n1")
     else:
         cluster.asked("migrate_to", "n1")
-    assert possibly_active(cluster.state.cib, "n2") == ("vm",)
+    assert possibly_active_resources(cluster.state.cib, "n2") == ("vm",)
     mark_stopped(cluster.state, "n2", Presence.LEFT)
-    assert cluster.state.presence("n2") is Presence.HOLDING
+    assert cluster.state.presence("n2") is Presence.LEFT_WITH_SERVICES
     mark_stopped(cluster.state, "n1", Presence.DOWN)  # with the only other record
-    assert possibly_active(cluster.state.cib, "n2") == ("vm",)
+    assert possibly_active_resources(cluster.state.cib, "n2") == ("vm",)
     assert "start" not in {operation for operation, _ in cluster.tasks()}
 
 
@@ -143,7 +143,7 @@ def test_a_guest_that_cannot_be_stopped_where_it_went_is_a_reason_to_fence() -> 
     cluster = Cluster()
     cluster.did("migrate_to", "n1")
     cluster.did("stop", "n2", rc=1)
-    assert possibly_active(cluster.state.cib, "n2") == ("vm",)
+    assert possibly_active_resources(cluster.state.cib, "n2") == ("vm",)
     assert cluster.state.cib.status.find(".//lrm_rsc_op[@never-begun]") is None
 
 
@@ -166,7 +166,7 @@ def test_a_probe_that_began_before_the_guest_was_let_go_is_no_word_of_its_arriva
     key, probe = cluster.asked("migrate_to", "n1"), cluster.asked("monitor", "n2", 7)
     cluster.ended(key, "migrate_to", "n1")
     cluster.ended(probe, "monitor", "n2", rc=7)
-    assert possibly_active(cluster.state.cib, "n2") == ("vm",)
+    assert possibly_active_resources(cluster.state.cib, "n2") == ("vm",)
     assert "start" not in {operation for operation, _ in cluster.tasks()} and ("monitor", "n2") in cluster.tasks()
     cluster.did("monitor", "n2", target=7)
     assert {
@@ -178,7 +178,7 @@ def test_a_probe_that_began_before_the_guest_was_let_go_is_no_word_of_its_arriva
 def test_a_refused_migration_moves_nothing() -> None:
     cluster = Cluster()
     cluster.did("migrate_to", "n1", rc=status.RC_REFUSED)
-    assert possibly_active(cluster.state.cib, "n2") == ()
+    assert possibly_active_resources(cluster.state.cib, "n2") == ()
 
 
 @pytest.mark.parametrize("forgotten", ["manager", "refresh"])
@@ -206,4 +206,6 @@ def test_once_it_is_stopped_at_both_ends_nothing_is_left_of_a_migration(last: st
     assert cluster.left_over()
     cluster.did("stop", last)
     assert cluster.left_over() == set()
-    assert possibly_active(cluster.state.cib, "n1") == possibly_active(cluster.state.cib, "n2") == ()
+    assert (
+        possibly_active_resources(cluster.state.cib, "n1") == possibly_active_resources(cluster.state.cib, "n2") == ()
+    )

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import Rules, apply_entry, drop_requests, mark_stopped
-from quorate.core.replication.unseen import resume_marks, set_followed, suspend_marks
+from quorate.core.replication.apply import ApplyContext, apply_entry, drop_pending_actions, mark_stopped
+from quorate.core.replication.unseen import resume_marks, set_followed_since_boot, suspend_marks
 from quorate.core.scheduler import unpack
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.holdings import possibly_active
+from quorate.model.cib.holdings import possibly_active_resources
 from tests.build import clone
 
 from .never_seen_helpers import FENCING, ON_FAIL, RULES, SVC, TIMEOUT, Cluster, service
@@ -71,13 +71,13 @@ def test_an_agent_that_says_that_it_runs_there_is_believed() -> None:
 
 @pytest.mark.parametrize("known", ["ran there", "not followed", "an older member"])
 def test_what_may_have_run_there_is_a_second_instance(known: str) -> None:
-    older = Rules(feature_set="3.16.1", lineage_reached=True, version=entries.REFUTED_FENCINGS)
+    older = ApplyContext(feature_set="3.16.1", can_commit_configuration=True, version=entries.REFUTED_FENCINGS)
     cluster = Cluster(rules=older if known == "an older member" else RULES)
     if known == "ran there":
         cluster.did("start", "n1")
         apply_entry(cluster.state, entries.HistoryCleared(request="", node="n1", resource="svc"), RULES)
     if known == "not followed":
-        set_followed(cluster.state.cib, "n1", False)
+        set_followed_since_boot(cluster.state.cib, "n1", False)
     cluster.serves("n2")
     cluster.fails("monitor")
     assert cluster.where() == ["n1", "n2"]
@@ -98,7 +98,7 @@ def test_a_member_of_an_earlier_release_changes_nothing_for_what_serves() -> Non
     assert cluster.actions(after_s=100) == {("svc_monitor_0", "n1")}
     suspend_marks(cluster.state.cib)
     mark_stopped(cluster.state, "n1", Presence.LEFT)
-    assert cluster.state.presence("n1") is Presence.HOLDING, "as the member of the earlier release has it"
+    assert cluster.state.presence("n1") is Presence.LEFT_WITH_SERVICES, "as the member of the earlier release has it"
 
 
 def test_what_may_run_on_the_booted_node_alone_is_started_nowhere_before_the_agent_has_answered() -> None:
@@ -134,7 +134,7 @@ def test_a_forgotten_failure_is_no_reason_to_think_that_it_runs(event: str, stat
             entries.HistoryCleared(request="", node="n1", resource="svc", failures_only=event == "cleanup"),
             RULES,
         )
-    drop_requests(cluster.state, "n1", kept_keys=())
+    drop_pending_actions(cluster.state, "n1", kept_keys=())
     assert ("svc_stop_0", "n2") not in cluster.actions()
     cluster.fails("monitor")
     assert cluster.where() == ["n2"]
@@ -145,7 +145,7 @@ def test_a_node_that_leaves_does_not_hold_what_was_never_seen_there() -> None:
     cluster.serves("n2")
     cluster.fails("monitor", "stop")
     mark_stopped(cluster.state, "n1", Presence.LEFT)
-    assert cluster.state.presence("n1") is Presence.LEFT and not possibly_active(cluster.state.cib, "n1")
+    assert cluster.state.presence("n1") is Presence.LEFT and not possibly_active_resources(cluster.state.cib, "n1")
 
 
 def test_members_of_a_group_run_on() -> None:

@@ -10,7 +10,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication import machine
-from quorate.core.replication.machine import Replication
+from quorate.core.replication.machine import ReplicationMachine
 from quorate.model import entries
 
 from .bus import Bus, change
@@ -19,7 +19,7 @@ FAR = b'<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
 BOX = b'<bundle id="b"><podman image="x"/><network control-port="3124"/><primitive id="web" class="lsb" type="web"/></bundle>'
 
 
-class Former(Replication):
+class Former(ReplicationMachine):
     """As in commit b1b848a: it says nothing of remote nodes, and shuts nobody out."""
 
     def _send(self, message: Any) -> None:
@@ -27,7 +27,7 @@ class Former(Replication):
             message = msgspec.structs.replace(message, rules=0, admits=())
         super()._send(message)
 
-    def _exclude_unfit_members(self) -> bool:
+    def _exclude_incompatible_members(self) -> bool:
         return False
 
 
@@ -176,7 +176,7 @@ def test_a_planted_bug_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
     assert phases(bus) == {"n1": "n1", "n2": "n2", "n3": "n1"}
 
 
-class BeforeBundles(Replication):
+class BeforeBundles(ReplicationMachine):
     """As in commit 6d994e32: it knows remote nodes, but not those of bundles."""
 
     def _send(self, message: Any) -> None:
@@ -184,7 +184,7 @@ class BeforeBundles(Replication):
             message = msgspec.structs.replace(message, rules=entries.BUNDLES - 1, least_rules=entries.REMOTE_NODES)
         super()._send(message)
 
-    def _exclude_unfit_members(self) -> bool:
+    def _exclude_incompatible_members(self) -> bool:
         return False
 
 

@@ -7,15 +7,15 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
-from quorate.core.parts import Moment
+from quorate.core.parts import EventContext
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import Rules, apply_entry
+from quorate.core.replication.apply import ApplyContext, apply_entry
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib, status
-from quorate.model.cib.holdings import possibly_active
+from quorate.model.cib.holdings import possibly_active_resources
 
-RULES = Rules(feature_set="3.16.1", lineage_reached=True)
+RULES = ApplyContext(feature_set="3.16.1", can_commit_configuration=True)
 
 
 class Both:
@@ -27,40 +27,50 @@ class Both:
         self.executor = Executor("n1", lambda resource: 20_000)
         self.runs: list[fx.RunAgent] = []
         self.log: list[entries.Entry] = []
-        may = ev.Rights(keep=True, fence=True, write=True, take_over=True, quorate=True, policy="stop", why=())
-        situation = ev.Situation(
+        may = ev.PartitionRights(
+            may_keep_services=True,
+            may_fence=True,
+            may_write=True,
+            may_take_over=True,
+            quorate=True,
+            policy="stop",
+            denial_reasons=(),
+        )
+        situation = ev.ClusterSituation(
             view=None,
             synced=True,
             node="n1",
             dc="n1",
             online=("n1",),
-            graced=(),
+            nodes_in_grace_period=(),
             absent=(),
             rights=may,
             boot_ids=(),
             incarnation=1,
         )
-        self.executor.handle(situation, Moment(0))
+        self.executor.handle(situation, EventContext(0))
 
     def take(self, entry: entries.Entry) -> None:
         apply_entry(self.state, entry, RULES)
-        self.carry(self.executor.handle(ev.Committed(entry=entry, view_index=1, mine=True), Moment(0)))
+        self.carry(self.executor.handle(ev.EntryCommitted(entry=entry, view_index=1, is_own=True), EventContext(0)))
 
     def exit(self, rc: int = 0) -> None:
-        self.carry(self.executor.handle(ev.AgentExited(key=self.runs.pop(0).key, rc=rc, started_at=5), Moment(0)))
+        self.carry(self.executor.handle(ev.AgentExited(key=self.runs.pop(0).key, rc=rc, started_at=5), EventContext(0)))
 
     def carry(self, effects: list[fx.Effect]) -> None:
         self.runs += [effect for effect in effects if isinstance(effect, fx.RunAgent)]
         for effect in effects:
-            if isinstance(effect, fx.Log):
+            if isinstance(effect, fx.SubmitEntry):
                 self.log.append(effect.entry)
                 apply_entry(self.state, effect.entry, RULES)
-                self.executor.handle(ev.Applied(entry=effect.entry, view_index=1, mine=True), Moment(0))
+                self.executor.handle(ev.EntryApplied(entry=effect.entry, view_index=1, is_own=True), EventContext(0))
 
     @property
     def pending(self) -> list[str]:
-        assert sorted(self.state.pending) == list(self.executor.running_keys()), "the replicas and the executor agree"
-        return sorted(self.state.pending)
+        assert sorted(self.state.pending_actions) == list(self.executor.in_flight_transition_keys()), (
+            "the replicas and the executor agree"
+        )
+        return sorted(self.state.pending_actions)
 
 
 def request(key: str, operation: str, interval_ms: int = 0) -> entries.ActionRequest:
@@ -125,7 +135,7 @@ def test_refresh_forgets_monitors_and_keeps_what_is_under_way():
     both.take(request("2", "monitor", 10_000))
     both.take(clear())
     assert both.pending == ["1:1:0:u"]
-    assert status.pending_keys(both.state.cib, "n1") == ("1:1:0:u",), "that a start is under way is known"
+    assert status.pending_transition_keys(both.state.cib, "n1") == ("1:1:0:u",), "that a start is under way is known"
     both.exit(rc=0)
     assert both.pending == []
     both.take(clear())
@@ -160,7 +170,7 @@ def test_a_resource_that_is_deleted_leaves_nothing_but_the_doubt_that_it_runs():
     both.take(request("1", "start"))
     apply_entry(both.state, clear(failcounts=False), RULES)
     assert both.state.cib.status.find(".//lrm_rsc_op") is None
-    assert possibly_active(both.state.cib, "n1") == ("r",)
+    assert possibly_active_resources(both.state.cib, "n1") == ("r",)
     both.take(request("2", "stop"))
     both.exit()
     both.exit()

@@ -6,11 +6,11 @@ import msgspec
 import pytest
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import Rules, apply_entry, mark_stopped
+from quorate.core.replication.apply import ApplyContext, apply_entry, mark_stopped
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib, status
-from quorate.model.cib.holdings import connection_host, possibly_active
+from quorate.model.cib.holdings import connection_host, possibly_active_resources
 from quorate.model.cib.status_marks import is_sought
 from quorate.model.entries import (
     ActionRequest,
@@ -24,7 +24,7 @@ from quorate.model.entries import (
 from .bus import Bus, change
 from .holdings_helpers import done
 
-RULES = Rules(feature_set="3.16.1", lineage_reached=True)
+RULES = ApplyContext(feature_set="3.16.1", can_commit_configuration=True)
 CIB = b"""<cib epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config/><nodes/><resources>
 <primitive id="far" class="ocf" provider="pacemaker" type="remote"/><primitive id="web" class="ocf" provider="p" type="d"/>
 </resources><constraints/></configuration><status/></cib>"""
@@ -65,7 +65,7 @@ class Log:
     def known(self) -> tuple[tuple[str, ...], bool]:
         """What may run on the remote node, and whether that is known for certain."""
         history = status.find_history(self.state.cib, "far", "web")
-        return possibly_active(self.state.cib, "far"), history is not None and history.get("sought") is None
+        return possibly_active_resources(self.state.cib, "far"), history is not None and history.get("sought") is None
 
     def attribute(self, name: str = "colour") -> str | None:
         return status.get_attribute(self.state.cib, "far", name)
@@ -102,7 +102,7 @@ def test_of_one_that_has_rebooted_during_a_live_move_nothing_is_left(rules: int)
     log.result("far", "monitor", "n2", rules=rules, output="boot-2")
     log.result("far", "migrate_from", "n2", rules=rules, migrate_source="n1", migrate_target="n2")
     assert log.known() == ((), False) and log.attribute() is None
-    assert "far" in possibly_active(log.state.cib, "n2")
+    assert "far" in possibly_active_resources(log.state.cib, "n2")
 
 
 def test_of_another_boot_nothing_is_left() -> None:
@@ -138,7 +138,7 @@ def test_fenced_it_holds_nothing_and_may_be_fenced_again_once_it_was_back() -> N
     log.result("far", "start", "n1", output="boot-1")  # the same kernel, as of a container
     assert log.state.presence("far") is Presence.UNSEEN and state.get("node_fenced") == "0"
     again = msgspec.structs.replace(request, id="g", boot_id="boot-0")
-    assert apply_entry(log.state, again, RULES).void
+    assert apply_entry(log.state, again, RULES).is_void
 
 
 def test_a_guest_whose_host_was_stopped_holds_nothing() -> None:
@@ -167,7 +167,7 @@ def test_what_its_lost_host_had_begun_there_is_looked_for() -> None:
     log.state.record("n1").presence = Presence.LOST
     apply_entry(log.state, PeerLapsed(node="n1", boot_id="", cause="by rule"), RULES)
     history = status.find_history(log.state.cib, "far", "web")
-    assert log.state.pending == {} and history is not None and history.get("sought") == "true"
+    assert log.state.pending_actions == {} and history is not None and history.get("sought") == "true"
 
 
 @pytest.mark.parametrize(
@@ -220,7 +220,7 @@ def test_what_its_host_did_beside_the_others_is_looked_for(
     bus.views(["n1"], ["n2", "n3"])
     done(bus.members["n1"].replica.state, "stop", node="far", executor="n1", resource="web", provider="p", agent="d")
     for name in ("n2", "n3") if lapsed else ():
-        mark_stopped(bus.members[name].replica.state, "n1", Presence.LAPSED)
+        mark_stopped(bus.members[name].replica.state, "n1", Presence.PRESUMED_OFF)
     bus.views(bus.names)
     for member in bus.members.values():
         history = status.find_history(member.replica.state.cib, "far", "web")

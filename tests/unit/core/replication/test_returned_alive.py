@@ -15,7 +15,7 @@ from .holdings_helpers import done
 
 
 @pytest.mark.parametrize("rules", [entries.RETURNS_ALIVE, entries.TRUE_HISTORIES])
-@pytest.mark.parametrize("counted_as", [Presence.LAPSED, Presence.LOST])
+@pytest.mark.parametrize("counted_as", [Presence.PRESUMED_OFF, Presence.LOST])
 def test_what_runs_there_is_looked_for(monkeypatch: pytest.MonkeyPatch, rules: int, counted_as: Presence) -> None:
     """Members of an older release would not look, and the logs of all must stay alike."""
     monkeypatch.setattr(entries, "RULES", rules)
@@ -26,12 +26,14 @@ def test_what_runs_there_is_looked_for(monkeypatch: pytest.MonkeyPatch, rules: i
     for member in bus.members.values():
         done(member.replica.state, "start", node="n3", executor="n3", resource="web", provider="p", agent="d")
     bus.views(["n1", "n2"], ["n3"])
-    if counted_as is Presence.LAPSED:
+    if counted_as is Presence.PRESUMED_OFF:
         for name in ("n1", "n2"):
             mark_stopped(bus.members[name].replica.state, "n3", counted_as)
     bus.views(bus.names)
     for member in bus.members.values():
         history = status.find_history(member.replica.state.cib, "n3", "web")
         assert history is not None, member.name
-        assert is_sought(history) is (rules >= entries.RETURNS_ALIVE and counted_as is Presence.LAPSED), member.name
+        assert is_sought(history) is (rules >= entries.RETURNS_ALIVE and counted_as is Presence.PRESUMED_OFF), (
+            member.name
+        )
     assert len({member.replica.state.digest() for member in bus.members.values()}) == 1

@@ -6,17 +6,17 @@ import msgspec
 import pytest
 
 from quorate.core.quorum import agreement
-from quorate.core.replication.guard import CLIENT, apply_guarded, hide_internal_sets
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME, apply_guarded, hide_internal_sets
 from quorate.model.cib import Cib, Operation
-from quorate.model.cib.patchset import diff
+from quorate.model.cib.patchset import create_patchset
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
-from quorate.model.settings.agreed import SETTINGS_SET_ID, Agreed, agreed_settings, is_configured_node
+from quorate.model.settings.agreed import SETTINGS_SET_ID, AgreedSettings, agreed_settings, is_configured_node
 from quorate.model.settings.changes import rename_node
 
 CIB = b"""<cib admin_epoch="0" epoch="3" num_updates="0" validate-with="pacemaker-3.9"><configuration><crm_config>
 <cluster_property_set id="cib-bootstrap-options"><nvpair id="a" name="maintenance-mode" value="false"/></cluster_property_set></crm_config>
 <nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes><resources/><constraints/></configuration><status/></cib>"""
-FIRST = Agreed(
+FIRST = AgreedSettings(
     cluster="web",
     nodes=(ConfiguredNode(name="n1", id=1), ConfiguredNode(name="n2", id=2)),
     links=(UdpLink(name="net0", port=5405, addresses={"n1": "10.0.0.1", "n2": "10.0.0.2"}),),
@@ -24,14 +24,14 @@ FIRST = Agreed(
     token_ms=1000,
     quorum=Quorum(two_node=True, wait_for_all=True),
     epoch=1,
-    identity="mine",
+    cluster_id="mine",
 )
 BY_HAND = b"<crm_config>" + agreement.settings_xml("{}") + b"</crm_config>"
 
 
-def step(cib: Cib, following: Agreed, client: str = CLIENT) -> str:
+def step(cib: Cib, following: AgreedSettings, client: str = INTERNAL_CLIENT_NAME) -> str:
     """Why it was refused; "" when it was not."""
-    change = agreement.settings_change(following, request="r", node="n1", at=0, client=client)
+    change = agreement.settings_change_entry(following, request="r", node="n1", at=0, client=client)
     operation = Operation(kind=change.kind, section=change.section, xml=change.xml, allow_create=True, client=client)
     return apply_guarded(cib, operation).message
 
@@ -45,7 +45,7 @@ def cib() -> Cib:
 
 
 def foreign() -> bytes:
-    other = agreement.settings_xml(msgspec.structs.replace(FIRST, identity="theirs").text)
+    other = agreement.settings_xml(msgspec.structs.replace(FIRST, cluster_id="theirs").text)
     return CIB.replace(b"<crm_config>", b"<crm_config>" + other).replace(b'epoch="3"', b'epoch="9"')
 
 
@@ -81,7 +81,7 @@ def test_readers_do_not_see_them_and_their_patches_fit(cib: Cib) -> None:
         shown = Cib.parse(cib.serialize())
     assert cib.serialize() == whole and SETTINGS_SET_ID.encode() not in shown.serialize()
     wanted = Cib.parse(shown.serialize().replace(b'value="false"', b'value="true"'))
-    patch = diff(shown, wanted, with_digest=True)
+    patch = create_patchset(shown, wanted, with_digest=True)
     assert apply_guarded(cib, Operation(kind="patch", xml=patch)).message == ""
     assert agreed_settings(cib) == FIRST and b'value="true"' in cib.serialize()
 
@@ -91,14 +91,14 @@ def test_they_change_by_one_step_after_the_other(cib: Cib) -> None:
     first = agreement.begin_change(FIRST, wanted)
     late = agreement.begin_change(FIRST, msgspec.structs.replace(FIRST, token_ms=3000))
     assert "nodes have not agreed" in step(Cib.parse(CIB), first)
-    assert "another cluster" in step(cib, msgspec.structs.replace(first, identity="theirs"))
+    assert "another cluster" in step(cib, msgspec.structs.replace(first, cluster_id="theirs"))
     assert "other settings were agreed meanwhile" in step(cib, agreement.complete_change(first))
     assert step(cib, first) == ""
     assert "not over yet" in step(cib, late)
     assert step(cib, agreement.complete_change(first)) == ""
     assert "other settings were agreed meanwhile (epoch 2)" in step(cib, late)
     now = agreed_settings(cib)
-    assert now is not None and (now.epoch, now.token_ms, now.former) == (2, 2000, None)
+    assert now is not None and (now.epoch, now.token_ms, now.previous_settings) == (2, 2000, None)
 
 
 def test_a_removed_node_has_no_place_in_the_configuration(cib: Cib) -> None:
@@ -117,4 +117,8 @@ def test_a_node_has_its_new_name_everywhere_from_the_first_step_on(cib: Cib) -> 
         assert step(cib, each) == ""
         assert [node.get("uname") for node in cib.configuration.iterfind("nodes/node")] == ["n1", "db2"]
         assert b'node="db2" score="5"' in cib.serialize()
-        assert [is_configured_node(cib, name) for name in ("db2", "n2", "n3")] == [True, each.former is not None, False]
+        assert [is_configured_node(cib, name) for name in ("db2", "n2", "n3")] == [
+            True,
+            each.previous_settings is not None,
+            False,
+        ]

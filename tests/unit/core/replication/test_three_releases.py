@@ -9,15 +9,19 @@ import msgspec
 import pytest
 
 from quorate.core.replication import unseen
-from quorate.core.replication.machine import Replication
+from quorate.core.replication.machine import ReplicationMachine
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.status_marks import FOLLOWED_SINCE_BOOT, NEVER_SEEN, NEVER_SEEN_SUSPENDED
+from quorate.model.cib.status_marks import (
+    LOGGED_SINCE_BOOT_ATTRIBUTE,
+    NEVER_SEEN_ATTRIBUTE,
+    NEVER_SEEN_SUSPENDED_ATTRIBUTE,
+)
 
 from .bus import Bus
 
 
-class Between(Replication):
+class Between(ReplicationMachine):
     """As in commit 6d994e32: it knows the marks, and does not change them when a member comes that does not."""
 
     rules = entries.UNSEEN_FAILURES
@@ -27,10 +31,10 @@ class Between(Replication):
             message = msgspec.structs.replace(message, rules=self.rules)
         super()._send(message)
 
-    def _agree_on_marks(self, plan: Any) -> None:
+    def _normalize_status_marks(self, plan: Any) -> None:
         if plan.rules_version < entries.UNSEEN_FAILURES:
             for name in status.node_names(self.state.cib):
-                unseen.set_followed(self.state.cib, name, False)
+                unseen.set_followed_since_boot(self.state.cib, name, False)
 
 
 class Before(Between):
@@ -38,11 +42,11 @@ class Before(Between):
 
     rules = entries.AWAITED_REMOTES
 
-    def _agree_on_marks(self, plan: Any) -> None:
+    def _normalize_status_marks(self, plan: Any) -> None:
         pass
 
 
-def boot(bus: Bus, name: str, release: type[Replication], incarnation: int) -> None:
+def boot(bus: Bus, name: str, release: type[ReplicationMachine], incarnation: int) -> None:
     bus.boot(name, int(name[1:]), incarnation=incarnation).replica.__class__ = release
 
 
@@ -86,7 +90,11 @@ def marks(bus: Bus, *names: str) -> list[str]:
     cibs = [bus.members[name].replica.state.cib for name in names]
     assert len({bus.members[name].replica.state.digest() for name in names}) == 1
     records = cibs[0].status.findall(".//lrm_rsc_op")
-    return [name for name in (NEVER_SEEN, NEVER_SEEN_SUSPENDED) if any(name in record.attrib for record in records)]
+    return [
+        name
+        for name in (NEVER_SEEN_ATTRIBUTE, NEVER_SEEN_SUSPENDED_ATTRIBUTE)
+        if any(name in record.attrib for record in records)
+    ]
 
 
 @pytest.mark.parametrize("first", ["n1", "n3"], ids=["new", "between"])
@@ -94,16 +102,16 @@ def test_all_hold_the_same_when_a_member_comes_that_knows_nothing_of_it(first: s
     """`first`: whose state all start from."""
     bus = Bus(4)
     for name in ("n1", "n2", "n3"):
-        boot(bus, name, Between if name == "n3" else Replication, 1 if name == first else 2)
+        boot(bus, name, Between if name == "n3" else ReplicationMachine, 1 if name == first else 2)
     bus.views(["n1", "n2", "n3"])
     fail(bus, "n2")
-    assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN]
+    assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN_ATTRIBUTE]
     boot(bus, "n4", Before, 2)
     bus.views(bus.names)
-    assert marks(bus, *bus.names) == [NEVER_SEEN]
-    assert FOLLOWED_SINCE_BOOT.encode() not in bus.members["n1"].replica.state.encode()
+    assert marks(bus, *bus.names) == [NEVER_SEEN_ATTRIBUTE]
+    assert LOGGED_SINCE_BOOT_ATTRIBUTE.encode() not in bus.members["n1"].replica.state.encode()
     bus.views(["n1", "n2", "n3"])
-    assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN]
+    assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN_ATTRIBUTE]
 
 
 def test_the_release_between_gets_the_name_that_it_knows() -> None:
@@ -112,10 +120,10 @@ def test_the_release_between_gets_the_name_that_it_knows() -> None:
     fail(bus, "n2")
     boot(bus, "n4", Before, 2)
     bus.views(["n1", "n2", "n4"])
-    assert marks(bus, "n1", "n2", "n4") == [NEVER_SEEN_SUSPENDED]
+    assert marks(bus, "n1", "n2", "n4") == [NEVER_SEEN_SUSPENDED_ATTRIBUTE]
     boot(bus, "n3", Between, 2)
     bus.views(["n1", "n2", "n3"])
-    assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN]
+    assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN_ATTRIBUTE]
 
 
 def test_who_keeps_its_state_is_left_nothing_that_the_others_change() -> None:
@@ -126,8 +134,8 @@ def test_who_keeps_its_state_is_left_nothing_that_the_others_change() -> None:
     bus.views(["n1", "n2", "n4"])
     boot(bus, "n3", Between, 2)
     bus.views(bus.names)
-    assert marks(bus, *bus.names) == [NEVER_SEEN_SUSPENDED]
+    assert marks(bus, *bus.names) == [NEVER_SEEN_SUSPENDED_ATTRIBUTE]
     bus.views(["n1", "n2", "n3"])
-    assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN_SUSPENDED]
+    assert marks(bus, "n1", "n2", "n3") == [NEVER_SEEN_SUSPENDED_ATTRIBUTE]
     bus.views(["n1", "n2"])
-    assert marks(bus, "n1", "n2") == [NEVER_SEEN]
+    assert marks(bus, "n1", "n2") == [NEVER_SEEN_ATTRIBUTE]

@@ -59,7 +59,9 @@ def test_beside_an_older_member_the_containers_stay_as_it_starts_them_and_nothin
 @pytest.mark.parametrize("beside", ["", primitive("b-0")])
 def test_the_log_and_the_scheduler_call_the_guests_alike(runtime: str, beside: str) -> None:
     root = live_cib(beside + box(runtime), options=OURS)
-    assert sorted(bundles.nodes_in(root)) == sorted(node.name for node in unpack(root, NOW).nodes if node.is_guest)
+    assert sorted(bundles.all_guest_nodes(root)) == sorted(
+        node.name for node in unpack(root, NOW).nodes if node.is_guest
+    )
 
 
 @pytest.mark.parametrize("fencing", ["true", "false"])

@@ -7,7 +7,7 @@ import io
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.constraints.colocations import sort_with_this, with_this
+from quorate.core.scheduler.constraints.colocations import sort_by_dependent, with_this_colocations
 from quorate.core.scheduler.placement.colocations import add_colocated_scores
 from quorate.core.scheduler.placement.utilization import ban_insufficient_capacity, colocated_resources
 from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
@@ -35,7 +35,7 @@ def settled(root: etree._Element) -> WorkingSet:
 
 
 def place(ws: WorkingSet, name: str) -> str | None:
-    node = ws.resource_by_id[name].assigned
+    node = ws.resource_by_id[name].assigned_node
     return node.name if node is not None else None
 
 
@@ -154,8 +154,8 @@ def test_dependents_count_by_name() -> None:
         '<rsc_colocation id="2" rsc="ann" with-rsc="p" score="5"/>',
     )
     primary = settled(root).resource_by_id["p"]
-    assert [constraint.dependent.id for constraint in with_this(primary)] == ["ann", "zed"]
-    assert sort_with_this(list(reversed(with_this(primary)))) == with_this(primary)
+    assert [constraint.dependent.id for constraint in with_this_colocations(primary)] == ["ann", "zed"]
+    assert sort_by_dependent(list(reversed(with_this_colocations(primary)))) == with_this_colocations(primary)
 
 
 def test_two_collections_are_not_colocated() -> None:
@@ -197,8 +197,8 @@ def test_a_group_stands_for_itself_by_its_first_member() -> None:
     group, other = ws.resource_by_id["g"], ws.resource_by_id["z"]
     for rsc in (group, *group.children, other):
         rsc.this_with_cache = rsc.with_this_cache = None
-        for index in rsc.allowed:
-            rsc.allowed[index] = 10 if rsc in group.children and index == 0 else 0
+        for index in rsc.allowed_node_scores:
+            rsc.allowed_node_scores[index] = 10 if rsc in group.children and index == 0 else 0
     own = add_colocated_scores(ws, group, None, None, None, 1.0, 4)
     asked = add_colocated_scores(ws, group, other, {0: 0, 1: 0}, other.this_with[0], 1.0, 4)
     assert own is not None and asked is not None
@@ -257,7 +257,7 @@ def promotable(name: str, inner: str) -> str:
 
 
 def chances(root: etree._Element) -> dict[str, int]:
-    return {rsc.id: rsc.sort_index for rsc in settled(root).all_resources if rsc.number >= 0}
+    return {rsc.id: rsc.promotion_rank for rsc in settled(root).all_resources if rsc.instance_number >= 0}
 
 
 def test_a_role_colocation_counts_once() -> None:
@@ -291,9 +291,9 @@ def test_a_role_colocation_follows_the_node_attribute() -> None:
     )
     ws = settled(root)
     promoted = {
-        rsc.assigned.name
+        rsc.assigned_node.name
         for rsc in ws.resource_by_id["kd"].children
-        if rsc.next_role is Role.PROMOTED and rsc.assigned is not None
+        if rsc.next_role is Role.PROMOTED and rsc.assigned_node is not None
     }
     assert promoted == {"n1", "n2"}
 

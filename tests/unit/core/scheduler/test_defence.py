@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.scheduler import refused_resources, schedule
-from quorate.core.scheduler.constraints.defence import OPTION
+from quorate.core.scheduler import resources_refused_without_protection, schedule
+from quorate.core.scheduler.constraints.defence import TWO_NODE_DEFENCE_OPTION
 from quorate.tools.explain import causes, trials
 from quorate.tools.explain.text import format_cause
 from quorate.tools.shell.agents import AgentRegistry
@@ -15,7 +15,7 @@ from tests.unit.core.doctor.clusters import WEB
 from tests.unit.core.doctor.clusters import pair_cib as document
 from tests.unit.core.scheduler.schedule_helpers import actions
 
-REFUSED = {OPTION: "refused"}
+REFUSED = {TWO_NODE_DEFENCE_OPTION: "refused"}
 LOCK = '<primitive id="lock" class="ocf" provider="quorate" type="lock"/>'
 
 
@@ -30,7 +30,7 @@ def started(resources: str, constraints: str = "", **more: object) -> set[str]:
 def test_nothing_exclusive_is_started_until_it_is_accepted() -> None:
     everything = primitive("a") + f'<clone id="c">{primitive("everywhere")}</clone>'
     assert started(everything) == {"everywhere"}
-    assert started(everything, options={OPTION: "accepted"}) == {"a", "everywhere"}
+    assert started(everything, options={TWO_NODE_DEFENCE_OPTION: "accepted"}) == {"a", "everywhere"}
     assert started(everything, options={}) == {"a", "everywhere"}
 
 
@@ -53,7 +53,9 @@ def test_a_promotion_is_exclusive() -> None:
     promoted = {
         value: {
             key
-            for key, _ in actions(live_cib(text, promoting, nodes=2, options={OPTION: value}, status=status))
+            for key, _ in actions(
+                live_cib(text, promoting, nodes=2, options={TWO_NODE_DEFENCE_OPTION: value}, status=status)
+            )
             if "_promote_" in key
         }
         for value in ("refused", "accepted")
@@ -90,8 +92,8 @@ def test_what_depends_on_what_is_defended_is_defended_too() -> None:
 
 def test_the_refused_are_named_by_the_configuration_alone() -> None:
     text = f'<group id="g">{LOCK}{primitive("a")}</group><group id="h">{primitive("b")}{primitive("c")}</group>{primitive("d")}'
-    assert refused_resources(live_cib(text, nodes=2, options=REFUSED), NOW) == ("h", "d")
-    assert refused_resources(live_cib(text, nodes=2), NOW) == ()
+    assert resources_refused_without_protection(live_cib(text, nodes=2, options=REFUSED), NOW) == ("h", "d")
+    assert resources_refused_without_protection(live_cib(text, nodes=2), NOW) == ()
 
 
 def test_what_stands_before_the_lock_in_a_group_is_not_defended() -> None:
@@ -102,11 +104,11 @@ def test_the_refusal_is_explained_and_its_end_was_tried() -> None:
     done = schedule(live_cib(primitive("a"), nodes=2, options=REFUSED), NOW, record_causes=True)
     assert done.working_set is not None
     rsc = done.working_set.resource_by_id["a"]
-    view = causes.explain(done, rsc)
+    view = causes.explain_placement(done, rsc)
     assert [because.kind for because in view.not_running] == ["undefended"]
     assert "without fencing and without an arbiter" in format_cause(view.not_running[0])
     moves = trials.find_moves(done, rsc, [view], NOW, None)
-    assert f"{OPTION}=accepted" in [trial.subject for trial in moves]
+    assert f"{TWO_NODE_DEFENCE_OPTION}=accepted" in [trial.subject for trial in moves]
 
 
 def test_a_commit_says_what_will_not_be_started() -> None:

@@ -97,7 +97,7 @@ BUNDLE = (
 
 def test_own_nodes_of_a_bundle_are_not_for_the_bundle() -> None:
     ws = unpack(live_cib(BUNDLE, nodes=2), NOW)
-    names = {ws.nodes[index].name for index in ws.resource_by_id["b"].allowed}
+    names = {ws.nodes[index].name for index in ws.resource_by_id["b"].allowed_node_scores}
     assert names == {"n1", "n2"}
 
 
@@ -110,9 +110,9 @@ def test_exclusive_discovery_of_a_bundle_reaches_its_containers() -> None:
     ws = schedule(live_cib(BUNDLE, where, nodes=2), NOW).working_set
     assert ws is not None
     assert {
-        place.assigned.name
+        place.assigned_node.name
         for place in ws.resource_by_id["b"].children
-        if place.agent_type == "podman" and place.assigned
+        if place.agent_type == "podman" and place.assigned_node
     } == {"n1"}
 
 
@@ -139,7 +139,7 @@ def test_location_of_the_unpromoted_role_holds_for_every_role() -> None:
     where = '<rsc_location id="l" rsc="a" role="Unpromoted" node="n2" score="10"/>'
     ws = schedule(live_cib(primitive("a"), where), NOW).working_set
     assert ws is not None
-    assert ws.resource_by_id["a"].assigned is ws.node_by_name["n2"]
+    assert ws.resource_by_id["a"].assigned_node is ws.node_by_name["n2"]
 
 
 def promotable(loss: str, ticket: str) -> etree._Element:
@@ -177,8 +177,8 @@ def test_what_stops_is_banned_from_every_node() -> None:
     inner = '<meta_attributes id="m"><nvpair id="p" name="target-role" value="Stopped"/></meta_attributes>'
     ws = schedule(live_cib(primitive("a", inner), options={"symmetric-cluster": "false"}), NOW).working_set
     assert ws is not None
-    assert set(ws.resource_by_id["a"].allowed.values()) == {-1_000_000}
-    assert len(ws.resource_by_id["a"].allowed) == 3
+    assert set(ws.resource_by_id["a"].allowed_node_scores.values()) == {-1_000_000}
+    assert len(ws.resource_by_id["a"].allowed_node_scores) == 3
 
 
 def test_changed_fencing_device_unfences_anew() -> None:

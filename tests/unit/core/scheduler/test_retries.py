@@ -6,7 +6,7 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.placement.criteria import RETRY_MS
+from quorate.core.scheduler.placement.criteria import START_RETRY_DELAY_MS
 from tests.build import NOW, live_cib
 from tests.unit.core.scheduler.schedule_helpers import actions
 
@@ -46,10 +46,10 @@ def refused(
 
 @pytest.mark.parametrize("agent", [LOCK, SHELF, DEVICE])
 def test_after_a_pause_the_failure_is_forgotten_and_the_start_tried_again(agent: str) -> None:
-    early = schedule(refused(agent, RETRY_MS // 1000 - 1), NOW).graph
+    early = schedule(refused(agent, START_RETRY_DELAY_MS // 1000 - 1), NOW).graph
     assert not early.synapses
     assert early.recheck_at == NOW + 1
-    assert ("a_clear_failcount_0", "n1") in actions(refused(agent, RETRY_MS // 1000))
+    assert ("a_clear_failcount_0", "n1") in actions(refused(agent, START_RETRY_DELAY_MS // 1000))
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from quorate.core.scheduler.actions.remote import router_node
 from quorate.core.scheduler.facts.operations import operation_settings
 from quorate.core.scheduler.working_set import Action, OnFail, Requires, Role, WorkingSet
 from quorate.model.cib.digests import parameters_digest
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 from tests.build import NOW, history, live_cib, primitive
 from tests.unit.core.scheduler.guests_helpers import FENCER, FENCING, remote_state, with_remote
 from tests.unit.core.scheduler.schedule_helpers import actions
@@ -29,12 +29,12 @@ def transient(root: etree._Element, node: int, name: str, value: str) -> etree._
     return root
 
 
-def fenced(root: etree._Element) -> dict[str, Said]:
+def fenced(root: etree._Element) -> dict[str, LocalizedText]:
     return {node.name: node.fence_reason or "" for node in unpack(root, NOW).nodes if node.unclean}
 
 
 def test_a_node_whose_fencing_was_asked_for_is_fenced_while_it_joins_too() -> None:
-    def asked(state: str) -> dict[str, Said]:
+    def asked(state: str) -> dict[str, LocalizedText]:
         return fenced(transient(live_cib(FENCER, options=FENCING, nodes=2, states={2: state}), 2, "terminate", "true"))
 
     assert (
@@ -83,10 +83,13 @@ def test_a_remote_node_is_unclean_also_when_its_connection_is_unmanaged() -> Non
 def test_a_half_migrated_connection_is_used_at_its_target() -> None:
     ws = unpack(with_remote(), NOW)
     connection = ws.resource_by_id["r"]
-    connection.assigned = ws.node_by_name["n1"]
+    connection.assigned_node = ws.node_by_name["n1"]
     stop = Action(1, "stop", "a_stop_0", ws.resource_by_id["a"], ws.node_by_name["r"])
     assert router_node(ws, stop) is ws.node_by_name["n2"]
-    connection.partial_source, connection.partial_target = ws.node_by_name["n2"], ws.node_by_name["n1"]
+    connection.partial_migration_source, connection.partial_migration_target = (
+        ws.node_by_name["n2"],
+        ws.node_by_name["n1"],
+    )
     assert router_node(ws, stop) is ws.node_by_name["n1"]
 
 
@@ -214,7 +217,7 @@ def test_the_score_of_a_set_goes_before_that_of_its_location() -> None:
     )
     ws = schedule(live_cib(primitive("a"), where), NOW).working_set
     assert ws is not None
-    assert ws.resource_by_id["a"].allowed[ws.node_by_name["n1"].index] == 70
+    assert ws.resource_by_id["a"].allowed_node_scores[ws.node_by_name["n1"].index] == 70
 
 
 def test_an_unknown_loss_policy_is_no_licence_to_run_without_the_ticket() -> None:

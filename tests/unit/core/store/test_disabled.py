@@ -19,7 +19,7 @@ from quorate.host import clock
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import Image, ReplicaSet
+from quorate.model.store.entries import ReplicaSet, StoreSnapshot
 from quorate.store import faults
 from quorate.store import service as module
 from quorate.store.service import StoreService
@@ -34,13 +34,15 @@ class Pair:
 
     def __init__(self) -> None:
         self.stores = {
-            f"n{n}": Store(f"n{n}", f"n{3 - n}", f"b{n}", f"d{n}", Image(cluster=1, replica_set=BOTH), None, n, 0)
+            f"n{n}": Store(
+                f"n{n}", f"n{3 - n}", f"b{n}", f"d{n}", StoreSnapshot(store_id=1, replica_set=BOTH), None, n, 0
+            )
             for n in (1, 2)
         }
         self.now = 0
-        self._answers: list[rq.Reply] = []
+        self._answers: list[rq.StoreReply] = []
         self._views = itertools.count(1)
-        self._run([(f"n{n}", ev.ManagerReport(boot=f"b{3 - n}", may_take_over=True)) for n in (1, 2)])
+        self._run([(f"n{n}", ev.ManagerReport(boot=f"b{3 - n}", may_fail_over=True)) for n in (1, 2)])
         self.meet()
 
     def meet(self) -> None:
@@ -51,7 +53,7 @@ class Pair:
         self.stores["n1"] = DisabledStore("n1", "n2", "b1", "d1", crew, self.now)
         self.meet()
 
-    def ask(self, node: str, request: rq.Request) -> rq.Reply:
+    def ask(self, node: str, request: rq.StoreRequest) -> rq.StoreReply:
         self._run([(node, ev.ClientRequest(1, request))])
         if not self._answers:
             self.wait(REQUEST_TIMEOUT_NS // SECOND)
@@ -65,14 +67,14 @@ class Pair:
     def _run(self, events: list[tuple[str, ev.Event]]) -> None:
         for node, event in events:
             for effect in self.stores[node].handle(event, self.now):
-                if isinstance(effect, fx.Send):
+                if isinstance(effect, fx.SendStoreMessage):
                     events += [
                         (receiver, ev.MessageDelivered(effect.message, receiver == node)) for receiver in self.stores
                     ]
-                elif isinstance(effect, fx.Save | fx.Replace):
-                    events.append((node, ev.Saved(effect.number)))
-                elif isinstance(effect, fx.Answer):
-                    self._answers.append(effect.answer)
+                elif isinstance(effect, fx.AppendToJournal | fx.RewriteStoreFiles):
+                    events.append((node, ev.WriteCompleted(effect.write_number)))
+                elif isinstance(effect, fx.AnswerClient):
+                    self._answers.append(effect.reply)
 
 
 def fail(*_: object) -> None:
@@ -81,37 +83,48 @@ def fail(*_: object) -> None:
 
 def test_a_claim_of_a_disabled_store_stays_until_its_holder_releases_it() -> None:
     pair = Pair()
-    assert pair.ask("n1", rq.Claim("job", holder="h")) == rq.Claimed("job", "n1", is_mine=True)
+    assert pair.ask("n1", rq.ClaimRequest("job", holder="h")) == rq.ClaimStatus("job", "n1", is_held_by_requester=True)
     pair.disable_n1()
-    assert pair.ask("n1", rq.Claim("job", holder="h")) == rq.Unavailable("leaving")
+    assert pair.ask("n1", rq.ClaimRequest("job", holder="h")) == rq.UnavailableReply("leaving")
     pair.wait(60)
-    assert pair.ask("n1", rq.Release("job")) == rq.Refused(code="held-by-command", about="job")
+    assert pair.ask("n1", rq.ReleaseClaimRequest("job")) == rq.RefusedReply(code="held-by-command", subject="job")
     assert (
-        pair.ask("n1", rq.Release("job", "another"))
-        == pair.ask("n2", rq.Claim("job"))
-        == rq.Claimed("job", "n1", is_mine=False)
+        pair.ask("n1", rq.ReleaseClaimRequest("job", "another"))
+        == pair.ask("n2", rq.ClaimRequest("job"))
+        == rq.ClaimStatus("job", "n1", is_held_by_requester=False)
     )
-    assert pair.ask("n1", rq.Release("job", "h")) == rq.Claimed("job", "", is_mine=False)
-    assert pair.ask("n2", rq.Claim("job")) == rq.Claimed("job", "n2", is_mine=True)
-    assert pair.ask("n1", rq.Release("job")) == rq.Claimed("job", "n2", is_mine=False)
+    assert pair.ask("n1", rq.ReleaseClaimRequest("job", "h")) == rq.ClaimStatus("job", "", is_held_by_requester=False)
+    assert pair.ask("n2", rq.ClaimRequest("job")) == rq.ClaimStatus("job", "n2", is_held_by_requester=True)
+    assert pair.ask("n1", rq.ReleaseClaimRequest("job")) == rq.ClaimStatus("job", "n2", is_held_by_requester=False)
 
 
-@pytest.mark.parametrize("request_", [rq.Read(b"/a"), rq.Claim("job"), rq.Claims(), rq.Grant(1000), rq.Renew(1)])
-def test_a_disabled_store_answers_nothing_from_its_empty_table(request_: rq.Request) -> None:
+@pytest.mark.parametrize(
+    "request_",
+    [
+        rq.ReadRequest(b"/a"),
+        rq.ClaimRequest("job"),
+        rq.ListClaimsRequest(),
+        rq.GrantLeaseRequest(1000),
+        rq.RenewLeaseRequest(1),
+    ],
+)
+def test_a_disabled_store_answers_nothing_from_its_empty_table(request_: rq.StoreRequest) -> None:
     pair = Pair()
     pair.disable_n1()
-    assert pair.ask("n1", request_) == rq.Unavailable("disabled")
+    assert pair.ask("n1", request_) == rq.UnavailableReply("disabled")
 
 
 def test_the_other_node_stays_closed_if_the_disabled_store_had_gone_on_alone() -> None:
     pair = Pair()
     pair.disable_n1(ReplicaSet(2, ("d1",)))
-    assert pair.ask("n2", rq.Claim("job")) == rq.Unavailable("may-be-old")
-    assert pair.ask("n1", rq.Release("job", "h")) == rq.Unavailable("disabled", may_take_effect=True)
+    assert pair.ask("n2", rq.ClaimRequest("job")) == rq.UnavailableReply("may-be-old")
+    assert pair.ask("n1", rq.ReleaseClaimRequest("job", "h")) == rq.UnavailableReply("disabled", may_take_effect=True)
 
 
 def test_people_are_not_told_that_a_node_with_a_disabled_store_leaves() -> None:
-    assert rq.unavailable_message(rq.Unavailable("leaving", because=say("store.disabled"))).code == "store.disabled"
+    assert (
+        rq.unavailable_message(rq.UnavailableReply("leaving", because=say("store.disabled"))).code == "store.disabled"
+    )
 
 
 def test_a_machine_that_has_raised_handles_nothing_more(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -119,7 +132,7 @@ def test_a_machine_that_has_raised_handles_nothing_more(monkeypatch: pytest.Monk
     store.open()
     with monkeypatch.context() as patch, pytest.raises(ZeroDivisionError):
         patch.setattr(KeyTable, "apply", fail)
-        store.happens(ev.ClientRequest(1, rq.Claim("job")))
+        store.happens(ev.ClientRequest(1, rq.ClaimRequest("job")))
     with pytest.raises(RuntimeError):
         store.node.handle(ev.Tick(), clock.now())
 
@@ -136,7 +149,7 @@ def service(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StoreService:
     monkeypatch.setattr(module.os, "_exit", exit_)
     service = made()
     service._paths = msgspec.structs.replace(service._paths, run=tmp_path)
-    service._store = Store("n1", "n2", "b1", "d1", Image(), None, seed=1, now=0)
+    service._store = Store("n1", "n2", "b1", "d1", StoreSnapshot(), None, seed=1, now=0)
     return service
 
 
@@ -144,7 +157,7 @@ def service(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StoreService:
 def test_an_exception_is_recorded_for_one_process_without_its_text(
     owner: type, method: str, service: StoreService, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    service._programs = Alone().programs
+    service._client_server = Alone().programs
     monkeypatch.setattr(owner, method, fail)
     with pytest.raises(Exited, match="70"):
         asyncio.run(service._disable_on_error(service._tick()))
@@ -162,7 +175,7 @@ def test_a_store_that_spins_again_and_again_is_disabled_and_a_frozen_one_is_not(
     cpu_seconds: float, codes: list[int], service: StoreService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module.time, "process_time", itertools.count(0.0, cpu_seconds).__next__)
-    service._ticked_at = clock.now() - module.STALL_NS
+    service._ticked_at = clock.now() - module.STALL_TIMEOUT_NS
     for code in codes:
         with pytest.raises(Exited, match=str(code)):
             service._exit_on_stall()

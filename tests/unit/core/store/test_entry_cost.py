@@ -17,16 +17,16 @@ from quorate.model.store import requests as rq
 from quorate.model.store.entries import (
     Compare,
     Delete,
-    Entry,
-    Image,
     KeyValue,
     Lease,
     LeasesEnded,
     Put,
     RestorePart,
+    StoreEntry,
+    StoreSnapshot,
     Transaction,
     TransactionEntry,
-    decode,
+    decode_entry,
 )
 from quorate.store.files import StoreFiles
 from tests.unit.store.alone import Alone, coded, served
@@ -53,7 +53,7 @@ def nested(levels: int) -> Transaction:
     return transaction
 
 
-def effects_of(request: rq.Request) -> list[fx.Effect]:
+def effects_of(request: rq.StoreRequest) -> list[fx.Effect]:
     store = Alone()
     store.open()
     return store.node.handle(ev.ClientRequest(1, request), clock.now())
@@ -70,12 +70,12 @@ def effects_of(request: rq.Request) -> list[fx.Effect]:
     ],
 )
 def test_a_transaction_beyond_the_limits_is_refused_and_not_logged(transaction: Transaction) -> None:
-    assert effects_of(rq.Do(transaction)) == [fx.Answer(1, rq.Refused(code="too-complex"))]
+    assert effects_of(rq.TransactionRequest(transaction)) == [fx.AnswerClient(1, rq.RefusedReply(code="too-complex"))]
 
 
 @pytest.mark.parametrize("transaction", [Transaction(then=(EMPTY_RANGE,) * 1024), nested(8)])
 def test_a_transaction_at_the_limits_is_logged(transaction: Transaction) -> None:
-    assert [type(effect) for effect in effects_of(rq.Do(transaction))] == [fx.Save]
+    assert [type(effect) for effect in effects_of(rq.TransactionRequest(transaction))] == [fx.AppendToJournal]
 
 
 def test_the_etcd_gateway_counts_nested_operations_in_total(tmp_path: Path) -> None:
@@ -103,9 +103,9 @@ def test_the_etcd_gateway_counts_nested_operations_in_total(tmp_path: Path) -> N
         (RestorePart(1, ((b"/a", b"new"), (b"/c", b"new")), 0, is_last=True), [b"/b", b"/a"]),
     ],
 )
-def test_no_entry_visits_all_rows(entry: Entry, changed: list[bytes]) -> None:
+def test_no_entry_visits_all_rows(entry: StoreEntry, changed: list[bytes]) -> None:
     rows = {b"/c": KeyValue(b"", 1, 1, 1, lease=7), b"/a": KeyValue(b"", 1, 1, 1), b"/b": KeyValue(b"", 1, 1, 1)}
-    table = KeyTable(Image(rows=rows, leases={7: Lease(7, 0, "n1", "b1")}))
+    table = KeyTable(StoreSnapshot(rows=rows, leases={7: Lease(7, 0, "n1", "b1")}))
     table.rows = UnwalkableRows(table.rows)
     assert [event.key for event in table.apply(entry)[1]] == changed
 
@@ -117,7 +117,7 @@ def test_a_store_in_the_crash_loop_of_an_earlier_release_opens_with_all_its_data
             if (content := archive.extractfile(member)) and member.name.startswith(node):
                 (tmp_path / Path(member.name).name).write_bytes(content.read())
     files = StoreFiles(tmp_path)
-    entries = [decode(entry) for entry in files.image.tail]
+    entries = [decode_entry(entry) for entry in files.image.tail]
     assert not files.damaged_path and any(
         isinstance(entry, TransactionEntry) and len(entry.transaction.then) == 14 for entry in entries
     )
@@ -125,7 +125,7 @@ def test_a_store_in_the_crash_loop_of_an_earlier_release_opens_with_all_its_data
     store.node = Store("n1", "n2", "b1", files.disk_id, files.image, None, seed=7, now=clock.now())
     apply, applied = KeyTable.apply, []
 
-    def apply_without_walking(table: KeyTable, entry: Entry) -> object:
+    def apply_without_walking(table: KeyTable, entry: StoreEntry) -> object:
         rows = table.rows = UnwalkableRows(table.rows)
         applied.append(apply(table, entry))
         table.rows = dict(dict.items(rows))
@@ -135,17 +135,20 @@ def test_a_store_in_the_crash_loop_of_an_earlier_release_opens_with_all_its_data
         patch.setattr(KeyTable, "apply", apply_without_walking)
         store.open()
     assert store.node.is_open and len(applied) == len(entries)
-    assert not any(isinstance(done, rq.Refused) for done, _ in applied)
+    assert not any(isinstance(done, rq.RefusedReply) for done, _ in applied)
     assert set(store.node.log.table.rows) == {b"/service/k/%d" % number for number in range(9900)}
 
 
-@pytest.mark.parametrize("request_", [rq.Claims(), rq.Claim("job"), rq.Release("job")])
-def test_a_foreign_value_in_the_place_of_a_claim_raises_nothing(request_: rq.Request) -> None:
+@pytest.mark.parametrize("request_", [rq.ListClaimsRequest(), rq.ClaimRequest("job"), rq.ReleaseClaimRequest("job")])
+def test_a_foreign_value_in_the_place_of_a_claim_raises_nothing(request_: rq.StoreRequest) -> None:
     store = Alone()
     store.open()
     store.happens(
         ev.ClientRequest(
-            1, rq.Do(Transaction(then=(Put(b"quorate/claims/job", b"[" * 5000), Put(b"quorate/claims/\xff", b"\xff"))))
+            1,
+            rq.TransactionRequest(
+                Transaction(then=(Put(b"quorate/claims/job", b"[" * 5000), Put(b"quorate/claims/\xff", b"\xff")))
+            ),
         )
     )
     store.happens(ev.ClientRequest(2, request_))

@@ -8,15 +8,15 @@ from quorate.model.store import entries
 from quorate.model.store.entries import (
     Compare,
     Delete,
-    Image,
     Lease,
     LeasesEnded,
     Put,
     ReplicaSet,
+    StoreSnapshot,
     Transaction,
     TransactionEntry,
 )
-from quorate.model.store.requests import Refused, TransactionDone
+from quorate.model.store.requests import RefusedReply, TransactionDone
 from quorate.model.store.won import WonKeysReport
 
 
@@ -25,15 +25,15 @@ def put(key: bytes, value: bytes = b"", lease: int = 0) -> TransactionEntry:
 
 
 def test_a_key_has_the_revisions_of_its_creation_and_of_its_last_change() -> None:
-    table = KeyTable(Image())
+    table = KeyTable(StoreSnapshot())
     for entry in (put(b"a", b"1"), put(b"b"), put(b"a", b"2")):
         table.apply(entry)
     row = table.rows[b"a"]
-    assert (row.value, row.created, row.changed, row.version, table.revision) == (b"2", 2, 4, 2, 4)
+    assert (row.value, row.create_revision, row.mod_revision, row.version, table.revision) == (b"2", 2, 4, 2, 4)
 
 
 def test_a_transaction_does_one_of_two_things() -> None:
-    table = KeyTable(Image())
+    table = KeyTable(StoreSnapshot())
     race = TransactionEntry(
         Transaction((Compare(b"leader", "created", 0),), (Put(b"leader", b"n1"),), (Delete(b"other"),))
     )
@@ -45,16 +45,16 @@ def test_a_transaction_does_one_of_two_things() -> None:
 
 
 def test_the_keys_of_a_lease_go_with_it() -> None:
-    table = KeyTable(Image())
+    table = KeyTable(StoreSnapshot())
     lease = Lease(7, 5000, "n1", "boot")
     table.apply(TransactionEntry(Transaction((), (Put(b"a", b"", 7), Put(b"b", b""))), (lease,)))
-    _, events = table.apply(LeasesEnded(node="n1", boot="boot"))
+    _, events = table.apply(LeasesEnded(node="n1", boot_id="boot"))
     assert [event.key for event in events] == [b"a"] and list(table.rows) == [b"b"]
 
 
 def test_who_asks_again_and_again_for_a_claim_does_not_fill_the_store() -> None:
     """Each time with another lease: the one who waits for it, and the one who has it and wants it for longer."""
-    table = KeyTable(Image())
+    table = KeyTable(StoreSnapshot())
     for number in range(1, 3 * entries.LEASES_MAX, 2):
         for node, lease in (("n1", number), ("n2", number + 1)):
             mine = claims.encode_holder(claims.ClaimHolder(node, "boot"))
@@ -69,7 +69,7 @@ def test_who_asks_again_and_again_for_a_claim_does_not_fill_the_store() -> None:
 
 def test_who_has_taken_an_absent_key_with_a_lease_has_won_it() -> None:
     """As Patroni's primary, which later moves the key to a new lease. Its replica has a lease, too, for a key that it simply writes."""
-    table = KeyTable(Image())
+    table = KeyTable(StoreSnapshot())
     primary, renewed, replica = Lease(1, 5000, "n1", "b1"), Lease(2, 5000, "n1", "b1"), Lease(3, 5000, "n2", "b2")
 
     def race(lease: Lease) -> TransactionEntry:
@@ -81,37 +81,37 @@ def test_who_has_taken_an_absent_key_with_a_lease_has_won_it() -> None:
 
     for lease in (primary, renewed):
         table.apply(race(lease))
-        assert table.won_counts("n1") == WonKeysReport(keys=1)
+        assert table.contested_key_counts("n1") == WonKeysReport(won_keys=1)
     table.apply(TransactionEntry(Transaction((), (Put(b"members/n2", b"", 3),)), (replica,)))
-    assert table.won_counts("n2") == WonKeysReport()
+    assert table.contested_key_counts("n2") == WonKeysReport()
     table.apply(
         TransactionEntry(
             claims.acquire_transaction("backup", claims.encode_holder(claims.ClaimHolder("n2", "b2")), 3), (replica,)
         )
     )
-    assert table.won_counts("n2") == WonKeysReport(claims=1)
-    assert KeyTable(table.image(cluster=1, replica_set=ReplicaSet(), count=1, digest=0, tail=())).won_counts(
+    assert table.contested_key_counts("n2") == WonKeysReport(claims=1)
+    assert KeyTable(table.image(cluster=1, replica_set=ReplicaSet(), count=1, digest=0, tail=())).contested_key_counts(
         "n1"
-    ) == WonKeysReport(keys=1)
+    ) == WonKeysReport(won_keys=1)
     table.apply(LeasesEnded((2,)))
-    assert table.won_counts("n1") == WonKeysReport()
+    assert table.contested_key_counts("n1") == WonKeysReport()
 
 
 def test_what_uses_a_lease_that_is_gone_is_refused() -> None:
-    assert KeyTable(Image()).apply(put(b"a", b"", 7)) == (Refused(code="no-lease"), [])
+    assert KeyTable(StoreSnapshot()).apply(put(b"a", b"", 7)) == (RefusedReply(code="no-lease"), [])
 
 
 def test_a_full_store_still_changes_what_it_has() -> None:
-    table = KeyTable(Image())
+    table = KeyTable(StoreSnapshot())
     size = 50_000
     for number in range(entries.BYTES_MAX // size + 1):
         last = table.apply(put(b"%d" % number, bytes(size)))[0]
-    assert last == Refused(code="full")
+    assert last == RefusedReply(code="full")
     assert isinstance(table.apply(put(b"0", b"short"))[0], TransactionDone)
 
 
 def test_a_range_ends_before_its_end() -> None:
-    table = KeyTable(Image())
+    table = KeyTable(StoreSnapshot())
     for key in (b"a", b"b", b"c"):
         table.apply(put(key))
     assert [key for key, _ in table.read_range(b"a", b"c")] == [b"a", b"b"]

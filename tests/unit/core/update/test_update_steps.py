@@ -7,20 +7,28 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from quorate.core.replication.guard import CLIENT, apply_guarded, hide_internal_sets
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME, apply_guarded, hide_internal_sets
 from quorate.core.scheduler import schedule
 from quorate.core.update import requests, steps
 from quorate.core.update.facts import UpdateFacts
 from quorate.core.update.status_text import format_status
-from quorate.core.update.updater import ClusterUpdateState, Task, TaskResult, UpdateJob, Updater
+from quorate.core.update.updater import ClusterUpdateState, TaskResult, UpdateJob, Updater, UpdaterTask
 from quorate.model.cib import Cib, Operation
-from quorate.model.cib.update_marks import property_set_xml, updates_in
+from quorate.model.cib.update_marks import property_set_xml, read_update_state
 from quorate.model.messages.update import UpdateChange
-from quorate.model.update import Options, OrderResult, Survey, Turn, UpdateRun, Updates, UpdateStep
+from quorate.model.update import (
+    NodeUpdateTurn,
+    OrderResult,
+    PackageSurvey,
+    UpdateOptions,
+    UpdateRun,
+    Updates,
+    UpdateStep,
+)
 from quorate.model.words import LANGUAGES, in_words
 
 BOOTS = {"n1": "a", "n2": "b", "n3": "c"}
-WELL = UpdateFacts(nodes=tuple(BOOTS), boot_ids=BOOTS, active={"n1": ("web",)}, wall=1000)
+WELL = UpdateFacts(nodes=tuple(BOOTS), boot_ids=BOOTS, primitives_by_node={"n1": ("web",)}, wall_clock_s=1000)
 WITHOUT_N3 = {"n1": "a", "n2": "b"}
 
 
@@ -33,7 +41,11 @@ def at(step: UpdateStep, **changes: Any) -> UpdateRun:
         UpdateStep.WATCHING,
         UpdateStep.STOPPED,
     )
-    turns = (Turn(node="n2", trials=("web",), is_suspect=is_touched), Turn(node="n3"), Turn(node="n1"))
+    turns = (
+        NodeUpdateTurn(node="n2", trial_services=("web",), is_suspect=is_touched),
+        NodeUpdateTurn(node="n3"),
+        NodeUpdateTurn(node="n1"),
+    )
     emptied = "n2" if step in (UpdateStep.DRAINING, UpdateStep.INSTALLING, UpdateStep.CHECKING) else ""
     run = UpdateRun(
         id="r",
@@ -41,13 +53,13 @@ def at(step: UpdateStep, **changes: Any) -> UpdateRun:
         began_at=1,
         turns=turns,
         step=step,
-        order=7,
+        order_number=7,
         node="n2",
         drained_node=emptied,
         boot_ids=BOOTS,
         running_primitives=("web",),
         is_approved=True,
-        is_fetched=True,
+        is_download_done=True,
     )
     return replace(run, **changes)
 
@@ -58,11 +70,11 @@ def after(run: UpdateRun, **seen: Any) -> UpdateRun | None:
 
 
 def told(outcome: Any, boot_id: str = "b", key: str = "r/7", **more: Any) -> dict[str, OrderResult]:
-    return {"n2": OrderResult(boot_id=boot_id, key=key, outcome=outcome, **more)}
+    return {"n2": OrderResult(boot_id=boot_id, order_key=key, outcome=outcome, **more)}
 
 
 def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
-    wish = UpdateChange(serial=1, request="x", verb=verb, turns=(Turn(node="n9"),) if run is None else ())
+    wish = UpdateChange(serial=1, request="x", verb=verb, turns=(NodeUpdateTurn(node="n9"),) if run is None else ())
     return requests.apply_request(Updates(run=run), wish, replace(WELL, **seen), "root")
 
 
@@ -72,7 +84,7 @@ def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
         (UpdateStep.FETCHING, {"waited_s": 91}, "the updater of n2 does not answer", ""),
         (UpdateStep.WAITING, {"failures": (("n1", "web"),)}, "web has failed on n1", ""),
         (
-            UpdateStep.CLEARING,
+            UpdateStep.AWAITING_CLEARANCE,
             {"updater_results": told("failed", problem="web has no other node")},
             "n2: web has no other node",
             "",
@@ -100,7 +112,7 @@ def test_it_stops_at_the_first_doubt(step: UpdateStep, seen: dict[str, Any], cau
 
 def test_a_node_that_is_out_comes_back_before_the_run_stops_for_another() -> None:
     run = after(at(UpdateStep.INSTALLING), boot_ids={"n1": "a"})
-    assert run is not None and run.step is UpdateStep.INSTALLING and run.key == "r/7"
+    assert run is not None and run.step is UpdateStep.INSTALLING and run.order_key == "r/7"
     for step, seen in (
         (UpdateStep.CHECKING, told("done")),
         (UpdateStep.RETURNING, told("done", key="r/8")),
@@ -121,7 +133,11 @@ def test_a_word_of_another_order_or_of_the_old_boot_is_not_back() -> None:
 
 def test_an_interrupted_installation_is_ordered_once_more() -> None:
     again = after(at(UpdateStep.INSTALLING), updater_results=told("interrupted", "new"))
-    assert again is not None and (again.step, again.key, again.boot_ids["n2"]) == (UpdateStep.INSTALLING, "r/8", "new")
+    assert again is not None and (again.step, again.order_key, again.boot_ids["n2"]) == (
+        UpdateStep.INSTALLING,
+        "r/8",
+        "new",
+    )
     last = after(again, updater_results=told("interrupted", "newer", "r/8"))
     assert last is not None and (last.step, last.drained_node) == (UpdateStep.STOPPED, "n2")
 
@@ -130,19 +146,19 @@ def test_an_interrupted_installation_is_ordered_once_more() -> None:
     ("minute", "has_begun", "step"),
     [
         (22 * 60, False, None),
-        (23 * 60 + 30, False, UpdateStep.CLEARING),
-        (30, True, UpdateStep.CLEARING),
+        (23 * 60 + 30, False, UpdateStep.AWAITING_CLEARANCE),
+        (30, True, UpdateStep.AWAITING_CLEARANCE),
         (58, True, UpdateStep.STOPPED),
         (58, False, None),
     ],
 )
 def test_a_window_over_midnight(minute: int, has_begun: bool, step: UpdateStep | None) -> None:
-    run = after(at(UpdateStep.WAITING, options=Options(window=(23 * 60, 60)), has_begun=has_begun), minute=minute)
+    run = after(at(UpdateStep.WAITING, options=UpdateOptions(window=(23 * 60, 60)), has_begun=has_begun), minute=minute)
     assert (run and run.step) is step
 
 
 def test_it_is_held_when_the_services_were_watched() -> None:
-    run, active = at(UpdateStep.WATCHING, options=Options(hold_after=1)), {"n2": ("web",)}
+    run, active = at(UpdateStep.WATCHING, options=UpdateOptions(pause_after_nodes=1)), {"n2": ("web",)}
     assert after(run, active=active, waited_s=29) is None
     held = after(run, active=active, waited_s=30)
     assert held is not None and held.step is UpdateStep.HELD
@@ -152,7 +168,7 @@ def test_it_is_held_when_the_services_were_watched() -> None:
 def test_a_complete_node_is_better_than_none() -> None:
     run = at(UpdateStep.STOPPED, drained_node="n2")
     assert after(run, active={}) is None  # its packages may be half installed
-    freed = after(replace(run, turns=(Turn(node="n2", is_installed=True, is_suspect=True),)), active={})
+    freed = after(replace(run, turns=(NodeUpdateTurn(node="n2", is_installed=True, is_suspect=True),)), active={})
     assert freed is not None and (freed.step, freed.drained_node) == (UpdateStep.STOPPED, "")
 
 
@@ -171,7 +187,7 @@ def test_reboots_take_turns() -> None:
     wanting = {name: OrderResult(boot_id=boot, wants_reboot=True) for name, boot in BOOTS.items()}
     assert steps.next_state(Updates(), replace(WELL, updater_results=wanting, boot_ids=WITHOUT_N3)) is None
     first = steps.next_state(Updates(), replace(WELL, updater_results=wanting))
-    assert first is not None and first.rebooting is not None and first.rebooting.node == "n1"
+    assert first is not None and first.reboot_permit is not None and first.reboot_permit.node == "n1"
     assert steps.next_state(first, replace(WELL, updater_results=wanting)) is None
     assert steps.next_state(first, replace(WELL, boot_ids={**BOOTS, "n1": "new"})) == Updates()
 
@@ -183,7 +199,7 @@ def test_every_step_has_its_words(language: str) -> None:
     )
 
 
-SURVEYED = UpdateJob(key="r/1", run="r", boot_id="b", survey=Survey(manager="apt"))
+SURVEYED = UpdateJob(order_key="r/1", run_id="r", boot_id="b", survey=PackageSurvey(package_manager="apt"))
 
 
 def seen_at(run: UpdateRun, stands: bool = True) -> ClusterUpdateState:
@@ -193,26 +209,26 @@ def seen_at(run: UpdateRun, stands: bool = True) -> ClusterUpdateState:
 def test_the_updater_leaves_installs_reboots_and_joins() -> None:
     updater, seen = Updater("n2", "b", SURVEYED), seen_at(at(UpdateStep.INSTALLING))
     assert updater.next_task(seen_at(at(UpdateStep.INSTALLING), stands=False)) is None
-    assert updater.next_task(seen) is Task.LEAVE
-    updater.on_task_done(Task.LEAVE, TaskResult())
-    updater.on_task_done(Task.INSTALL, TaskResult(reboot="a kernel"))
-    assert updater.next_task(None) is Task.REBOOT
+    assert updater.next_task(seen) is UpdaterTask.LEAVE
+    updater.on_task_done(UpdaterTask.LEAVE, TaskResult())
+    updater.on_task_done(UpdaterTask.INSTALL, TaskResult(reboot_reason="a kernel"))
+    assert updater.next_task(None) is UpdaterTask.REBOOT
     updater = Updater("n2", "new", updater.job)
-    for task in (Task.CONFIRM, Task.JOIN):
+    for task in (UpdaterTask.CONFIRM, UpdaterTask.JOIN):
         assert updater.next_task(None) is task
         updater.on_task_done(task, TaskResult())
     assert updater.next_task(seen) is None
-    assert updater.order_result(seen) == OrderResult(boot_id="new", key="r/7", outcome="done", has_rebooted=True)
+    assert updater.order_result(seen) == OrderResult(boot_id="new", order_key="r/7", outcome="done", has_rebooted=True)
 
 
 @pytest.mark.parametrize("boot_id", ["b", "new"])
 def test_the_updater_repeats_no_installation_by_itself(boot_id: str) -> None:
     updater, seen = (
-        Updater("n2", boot_id, replace(SURVEYED, key="r/7", task=Task.INSTALL)),
+        Updater("n2", boot_id, replace(SURVEYED, order_key="r/7", task=UpdaterTask.INSTALL)),
         seen_at(at(UpdateStep.INSTALLING)),
     )
-    assert updater.next_task(seen) is Task.JOIN
-    updater.on_task_done(Task.JOIN, TaskResult())
+    assert updater.next_task(seen) is UpdaterTask.JOIN
+    updater.on_task_done(UpdaterTask.JOIN, TaskResult())
     assert updater.next_task(seen) is None and updater.job.outcome == "interrupted"
 
 
@@ -235,18 +251,19 @@ CIB = f"""<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updat
 def write(cib: Cib, updates: Updates) -> int:
     xml = b"<crm_config>" + property_set_xml(updates) + b"</crm_config>"
     return apply_guarded(
-        cib, Operation(kind="modify", section="crm_config", xml=xml, allow_create=True, client=CLIENT)
+        cib, Operation(kind="modify", section="crm_config", xml=xml, allow_create=True, client=INTERNAL_CLIENT_NAME)
     ).rc
 
 
 def place(document: bytes) -> str:
-    ws = schedule(Cib.parse(document).root, WELL.wall).working_set
-    assert ws is not None and ws.resources[0].assigned is not None
-    return ws.resources[0].assigned.name
+    ws = schedule(Cib.parse(document).root, WELL.wall_clock_s).working_set
+    assert ws is not None and ws.resources[0].assigned_node is not None
+    return ws.resources[0].assigned_node.name
 
 
 @pytest.mark.parametrize(
-    "changes", [{"drained_node": "n1"}, {"turns": (Turn(node="n2", trials=("web",), is_tried=True),)}]
+    "changes",
+    [{"drained_node": "n1"}, {"turns": (NodeUpdateTurn(node="n2", trial_services=("web",), is_trial_started=True),)}],
 )
 def test_readers_decide_as_the_cluster_does(changes: dict[str, Any]) -> None:
     cib = Cib.parse(CIB)
@@ -264,4 +281,4 @@ def test_one_step_follows_each_state_and_no_replacement_touches_it() -> None:
     assert write(cib, updates) == 0 and write(cib, Updates(serial=1)) == 103
     backup = CIB[CIB.index(b"<configuration>") : CIB.index(b"<status>")]
     assert apply_guarded(cib, Operation(kind="replace", section="configuration", xml=backup)).rc == 0
-    assert updates_in(cib) == updates
+    assert read_update_state(cib) == updates

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.volume_export import interface
-from quorate.core.volume_export.interface import KernelState, Notice, Table
+from quorate.core.volume_export.interface import CloneNotification, DeviceMapperTable, KernelState
 from quorate.core.volume_export.machine import VolumeExport
 from quorate.model.ids import SECOND
 
@@ -24,21 +24,27 @@ class Driven:
         self.client_lost = False
         self._number = 0
 
-    def ask(self, action: str, owner: str = "", notice: Notice | None = None, successor: str = "") -> int | None:
+    def ask(
+        self, action: str, owner: str = "", notice: CloneNotification | None = None, successor: str = ""
+    ) -> int | None:
         """The agent's code; None while it waits."""
         self._number += 1
         self.tell(
-            interface.AgentRequest(number=self._number, action=action, owner=owner, successor=successor, notice=notice)
+            interface.AgentRequest(
+                request_number=self._number, action=action, owner=owner, successor=successor, notice=notice
+            )
         )
         return self.answers.get(self._number)
 
     def notify(self, kind: str, operation: str, node: str, successor: str = "") -> int | None:
         return self.ask(
-            "notify", notice=Notice(is_before=kind == "pre", operation=operation, nodes=(node,)), successor=successor
+            "notify",
+            notice=CloneNotification(is_before=kind == "pre", operation=operation, nodes=(node,)),
+            successor=successor,
         )
 
     def look(self, **seen: object) -> None:
-        self.tell(interface.PollResult(**{"is_flowing": self.front.facts.is_flowing, **seen}))  # type: ignore[arg-type]
+        self.tell(interface.PollResult(**{"is_flowing": self.front.kernel_state.is_flowing, **seen}))  # type: ignore[arg-type]
 
     def wait(self, seconds: int) -> None:
         for _ in range(seconds):
@@ -50,8 +56,8 @@ class Driven:
         for effect in self.front.handle(event, self.now):
             match effect:
                 case interface.AgentAnswer():
-                    self.answers[effect.number] = effect.code
-                    self.reasons[effect.number] = effect.reason
+                    self.answers[effect.request_number] = effect.code
+                    self.reasons[effect.request_number] = effect.reason
                 case interface.LogLine():
                     self.reports.append(effect.text)
                 case interface.SetTimer():
@@ -59,55 +65,57 @@ class Driven:
                 case _:
                     self._take(effect)
 
-    def _take(self, step: interface.Step) -> None:
+    def _take(self, step: interface.ExportStep) -> None:
         name = type(step).__name__ + (f" {step.table.value}" if isinstance(step, interface.LoadTable) else "")
         self.steps.append(name)
-        facts = self.front.facts
-        if self.client_lost and isinstance(step, interface.LoadTable) and step.checked:
+        facts = self.front.kernel_state
+        if self.client_lost and isinstance(step, interface.LoadTable) and step.only_if_no_client_lost:
             self.client_lost = False
-            self.tell(interface.Done(facts=facts, client_lost=True))
+            self.tell(interface.StepFinished(kernel_state=facts, client_lost=True))
         elif name in self.fails:
-            self.tell(interface.Done(facts=facts, error=self.fails[name]))
+            self.tell(interface.StepFinished(kernel_state=facts, error=self.fails[name]))
         else:
-            self.tell(interface.Done(facts=_after(step, facts)))
+            self.tell(interface.StepFinished(kernel_state=_after(step, facts)))
 
 
-def _after(step: interface.Step, facts: KernelState) -> KernelState:
+def _after(step: interface.ExportStep, facts: KernelState) -> KernelState:
     changes: dict[str, object] = {}
     match step:
-        case interface.Create():
+        case interface.CreateExport():
             changes = {"exists": True}
-        case interface.Remove():
+        case interface.RemoveExport():
             return KernelState()
         case interface.LoadTable(table=table):
             changes = {
                 "table": table,
                 "is_flowing": True,
-                "is_sized": facts.is_sized or table in (Table.REAL, Table.REMOTE),
+                "is_sized": facts.is_sized or table in (DeviceMapperTable.LOCAL, DeviceMapperTable.REMOTE),
             }
         case interface.OpenSessions():
             changes = {"is_open": True}
         case interface.CloseSessions():
             changes = {"is_open": False}
-        case interface.Lend():
+        case interface.LendVolume():
             changes = {"is_lending": True}
         case interface.StopLending():
             changes = {"is_lending": False}
-        case interface.LogIn(owner=owner):
+        case interface.LogInToLender(owner=owner):
             changes = {"session_node": owner, "session_works": True}
-        case interface.LogOut():
+        case interface.LogOutOfLender():
             changes = {"session_node": "", "session_works": False}
         case interface.PreferPath(node=node):
             changes = {"preferred_node": node}
-        case interface.SetWriteBack(on=on):
+        case interface.SetWriteBack(is_enabled=on):
             changes = {"write_back": on}
     return msgspec.structs.replace(facts, **changes)
 
 
-REAL = KernelState(exists=True, table=Table.REAL, is_open=True, is_lending=True, preferred_node="n1", is_sized=True)
+REAL = KernelState(
+    exists=True, table=DeviceMapperTable.LOCAL, is_open=True, is_lending=True, preferred_node="n1", is_sized=True
+)
 REMOTE = KernelState(
     exists=True,
-    table=Table.REMOTE,
+    table=DeviceMapperTable.REMOTE,
     is_open=True,
     session_node="n2",
     session_works=True,

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from quorate.core.volume_export.clients import Clients
+from quorate.core.volume_export.clients import ClientConnectionTracker
 from quorate.model.ids import SECOND
 
 
 def test_a_lost_connection_counts_until_requests_have_flowed_without_it() -> None:
-    clients = Clients(6 * SECOND)
+    clients = ClientConnectionTracker(6 * SECOND)
     assert not clients.poll({"a": 0, "b": 0}, SECOND, is_flowing=True)
     assert clients.poll({"a": 0}, 2 * SECOND, is_flowing=True)
     assert clients.poll({"a": 0}, 7 * SECOND, is_flowing=True)
@@ -17,14 +17,14 @@ def test_a_lost_connection_counts_until_requests_have_flowed_without_it() -> Non
 
 
 def test_silence_is_a_loss_and_a_word_ends_it() -> None:
-    clients = Clients(6 * SECOND)
+    clients = ClientConnectionTracker(6 * SECOND)
     assert not clients.poll({"a": 5 * SECOND}, SECOND, is_flowing=False)
     assert clients.poll({"a": 6 * SECOND}, 2 * SECOND, is_flowing=False)
     assert not clients.poll({"a": 0}, 3 * SECOND, is_flowing=False)
 
 
 def test_after_a_standstill_what_flows_must_show_it_anew() -> None:
-    clients = Clients(6 * SECOND)
+    clients = ClientConnectionTracker(6 * SECOND)
     for now in range(1, 20):
         clients.poll({"a": 0}, now * SECOND, is_flowing=True)
     assert clients.poll({}, 40 * SECOND, is_flowing=True) and clients.poll({}, 41 * SECOND, is_flowing=True)

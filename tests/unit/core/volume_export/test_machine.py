@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.volume_export import interface
-from quorate.core.volume_export.interface import Notice, State, notice_in, owner_in
+from quorate.core.volume_export.interface import CloneNotification, ExportState, parse_notification, promoted_peer
 
 from .driver import REAL, REMOTE, Driven
 
@@ -14,7 +14,7 @@ def test_the_first_promotion_opens_the_volume_before_the_clients_come() -> None:
     front = Driven()
     front.fails["FindLender"] = "n2 does not lend"
     assert front.ask("start") == 0
-    assert front.front.state is State.CLOSED
+    assert front.front.state is ExportState.CLOSED
     assert front.ask("promote") == 0
     assert [step for step in front.steps if step != "FindLender"] == [
         "Create",
@@ -78,7 +78,7 @@ def test_a_successor_that_does_not_get_the_set_takes_its_lending_back() -> None:
 def test_the_remote_side_holds_first_and_takes_over_without_closing_a_session() -> None:
     front = Driven(REMOTE)
     assert front.notify("pre", "demote", "n2") == 0
-    assert front.front.state is State.HELD
+    assert front.front.state is ExportState.HELD
     assert front.ask("promote") == 0
     assert front.steps == ["LoadTable wait", "LoadTable real", "PreferPath", "Lend", "LogOut"]
 
@@ -87,7 +87,7 @@ def test_the_owner_dies_and_what_waits_is_sent_to_the_volume_here() -> None:
     front = Driven(REMOTE)
     front.fails["FindLender"] = "n2 does not answer"
     front.look(is_flowing=False)
-    assert front.front.state is State.HELD
+    assert front.front.state is ExportState.HELD
     assert front.ask("promote") == 0
     assert front.steps == ["FindLender", "LoadTable real", "PreferPath", "Lend", "LogOut"]
 
@@ -96,9 +96,9 @@ def test_a_hold_of_the_remote_side_that_comes_to_nothing_goes_back() -> None:
     front = Driven(REMOTE)
     front.notify("pre", "demote", "n2")
     front.wait(3)
-    assert front.front.state is State.HELD
+    assert front.front.state is ExportState.HELD
     front.wait(2)
-    assert front.front.state is State.REMOTE
+    assert front.front.state is ExportState.REMOTE
 
 
 def test_a_hold_goes_on_while_the_owner_is_silent() -> None:
@@ -107,10 +107,10 @@ def test_a_hold_goes_on_while_the_owner_is_silent() -> None:
     front.fails["FindLender"] = "n2 does not answer"
     front.notify("pre", "demote", "n2")
     front.wait(12)
-    assert front.front.state is State.HELD
+    assert front.front.state is ExportState.HELD
     del front.fails["FindLender"]
     front.wait(2)
-    assert front.front.state is State.REMOTE
+    assert front.front.state is ExportState.REMOTE
 
 
 def test_a_front_that_was_demoted_leaves_the_volume_alone() -> None:
@@ -121,8 +121,8 @@ def test_a_front_that_was_demoted_leaves_the_volume_alone() -> None:
     front.steps.clear()
     front.fails["FindLender"] = "n2 does not lend"
     front.wait(30)
-    assert front.front.state is State.CLOSED and "LoadTable real" not in front.steps
-    assert front.ask("promote") == 0 and front.front.state is State.REAL
+    assert front.front.state is ExportState.CLOSED and "LoadTable real" not in front.steps
+    assert front.ask("promote") == 0 and front.front.state is ExportState.LOCAL
 
 
 def test_a_hold_ends_at_its_limit_where_the_volume_is_gone() -> None:
@@ -132,9 +132,9 @@ def test_a_hold_ends_at_its_limit_where_the_volume_is_gone() -> None:
     front.ask("demote")
     front.fails = {"LoadTable real": "there is no such volume", "FindLender": "n2 does not lend"}
     front.wait(19)
-    assert front.front.state is State.HELD
+    assert front.front.state is ExportState.HELD
     front.wait(1)
-    assert front.front.state is State.CLOSED
+    assert front.front.state is ExportState.CLOSED
     assert front.steps[-3:] == ["CloseSessions", "LoadTable fail", "FindLender"]
 
 
@@ -161,7 +161,7 @@ def test_a_node_that_stood_still_in_a_hold_does_not_go_back_to_the_volume() -> N
     front.fails["FindLender"] = "n2 does not lend"
     front.now += 17 * 10**9
     front.look()
-    assert front.front.state is State.CLOSED
+    assert front.front.state is ExportState.CLOSED
     front.wait(30)
     assert front.steps.count("LoadTable real") == 1
 
@@ -179,7 +179,7 @@ def test_what_came_while_the_remote_side_stood_still_is_not_sent_on() -> None:
 def test_a_new_keeper_does_not_vouch_for_what_waits() -> None:
     held = Driven(REMOTE)
     held.notify("pre", "demote", "n2")
-    front = Driven(held.front.facts)
+    front = Driven(held.front.kernel_state)
     front.look()
     assert front.steps[:2] == ["CloseSessions", "LoadTable fail"]
 
@@ -187,7 +187,7 @@ def test_a_new_keeper_does_not_vouch_for_what_waits() -> None:
 def test_a_new_keeper_fails_what_waits_if_the_sessions_were_closed_already() -> None:
     held = Driven(REMOTE)
     held.notify("pre", "demote", "n2")
-    front = Driven(msgspec.structs.replace(held.front.facts, is_open=False))
+    front = Driven(msgspec.structs.replace(held.front.kernel_state, is_open=False))
     assert front.ask("promote") == 0
     assert front.steps[:2] == ["LoadTable fail", "LoadTable real"]
 
@@ -209,7 +209,7 @@ def test_the_journal_writes_back_with_two_copies_only() -> None:
     front = Driven(REAL)
     for copies, expected in ((2, True), (1, False), (2, True), (0, False)):
         front.look(journal_copies=copies)
-        assert front.front.facts.write_back is expected
+        assert front.front.kernel_state.write_back is expected
 
 
 def test_a_failed_step_is_told_and_a_lost_way_is_only_a_warning() -> None:
@@ -250,18 +250,18 @@ def test_what_notifications_say() -> None:
         "demote_uname": "n1",
     }
     environment = {f"OCF_RESKEY_CRM_meta_notify_{name}": value for name, value in given.items()}
-    assert notice_in(environment) == Notice(is_before=False, operation="promote", nodes=("n2",))
-    assert owner_in(environment, "n3") == "n2" and owner_in(environment, "n2") == ""
-    assert owner_in({"OCF_RESKEY_CRM_meta_notify_master_uname": "n2"}, "n1") == "n2"
-    assert notice_in({}) is None
+    assert parse_notification(environment) == CloneNotification(is_before=False, operation="promote", nodes=("n2",))
+    assert promoted_peer(environment, "n3") == "n2" and promoted_peer(environment, "n2") == ""
+    assert promoted_peer({"OCF_RESKEY_CRM_meta_notify_master_uname": "n2"}, "n1") == "n2"
+    assert parse_notification({}) is None
 
 
 def test_a_volume_that_was_extended_is_put_anew_on_both_controllers() -> None:
     for facts, name in ((REAL, "LoadTable real"), (REMOTE, "LoadTable remote")):
         front = Driven(facts)
-        front.tell(interface.Resized())
-        assert front.steps == [name] and front.front.facts.is_sized
-        front.tell(interface.Resized())
+        front.tell(interface.VolumeResized())
+        assert front.steps == [name] and front.front.kernel_state.is_sized
+        front.tell(interface.VolumeResized())
         assert front.steps == [name] * 2 and front.reports == []
 
 

@@ -98,7 +98,7 @@ def end_services(run_directory: Path) -> None:
     """What agents have left running, with its control groups."""
     groups = Groups(run_directory)
     groups.prepare()
-    for name in groups.names():
+    for name in groups.service_names():
         place = groups.of(name)
         assert place is not None
         (place / "cgroup.kill").write_text("1")

@@ -74,7 +74,7 @@ def test_the_file_stays_small_and_nothing_depends_on_it(tmp_path: Path, monkeypa
     assert log.path.stat().st_mode & 0o777 == 0o600
     line = "x(r)[1]:\tDec 23 00:23:17 ERROR: full\n"
     log.path.write_text(line * 5)
-    monkeypatch.setattr(agents_log, "BYTES_MAX", 100)
+    monkeypatch.setattr(agents_log, "LOG_BYTES_MAX", 100)
     assert log.end_offset() == 0 and log.path.stat().st_size == 0
     log.path.write_text(line)
     assert log.logged_errors(500, "r", timed_out=False) == "ERROR: full\n"  # emptied while the action ran

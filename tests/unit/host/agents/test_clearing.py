@@ -34,7 +34,7 @@ def test_a_stop_fails_only_after_sigkill_even_if_a_poll_is_late(
         lambda living: [ServiceProcess(pid=10, program="server", is_main=True)],
         own_programs=(),
         worker_programs=(),
-        limit_s=0.0,
+        time_limit_s=0.0,
         on_done=results.append,
     ).poll()
     for moment in (0.25, 0.6, 1.1, 1.15, 2.0):  # the manager is busy during the last third of the time

@@ -12,7 +12,7 @@ import pytest
 from quorate.core.effects import RunAgent
 from quorate.host.agents import AgentSettings
 from quorate.host.agents.environment import fence_environment, ocf_environment, shared_environment
-from quorate.host.agents.plans import lsb_plan
+from quorate.host.agents.plans import lsb_command
 from tests.conformance.shared import shared
 
 SAMPLES = shared() / "vectors" / "env_samples.json"
@@ -83,7 +83,7 @@ def test_recorded_fence_and_lsb_environments_are_built_alike(tmp_path: Path) -> 
     assert fence == {k: v for k, v in samples["fence.monitor"].items() if k not in PEER | {"action", "mode"}}
     (tmp_path / "x").write_text("")
     settings = AgentSettings(run_directory=tmp_path, init_directory=tmp_path)
-    lsb = lsb_plan(settings, shared, effect({}, "lsb")).environment
+    lsb = lsb_command(settings, shared, effect({}, "lsb")).environment
     assert {k: v for k, v in lsb.items() if k not in OURS} == {
         k: v for k, v in samples["lsb.start"].items() if k not in PEER and not k.startswith("ARGV")
     }

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from quorate.model.agents import fence_input
+from quorate.model.agents import format_fence_agent_input
 from quorate.tools.commands import agents, fencing
 
 
 def test_a_line_break_begins_no_other_option() -> None:
     assert (
-        fence_input({"port": "n1\naction=on\r\nport=n2", "action": "off"})
+        format_fence_agent_input({"port": "n1\naction=on\r\nport=n2", "action": "off"})
         == b"port=n1 action=on  port=n2\naction=off\n"
     )
 
@@ -22,5 +22,5 @@ def test_so_do_the_commands(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     agent.write_text("#!/bin/sh\ncat\n")
     agent.chmod(0o755)
     monkeypatch.setattr(agents, "FENCE_DIRECTORIES", (str(tmp_path),))
-    ran = fencing.run_agent("fence_echo", "status", {"port": "n1\naction=off"}, 20)
+    ran = fencing.run_fence_agent("fence_echo", "status", {"port": "n1\naction=off"}, 20)
     assert ran.output == "port=n1 action=off\naction=status\n"

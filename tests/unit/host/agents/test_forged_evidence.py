@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from quorate.host.agents.ledger import MARK, Ledger
+from quorate.host.agents.ledger import ACTION_MARK_VARIABLE, ActionLedger
 from quorate.host.services import survey
 
 NOBODY = 65534
@@ -29,11 +29,11 @@ def test_a_pid_file_counts_only_if_root_or_the_user_of_the_process_owns_it(
 
 @pytest.mark.parametrize(("user", "keys"), [(0, ["key"]), (NOBODY, [])])
 def test_only_a_process_of_the_managers_user_can_be_an_orphaned_agent(tmp_path, user, keys):
-    environment = {MARK: f"{tmp_path}\tformer\tkey\t/bin/cat start"}
+    environment = {ACTION_MARK_VARIABLE: f"{tmp_path}\tformer\tkey\t/bin/cat start"}
     with subprocess.Popen(
         ["/bin/cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE, user=user, process_group=0, env=environment
     ) as cat:
         cat.stdin.write(b"ready\n")
         cat.stdin.flush()
         cat.stdout.readline()
-        assert [orphan.key for orphan in Ledger(tmp_path).kill_orphans()] == keys
+        assert [orphan.key for orphan in ActionLedger(tmp_path).kill_orphans()] == keys

@@ -171,10 +171,10 @@ def test_an_agent_that_cannot_be_executed_is_told_from_one_that_fails(rig: Agent
     assert (failed.rc, failed.reason) == (126, "")
     place.chmod(0o644)
     forbidden = rig.exited(agent("start"))
-    assert (forbidden.rc, forbidden.missing) == (4, False) and str(place) in forbidden.reason
+    assert (forbidden.rc, forbidden.is_not_installed) == (4, False) and str(place) in forbidden.reason
     rig.program("ocf/resource.d/test/x", "#!/nowhere/sh\n")
     missing = rig.exited(agent("start"))
-    assert (missing.rc, missing.missing) == (5, True) and str(place) in missing.reason
+    assert (missing.rc, missing.is_not_installed) == (5, True) and str(place) in missing.reason
 
 
 def test_an_agent_that_a_signal_ends(rig: AgentRig) -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from quorate.host.agents import ledger as module
-from quorate.host.agents.ledger import MARK, Ledger, boot_id, start_time
+from quorate.host.agents.ledger import ACTION_MARK_VARIABLE, ActionLedger, boot_id, start_time
 from tests.waiting import PATIENCE_SECONDS, until
 
 MANAGER = """
@@ -60,7 +60,7 @@ def test_a_killed_managers_actions_are_ended_and_services_are_not(tmp_path: Path
     assert done.returncode == -signal.SIGKILL
     agent, child, service = (pid_in(tmp_path / name) for name in ("agent", "child", "service"))
     assert is_alive(agent) and is_alive(child)
-    ledger = Ledger(tmp_path / "run/ledger")
+    ledger = ActionLedger(tmp_path / "run/ledger")
     outcomes = {orphan.key: (orphan.outcome, orphan.command_line) for orphan in ledger.kill_orphans()}
     try:
         assert outcomes["start"] == ("ended", f"{program} start")
@@ -88,10 +88,10 @@ def test_an_action_without_an_entry_is_killed_too_and_its_services_are_not(tmp_p
     )
     agent, child, *services = (pid_in(tmp_path / name) for name in ("agent", "child", "service", "subshell"))
     try:
-        assert Ledger(tmp_path / "other-node/ledger").kill_orphans() == [] and is_alive(agent)
+        assert ActionLedger(tmp_path / "other-node/ledger").kill_orphans() == [] and is_alive(agent)
         outcomes = {
             orphan.key: (orphan.outcome, orphan.command_line)
-            for orphan in Ledger(tmp_path / "run/ledger").kill_orphans()
+            for orphan in ActionLedger(tmp_path / "run/ledger").kill_orphans()
         }
         assert outcomes["start"] == ("ended", f"{program} start")
         until(lambda: not is_alive(agent) and not is_alive(child))
@@ -101,13 +101,13 @@ def test_an_action_without_an_entry_is_killed_too_and_its_services_are_not(tmp_p
             os.kill(pid, signal.SIGKILL)
 
 
-def entry(ledger: Ledger, text: str) -> None:
+def entry(ledger: ActionLedger, text: str) -> None:
     ledger.directory.mkdir(parents=True, exist_ok=True)
     (ledger.directory / "1-1-1").write_text(text)
 
 
 def test_a_reused_number_is_not_killed(tmp_path: Path) -> None:
-    ledger = Ledger(tmp_path)
+    ledger = ActionLedger(tmp_path)
     with subprocess.Popen(["sleep", "60"], process_group=0) as stranger:
         entry(ledger, f"k\t{boot_id()}\tm\tx start\n{stranger.pid}\t{(start_time(stranger.pid) or 0) - 1}\n")
         assert [orphan.outcome for orphan in ledger.kill_orphans()] == ["gone"]
@@ -118,31 +118,31 @@ def test_a_reused_number_is_not_killed(tmp_path: Path) -> None:
 
 
 def test_killed_between_the_ledger_and_the_process_number(tmp_path: Path) -> None:
-    ledger = Ledger(tmp_path)
-    environment = {**os.environ, MARK: "the-mark"}
+    ledger = ActionLedger(tmp_path)
+    environment = {**os.environ, ACTION_MARK_VARIABLE: "the-mark"}
     script = tmp_path / "agent"
     script.write_text(textwrap.dedent("#!/bin/sh\nsetsid sleep 600 & sleep 600\n"))
     script.chmod(0o755)
     with subprocess.Popen([str(script), "start"], env=environment, process_group=0) as agent:
         entry(ledger, f"k\t{boot_id()}\tthe-mark\t{script} start\n")
-        until(lambda: module.find_marked("the-mark", "sleep 600"))  # the script has come so far
+        until(lambda: module.find_marked_process("the-mark", "sleep 600"))  # the script has come so far
         assert [(orphan.outcome, orphan.pid) for orphan in ledger.kill_orphans()] == [("ended", agent.pid)]
         assert agent.wait() == -signal.SIGKILL
-    left = module.find_marked("the-mark", "sleep 600")
-    assert left and not module.find_marked("other-mark", "sleep 600")
+    left = module.find_marked_process("the-mark", "sleep 600")
+    assert left and not module.find_marked_process("other-mark", "sleep 600")
     os.kill(left, signal.SIGKILL)
 
 
 @pytest.mark.parametrize("text", ["", "\n", "x", "a\tb\n", "k\tBOOT\tm\tx\nnot\tnumbers\n", "\xff"])
 def test_entries_without_meaning_are_removed(tmp_path: Path, text: str) -> None:
-    ledger = Ledger(tmp_path)
+    ledger = ActionLedger(tmp_path)
     entry(ledger, text.replace("BOOT", boot_id()))
     assert all(orphan.outcome == "gone" for orphan in ledger.kill_orphans())
     assert not list(tmp_path.iterdir())
 
 
 def test_what_survives_is_said(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    ledger = Ledger(tmp_path)
+    ledger = ActionLedger(tmp_path)
     monkeypatch.setattr(module, "EXIT_GRACE_S", 0.05)
     monkeypatch.setattr(module, "kill_group", lambda pid: None)
     with subprocess.Popen(["sleep", "60"], process_group=0) as process:
@@ -155,7 +155,7 @@ def test_a_mount_that_hangs_survives_the_first_process_of_its_action(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The keeper of a start is ended at once, and the mount would still come."""
-    ledger = Ledger(tmp_path)
+    ledger = ActionLedger(tmp_path)
     monkeypatch.setattr(module, "EXIT_GRACE_S", 0.5)
     monkeypatch.setattr(module, "kill_group", lambda pid: os.kill(pid, signal.SIGKILL))
     with subprocess.Popen(["sh", "-c", "sleep 60 & wait"], process_group=0) as process:
@@ -166,11 +166,11 @@ def test_a_mount_that_hangs_survives_the_first_process_of_its_action(
 
 
 def test_keys_with_tabs_and_lines_stay_one_entry(tmp_path: Path) -> None:
-    ledger = Ledger(tmp_path)
-    path, mark = ledger.begin("a\tb\nc", "x start")
+    ledger = ActionLedger(tmp_path)
+    path, mark = ledger.add_entry("a\tb\nc", "x start")
     assert path is not None
     fields = path.read_text().splitlines()[0].split("\t")
     assert fields == ["a b c", boot_id(), mark, "x start"]
-    ledger.end(path)
-    ledger.end(path)
+    ledger.remove_entry(path)
+    ledger.remove_entry(path)
     assert start_time(2**22 + 1) is None

@@ -127,7 +127,9 @@ def test_the_manager_runs_agents_only(rig: AgentRig, ran: Callable[[], list[str]
         for name in ("probe", f"{up}/probe")
     ]
     for exited in rig.run(*runs, agent(name="probe", key="provider", provider=up), *fences):
-        assert isinstance(exited, ev.AgentExited) and exited.missing and " is not the name of " in exited.reason
+        assert (
+            isinstance(exited, ev.AgentExited) and exited.is_not_installed and " is not the name of " in exited.reason
+        )
     assert ran() == []
 
 
@@ -170,14 +172,14 @@ def test_lists_stay_in_the_folders(
     environ = {"OCF_ROOT": str(rig.root / "ocf")}
     monkeypatch.setattr(agents, "FENCE_DIRECTORIES", (str(rig.root / "fence"),))
     rig.fence("")
-    assert agents.agents(environ, "ocf", "test") == agents.agents(environ, "ocf") == ["known"]
+    assert agents.list_agents(environ, "ocf", "test") == agents.list_agents(environ, "ocf") == ["known"]
     assert (
-        agents.agents(environ, "ocf", "..")
-        == agents.agents(environ, "ocf", out_of(environ["OCF_ROOT"], rig.root))
+        agents.list_agents(environ, "ocf", "..")
+        == agents.list_agents(environ, "ocf", out_of(environ["OCF_ROOT"], rig.root))
         == []
     )
     assert {"fence_x"} == {
-        each for each in agents.agents(environ, "stonith") if not os.path.exists(f"agents/fence/{each}")
+        each for each in agents.list_agents(environ, "stonith") if not os.path.exists(f"agents/fence/{each}")
     }
 
 

@@ -39,7 +39,11 @@ def test_a_service_with_a_record_of_format_1_is_watched_and_gets_its_session(rig
     async def act(node: Node) -> None:
         assert node.runner.services.is_watched("r")
         record = records.read("r")
-        assert (record.format, record.sessions, record.definition) == (RECORD_FORMAT, {pid: read_stat(pid).session}, 0)
+        assert (record.format, record.sessions, record.definition_checksum) == (
+            RECORD_FORMAT,
+            {pid: read_stat(pid).session},
+            0,
+        )
         os.kill(pid, signal.SIGKILL)
         await come(lambda: node.news)
 

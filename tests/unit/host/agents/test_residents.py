@@ -124,7 +124,7 @@ def test_an_action_that_takes_too_long_or_is_killed_ends_with_its_process(rig: A
     async def scene(ask: Ask) -> None:
         pid = int(said(await ask("monitor"))[1])
         late = await ask("sleep", timeout_ms=200)
-        assert late.timed_out and not late.alive
+        assert late.timed_out and not late.is_still_alive
         with pytest.raises(ProcessLookupError):
             os.kill(pid, 0)
         assert said(await ask("monitor"))[0] == "1"  # by itself, and the next one is loaded
@@ -167,7 +167,7 @@ def test_one_that_dies_before_it_is_asked_leaves_the_action_to_another(
         os.kill(former, signal.SIGKILL)
         os.waitid(os.P_PID, former, os.WEXITED | os.WNOWAIT)
         with monkeypatch.context() as patched:
-            patched.setattr(residents.Resident, "has_exited", lambda resident: False)
+            patched.setattr(residents.ResidentProcess, "has_exited", lambda resident: False)
             answer = await ask("monitor")
         assert answer.rc == 7 and int(said(answer)[1]) != former
         assert [(await ask("monitor")).rc for _ in range(2)] == [7, 7]
@@ -236,21 +236,21 @@ def test_the_number_of_one_that_was_killed_is_not_asked_for_again(
 
 def test_the_end_of_one_at_work_is_seen_by_its_action_alone(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     """Another action, begun before the loop has told of that end, looks which agents are left."""
-    look = residents.Resident.has_exited
+    look = residents.ResidentProcess.has_exited
 
     async def scene(ask: Ask) -> None:
         pid = int(said(await ask("monitor"))[1])
         looks: list[int] = []
 
-        def has_ended(resident: residents.Resident) -> bool:
+        def has_ended(resident: residents.ResidentProcess) -> bool:
             looks.append(resident.pid)
             if looks.count(pid) == 2:  # at first it is alive, and gets the action
                 os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
             return look(resident)
 
         with monkeypatch.context() as patched:
-            patched.setattr(residents.Resident, "has_exited", has_ended)
+            patched.setattr(residents.ResidentProcess, "has_exited", has_ended)
             killed = await ask("sleep", fx.KillAgent(key="k"), agent("monitor", key="other"))
-        assert killed.killed and not killed.alive
+        assert killed.killed and not killed.is_still_alive
 
     play(rig, scene)

@@ -71,7 +71,12 @@ def test_the_timeout_ends_the_whole_group(rig: AgentRig) -> None:
     rig.ocf("sleep 600 & echo $! $$; trap '' TERM; sleep 600")
     for timeout_ms in growing(300):
         exited = rig.exited(agent(timeout_ms=timeout_ms))
-        assert exited.timed_out and not exited.alive and not exited.killed and exited.execution_ms > timeout_ms - 50
+        assert (
+            exited.timed_out
+            and not exited.is_still_alive
+            and not exited.killed
+            and exited.execution_ms > timeout_ms - 50
+        )
         if exited.output:
             break
     assert all(eventually_dead(int(pid)) for pid in exited.output.split())
@@ -105,7 +110,7 @@ def test_the_end_of_what_could_not_be_ended_is_told_too(rig: AgentRig, monkeypat
     rig.ocf("sleep 60")
     told: list[object] = []
     monkeypatch.setattr(process_module, "KILL_GRACE_S", 0.1)
-    monkeypatch.setattr(process_module._groups, "is_alive", lambda group: not told)
+    monkeypatch.setattr(process_module._live_groups, "is_alive", lambda group: not told)
 
     def listen(runner: AgentRunner) -> None:
         deliver = runner._deliver
@@ -113,7 +118,7 @@ def test_the_end_of_what_could_not_be_ended_is_told_too(rig: AgentRig, monkeypat
 
     first, second = rig.run(agent("start", timeout_ms=100), after=listen, answers=2)
     assert isinstance(first, ev.AgentExited) and isinstance(second, ev.AgentExited)
-    assert (first.timed_out, first.alive, second.alive, second.key) == (True, True, False, "k")
+    assert (first.timed_out, first.is_still_alive, second.is_still_alive, second.key) == (True, True, False, "k")
 
 
 @pytest.mark.parametrize("stream", ["1", "2"])
@@ -140,15 +145,15 @@ def test_ended_by_a_signal(rig: AgentRig) -> None:
 def test_an_agent_that_is_not_there(rig: AgentRig, name: str) -> None:
     rig.ocf("exit 0")
     exited = rig.exited(agent(name=name))
-    assert exited.missing and exited.rc == 5 and exited.reason.startswith(f"ocf:test:{name} is not")
+    assert exited.is_not_installed and exited.rc == 5 and exited.reason.startswith(f"ocf:test:{name} is not")
 
 
 def test_an_agent_without_an_interpreter_or_permission(rig: AgentRig) -> None:
     rig.program("ocf/resource.d/test/x", "#!/no/such/interpreter\n")
-    assert rig.exited(agent()).missing
+    assert rig.exited(agent()).is_not_installed
     rig.program("ocf/resource.d/test/x", "#!/bin/sh\n", executable=False)
     exited = rig.exited(agent())
-    assert exited.rc == 4 and not exited.missing and "Permission denied" in exited.reason
+    assert exited.rc == 4 and not exited.is_not_installed and "Permission denied" in exited.reason
 
 
 def test_no_more_open_files(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -211,7 +216,7 @@ def test_fence_agent_that_never_reads(rig: AgentRig) -> None:
 
 def test_missing_fence_agent_names_the_places(rig: AgentRig) -> None:
     exited = rig.exited(fx.RunFenceAgent(key="k", agent="fence_no", action="off", timeout_ms=1, parameters={}))
-    assert exited.missing and f"no fence_no in {rig.root}/fence" in exited.reason
+    assert exited.is_not_installed and f"no fence_no in {rig.root}/fence" in exited.reason
 
 
 @pytest.mark.parametrize(
@@ -240,9 +245,9 @@ def test_exit_codes_of_init_scripts_become_ocf_codes(rig: AgentRig, operation: s
 def test_init_scripts_know_few_actions(rig: AgentRig) -> None:
     rig.program("init.d/x", "#!/bin/sh\n")
     assert rig.exited(agent("promote", agent_class="lsb")).rc == 3
-    assert rig.exited(agent(agent_class="lsb", name="y")).missing
+    assert rig.exited(agent(agent_class="lsb", name="y")).is_not_installed
     assert rig.exited(agent(agent_class="service")).rc == 0
-    assert rig.exited(agent(agent_class="upstart")).missing
+    assert rig.exited(agent(agent_class="upstart")).is_not_installed
 
 
 def metadata(rig: AgentRig, name: str, times: int = 1) -> list[ev.MetadataLoaded]:

@@ -244,7 +244,7 @@ def test_what_is_left_running_is_known_to_the_next_manager_until_it_exits(rig: A
 
     async def act(node: Node) -> None:
         left, changes = node.runner.services.left_running, []
-        left.on_change = lambda: changes.append(left.roots)
+        left.on_connectivity_change = lambda: changes.append(left.roots)
         assert [process.pid for process in left.roots["r"]] == [pid(rig, "helper")]
         node.kill("helper")
         assert await come(lambda: changes) == [{}]

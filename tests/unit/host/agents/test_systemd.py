@@ -24,7 +24,7 @@ from dbus_fast.service import ServiceInterface, dbus_property, method
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.host.agents import AgentRunner, AgentSettings, systemd
-from quorate.host.agents.systemd_bus import SystemdBus, SystemdError, Unanswered
+from quorate.host.agents.systemd_bus import NoSystemdReply, SystemdBus, SystemdError
 from tests.waiting import PATIENCE_SECONDS
 
 from .conftest import agent
@@ -260,7 +260,7 @@ def test_units_on_their_way_are_waited_for_until_the_timeout(rig: SystemdRig) ->
 def test_units_that_are_not_there(rig: SystemdRig) -> None:
     operations = ("monitor", "start", "stop")
     answers = rig.run(*(unit(operation, name) for name in ("gone", "no") for operation in operations))
-    assert [(answer.rc, answer.missing) for answer in answers] == [(5, True), (5, True), (0, False)] * 2
+    assert [(answer.rc, answer.is_not_installed) for answer in answers] == [(5, True), (5, True), (0, False)] * 2
 
 
 def test_a_unit_runs_on_when_its_file_is_gone(rig: SystemdRig) -> None:
@@ -268,7 +268,12 @@ def test_a_unit_runs_on_when_its_file_is_gone(rig: SystemdRig) -> None:
         fake.units["web.service"].load = "not-found"
 
     answers = rig.run("start", lose_the_file, "monitor", "stop", "monitor")
-    assert [(answer.rc, answer.missing) for answer in answers] == [(0, False), (0, False), (0, False), (5, True)]
+    assert [(answer.rc, answer.is_not_installed) for answer in answers] == [
+        (0, False),
+        (0, False),
+        (0, False),
+        (5, True),
+    ]
     assert "StopUnit web.service replace" in rig.fake.calls
 
 
@@ -366,7 +371,7 @@ def test_a_unit_that_is_watched_while_the_bus_is_away_is_watched_on_the_next_one
 
     async def act() -> None:
         connection = SystemdBus(bus)
-        with contextlib.suppress(Unanswered, SystemdError):
+        with contextlib.suppress(NoSystemdReply, SystemdError):
             await connection.call("/", "org.example", "Ask", "", [])
         connection._bus.disconnect()
         await connection._bus.wait_for_disconnect()
@@ -374,7 +379,7 @@ def test_a_unit_that_is_watched_while_the_bus_is_away_is_watched_on_the_next_one
             connection.watch("/unit/u1", lambda: None)
             connection.watch("/unit/u2", lambda: None)
             connection.unwatch("/unit/u2")
-            assert others.readable() and list(connection._watched) == ["/unit/u1"]
+            assert others.readable() and list(connection._stop_callbacks) == ["/unit/u1"]
         connection.close()
 
     asyncio.run(act())

@@ -24,7 +24,13 @@ def system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_units_are_listed_as_pacemaker_does(system: None) -> None:
-    assert agents.agents({}, "systemd") == ["dbus.socket", "fstrim.timer", "getty@", "nginx", r"srv-data\x2d1.mount"]
+    assert agents.list_agents({}, "systemd") == [
+        "dbus.socket",
+        "fstrim.timer",
+        "getty@",
+        "nginx",
+        r"srv-data\x2d1.mount",
+    ]
 
 
 @pytest.mark.parametrize(

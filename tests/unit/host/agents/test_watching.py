@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from quorate.host.services import lifecycle
-from quorate.host.services.exit_status import is_crash, wait_status
+from quorate.host.services.exit_status import is_crash, read_wait_status
 from quorate.host.services.processes import read_process
 from quorate.host.services.watching import KernelWatch, removed_addresses
 from tests.waiting import come
@@ -40,7 +40,7 @@ def test_the_end_of_a_first_process_is_told(rig: AgentRig) -> None:
         await node.starts()
         node.kill("above")
         news = (await come(lambda: node.news))[0]
-        assert (news.about, news.name, news.is_supervised) == ("service", "r", False)
+        assert (news.subject_kind, news.name, news.is_supervised) == ("service", "r", False)
 
     on_node(rig, act)
 
@@ -97,8 +97,8 @@ def test_the_exit_status_is_read_before_and_after_the_process_is_reaped(script: 
         assert found is not None and child.stdin is not None
         child.stdin.close()
         os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)
-        status = wait_status(found[0], pidfd)
-    reaped = wait_status(found[0], pidfd)
+        status = read_wait_status(found[0], pidfd)
+    reaped = read_wait_status(found[0], pidfd)
     os.close(pidfd)
     assert is_crash(status) == has_crashed and not is_crash(None)
     kernel = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
@@ -231,8 +231,8 @@ def test_what_cannot_be_watched_leaves_no_descriptor_open() -> None:
 
     async def act() -> None:
         watch = KernelWatch(asyncio.get_running_loop(), *[lambda *_: None] * 3)
-        watch._poll.close()
-        watch._poll = Full()  # type: ignore[assignment]
+        watch._epoll.close()
+        watch._epoll = Full()  # type: ignore[assignment]
         me = read_process(os.getpid())
         assert me is not None
         before = os.listdir("/proc/self/fd")

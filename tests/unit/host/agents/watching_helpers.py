@@ -30,7 +30,7 @@ class Node:
     def _hear(self, event: ev.AgentExited | ev.MetadataLoaded | ev.ServiceStopHint) -> None:
         if isinstance(event, ev.AgentExited):
             self.answers.append(event)
-        elif isinstance(event, ev.ServiceStopHint) and event.about == "service":
+        elif isinstance(event, ev.ServiceStopHint) and event.subject_kind == "service":
             self.news.append(event)
 
     async def does(self, effect: RunAgent) -> ev.AgentExited:

@@ -35,7 +35,7 @@ def disks(tmp_path: Path) -> Disks:
 
 
 def told(number: int) -> alerts.LastReported:
-    return alerts.LastReported(subject=f"s{number}", state="x", wall=number)
+    return alerts.LastReported(subject=f"s{number}", state="x", wall_seconds=number)
 
 
 def test_what_is_kept_is_there_for_a_manager_that_comes_the_moment_after(disks: Disks):
@@ -52,7 +52,7 @@ def test_after_a_boot_the_state_directory_has_it_all(disks: Disks):
     for number in range(50):
         first.store(told(number), False)
     first.store(
-        alerts.JournalSnapshot(boot_id="b", sequence=9, wall=1, last_reported={}, queued=(), questions=()), True
+        alerts.JournalSnapshot(boot_id="b", sequence=9, wall_seconds=1, last_reported={}, queued=(), questions=()), True
     )
     first.store(told(99), False)
     first.close()
@@ -135,7 +135,7 @@ def test_a_new_manager_reads_the_file_that_reaches_further(disks: Disks, behind:
     path = getattr(disks, behind) / journal.FILE_NAME
     old = path.read_bytes()
     first.store(
-        alerts.JournalSnapshot(boot_id="b", sequence=9, wall=1, last_reported={}, queued=(), questions=()), True
+        alerts.JournalSnapshot(boot_id="b", sequence=9, wall_seconds=1, last_reported={}, queued=(), questions=()), True
     )
     first.close()
     path.write_bytes(old)
@@ -148,8 +148,10 @@ def test_a_new_manager_reads_the_file_that_reaches_further(disks: Disks, behind:
 
 def test_a_summary_of_any_size_is_read_again(disks: Disks):
     event = alerts.AlertEvent(sequence=1, id="i", kind="test", at=1, wall=2, wall_us=3, values={"desc": "x" * 2_000})
-    queued = tuple(alerts.Queued(event=event, destinations=(("a", "r"),)) for _ in range(1_000))
-    whole = alerts.JournalSnapshot(boot_id="b", sequence=1, wall=1, last_reported={}, queued=queued, questions=())
+    queued = tuple(alerts.AlertQueued(event=event, destinations=(("a", "r"),)) for _ in range(1_000))
+    whole = alerts.JournalSnapshot(
+        boot_id="b", sequence=1, wall_seconds=1, last_reported={}, queued=queued, questions=()
+    )
     first = disks.open()
     first.store(whole, True)
     first.close()
@@ -159,7 +161,7 @@ def test_a_summary_of_any_size_is_read_again(disks: Disks):
 def test_the_exact_time_of_an_event_is_kept(disks: Disks):
     first = disks.open()
     event = alerts.AlertEvent(sequence=1, id="i", kind="node", at=1, wall=2, values={})
-    first.store(alerts.Queued(event=event, destinations=(("a", "r"),)), False)
+    first.store(alerts.AlertQueued(event=event, destinations=(("a", "r"),)), False)
     first.close()
     [queued] = disks.open().load()
-    assert isinstance(queued, alerts.Queued) and queued.event.wall_us > 0
+    assert isinstance(queued, alerts.AlertQueued) and queued.event.wall_us > 0

@@ -20,7 +20,7 @@ from quorate.cli import alert
 from quorate.cli.answer import answer as answer_command
 from quorate.cli.takeover import takeover as takeover_command
 from quorate.core import effects, events
-from quorate.host.alerts.receiver import CONNECTIONS_MAX, Exchange, Receiver, Refused
+from quorate.host.alerts.receiver import CONNECTIONS_MAX, AnswerReceiver, HttpExchange, Refused
 from quorate.host.alerts.service import AlertService
 from quorate.host.log import Log
 from quorate.host.places import Places
@@ -114,7 +114,7 @@ class Manager:
 
     def __init__(self, root: Path) -> None:
         self.root = root
-        self.words: list[protocol.TakeoverAsked] = []
+        self.words: list[protocol.FailoverDecisionRequest] = []
         self.used: set[str] = set()
         (root / "run").mkdir()
         (root / "state").mkdir()
@@ -125,7 +125,7 @@ class Manager:
             '[[nodes]]\nname = "n1"\nid = 1\n'
         )
         self.settings = settings.Settings.parse((root / "quorate.toml").read_text(), "test")
-        self.where = Places(run=root / "run", state=root / "state")
+        self.where = Places(run=root / "run", state_dir=root / "state")
         self._listener = listen(self.where.manager_socket)
         self._listener.setblocking(True)
         self._listener.settimeout(0.05)
@@ -158,16 +158,16 @@ class Manager:
 
     def _answer(self, service: AlertService, request: protocol.Request) -> protocol.Answer:
         checked = service.screen_event(events.Asked(client=1, uid=1000, user="receiver", request=request))
-        if isinstance(checked, effects.Answer):
+        if isinstance(checked, effects.AnswerClient):
             return checked.answer
         assert isinstance(checked, events.Asked)
         word = checked.request
-        if isinstance(word, protocol.AlertRaised):
+        if isinstance(word, protocol.RaiseAlertRequest):
             return protocol.Reply(serial=word.serial, data={"recipients": 2})
-        assert isinstance(word, protocol.TakeoverAsked)
+        assert isinstance(word, protocol.FailoverDecisionRequest)
         if word.node == "gone":
             return protocol.Reply(serial=word.serial, rc=105, message="gone is not a node of this cluster")
-        if word.once and word.request in self.used:
+        if word.refuse_repeat and word.request in self.used:
             return protocol.Reply(
                 serial=word.serial, rc=107, message="this answer was used already", data={"code": "used"}
             )
@@ -187,7 +187,7 @@ def ask(manager: Manager, *raw: bytes, log: Path | None = None) -> list[tuple[in
     """(status, body) of each request, one connection each."""
 
     async def main() -> list[tuple[int, str]]:
-        receiver = Receiver("demo", manager.where.manager_socket, Log("n1", "answers", str(log or "")))
+        receiver = AnswerReceiver("demo", manager.where.manager_socket, Log("n1", "answers", str(log or "")))
         server = await asyncio.start_server(receiver.on_connection, "127.0.0.1", 0, limit=8192)
         port = server.sockets[0].getsockname()[1]
         found = []
@@ -227,7 +227,13 @@ def test_looking_at_a_link_does_nothing_and_the_button_does_it_once(manager: Man
     assert (first[0], second[0]) == (200, 409)
     assert "was used already" in json.loads(second[1])["message"]
     [word] = manager.words
-    assert (word.node, word.boot_id, word.decision, word.decided_by, word.once) == ("n2", "b2", "now", "anna@x", True)
+    assert (word.node, word.boot_id, word.decision, word.decided_by, word.refuse_repeat) == (
+        "n2",
+        "b2",
+        "now",
+        "anna@x",
+        True,
+    )
 
 
 def test_what_nobody_has_signed_is_not_shown(manager: Manager):
@@ -273,7 +279,7 @@ def test_a_body_may_come_in_chunks_or_after_a_question(manager: Manager):
     body = f"t={given}".encode()
     chunked = head + b"Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n" % (len(body), body)
     assert [status for status, _ in ask(manager, chunked)] == [200]
-    exchange = Exchange()
+    exchange = HttpExchange()
     assert exchange.receive_data(head + b"Expect: 100-continue\r\nContent-Length: %d\r\n\r\n" % len(body)) is None
     assert exchange.continue_response().startswith(b"HTTP/1.1 100 ") and exchange.continue_response() == b""
     request = exchange.receive_data(body)
@@ -312,7 +318,7 @@ def test_a_page_holds_nothing_that_was_not_escaped(manager: Manager):
 
 
 def test_heads_are_read_strictly():
-    request = Exchange().receive_data(
+    request = HttpExchange().receive_data(
         b"POST /answer?t=a%20b HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nAccept: application/json\r\n\r\nabc"
     )
     assert request is not None and (request.query, request.body, request.wants_json) == ({"t": ["a b"]}, b"abc", True)
@@ -326,12 +332,12 @@ def test_heads_are_read_strictly():
         b"\xff / HTTP/1.1",
     ):
         with pytest.raises(Refused):
-            Exchange().receive_data(bad + b"\r\n\r\n")
+            HttpExchange().receive_data(bad + b"\r\n\r\n")
 
 
 def test_who_connects_and_says_nothing_keeps_nobody_out(manager: Manager):
     async def main() -> bytes:
-        receiver = Receiver("demo", manager.where.manager_socket, Log("n1", "answers"))
+        receiver = AnswerReceiver("demo", manager.where.manager_socket, Log("n1", "answers"))
         listening = bind("127.0.0.1", 0, CONNECTIONS_MAX)
         place = listening.getsockname()
         async with await asyncio.start_server(receiver.on_connection, sock=listening):
@@ -367,7 +373,7 @@ def test_the_commands_pass_on_an_answer_and_refuse_a_used_token(manager: Manager
     assert run(manager, answer_command, "--mail", text=f"Yes!\n{mail}\n> {given}\n")[0] == 0
     assert run(manager, takeover_command, "now", "n2") == (0, "now: recorded in the cluster's log\n")
     assert run(manager, alert.alert, "hello", "--kind", "split-brain") == (0, "sent to 2 recipients\n")
-    assert [(word.decision, word.decided_by, word.once) for word in manager.words] == [
+    assert [(word.decision, word.decided_by, word.refuse_repeat) for word in manager.words] == [
         ("no", "anna@x", True),
         ("now", "bob@x", True),
         ("now", "", False),

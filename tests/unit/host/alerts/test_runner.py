@@ -26,7 +26,7 @@ from quorate.host.alerts.journal import with_wall_time
 from quorate.host.alerts.runner import (
     AlertRunner,
     AlertSettings,
-    NoUser,
+    AlertUserError,
     format_timestamp,
     look_up_account,
     setpriv_argv,
@@ -65,7 +65,7 @@ class AlertRunnerRig:
         for directory in (root, root / "out"):
             directory.mkdir(exist_ok=True)
             directory.chmod(0o777)
-        self.settings = AlertSettings(run_directory=root / "run", node="n1", cluster="demo", agents=root)
+        self.settings = AlertSettings(run_directory=root / "run", node="n1", cluster="demo", agents_directory=root)
         self.links = Links("demo", root / "authkey", "https://ops")
         self.told: list[tuple[str, str, dict[str, str]]] = []
 
@@ -167,7 +167,7 @@ def test_a_question_comes_with_two_tokens_that_are_good_for_its_addressee(rig: A
     (rig.root / "authkey").write_text(authkey.format_key_file([key]))
     (rig.root / "authkey").chmod(0o600)
     until = int(time.time()) + 300
-    asked = alerts.TakeoverQuestion(target="n2", boot_id="b2", until=until)
+    asked = alerts.TakeoverQuestion(target="n2", boot_id="b2", fail_over_at=until)
     seen = rig.environment(
         event("takeover", {"task": "question"}, question=asked, code="takeover-question", fields={"target": "n2"})
     )
@@ -175,7 +175,7 @@ def test_a_question_comes_with_two_tokens_that_are_good_for_its_addressee(rig: A
         answers.read(seen[f"QUORATE_answer_{word}_token"], [answers.derive_key(key.secret)], "demo", until)
         for word in ("now", "no")
     ]
-    assert [(a.target, a.boot_id, a.decision, a.by, a.until) for a in found] == [
+    assert [(a.target, a.boot_id, a.decision, a.recipient, a.expires_at) for a in found] == [
         ("n2", "b2", "now", "recip1", until),
         ("n2", "b2", "no", "recip1", until),
     ]
@@ -316,7 +316,7 @@ def test_an_agent_that_its_user_may_not_run_says_so(rig: AlertRunnerRig):
 
 @needs_root
 def test_whose_rights_an_agent_gets():
-    with pytest.raises(NoUser, match="there is no user not-a-user"):
+    with pytest.raises(AlertUserError, match="there is no user not-a-user"):
         look_up_account("not-a-user")
     assert look_up_account("root") is None
     nobody = look_up_account("nobody")
@@ -422,7 +422,11 @@ def test_pacemakers_sample_for_mail_runs_unchanged(rig: AlertRunnerRig):
     what = event("node", {"node": "n2", "nodeid": "2", "desc": "lost"})
     path.chmod(path.stat().st_mode | stat.S_IXOTH)
     rig.settings = AlertSettings(
-        run_directory=rig.root / "run", node="n1", cluster="demo", agents=rig.root, commands=sendmail.parent
+        run_directory=rig.root / "run",
+        node="n1",
+        cluster="demo",
+        agents_directory=rig.root,
+        command_directory=sendmail.parent,
     )
     assert rig.call(path, what, "anna@example.com", timestamp_format="T").rc == 0
     text = (rig.root / "out" / "mail").read_text()

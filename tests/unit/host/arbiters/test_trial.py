@@ -28,7 +28,7 @@ def token(tmp_path: Path) -> str:
 
 
 def tried(tmp_path: Path, kind: str, **options: str) -> str:
-    return arbiter_client.try_arbiters((arbiter(kind, **options),), lambda: surroundings(tmp_path)).get(
+    return arbiter_client.probe_arbiters((arbiter(kind, **options),), lambda: surroundings(tmp_path)).get(
         f"my-{kind}", ""
     )
 

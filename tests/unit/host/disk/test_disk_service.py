@@ -135,7 +135,7 @@ class House:
 
     def stop(self, node: str) -> None:
         service = self.services.pop(node)
-        service.stopped = True
+        service.is_stop_requested = True
         self.threads.pop(node).join(PATIENCE_SECONDS)
         service.close()
 
@@ -149,7 +149,7 @@ class House:
             boot_id="",
             nodes=(("n1", 1), ("n2", 2)),
             run_dir=where.run,
-            state_dir=where.state,
+            state_dir=where.state_dir,
             secret=b"",
         )
 
@@ -506,7 +506,7 @@ def test_content_is_stamped_while_the_letter_box_is_read_or_most_are_here(house:
         time.sleep(3.5)  # longer than the letter box may be unread
         is_stamped_on()
         view[0] = 0b01  # alone, and the disk is gone
-        house.until(lambda: age_ms() > disk_timing.STALE_MS)
+        house.until(lambda: age_ms() > disk_timing.LIVENESS_STALE_MS)
     finally:
         done.set()
         living.join()

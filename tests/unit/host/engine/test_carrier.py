@@ -10,7 +10,7 @@ import pytest
 from quorate.host.engine import carrier
 from quorate.host.engine.carrier import POLL_NS, Carriers
 from quorate.host.probes import ProbeError
-from quorate.host.probes.interface import Interface
+from quorate.host.probes.interface import InterfaceState
 
 
 class Net0:
@@ -34,7 +34,9 @@ def test_a_card_that_cannot_send_is_a_fault(
 ) -> None:
     monkeypatch.setattr(carrier, "card_of", lambda own: card)
     monkeypatch.setattr(
-        carrier, "state_of", lambda name: Interface(name=name, mac=b"", is_up=plugged is not None, has_carrier=plugged)
+        carrier,
+        "state_of",
+        lambda name: InterfaceState(name=name, mac=b"", is_up=plugged is not None, has_carrier=plugged),
     )
     carriers = Carriers([Net0()])
     found = carriers.faults(0)
@@ -58,7 +60,7 @@ def test_a_lost_carrier_is_told_once_and_looked_for_as_soon_as_an_interface_chan
     plugged = True
     monkeypatch.setattr(carrier, "card_of", lambda own: "eth7")
     monkeypatch.setattr(
-        carrier, "state_of", lambda name: Interface(name=name, mac=b"", is_up=True, has_carrier=plugged)
+        carrier, "state_of", lambda name: InterfaceState(name=name, mac=b"", is_up=True, has_carrier=plugged)
     )
     carriers = Carriers([Net0()])
     carriers.faults(0)

@@ -104,7 +104,7 @@ def test_programs_that_connect_without_end_are_told_then_cut_and_root_is_served(
         len(os.listdir("/proc/self/fd")) - before < (4 + 2) * CONNECTIONS_MAX
     )  # this side's, and not as many of the engine's
     operator = place.dial(0)
-    operator.send(frames.frame(engine_control.encode(engine_control.KeysAsked())))
+    operator.send(frames.frame(engine_control.encode(engine_control.KeyStatusRequest())))
     place.turn()
     place.turn()
     answer = received(operator)
@@ -128,7 +128,7 @@ def test_who_is_neither_root_nor_in_the_group_is_refused(place: Place) -> None:
     assert "client-refused" in place.log.read_text()
 
 
-JOIN = applications.encode(applications.GroupJoin(name="g"))
+JOIN = applications.encode(applications.GroupJoinRequest(name="g"))
 
 
 @pytest.mark.parametrize("sent", [b"\xc1", hostile.deep(JOIN), hostile.no_text(JOIN, "name")], ids=range(3))
@@ -141,7 +141,7 @@ def test_what_a_stranger_to_the_protocol_sent_is_told_in_the_log(place: Place, s
     told = received(program)
     assert told
     last = applications.decode_event(told[frames.HEADER_BYTES :])
-    assert isinstance(last, applications.GroupEnded) and "an invalid request" in last.cause
+    assert isinstance(last, applications.GroupMembershipEnded) and "an invalid request" in last.cause
     assert "program-ended" in place.log.read_text()
 
 
@@ -149,7 +149,7 @@ def test_who_does_not_end_what_it_begins_is_cut_and_who_waits_for_messages_is_no
     silent, half, large, member = place.dial(4321), place.dial(4321), place.dial(0), place.dial(4321)
     half.send(frames.frame(b"x" * 100)[:50])
     large.send((1 << 20).to_bytes(4, "big") + bytes(60_000))
-    member.send(frames.frame(applications.encode(applications.GroupJoin(name="g"))))
+    member.send(frames.frame(applications.encode(applications.GroupJoinRequest(name="g"))))
     place.turn()
     assert received(large) is None
     large.send(bytes(30_000))
@@ -167,7 +167,7 @@ def test_who_does_not_end_what_it_begins_is_cut_and_who_waits_for_messages_is_no
 
 def test_a_manager_may_take_its_time(place: Place) -> None:
     manager = place.dial(0)
-    manager.send(frames.frame(group.encode(group.StatusAsked())) + frames.frame(b"x" * 100)[:50])
+    manager.send(frames.frame(group.encode(group.EngineStatusRequest())) + frames.frame(b"x" * 100)[:50])
     place.turn()
     assert place.served.has_manager
     place.served.check_deadlines(clock.now() + 31 * SECOND)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.corosync.interface import CorosyncFound, CorosyncLost, Ring, TotemChanged
+from quorate.core.corosync.interface import CorosyncFound, CorosyncLost, RingId, TotemChanged
 from quorate.host.engine.corosync import CorosyncEngine
 from quorate.host.log import Log
 from quorate.host.sockets import listen
@@ -29,11 +29,11 @@ class One:
         listener = listen(directory / "engine.sock")
         self.engine = CorosyncEngine(Settings.parse(TEXT, "f"), listener, StampReader(directory / "stamp"), log)
         self.now = self.rings = 0
-        self.engine._machine.handle(CorosyncFound(), 0)
+        self.engine._state_machine.handle(CorosyncFound(), 0)
 
     def ring(self, *nodes: int) -> None:
         self.rings += 4
-        self.engine._machine.handle(TotemChanged(ring=Ring(self.rings, 1), nodes=nodes), self.now)
+        self.engine._state_machine.handle(TotemChanged(ring=RingId(self.rings, 1), nodes=nodes), self.now)
 
     def look(self, after: int = 0) -> list[str]:
         """What is said of missing nodes when the time comes to look."""
@@ -77,9 +77,9 @@ def test_without_a_manager_those_in_the_ring_are_not_missed(one: One) -> None:
 def test_while_corosync_is_not_here_nobody_is_missed(one: One) -> None:
     one.ring(1, 2)
     one.look()
-    one.engine._machine.handle(CorosyncLost(cause="killed"), one.now)
+    one.engine._state_machine.handle(CorosyncLost(cause="killed"), one.now)
     assert one.look(WAIT) == []
-    one.engine._machine.handle(CorosyncFound(), one.now)
+    one.engine._state_machine.handle(CorosyncFound(), one.now)
     one.ring(1, 2)
     assert one.look(WAIT) == []  # from now on
     assert len(one.look(WAIT)) == 1

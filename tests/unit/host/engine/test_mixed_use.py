@@ -83,8 +83,10 @@ def test_what_a_running_corosync_cannot_take_waits_for_its_next_start(
     links = tuple(
         msgspec.structs.replace(link, port=6000 + link.number) for link in SETTINGS.links if isinstance(link, UdpLink)
     )
-    change = corosync_process.Reconfiguration(SETTINGS, msgspec.structs.replace(SETTINGS, links=links), is_running=True)
-    former = threading.stack_size(corosync.STACK_BYTES)
+    change = corosync_process.ReconfigurationThread(
+        SETTINGS, msgspec.structs.replace(SETTINGS, links=links), is_corosync_running=True
+    )
+    former = threading.stack_size(corosync.RECONFIGURATION_STACK_BYTES)
     try:
         change.start()
     finally:

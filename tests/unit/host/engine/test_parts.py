@@ -8,10 +8,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.host.engine.parts import (
-    BYTES_MAX,
-    INCOMPLETE_MAX,
+    BUFFERED_BYTES_MAX,
+    INCOMPLETE_PACKETS_MAX,
     REASSEMBLY_TIMEOUT_NS,
-    Assembler,
+    PacketReassembler,
     matches_incarnation,
     split_packet,
 )
@@ -30,7 +30,7 @@ class Receiver:
     """What one peer sends."""
 
     def __init__(self) -> None:
-        self.assembler = Assembler()
+        self.assembler = PacketReassembler()
 
     def take(self, part: bytes) -> bytes | None:
         return self.assembler.add_fragment(SENDER, part, 0, anything)
@@ -89,7 +89,7 @@ def test_what_a_peer_left_incomplete_does_not_spoil_packets_of_its_next_run() ->
 
 def test_it_is_asked_once_whether_a_packet_may_come() -> None:
     incarnation, asked = 0x1234_5678_9ABC, list[tuple[int, int]]()
-    assembler = Assembler()
+    assembler = PacketReassembler()
 
     def may_come(run: int, sequence: int) -> bool:
         asked.append((run, sequence))
@@ -109,19 +109,19 @@ def test_it_is_asked_once_whether_a_packet_may_come() -> None:
 
 
 def test_parts_of_nothing_take_little_room_for_a_short_time() -> None:
-    assembler = Assembler()
+    assembler = PacketReassembler()
     for sender in range(64):
-        for number in range(2 * INCOMPLETE_MAX):
+        for number in range(2 * INCOMPLETE_PACKETS_MAX):
             for place in range(15):
                 part = b"P" + bytes((place, 16)) + number.to_bytes(8, "big") + bytes(ROOM - 11)
                 assert assembler.add_fragment((0, sender), part, 0, anything) is None
-    assert BYTES_MAX - 16 * ROOM < assembler.buffered_bytes <= BYTES_MAX
+    assert BUFFERED_BYTES_MAX - 16 * ROOM < assembler.buffered_bytes <= BUFFERED_BYTES_MAX
     parts = split_packet(packet(3, 8000), ROOM)
     assert [assembler.add_fragment((1, 1), part, 1, anything) for part in parts][-1] == packet(3, 8000), (
         "another sender has room all the same"
     )
     assembler.expire(REASSEMBLY_TIMEOUT_NS + 1)
-    assert assembler.buffered_bytes == 0 and not assembler._senders
+    assert assembler.buffered_bytes == 0 and not assembler._packets_by_sender
 
 
 def test_nobody_can_put_another_part_in_the_place_of_one_that_has_come() -> None:

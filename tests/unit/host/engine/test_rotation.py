@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.cli.key import format_status
-from quorate.host.engine.rotation import REMINDER_NS, Rotation
+from quorate.host.engine.rotation import REMINDER_INTERVAL_NS, KeyRotation
 from quorate.host.engine.seal import DecryptionError, PacketCipher
 from quorate.model.engine import wire
 from quorate.model.files import authkey
@@ -15,8 +15,8 @@ PEERS = {2: "n2", 3: "n3"}
 UP = (2, 3)
 
 
-def fresh(*epochs: int) -> Rotation:
-    made = Rotation(PEERS, epochs)
+def fresh(*epochs: int) -> KeyRotation:
+    made = KeyRotation(PEERS, epochs)
     for peer in PEERS:
         made.on_packet(peer, 100 + peer, epochs[-1], False)
     return made
@@ -38,7 +38,7 @@ def test_who_has_not_got_it_is_named_once_a_minute() -> None:
     rotation.on_packet(2, 102, 2, True)
     told = [each for second in range(130) for each in rotation.tick(UP, second * SECOND)]
     assert [(each.code, each.fields["nodes"]) for each in told] == [("key-waiting", "n3")] * 2
-    assert REMINDER_NS == 60 * SECOND
+    assert REMINDER_INTERVAL_NS == 60 * SECOND
 
 
 def test_a_peer_that_is_away_holds_the_change_up_until_it_is_finished_by_hand() -> None:
@@ -50,7 +50,7 @@ def test_a_peer_that_is_away_holds_the_change_up_until_it_is_finished_by_hand() 
 
 def test_who_comes_late_to_a_change_that_others_have_finished_follows_them() -> None:
     """n3 is dead, n2 sends with the newer key only: it would never hear this node otherwise."""
-    rotation = Rotation(PEERS, (2, 1))
+    rotation = KeyRotation(PEERS, (2, 1))
     rotation.on_packet(2, 102, 2, False)
     (told,) = rotation.tick((2,), SECOND)
     assert told.code == "key-sends" and rotation.send_epoch == 2
@@ -78,10 +78,10 @@ def test_the_end_waits_for_those_who_still_send_with_the_older() -> None:
         rotation.on_packet(peer, 100 + peer, 2, True)
     assert rotation.reload((2,), UP, 0) == "" and rotation.accepted_epochs == (2, 1)
     rotation.on_packet(2, 102, 2, False)
-    (told,) = rotation.tick(UP, REMINDER_NS)
+    (told,) = rotation.tick(UP, REMINDER_INTERVAL_NS)
     assert told.code == "key-old" and told.fields == {"epoch": "1", "nodes": "n3"}
     rotation.on_packet(3, 103, 2, False)
-    (told,) = rotation.tick(UP, REMINDER_NS + SECOND)
+    (told,) = rotation.tick(UP, REMINDER_INTERVAL_NS + SECOND)
     assert told.code == "key-dropped" and rotation.accepted_epochs == (2,) and not rotation.is_in_progress
 
 
@@ -120,7 +120,7 @@ def test_a_file_that_would_part_the_nodes_is_refused(
 
 
 def test_who_hears_nobody_takes_any_file() -> None:
-    rotation = Rotation(PEERS, (1,))
+    rotation = KeyRotation(PEERS, (1,))
     assert rotation.reload((2,), (), 0) == "" and (rotation.send_epoch, rotation.accepted_epochs) == (2, (2,))
 
 
@@ -155,17 +155,17 @@ def test_a_restarted_peer_is_seen_anew() -> None:
 
 
 def test_epochs_go_round() -> None:
-    assert authkey.next_epoch(255) == 1 and authkey.is_newer(1, 255) and not authkey.is_newer(255, 1)
-    assert authkey.is_newer(2, 1) and not authkey.is_newer(1, 1)
+    assert authkey.next_epoch(255) == 1 and authkey.is_newer_epoch(1, 255) and not authkey.is_newer_epoch(255, 1)
+    assert authkey.is_newer_epoch(2, 1) and not authkey.is_newer_epoch(1, 1)
     keys = [authkey.AuthKey(epoch=epoch, secret=bytes([epoch]) * 32) for epoch in (255, 1)]
-    assert [key.epoch for key in authkey.parse(authkey.format_key_file(keys), "f")] == [1, 255]
+    assert [key.epoch for key in authkey.parse_key_file(authkey.format_key_file(keys), "f")] == [1, 255]
 
 
 OLD, NEW = (authkey.AuthKey(epoch=epoch, secret=bytes([epoch]) * 32) for epoch in (1, 2))
 
 
 def opened(seal: PacketCipher, datagram: bytes) -> bytes:
-    return seal.open(wire.unpack_header(datagram), datagram, 0)
+    return seal.unseal(wire.unpack_header(datagram), datagram, 0)
 
 
 def test_sequences_go_on_across_keys_so_one_window_covers_both() -> None:
@@ -188,7 +188,7 @@ def test_a_dropped_key_opens_nothing_even_of_an_admitted_run() -> None:
     sender, receiver = PacketCipher((OLD,), "c", 1, 7), PacketCipher((NEW, OLD), "c", 2, 8)
     old = sender.seal(0, b"x")
     assert opened(receiver, old) == b"x"
-    receiver.admit(wire.unpack_header(old))
+    receiver.admit_incarnation(wire.unpack_header(old))
     receiver.set_accepted_epochs((), (2,))
     with pytest.raises(DecryptionError) as caught:
         opened(receiver, old)
@@ -200,7 +200,7 @@ def test_an_admitted_run_keeps_its_place_under_its_new_key() -> None:
     sender.set_send_epoch(1)
     first = sender.seal(0, b"x")
     opened(receiver, first)
-    receiver.admit(wire.unpack_header(first))
+    receiver.admit_incarnation(wire.unpack_header(first))
     sender.set_send_epoch(2)
     opened(receiver, sender.seal(0, b"y"))
     strangers = PacketCipher((NEW,), "c", 3, 1)

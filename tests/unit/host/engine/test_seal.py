@@ -19,7 +19,7 @@ def seal(keys: tuple[AuthKey, ...] = (KEY,), cluster: str = "c", node: int = 1, 
 
 
 def opened(by: PacketCipher, datagram: bytes, now: int = 0) -> bytes:
-    return by.open(wire.unpack_header(datagram), datagram, now)
+    return by.unseal(wire.unpack_header(datagram), datagram, now)
 
 
 def refusal(by: PacketCipher, datagram: bytes, now: int = 0) -> str:
@@ -49,7 +49,7 @@ def test_any_damaged_byte_is_found(position: int) -> None:
     except wire.HeaderError:
         return
     with pytest.raises(DecryptionError):
-        seal(node=2).open(header, bytes(datagram), 0)
+        seal(node=2).unseal(header, bytes(datagram), 0)
 
 
 def test_another_key_or_another_cluster_is_refused() -> None:
@@ -67,7 +67,7 @@ def test_both_keys_open_while_one_replaces_the_other_and_the_first_seals() -> No
 def test_damage_of_an_admitted_peer_is_garbage_not_a_wrong_key() -> None:
     receiver, datagram = seal(node=2), seal().seal(0, b"x")
     opened(receiver, datagram)
-    receiver.admit(wire.unpack_header(datagram))
+    receiver.admit_incarnation(wire.unpack_header(datagram))
     assert refusal(receiver, datagram[:-1] + bytes([datagram[-1] ^ 1])) == "garbage"
 
 
@@ -75,7 +75,7 @@ def test_invented_incarnations_are_dropped_unread_above_a_rate_and_the_admitted_
     receiver, peer = seal(node=2), seal()
     first = peer.seal(0, b"x")
     opened(receiver, first)
-    receiver.admit(wire.unpack_header(first))
+    receiver.admit_incarnation(wire.unpack_header(first))
     codes = {refusal(receiver, seal((OTHER,), incarnation=n).seal(0, b""), now=5 * SECOND) for n in range(100, 400)}
     assert codes == {"wrong-key", ""}
     assert opened(receiver, peer.seal(0, b"y"), now=5 * SECOND) == b"y"

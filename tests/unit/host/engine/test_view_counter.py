@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.messaging.interface import StoreCounter
+from quorate.core.messaging.interface import StoreViewCounter
 from quorate.host.engine.heartbeat import EngineProcess
 from quorate.host.log import Log
 from tests.waiting import PATIENCE_SECONDS
@@ -44,8 +44,8 @@ class Engine(EngineProcess):
     """Only the part that keeps the counter: no links and no sockets."""
 
     def __init__(self, disk: Disk) -> None:
-        self._counter_file = disk.directory / "engine-counter"
-        self._counter_requested = 0
+        self._view_counter_file = disk.directory / "engine-counter"
+        self._highest_counter_to_store = 0
         self._counter_writer = None
         self._log = Log("n1", "engine")
 
@@ -60,17 +60,17 @@ def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Disk:
 
 def test_a_counter_that_a_view_has_used_outlives_a_power_cut(disk: Disk) -> None:
     for value in (1500, 2500):
-        Engine(disk)._store_counter(StoreCounter(value))
+        Engine(disk)._store_view_counter(StoreViewCounter(value))
         disk.lose_power()
-        assert Engine(disk)._counter_floor() == value
+        assert Engine(disk)._load_view_counter() == value
 
 
 def test_no_heartbeat_waits_for_a_counter_that_is_stored_early(disk: Disk) -> None:
     engine = Engine(disk)
     disk.answers.clear()
-    engine._store_counter(StoreCounter(1500, is_used=False))
-    assert not engine._counter_file.exists()
+    engine._store_view_counter(StoreViewCounter(1500, must_wait_for_write=False))
+    assert not engine._view_counter_file.exists()
     disk.answers.set()
-    engine._store_counter(StoreCounter(1500))
+    engine._store_view_counter(StoreViewCounter(1500))
     disk.lose_power()
-    assert Engine(disk)._counter_floor() == 1500
+    assert Engine(disk)._load_view_counter() == 1500

@@ -8,8 +8,8 @@ from typing import Any
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.host.manager.agent_times import AgentTimes
-from quorate.model.state.durations import FILE_NAME, action_key, parse
+from quorate.host.manager.agent_times import AgentDurationRecorder
+from quorate.model.state.durations import FILE_NAME, action_key, parse_durations
 
 
 class Turns:
@@ -45,7 +45,7 @@ def run(name: str, operation: str, interval_ms: int = 0) -> fx.RunAgent:
 
 def test_only_what_says_something_of_a_time_out(tmp_path: Path) -> None:
     runner, heard = Runner(), list[ev.Event]()
-    times = AgentTimes(Turns(), tmp_path, heard.append).wrap(runner)
+    times = AgentDurationRecorder(Turns(), tmp_path, heard.append).wrap(runner)
     begun = [run("a", "start"), run("b", "start"), run("c", "monitor", 10_000), run("d", "stop"), run("e", "stop")]
     for effect in begun:
         times.perform(effect)
@@ -61,15 +61,15 @@ def test_only_what_says_something_of_a_time_out(tmp_path: Path) -> None:
         times.on_event(event)
     times.close()
     assert runner.done == [*begun, "closed"] and heard == ended
-    found = parse((tmp_path / FILE_NAME).read_bytes())
+    found = parse_durations((tmp_path / FILE_NAME).read_bytes())
     told = {name: (each.runs, each.longest_ms, each.timeouts, each.longest_timeout_ms) for name, each in found.items()}
     assert told == {
         action_key("db", "start"): (1, 700, 0, 0),
         action_key("db", "monitor", 10_000): (1, 30, 0, 0),
         action_key("db", "stop"): (0, 0, 1, 20_000),
     }
-    again = AgentTimes(Turns(), tmp_path, heard.append).wrap(runner)
+    again = AgentDurationRecorder(Turns(), tmp_path, heard.append).wrap(runner)
     again.perform(run("f", "start"))
     again.on_event(ev.AgentExited(key="f", rc=0, execution_ms=800))
     again.close()
-    assert parse((tmp_path / FILE_NAME).read_bytes())[action_key("db", "start")].runs == 2
+    assert parse_durations((tmp_path / FILE_NAME).read_bytes())[action_key("db", "start")].runs == 2

@@ -19,7 +19,7 @@ from quorate.base import frames
 from quorate.core import effects, events
 from quorate.host.log import Log
 from quorate.host.manager.engine_client import EngineClient
-from quorate.host.manager.scheduler_client import KILLED_INPUTS_MAX, CrashInputStore, SchedulerClient
+from quorate.host.manager.scheduler_client import CRASH_INPUTS_MAX, CrashInputStore, SchedulerClient
 from quorate.host.scheduler import worker
 from quorate.host.sockets import listen
 from quorate.model.cib import Cib
@@ -55,8 +55,8 @@ class FakeEngine:
                 return
         data = frames.read_available(self.connection)
         asked = [group.decode_request(one) for one in self.reader.feed(data or b"")]
-        self.status_asked += sum(isinstance(one, group.StatusAsked) for one in asked)
-        self.asked += [one for one in asked if not isinstance(one, group.StatusAsked)]
+        self.status_asked += sum(isinstance(one, group.EngineStatusRequest) for one in asked)
+        self.asked += [one for one in asked if not isinstance(one, group.EngineStatusRequest)]
 
     def say(self, event: group.EngineEvent) -> None:
         assert self.connection is not None
@@ -72,21 +72,21 @@ def test_join_is_kept_and_sent_whenever_the_engine_is_back(tmp_path: Path) -> No
     async def main() -> None:
         path, heard = tmp_path / "engine.sock", []
         client = EngineClient(path, heard.append)
-        join = group.Join(incarnation=5)
+        join = group.JoinRequest(incarnation=5)
         client.send(join)
-        client.send(group.Submit(token=1, payload=b"x"))
+        client.send(group.SubmitRequest(token=1, payload=b"x"))
         assert heard == [group.SubmissionLost(token=1, cause="left")]
         engine = FakeEngine(path)
         await until(lambda: engine.serve() or engine.asked == [join])
         engine.die()
-        await until(lambda: any(isinstance(event, group.EngineGone) for event in heard))
+        await until(lambda: any(isinstance(event, group.EngineDied) for event in heard))
         await until(lambda: engine.serve() or engine.asked == [join, join])
-        engine.say(group.EngineGone(cause="stalled"))
+        engine.say(group.EngineDied(cause="stalled"))
         await until(lambda: engine.serve() or engine.asked == [join, join, join])
-        client.send(group.Leave())
-        engine.say(group.EngineGone(cause="again"))
-        await until(lambda: heard[-1] == group.EngineGone(cause="again"))
-        await until(lambda: engine.serve() or engine.asked[3:] == [group.Leave()])
+        client.send(group.LeaveRequest())
+        engine.say(group.EngineDied(cause="again"))
+        await until(lambda: heard[-1] == group.EngineDied(cause="again"))
+        await until(lambda: engine.serve() or engine.asked[3:] == [group.LeaveRequest()])
         client.close()
         engine.listener.close()
         engine.die()
@@ -125,7 +125,7 @@ def test_a_link_that_comes_up_before_the_manager_has_joined_is_told(tmp_path: Pa
         status = group.EngineStatus(engine="e", node=1, token_ms=1000, view=None, links=(link,), counters={})
         engine.say(status)
         await until(lambda: len(heard) == 2)
-        client.send(group.Join(incarnation=5))
+        client.send(group.JoinRequest(incarnation=5))
         await until(lambda: engine.serve() or engine.status_asked == 2)
         engine.say(msgspec.structs.replace(status, links=(msgspec.structs.replace(link, up=True),)))
         await until(lambda: len(heard) == 4)
@@ -146,7 +146,7 @@ def test_an_engine_that_talks_nonsense_is_left(tmp_path: Path) -> None:
         engine.serve()
         engine.connection.send(frames.frame(b"\xc1"))
         await until(lambda: bool(heard))
-        assert isinstance(heard[0], group.EngineGone) and "it sent an invalid message" in heard[0].cause
+        assert isinstance(heard[0], group.EngineDied) and "it sent an invalid message" in heard[0].cause
         client.close()
         engine.listener.close()
         engine.die()
@@ -171,7 +171,7 @@ class Scheduling:
         self.client.run(effects.RunScheduler(key=key, cib=Cib.empty()))
 
 
-def start_worker(path: Path, directory: Path, schedule: worker.Schedule) -> None:
+def start_worker(path: Path, directory: Path, schedule: worker.ScheduleFunction) -> None:
     listener = listen(path)
     inputs = worker.InputArchive(directory / "pengine")
     threading.Thread(
@@ -269,11 +269,11 @@ def test_a_worker_that_dies_in_a_run_is_an_error_and_the_next_run_waits_for_a_ne
 
 
 def test_inputs_are_numbered_round_and_go_on_after_a_restart(tmp_path: Path, monkeypatch) -> None:  # type: ignore[no-untyped-def]
-    monkeypatch.setattr(worker, "INPUTS_MAX", 3)
+    monkeypatch.setattr(worker, "SAVED_INPUTS_MAX", 3)
     inputs = worker.InputArchive(tmp_path)
     for number in range(4):
         inputs.save(b"%d" % number)
-    inputs.wait()
+    inputs.wait_until_written()
     assert sorted(os.listdir(tmp_path)) == ["pe-input-0.bz2", "pe-input-1.bz2", "pe-input-2.bz2", "pe-input.last"]
     assert worker.InputArchive(tmp_path).next_file_name() == str(tmp_path / "pe-input-1.bz2")
 
@@ -281,13 +281,13 @@ def test_inputs_are_numbered_round_and_go_on_after_a_restart(tmp_path: Path, mon
 def test_the_last_inputs_that_ended_the_worker_are_kept(tmp_path: Path) -> None:
     told: list[str] = []
     killed = CrashInputStore(tmp_path / "pengine", lambda severity, code, fields: told.append(fields["what"]))
-    names = {killed.save(b"%d" % number) for number in (*range(KILLED_INPUTS_MAX + 2), 0)}
-    assert len(names) == KILLED_INPUTS_MAX + 2  # the same input has the same name
+    names = {killed.save(b"%d" % number) for number in (*range(CRASH_INPUTS_MAX + 2), 0)}
+    assert len(names) == CRASH_INPUTS_MAX + 2  # the same input has the same name
     for thread in threading.enumerate():
         if thread.name == "killed-input":
             thread.join(PATIENCE_SECONDS)
     files = list((tmp_path / "pengine").iterdir())
-    assert 0 < len(files) <= KILLED_INPUTS_MAX and not told
+    assert 0 < len(files) <= CRASH_INPUTS_MAX and not told
     assert all(each.stat().st_mode & 0o007 == 0 for each in files)
     (tmp_path / "file").touch()
     CrashInputStore(tmp_path / "file", lambda severity, code, fields: told.append(fields["what"]))._write(
@@ -300,13 +300,13 @@ def test_a_disk_that_hangs_fills_no_memory_with_inputs(tmp_path: Path, monkeypat
     is_back = threading.Event()
     monkeypatch.setattr(CrashInputStore, "_write", lambda *_: is_back.wait(PATIENCE_SECONDS))
     killed = CrashInputStore(tmp_path, lambda *_: None)
-    for number in range(10 * KILLED_INPUTS_MAX):
+    for number in range(10 * CRASH_INPUTS_MAX):
         killed.save(b"%d" % number)
     writers = [thread for thread in threading.enumerate() if thread.name == "killed-input"]
-    assert len(writers) == 1 and len(killed._unwritten) <= KILLED_INPUTS_MAX
+    assert len(writers) == 1 and len(killed._unwritten_inputs) <= CRASH_INPUTS_MAX
     is_back.set()
     writers[0].join(PATIENCE_SECONDS)
-    assert not killed._unwritten
+    assert not killed._unwritten_inputs
 
 
 def test_work_and_outcome_survive_the_pipe() -> None:

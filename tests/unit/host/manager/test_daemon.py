@@ -34,7 +34,7 @@ self_fence_command = ["/bin/sh", "-c", "echo $0 > {0}/fenced"]
     nodes=1,
     network="127.0.0",
 )
-NOTHING_STORED = events.StoredState(promised=0, position=Position(0, 0), cib=None)
+NOTHING_STORED = events.StoredState(promised_epoch=0, position=Position(0, 0), cib=None)
 
 
 class Script:
@@ -144,11 +144,11 @@ def test_a_start_brings_boot_id_clock_and_facts_and_the_next_manager_gets_what_w
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def test(house: House) -> None:
-        house.script.replies[events.Started] = [effects.SaveFacts(data=b"facts")]
+        house.script.replies[events.ManagerStarted] = [effects.SaveRestartFacts(data=b"facts")]
         house.daemon.start(NOTHING_STORED)
-        await house.until(lambda: bool(house.script.seen(events.Started)))
-        (started,) = house.script.seen(events.Started)
-        assert isinstance(started, events.Started)
+        await house.until(lambda: bool(house.script.seen(events.ManagerStarted)))
+        (started,) = house.script.seen(events.ManagerStarted)
+        assert isinstance(started, events.ManagerStarted)
         assert (started.boot_id, started.stored, started.facts) == (clock.boot_id(), NOTHING_STORED, b"")
         assert isinstance(house.script.events[0], events.WallClock)
         assert places.load_facts(house.daemon._facts_file) == b"facts"
@@ -160,18 +160,18 @@ def test_effects_run_in_order_and_answers_become_events_afterwards(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def test(house: House) -> None:
-        house.script.replies[events.Started] = [
+        house.script.replies[events.ManagerStarted] = [
             effects.AppendJournal(key=1, records=((Position(1, 1), b"x"),)),
             run_agent("a"),
-            effects.SavePromise(key=2, promised=1, lineage=1),
-            effects.ToEngine(request=group.Submit(token=4, payload=b"")),
+            effects.SavePromisedEpoch(key=2, promised_epoch=1, lineage=1),
+            effects.ToEngine(request=group.SubmitRequest(token=4, payload=b"")),
         ]
         house.daemon._engine.close()
         house.daemon.start(NOTHING_STORED)
-        await house.until(lambda: len(house.script.seen(events.Saved)) == 2)
+        await house.until(lambda: len(house.script.seen(events.SaveFinished)) == 2)
         kinds = [type(event).__name__ for event in house.script.events if not isinstance(event, events.WallClock)]
         assert kinds[0] == "Started"
-        assert house.script.seen(events.Saved) == [events.Saved(key=1), events.Saved(key=2)]
+        assert house.script.seen(events.SaveFinished) == [events.SaveFinished(key=1), events.SaveFinished(key=2)]
         assert house.script.seen(events.AgentExited) == [events.AgentExited(key="a", rc=0)]
         assert house.script.seen(events.FromEngine) == [
             events.FromEngine(event=group.SubmissionLost(token=4, cause="left"))
@@ -196,7 +196,7 @@ def test_what_the_node_has_said_of_itself_is_said_again_in_each_view(
 def test_timers_fire_in_order_and_cancelled_ones_do_not(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def test(house: House) -> None:
         now = clock.now()
-        house.script.replies[events.Started] = [
+        house.script.replies[events.ManagerStarted] = [
             effects.SetTimer(name="second", at=now + 20 * MILLISECOND),
             effects.SetTimer(name="first", at=now + 10 * MILLISECOND),
             effects.SetTimer(name="never", at=now + 5 * MILLISECOND),
@@ -214,13 +214,17 @@ def test_timers_fire_in_order_and_cancelled_ones_do_not(tmp_path: Path, monkeypa
 
 @pytest.mark.parametrize(
     ("how", "is_emptied", "code"),
-    [("left", True, daemon.EXIT_LEFT), ("left", False, daemon.EXIT_NOT_DRAINED), ("exit", False, daemon.EXIT_RESTART)],
+    [
+        ("left", True, daemon.EXIT_LEFT_CLUSTER),
+        ("left", False, daemon.EXIT_NOT_DRAINED),
+        ("exit", False, daemon.EXIT_RESTART),
+    ],
 )
 def test_the_manager_ends_with_the_code_that_the_supervisor_knows(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, how: str, is_emptied: bool, code: int
 ) -> None:
     async def test(house: House) -> None:
-        house.script.replies[events.Started] = [effects.StopNode(how=how, cause="test", is_emptied=is_emptied)]
+        house.script.replies[events.ManagerStarted] = [effects.StopNode(mode=how, cause="test", is_drained=is_emptied)]
         house.daemon.start(NOTHING_STORED)
         assert await house.code() == code
 
@@ -229,7 +233,7 @@ def test_the_manager_ends_with_the_code_that_the_supervisor_knows(
 
 def test_self_fencing_runs_the_configured_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def test(house: House) -> None:
-        house.script.replies[events.Started] = [effects.StopNode(how="reboot", cause="no quorum")]
+        house.script.replies[events.ManagerStarted] = [effects.StopNode(mode="reboot", cause="no quorum")]
         house.daemon.start(NOTHING_STORED)
         assert await house.code() == daemon.EXIT_SELF_FENCE
         assert (tmp_path / "fenced").read_text() == "reboot\n"
@@ -283,7 +287,7 @@ def test_answers_find_their_client(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         await house.until(lambda: bool(house.script.seen(events.Asked)))
         (asked,) = house.script.seen(events.Asked)
         assert isinstance(asked, events.Asked)
-        house.daemon._perform(effects.Answer(client=asked.client, answer=protocol.Reply(serial=9, rc=1)))
+        house.daemon._perform(effects.AnswerClient(client=asked.client, answer=protocol.Reply(serial=9, rc=1)))
         length = int.from_bytes(await reader.readexactly(4), "big")
         assert protocol.decode_answer(await reader.readexactly(length)) == protocol.Reply(serial=9, rc=1)
         writer.close()
@@ -299,9 +303,9 @@ def test_what_serves_remote_nodes_is_loaded_when_the_first_is_configured(
         def saves(key: int, xml: bytes) -> effects.AppendJournal:
             return effects.AppendJournal(key=key, records=((Position(0, key), xml),))
 
-        house.script.replies[events.Started] = [saves(1, b'<primitive id="web"/>')]
+        house.script.replies[events.ManagerStarted] = [saves(1, b'<primitive id="web"/>')]
         house.daemon.start(NOTHING_STORED)
-        await house.until(lambda: bool(house.script.seen(events.Saved)))
+        await house.until(lambda: bool(house.script.seen(events.SaveFinished)))
         assert house.daemon._remotes is None
         house.daemon._perform(saves(2, b'<primitive id="far" type="remote"/>'))
         assert house.daemon._remotes is not None
@@ -332,7 +336,7 @@ class Busy(Script):
         self.ages: list[int] = []
 
     def handle(self, event: events.Event, now: int) -> list[effects.Effect]:
-        if isinstance(event, events.Started):
+        if isinstance(event, events.ManagerStarted):
             before = self.reader.read()
             work(0.4)
             after = self.reader.read()
@@ -346,7 +350,7 @@ def test_a_busy_manager_gives_signs_of_life_with_or_without_a_watchdog(
     watchdog: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def test(house: House) -> None:
-        house.daemon._machine = busy = Busy(house.places.stamp)
+        house.daemon._state_machine = busy = Busy(house.places.stamp)
         house.daemon.start(NOTHING_STORED)
         await house.until(lambda: bool(busy.ages))
         assert busy.ages[0] > 0  # the feeder keeps the node's promise, whatever the manager does

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from quorate.core import events
-from quorate.host.manager.disk_health import FROZEN_NS, DiskChecker, DiskHealth, DiskProblem, health_colour
+from quorate.host.manager.disk_health import FROZEN_AFTER_NS, DiskChecker, DiskHealthMonitor, DiskProblem, health_colour
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.mounts import disk_mounts, mount_of
@@ -70,7 +70,9 @@ def test_a_disk_that_has_much_to_do_is_not(machine: Machine, disks: DiskChecker)
 def test_a_suspended_disk_needs_no_requests(machine: Machine, disks: DiskChecker) -> None:
     machine.stat("253:2", suspended=True)
     assert disks.check((), 0) == []
-    assert disks.check((), FROZEN_NS) == [DiskProblem(mount_point="/srv/db", condition="suspended", is_needed=False)]
+    assert disks.check((), FROZEN_AFTER_NS) == [
+        DiskProblem(mount_point="/srv/db", condition="suspended", is_needed=False)
+    ]
 
 
 @pytest.mark.parametrize("told", ["ro,errors=remount-ro", "rw,emergency_ro", "rw,shutdown"])
@@ -173,7 +175,9 @@ def test_the_cluster_and_the_log_hear_of_it_once(disks: DiskChecker) -> None:
         assert (event.request.name, event.request.private) == ("#health-disk", False)
         posted.append(event.request.value)
 
-    look = DiskHealth(Turns(), disks, dict, post, lambda severity, code, fields: logged.append((code, fields["place"])))
+    look = DiskHealthMonitor(
+        Turns(), disks, dict, post, lambda severity, code, fields: logged.append((code, fields["place"]))
+    )
     trouble = [DiskProblem(mount_point="/srv/db", condition="frozen", is_needed=True)]
     for found in ([], trouble, trouble, []):
         look.on_result(found)

@@ -6,7 +6,7 @@ from quorate.core import effects, events
 from quorate.host import kept_settings, places
 from quorate.host.manager import settings_follower
 from quorate.host.wanted_engine import FILE_NAME
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import set_options
 from tests.waiting import PATIENCE_SECONDS
 
@@ -15,12 +15,12 @@ TEXT = 'cluster = "web"\nnode = "n1"\nstate_dir = "{0}"\nrun_dir = "{0}/run"\n[[
 
 def test_only_what_a_person_has_written_is_a_proposal(tmp_path, monkeypatch):
     monkeypatch.delenv("QUORATE_RUN", raising=False)
-    monkeypatch.setattr(settings_follower, "POLL_SECONDS", 0.005)
+    monkeypatch.setattr(settings_follower, "POLL_INTERVAL_SECONDS", 0.005)
     config = tmp_path / "quorate.toml"
     config.write_text(TEXT.format(tmp_path))
     chosen = places.load_settings(config)
-    first = Agreed.from_settings(chosen)
-    kept_settings.store_agreed(tmp_path, first)
+    first = AgreedSettings.from_settings(chosen)
+    kept_settings.store_agreed_settings(tmp_path, first)
     told: list[events.Outer] = []
 
     async def live() -> None:
@@ -30,7 +30,7 @@ def test_only_what_a_person_has_written_is_a_proposal(tmp_path, monkeypatch):
         )
         async with asyncio.timeout(PATIENCE_SECONDS):
             for ms in range(2000, 2040):  # looks fall between the writing of the file and the next settings
-                made.store(set_options(first, {"token_ms": str(ms)}))
+                made.store_settings(set_options(first, {"token_ms": str(ms)}))
                 assert await worked.get() == ms
                 await asyncio.sleep(0.005)
             assert told == []
@@ -40,16 +40,16 @@ def test_only_what_a_person_has_written_is_a_proposal(tmp_path, monkeypatch):
         await made.close()
 
     asyncio.run(live())
-    assert [each.file.token_ms for each in told if isinstance(each, events.FileRead)] == [700]
+    assert [each.file_settings.token_ms for each in told if isinstance(each, events.SettingsFileChanged)] == [700]
 
 
 def test_a_file_edited_before_the_start_is_put_right(tmp_path, monkeypatch):
     monkeypatch.delenv("QUORATE_RUN", raising=False)
-    monkeypatch.setattr(settings_follower, "POLL_SECONDS", 0.005)
+    monkeypatch.setattr(settings_follower, "POLL_INTERVAL_SECONDS", 0.005)
     config = tmp_path / "quorate.toml"
     config.write_text(TEXT.format(tmp_path))
     chosen = places.load_settings(config)
-    kept_settings.store_agreed(tmp_path, Agreed.from_settings(chosen))
+    kept_settings.store_agreed_settings(tmp_path, AgreedSettings.from_settings(chosen))
     config.write_text("token_ms = 700\n" + TEXT.format(tmp_path))
     told: list[events.Outer] = []
 
@@ -64,7 +64,7 @@ def test_a_file_edited_before_the_start_is_put_right(tmp_path, monkeypatch):
         await made.close()
 
     asyncio.run(live())
-    assert told == [events.FileRead(file=Agreed.from_settings(chosen))]
+    assert told == [events.SettingsFileChanged(file_settings=AgreedSettings.from_settings(chosen))]
 
 
 def test_an_engine_is_changed_when_the_disk_has_what_a_next_start_must_know(tmp_path, monkeypatch):
@@ -83,11 +83,11 @@ def test_an_engine_is_changed_when_the_disk_has_what_a_next_start_must_know(tmp_
         await made.close()
 
     asyncio.run(switch("corosync", between))
-    assert (kept_settings.load_engine_switch(where.state), problems) == (between, [])
+    assert (kept_settings.load_engine_switch(where.state_dir), problems) == (between, [])
     assert b"corosync" in (where.run / FILE_NAME).read_bytes()
     asyncio.run(switch("corosync", ()))
-    assert kept_settings.load_engine_switch(where.state) == ()
-    (where.state / kept_settings.ENGINE_SWITCH_FILE).mkdir()  # nothing can be written there
+    assert kept_settings.load_engine_switch(where.state_dir) == ()
+    (where.state_dir / kept_settings.ENGINE_SWITCH_FILE).mkdir()  # nothing can be written there
     (where.run / FILE_NAME).unlink()
     asyncio.run(switch("heartbeat", between))
     assert [severity for severity, *_ in problems] == ["error"] and not (where.run / FILE_NAME).exists()
@@ -113,14 +113,14 @@ def test_a_change_of_the_engine_stays_open_while_the_disk_lacks_what_was_agreed(
             str(config), where, lambda by: None, lambda event: None, lambda *told: problems.append(told[1])
         )
         made.switch_engine(effects.SwitchEngine(engine="corosync", at=1, engine_change=between))
-        made.store(Agreed.from_settings(chosen))
+        made.store_settings(AgreedSettings.from_settings(chosen))
         made.switch_engine(effects.SwitchEngine(engine="corosync", at=1))
         await made.close()
 
-    obstacle = where.state / kept_settings.AGREED_FILE
+    obstacle = where.state_dir / kept_settings.AGREED_SETTINGS_FILE
     obstacle.mkdir()
     asyncio.run(agree())
-    assert kept_settings.load_engine_switch(where.state) == between and problems[-1] == "settings-not-kept"
+    assert kept_settings.load_engine_switch(where.state_dir) == between and problems[-1] == "settings-not-kept"
     obstacle.rmdir()
     asyncio.run(agree())
-    assert kept_settings.load_engine_switch(where.state) == ()
+    assert kept_settings.load_engine_switch(where.state_dir) == ()

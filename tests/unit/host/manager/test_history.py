@@ -9,13 +9,20 @@ import msgspec
 import pytest
 
 from quorate.host.manager import history as manager_history
-from quorate.host.manager.history import History
+from quorate.host.manager.history import HistoryWriter
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.entries import Position
 from quorate.model.sentences import say
 from quorate.model.state import history as lineages
-from quorate.model.state.history import HistorySnapshot, HistoryStep, Record, Unreadable, encode_frame, read_records
+from quorate.model.state.history import (
+    HistoryRecord,
+    HistorySnapshot,
+    HistoryStep,
+    UnreadableRecord,
+    encode_frame,
+    read_records,
+)
 
 NOW = 1_800_000_000
 
@@ -38,12 +45,12 @@ def stored(number: int, note: str = "") -> bytes:
     return cib.serialize() + lineages.format_lineages_comment(behind)
 
 
-def kept(directory: Path) -> list[Record | Unreadable]:
+def kept(directory: Path) -> list[HistoryRecord | UnreadableRecord]:
     return [record for path in sorted(directory.iterdir()) for record in read_records(path.read_bytes())]
 
 
 def test_changes_follow_a_whole_configuration_without_status(tmp_path: Path) -> None:
-    book = History(tmp_path / "history")
+    book = HistoryWriter(tmp_path / "history")
     book.add_changes([(Position(1, 1), change(1))])  # nothing that it could follow from
     book.add_snapshot(Position(1, 1), stored(1), b"", "", NOW)
     book.add_changes([(Position(1, 2), change(2)), (Position(1, 3), change(3))])
@@ -57,16 +64,16 @@ def test_changes_follow_a_whole_configuration_without_status(tmp_path: Path) -> 
 @pytest.mark.parametrize("known", [0, 3])
 def test_a_manager_that_starts_again_and_again_adds_nothing(tmp_path: Path, known: int) -> None:
     for _ in range(3):
-        History(tmp_path).add_snapshot(Position(1, known), stored(known), b"", "", NOW)
+        HistoryWriter(tmp_path).add_snapshot(Position(1, known), stored(known), b"", "", NOW)
     assert len(kept(tmp_path)) == 1
 
 
 def test_what_took_the_place_of_a_fork_is_always_kept(tmp_path: Path) -> None:
-    book = History(tmp_path)
+    book = HistoryWriter(tmp_path)
     book.add_snapshot(Position(1, 3), stored(3), b"", "", NOW)
     book.add_snapshot(Position(1, 3), stored(3, "another"), b"", "fork-1-3-x", NOW)
     *_, last = kept(tmp_path)
-    assert isinstance(last, HistorySnapshot) and last.fork == "fork-1-3-x"
+    assert isinstance(last, HistorySnapshot) and last.fork_name == "fork-1-3-x"
 
 
 def test_it_is_bounded_by_size_and_age_and_the_newest_file_stays(
@@ -74,7 +81,7 @@ def test_it_is_bounded_by_size_and_age_and_the_newest_file_stays(
 ) -> None:
     monkeypatch.setattr(manager_history, "HISTORY_FILE_BYTES", 1)
     monkeypatch.setattr(manager_history, "HISTORY_BYTES_MAX", 3_000)
-    book = History(tmp_path)
+    book = HistoryWriter(tmp_path)
     for number in range(1, 30):
         book.add_snapshot(Position(1, number), stored(number), change(number), "", NOW)
     sizes = [path.stat().st_size for path in tmp_path.iterdir()]
@@ -87,10 +94,10 @@ def test_it_is_bounded_by_size_and_age_and_the_newest_file_stays(
 
 
 def test_a_full_disk_costs_what_came_meanwhile_and_no_more(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    book = History(tmp_path)
+    book = HistoryWriter(tmp_path)
     book.add_snapshot(Position(1, 1), stored(1), b"", "", NOW)
 
-    def fails(record: Record) -> bytes:
+    def fails(record: HistoryRecord) -> bytes:
         raise OSError("no space left on device")
 
     with monkeypatch.context() as full:
@@ -99,7 +106,7 @@ def test_a_full_disk_costs_what_came_meanwhile_and_no_more(tmp_path: Path, monke
             book.add_changes([(Position(1, 2), change(2))])
     book.add_changes([(Position(1, 3), change(3))])  # would not follow
     book.add_snapshot(Position(1, 4), stored(4), change(4), "", NOW)
-    assert [record.position.index for record in kept(tmp_path) if not isinstance(record, Unreadable)] == [1, 4]
+    assert [record.position.index for record in kept(tmp_path) if not isinstance(record, UnreadableRecord)] == [1, 4]
 
 
 class Later(msgspec.Struct, tag="later"):
@@ -114,19 +121,19 @@ def test_a_damaged_record_and_one_of_a_later_release_cost_themselves_alone() -> 
     found = list(read_records(steps[0] + bytes(damaged) + steps[2] + later + steps[3] + steps[0][:-5]))
     assert [record.position.index if isinstance(record, HistoryStep) else record for record in found] == [
         1,
-        Unreadable(say("history.damaged")),
+        UnreadableRecord(say("history.damaged")),
         3,
-        Unreadable(say("history.later-release")),
+        UnreadableRecord(say("history.later-release")),
         4,
     ]
-    assert list(read_records(b"no history at all")) == [Unreadable(say("history.damaged"))]
+    assert list(read_records(b"no history at all")) == [UnreadableRecord(say("history.damaged"))]
 
 
 def test_what_a_power_cut_left_unfinished_is_cut_off(tmp_path: Path) -> None:
-    History(tmp_path).add_snapshot(Position(1, 1), stored(1), b"", "", NOW)
+    HistoryWriter(tmp_path).add_snapshot(Position(1, 1), stored(1), b"", "", NOW)
     (path,) = tmp_path.iterdir()
     path.write_bytes(path.read_bytes() + b"\xffQH1 half")
-    book = History(tmp_path)
+    book = HistoryWriter(tmp_path)
     book.add_snapshot(Position(1, 1), stored(1), b"", "", NOW)
     book.add_changes([(Position(1, 2), change(2))])
     assert [type(record) for record in kept(tmp_path)] == [HistorySnapshot, HistoryStep]

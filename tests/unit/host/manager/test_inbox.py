@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.core import events
-from quorate.host.manager.inbox import CONSECUTIVE_EVENTS_MAX, Inbox
+from quorate.host.manager.inbox import CONSECUTIVE_EVENTS_MAX, EventQueue
 from quorate.model.messages import protocol
 
 
@@ -11,7 +11,7 @@ def asked(client: int, user: str, serial: int = 1, remote: str = "") -> events.A
     return events.Asked(client=client, uid=1, user=user, request=protocol.StatusQuery(serial=serial), remote=remote)
 
 
-def order(inbox: Inbox, count: int) -> list[str]:
+def order(inbox: EventQueue, count: int) -> list[str]:
     """Who asked, or what happened."""
     taken = [inbox.take(0) for _ in range(count)]
     return [
@@ -21,7 +21,7 @@ def order(inbox: Inbox, count: int) -> list[str]:
 
 
 def test_what_happens_comes_first_and_each_who_asks_in_turn() -> None:
-    inbox = Inbox()
+    inbox = EventQueue()
     for serial in range(1_000):
         inbox.put(asked(1, "rita", serial))
     inbox.put(asked(2, "root"))
@@ -31,7 +31,7 @@ def test_what_happens_comes_first_and_each_who_asks_in_turn() -> None:
 
 
 def test_many_connections_and_names_from_a_remote_node_are_one() -> None:
-    inbox = Inbox()
+    inbox = EventQueue()
     for client in range(10, 20):
         inbox.put(asked(client, f"user{client}", remote="far"))
     inbox.put(asked(1, "root"))
@@ -40,7 +40,7 @@ def test_many_connections_and_names_from_a_remote_node_are_one() -> None:
 
 
 def test_who_asks_is_answered_also_when_much_happens() -> None:
-    inbox = Inbox()
+    inbox = EventQueue()
     inbox.put(asked(1, "root"))
     for _ in range(2 * CONSECUTIVE_EVENTS_MAX):
         inbox.put(events.TimerFired(name="x"))
@@ -48,7 +48,7 @@ def test_who_asks_is_answered_also_when_much_happens() -> None:
 
 
 def test_long_answers_get_a_third_of_the_time() -> None:
-    inbox, now, spent = Inbox(), 0, {True: 0, False: 0}
+    inbox, now, spent = EventQueue(), 0, {True: 0, False: 0}
     for serial in range(100):
         inbox.put(asked(1, "olga", serial))
     for _ in range(10_000):
@@ -58,13 +58,13 @@ def test_long_answers_get_a_third_of_the_time() -> None:
         is_question = isinstance(event, events.Asked)
         now += 50_000 if is_question else 1_000
         spent[is_question] += now - began
-        inbox.record_handling(event, began, now)
+        inbox.record_handling_time(event, began, now)
     assert 0 < 2 * spent[True] <= spent[False] + 100_000
 
 
 def test_the_end_of_a_client_comes_after_what_he_has_asked() -> None:
     """He may have sent a change, and not wait for the answer."""
-    inbox = Inbox()
+    inbox = EventQueue()
     inbox.put(asked(1, "anna", 1))
     inbox.put(asked(1, "berta", 2))  # a proxy asks for several
     inbox.put(events.ClientGone(client=1))

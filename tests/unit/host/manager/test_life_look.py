@@ -6,9 +6,14 @@ import asyncio
 from collections.abc import Collection
 
 from quorate.core import events as ev
-from quorate.core.manager.engine_restarts import REFUSED
-from quorate.core.manager.signs_of_life import ATTRIBUTE, SignOfLife, decode_signs
-from quorate.host.manager.absent_nodes import PACKET_LIFETIME_NS, REPUBLISH_NS, SETTLE_DELAY_NS, AbsentNodeWatch
+from quorate.core.manager.engine_restarts import HEARTBEAT_REFUSED_CODE
+from quorate.core.manager.signs_of_life import SIGNS_OF_LIFE_ATTRIBUTE, SignOfLife, decode_signs
+from quorate.host.manager.absent_nodes import (
+    PACKET_LIFETIME_NS,
+    REPUBLISH_INTERVAL_NS,
+    SETTLE_DELAY_NS,
+    AbsentNodeWatch,
+)
 from quorate.model.engine import group
 from quorate.model.ids import NodeId, ViewId
 from quorate.model.messages import protocol
@@ -34,7 +39,7 @@ class LifeLookRig:
 
     def _post(self, event: ev.Event) -> None:
         assert isinstance(event, ev.Asked) and isinstance(event.request, protocol.AttributeSet)
-        assert event.request.name == ATTRIBUTE and event.request.private
+        assert event.request.name == SIGNS_OF_LIFE_ATTRIBUTE and event.request.private
         self.said.append(list(decode_signs(event.request.value or "")))
 
     async def _ask(self, addresses: Collection[str]) -> set[str]:
@@ -63,7 +68,7 @@ def test_nobody_is_asked_while_all_are_here_and_a_living_machine_is_told_until_i
     told = len(rig.said)
     rig.kinds()
     assert len(rig.said) == told, "it is told when it changes"
-    rig.now += REPUBLISH_NS
+    rig.now += REPUBLISH_INTERVAL_NS
     rig.kinds()
     assert len(rig.said) == told + 1, "the first time it may have been lost"
     rig.answering = set()
@@ -82,7 +87,7 @@ def test_an_address_of_this_machine_shows_nobody_elses_life() -> None:
     rig = LifeLookRig()
     rig.view(1)
     link = next(iter(rig.look._links.values()))
-    for code in (REFUSED, "wrong-key"):
+    for code in (HEARTBEAT_REFUSED_CODE, "wrong-key"):
         rig.look.on_event(group.Diagnosis(code=code, peer=NodeId(2), link=link.name, fields={"source": "127.0.0.1"}))
     assert rig.kinds() == []
 
@@ -98,6 +103,6 @@ def test_packets_that_cannot_be_used_tell_whose_they_are_by_their_address_and_fo
     assert rig.kinds() == [("key", "n2")]
     rig.now += PACKET_LIFETIME_NS
     assert rig.kinds() == []
-    rig.look.on_event(group.Diagnosis(code=REFUSED, peer=NodeId(2), link=link.name, fields={}))
+    rig.look.on_event(group.Diagnosis(code=HEARTBEAT_REFUSED_CODE, peer=NodeId(2), link=link.name, fields={}))
     rig.look.on_event(group.LinkChanged(peer=NodeId(2), link=link.name, up=True, cause="heard"))
     assert rig.kinds() == [("heard", "n2"), ("refuses", "n2")]

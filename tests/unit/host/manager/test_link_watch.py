@@ -26,7 +26,7 @@ kind = "serial"
 devices = { n1 = "/dev/ttyS0", n2 = "/dev/ttyS0" }
 """
 )
-SILENT = LinkEvidence(is_heard=False, carrier=True, peer_macs=frozenset(), answers_ping=False)
+SILENT = LinkEvidence(is_heard=False, has_carrier=True, peer_macs=frozenset(), answers_ping=False)
 
 
 class LinkWatchRig:
@@ -92,7 +92,7 @@ def test_a_cause_is_told_once_and_a_new_one_again(monkeypatch: pytest.MonkeyPatc
         assert rig.looks == 0  # not before a token has passed
         for _ in range(3):
             await rig.turn()
-        rig.sight = LinkEvidence(is_heard=False, carrier=False)
+        rig.sight = LinkEvidence(is_heard=False, has_carrier=False)
         await rig.turn()
 
     rig = scenario(monkeypatch, act)
@@ -118,20 +118,20 @@ def test_one_way_is_looked_at_while_the_engine_says_so_and_told_again_when_it_is
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     async def act(rig: LinkWatchRig) -> None:
-        rig.sight = LinkEvidence(is_heard=True, carrier=True, answers_ping=False)
+        rig.sight = LinkEvidence(is_heard=True, has_carrier=True, answers_ping=False)
         rig.link(True)
         for _ in range(3):  # the engine's word every ten seconds, a look every minute
             rig.one_way()
             rig.now += 10 * SECOND
         await rig.turn()
         rig.sight = LinkEvidence(
-            is_heard=True, carrier=True, answers_ping=True
+            is_heard=True, has_carrier=True, answers_ping=True
         )  # mended: nothing is said, and the link was up all the time
         rig.now += 60 * SECOND
         for _ in range(3):
             await rig.turn()
         assert (rig.looks, [code for code, _ in rig.told]) == (1, ["cause-one-way-loss"])
-        rig.sight = LinkEvidence(is_heard=True, carrier=True, answers_ping=False)
+        rig.sight = LinkEvidence(is_heard=True, has_carrier=True, answers_ping=False)
         rig.one_way()
         await rig.turn()
         rig.now += 30 * SECOND  # mended and broken again, before the next look was due
@@ -143,7 +143,7 @@ def test_one_way_is_looked_at_while_the_engine_says_so_and_told_again_when_it_is
 
 def test_what_is_unknown_is_not_told_and_strangers_are_passed_over(monkeypatch: pytest.MonkeyPatch) -> None:
     async def act(rig: LinkWatchRig) -> None:
-        rig.sight = LinkEvidence(is_heard=False, carrier=True)
+        rig.sight = LinkEvidence(is_heard=False, has_carrier=True)
         rig.link(False)
         rig.link(False, peer=9)
         rig.link(False, link="other")
@@ -186,7 +186,7 @@ def test_a_card_that_goes_while_it_is_asked_ends_a_look_and_not_the_manager() ->
     look = object.__new__(neighbour._NeighbourDiscoveryProbe)
     look._address, look._interface = (
         "fe80::1",
-        interface.Interface(name="gone", mac=bytes(6), is_up=True, has_carrier=True),
+        interface.InterfaceState(name="gone", mac=bytes(6), is_up=True, has_carrier=True),
     )
     with pytest.raises(ProbeError, match="interface gone"):
         look.send()

@@ -7,7 +7,7 @@ from pathlib import Path
 from quorate.core import events
 from quorate.host.manager.own_attributes import LostChangesCheck
 from quorate.model.messages import protocol
-from quorate.model.state.history import LossNote, encode_note
+from quorate.model.state.history import LostChangesNote, encode_note
 from tests.waiting import PATIENCE_SECONDS
 
 
@@ -23,8 +23,8 @@ def look_at(look: LostChangesCheck) -> None:
     """One reading, and what follows from it."""
     look._next_check_at = 0
     look.check(1)
-    assert look._reader is not None
-    look._reader.join(PATIENCE_SECONDS)
+    assert look._reader_thread is not None
+    look._reader_thread.join(PATIENCE_SECONDS)
     look.check(1)
 
 
@@ -36,7 +36,7 @@ def test_it_is_told_until_somebody_has_looked(tmp_path: Path) -> None:
     look_at(look)
     assert said(posted) == []
     note = tmp_path / "forks/fork-1-2-ab.lost"
-    note.write_bytes(encode_note(LossNote(at=1)))
+    note.write_bytes(encode_note(LostChangesNote(replaced_at=1)))
     for _ in range(2):
         look_at(look)
     assert said(posted) == ["fork-1-2-ab"]
@@ -44,7 +44,7 @@ def test_it_is_told_until_somebody_has_looked(tmp_path: Path) -> None:
     look_at(look)
     assert said(posted) == 2 * ["fork-1-2-ab"]
     del posted[1]
-    note.write_bytes(encode_note(LossNote(at=1, reviewed_by="root")))
+    note.write_bytes(encode_note(LostChangesNote(replaced_at=1, reviewed_by="root")))
     look_at(look)
     assert said(posted) == ["fork-1-2-ab", None]
     look_at(

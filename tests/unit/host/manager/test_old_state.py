@@ -7,7 +7,7 @@ import zlib
 from pathlib import Path
 
 from quorate.core.replication.stored import replay_journal
-from quorate.host.manager.storage import Storage
+from quorate.host.manager.storage import StateStorage
 from quorate.model.entries import Position
 
 VERSION_1 = {
@@ -36,10 +36,10 @@ VERSION_1 = {
 def test_what_version_1_has_stored_is_there(tmp_path: Path) -> None:
     for name, text in VERSION_1.items():
         (tmp_path / name).write_bytes(zlib.decompress(base64.b85decode(text)))
-    storage = Storage(tmp_path)
+    storage = StateStorage(tmp_path)
     stored = storage.load()
     storage.close()
-    assert (stored.promised, stored.position, stored.report) == (5, Position(3, 11), "")
+    assert (stored.promised_epoch, stored.position, stored.damage_report) == (5, Position(3, 11), "")
     assert stored.cib is not None
     found = replay_journal(stored.cib, stored.journal)
     assert not found.problem

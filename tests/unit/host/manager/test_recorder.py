@@ -13,17 +13,17 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.recording import moments
-from quorate.core.recording.restoring import restore
+from quorate.core.recording.restoring import restore_manager
 from quorate.host.manager import recorder
-from quorate.host.manager.recorder import Recorder
+from quorate.host.manager.recorder import EventRecorder
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.recording import RecordingError, decode_recording
 from tests.waiting import PATIENCE_SECONDS
 
-STARTED = ev.Started(
-    boot_id="b", incarnation=1, stored=ev.StoredState(promised=0, position=Position(0, 0), cib=None), wall=5
+STARTED = ev.ManagerStarted(
+    boot_id="b", incarnation=1, stored=ev.StoredState(promised_epoch=0, position=Position(0, 0), cib=None), wall_time=5
 )
 
 
@@ -34,7 +34,7 @@ class House:
         self.directory = directory
         self.told: list[tuple[str, str, dict[str, str]]] = []
         self.manager = Manager(ManagerConfiguration(cluster="c", node="n1", nodes=(("n1", 1, 1),)))
-        self.recorder = Recorder(self.manager, directory, lambda *told: self.told.append(told))
+        self.recorder = EventRecorder(self.manager, directory, lambda *told: self.told.append(told))
         self.now = 0
 
     def hear(self, event: ev.Outer) -> None:
@@ -55,7 +55,7 @@ class House:
 
 def events_in(path: Path) -> list[ev.Outer]:
     _, frames = decode_recording(path.read_bytes())
-    return [moments.event_of(moment) for frame in frames for moment in moments.decode(frame)]
+    return [moments.unpack_event(moment) for frame in frames for moment in moments.decode_events(frame)]
 
 
 def until(ready: object) -> None:
@@ -72,7 +72,7 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_all_that_was_heard_stands_behind_a_checkpoint(tmp_path: Path) -> None:
     house = House(tmp_path / "recording")
-    heard = [ev.WallClock(wall=5), STARTED, ev.TimerFired(name="node-no-view")]
+    heard = [ev.WallClock(wall_time=5), STARTED, ev.TimerFired(name="node-no-view")]
     for event in heard:
         house.hear(event)
     house.recorder.close()
@@ -80,7 +80,7 @@ def test_all_that_was_heard_stands_behind_a_checkpoint(tmp_path: Path) -> None:
     assert path.stat().st_mode & 0o777 == 0o600 and house.directory.stat().st_mode & 0o777 == 0o700
     opening, _ = decode_recording(path.read_bytes())
     assert (opening.node, opening.cluster) == ("n1", "c")
-    assert restore(opening.checkpoint).replication is None  # it had not started
+    assert restore_manager(opening.checkpoint).replication is None  # it had not started
     assert events_in(path) == heard
     assert house.told == []
 
@@ -102,14 +102,14 @@ def test_the_next_manager_begins_a_file_of_its_own(tmp_path: Path) -> None:
 
 
 def test_the_ring_keeps_the_newest_files(tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(recorder, "FILE_BYTES", 10_000)
-    monkeypatch.setattr(recorder, "BYTES_MAX", 100_000)
+    monkeypatch.setattr(recorder, "FILE_EVENT_BYTES_MAX", 10_000)
+    monkeypatch.setattr(recorder, "RECORDING_BYTES_MAX", 100_000)
     house = House(tmp_path / "recording")
     house.hear(STARTED)
     for number in range(30):
         known = int(house.files[-1].stem) if house.files else 0
         house.hear(ev.MetadataLoaded(agent=f"ocf:x:{number}", xml=os.urandom(10_000)))
-        until(lambda: house.recorder._is_full or bool(house.files) and int(house.files[-1].stem) > known)  # noqa: B023
+        until(lambda: house.recorder._needs_new_file or bool(house.files) and int(house.files[-1].stem) > known)  # noqa: B023
     house.recorder.close()
     assert sum(path.stat().st_size for path in house.files) <= 100_000
     names = [int(path.stem) for path in house.files]
@@ -151,7 +151,7 @@ def test_it_goes_on_when_the_disk_has_room_for_all_of_it(
     house.recorder.close()
     assert [code for _, code, _ in house.told] == ["recording-ended", "recording-again"]
     assert events_in(house.files[-1]) == [ev.TimerFired(name="first"), ev.TimerFired(name="second")]
-    assert restore(decode_recording(house.files[-1].read_bytes())[0].checkpoint).replication is not None
+    assert restore_manager(decode_recording(house.files[-1].read_bytes())[0].checkpoint).replication is not None
 
 
 def test_what_the_node_tells_of_is_flushed(tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -192,7 +192,7 @@ def test_a_state_that_cannot_be_kept_does_not_end_the_manager(tmp_path: Path) ->
     house = House(tmp_path / "recording")
     house.hear(STARTED)
     house.manager.anything = lambda: None  # type: ignore[attr-defined]
-    house.recorder._is_full = True
+    house.recorder._needs_new_file = True
     house.hear(ev.TimerFired(name="node-options"))
     house.recorder.close()
     ((severity, code, fields),) = house.told
@@ -214,7 +214,7 @@ def test_a_damaged_file_is_read_up_to_the_damage(tmp_path: Path, quick: None) ->
         found = []
         with pytest.raises(RecordingError) as refused:
             for frame in frames:
-                found += moments.decode(frame)
+                found += moments.decode_events(frame)
         assert refused.value.said == say(f"recordings.{code}")
         assert len(found) == 3
 

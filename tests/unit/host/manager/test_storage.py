@@ -11,7 +11,7 @@ import pytest
 from quorate.base import atomic_file
 from quorate.core.events import StoredState
 from quorate.host.manager import storage as module
-from quorate.host.manager.storage import PROMISE_GAP, Storage, StorageError
+from quorate.host.manager.storage import PROMISE_GAP, StateStorage, StorageError
 from quorate.model.entries import Position
 
 XML = b'<cib epoch="1"><configuration/><status/></cib>'
@@ -19,21 +19,21 @@ OTHER = b'<cib epoch="2"><configuration/><status/></cib>'
 
 
 def load(directory: Path) -> StoredState:
-    storage = Storage(directory)
+    storage = StateStorage(directory)
     try:
         return storage.load()
     finally:
         storage.close()
 
 
-def opened(directory: Path) -> Storage:
-    storage = Storage(directory)
+def opened(directory: Path) -> StateStorage:
+    storage = StateStorage(directory)
     storage.load()
     return storage
 
 
 def test_nothing_stored(tmp_path: Path) -> None:
-    assert load(tmp_path / "a" / "b") == StoredState(promised=0, position=Position(0, 0), cib=None)
+    assert load(tmp_path / "a" / "b") == StoredState(promised_epoch=0, position=Position(0, 0), cib=None)
 
 
 def test_state_journal_and_promise_come_back(tmp_path: Path) -> None:
@@ -44,7 +44,12 @@ def test_state_journal_and_promise_come_back(tmp_path: Path) -> None:
     storage.save_promise(5, 3)
     storage.close()
     again = load(tmp_path)
-    assert again.promised == 5 and again.position == Position(3, 13) and again.cib == XML and again.report == ""
+    assert (
+        again.promised_epoch == 5
+        and again.position == Position(3, 13)
+        and again.cib == XML
+        and again.damage_report == ""
+    )
     assert again.journal == ((Position(3, 11), b"one"), (Position(3, 12), b""), (Position(3, 13), b"three"))
 
 
@@ -76,7 +81,7 @@ def test_a_raised_lineage_is_the_position(tmp_path: Path) -> None:
     assert_position(tmp_path, storage, Position(4, 1))
 
 
-def assert_position(directory: Path, storage: Storage, position: Position) -> None:
+def assert_position(directory: Path, storage: StateStorage, position: Position) -> None:
     storage.close()
     assert load(directory).position == position
 
@@ -90,7 +95,7 @@ def test_a_lineage_is_not_claimed_without_its_journal(tmp_path: Path) -> None:
     journal = tmp_path / "journal-1"
     journal.write_bytes(journal.read_bytes()[:-3])
     again = load(tmp_path)
-    assert again.position == Position(3, 0) and again.journal == () and "cut off" in again.report
+    assert again.position == Position(3, 0) and again.journal == () and "cut off" in again.damage_report
 
 
 def test_a_promise_never_goes_down(tmp_path: Path) -> None:
@@ -99,7 +104,7 @@ def test_a_promise_never_goes_down(tmp_path: Path) -> None:
     storage.save_state(2, Position(1, 1), XML)
     storage.save_promise(4, 1)
     storage.close()
-    assert load(tmp_path).promised == 9
+    assert load(tmp_path).promised_epoch == 9
 
 
 def test_last_generations_are_kept(tmp_path: Path) -> None:
@@ -125,10 +130,14 @@ def test_damaged_generation_falls_back_to_the_previous_with_its_journal(tmp_path
     again = load(tmp_path)
     assert again.cib == XML and again.position == Position(2, 3)
     assert again.journal == ((Position(2, 2), b"change"), (Position(2, 3), b"later"))
-    assert "cib-2.xml is damaged" in again.report and (tmp_path / "damaged-cib-2.xml").exists()
-    assert again.promised >= 3 + PROMISE_GAP - 1
+    assert "cib-2.xml is damaged" in again.damage_report and (tmp_path / "damaged-cib-2.xml").exists()
+    assert again.promised_epoch >= 3 + PROMISE_GAP - 1
     settled = load(tmp_path)  # repaired: nothing to report any more
-    assert settled.report == "" and settled.journal == again.journal and settled.promised == again.promised
+    assert (
+        settled.damage_report == ""
+        and settled.journal == again.journal
+        and settled.promised_epoch == again.promised_epoch
+    )
 
 
 def test_a_journal_that_does_not_follow_is_not_used(tmp_path: Path) -> None:
@@ -140,7 +149,7 @@ def test_a_journal_that_does_not_follow_is_not_used(tmp_path: Path) -> None:
     (tmp_path / "cib-2.xml").write_bytes(b"")
     again = load(tmp_path)
     assert again.cib == XML and again.journal == () and again.position == Position(2, 1)
-    assert "does not follow" in again.report
+    assert "does not follow" in again.damage_report
 
 
 def test_damaged_promise_leaves_a_gap(tmp_path: Path) -> None:
@@ -150,7 +159,11 @@ def test_damaged_promise_leaves_a_gap(tmp_path: Path) -> None:
     storage.close()
     (tmp_path / "promise").write_bytes(b"promised=1")
     again = load(tmp_path)
-    assert again.promised == 2 + PROMISE_GAP and "promise" in again.report and again.position == Position(2, 1)
+    assert (
+        again.promised_epoch == 2 + PROMISE_GAP
+        and "promise" in again.damage_report
+        and again.position == Position(2, 1)
+    )
 
 
 @pytest.fixture
@@ -211,18 +224,18 @@ def check_damaged(directory: Path, files: dict[str, bytes], what: str) -> None:
     base, records = known[state.cib]
     assert state.journal == records[: len(state.journal)], what
     assert state.position == (state.journal[-1][0] if state.journal else base), what
-    assert state.promised >= 3, what
+    assert state.promised_epoch >= 3, what
     if (state.cib, state.journal) != (OTHER, RECORDS):
-        assert state.report, what
+        assert state.damage_report, what
     again = load(directory)
     assert (again.cib, again.journal, again.position) == (state.cib, state.journal, state.position), what
-    assert again.promised >= state.promised and again.report == "", what
+    assert again.promised_epoch >= state.promised_epoch and again.damage_report == "", what
 
 
 def test_two_managers_may_not_share_a_directory(tmp_path: Path) -> None:
     first = opened(tmp_path)
     with pytest.raises(StorageError, match="in use by another manager"):
-        Storage(tmp_path).load()
+        StateStorage(tmp_path).load()
     first.close()
     load(tmp_path)
 
@@ -230,7 +243,7 @@ def test_two_managers_may_not_share_a_directory(tmp_path: Path) -> None:
 def test_a_path_that_is_a_file_is_said_in_words(tmp_path: Path) -> None:
     (tmp_path / "x").write_text("")
     with pytest.raises(StorageError, match="cannot create .*x/state.*; a part of the path is a file"):
-        Storage(tmp_path / "x" / "state").load()
+        StateStorage(tmp_path / "x" / "state").load()
 
 
 def test_a_full_disk_loses_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -255,7 +268,7 @@ def test_a_full_disk_loses_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         storage.append([(Position(1, 4), b"fits, and means nothing without the one before")])
     storage.close()
     again = load(tmp_path)
-    assert again.cib == XML and again.report == ""
+    assert again.cib == XML and again.damage_report == ""
     assert [record for _, record in again.journal] == [b"good"] and again.position == Position(1, 2)
 
 
@@ -264,7 +277,7 @@ def test_a_full_disk_is_written_from_the_reserve_until_that_is_used_up(
 ) -> None:
     """The disk is full whenever the reserve has its size; each write takes a part of it, and room that comes back fills it."""
     size = 512 * 1024
-    storage = Storage(tmp_path, size)
+    storage = StateStorage(tmp_path, size)
     storage.load()
     storage.save_state(1, Position(1, 1), XML)
     assert storage.shortage == ""
@@ -295,7 +308,7 @@ def test_a_full_disk_is_written_from_the_reserve_until_that_is_used_up(
     storage.save_promise(9, 1)
     assert storage.shortage == "" and kept.stat().st_size == size
     storage.close()
-    assert load(tmp_path).promised == 9
+    assert load(tmp_path).promised_epoch == 9
 
 
 def _refuses(*_: int) -> None:
@@ -334,21 +347,21 @@ def test_forks_are_kept_under_names_of_their_own(tmp_path: Path) -> None:
 
 
 def test_a_fork_and_what_was_never_committed_are_known_after_a_restart(tmp_path: Path) -> None:
-    storage = Storage(tmp_path)
+    storage = StateStorage(tmp_path)
     storage.load()
     storage.save_state(3, Position(3, 0), XML)
     storage.save_promise(4, 3, dirty=True, forked="n1 by root at né")
     storage.append([(Position(3, 1), b"one")])
     storage.close()
     found = load(tmp_path)
-    assert (found.dirty, found.forked, found.base) == (True, "n1 by root at né", Position(3, 0))
-    storage = Storage(tmp_path)
+    assert (found.is_dirty, found.fork_name, found.cib_position) == (True, "n1 by root at né", Position(3, 0))
+    storage = StateStorage(tmp_path)
     storage.load()
     storage.save_state(5, Position(5, 0), XML)
     storage.close()
-    assert load(tmp_path).forked, "a new generation alone says nothing of it"
-    storage = Storage(tmp_path)
+    assert load(tmp_path).fork_name, "a new generation alone says nothing of it"
+    storage = StateStorage(tmp_path)
     storage.load()
     storage.save_promise(5, 5)
     storage.close()
-    assert (load(tmp_path).dirty, load(tmp_path).forked) == (False, "")
+    assert (load(tmp_path).is_dirty, load(tmp_path).fork_name) == (False, "")

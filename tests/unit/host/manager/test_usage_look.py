@@ -45,7 +45,7 @@ def test_the_children_count(hungry: subprocess.Popen[str]) -> None:
 
 def test_a_place_without_processes_has_no_usage() -> None:
     assert measure_usage(ServiceLocation()) is None
-    assert measure_usage(ServiceLocation(group="/sys/fs/cgroup/nothing", main_pids=(2**22 + 1,))) is None
+    assert measure_usage(ServiceLocation(cgroup="/sys/fs/cgroup/nothing", main_pids=(2**22 + 1,))) is None
 
 
 def test_a_group_whose_memory_the_kernel_counts(tmp_path: Path) -> None:
@@ -54,7 +54,7 @@ def test_a_group_whose_memory_the_kernel_counts(tmp_path: Path) -> None:
     (tmp_path / "memory.stat").write_text(f"anon {300 << 20}\nfile {900 << 20}\nshmem {50 << 20}\n")
     (tmp_path / "memory.swap.current").write_text(f"{10 << 20}\n")
     (tmp_path / "cpu.stat").write_text("usage_usec 2500000\nuser_usec 1\n")
-    assert measure_usage(ServiceLocation(group=str(tmp_path))) == Usage(memory_mib=360, cpu_s=2.5)
+    assert measure_usage(ServiceLocation(cgroup=str(tmp_path))) == Usage(memory_mib=360, cpu_s=2.5)
 
 
 def test_huge_pages_are_in_no_group_and_count_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -65,7 +65,7 @@ def test_huge_pages_are_in_no_group_and_count_once(tmp_path: Path, monkeypatch: 
         "/proc/8/status": b"RssAnon:\t 900 kB\nHugetlbPages:\t 2097152 kB\n",
     }
     monkeypatch.setattr(usage, "_read", lambda path: files.get(path, b""))
-    found = measure_usage(ServiceLocation(group=str(tmp_path)))
+    found = measure_usage(ServiceLocation(cgroup=str(tmp_path)))
     assert found is not None and found.memory_mib == 4097
 
 
@@ -79,12 +79,12 @@ def test_free_huge_pages_are_free(tmp_path: Path) -> None:
 
 def test_what_is_written_can_be_read() -> None:
     service = ServiceUsage(name="db", memory_mib=1, peak_mib=2, cpu_percent=3)
-    told = NodeUsage(node="n1", total_mib=64, others_mib=5, cpus=8, services=(service,))
+    told = NodeUsage(node="n1", total_mib=64, non_service_mib=5, cpus=8, services=(service,))
     assert parse_usage("n1", format_usage(told)) == told
     assert parse_usage("n1", format_usage(told) + " odd x=1 y=1/2/3/newer") == NodeUsage(
         node="n1",
         total_mib=64,
-        others_mib=5,
+        non_service_mib=5,
         cpus=8,
         services=(service, ServiceUsage(name="y", memory_mib=1, peak_mib=2, cpu_percent=3)),
     )
@@ -126,7 +126,7 @@ def test_it_is_said_again_only_when_something_has_changed(look: UsageMonitor, to
     look.on_measurement({"db": Usage(memory_mib=2000, cpu_s=0)}, 8000, 3000)
     look.on_measurement({"db": Usage(memory_mib=2100, cpu_s=0)}, 8000, 3100)
     look.on_measurement({"db": Usage(memory_mib=2300, cpu_s=0)}, 8000, 3300)
-    assert [(each.others_mib, each.services[0].memory_mib) for each in told] == [(1000, 2000), (1000, 2300)]
+    assert [(each.non_service_mib, each.services[0].memory_mib) for each in told] == [(1000, 2000), (1000, 2300)]
     look.forget()  # the view has changed
     look.on_measurement({"db": Usage(memory_mib=2300, cpu_s=0)}, 8000, 3300)
     assert len(told) == 3 and told[2] == told[1]
@@ -137,7 +137,10 @@ def test_a_service_that_has_left_is_told_of_with_what_it_needed(
 ) -> None:
     look.on_measurement({"db": Usage(memory_mib=2000, cpu_s=0)}, 8000, 3000)
     look.on_measurement({}, 8000, 1000)
-    assert told[-1].services == (ServiceUsage(name="db", memory_mib=0, peak_mib=2000),) and told[-1].others_mib == 1000
+    assert (
+        told[-1].services == (ServiceUsage(name="db", memory_mib=0, peak_mib=2000),)
+        and told[-1].non_service_mib == 1000
+    )
     now = clock.now()
     monkeypatch.setattr(clock, "now", lambda: now + 25 * HOUR_NS)
     look.on_measurement({}, 8000, 1000)

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from quorate.core import effects, events
-from quorate.host.manager.writer import Writer
+from quorate.host.manager.writer import StorageWriter
 from quorate.model.cib import Cib
 from quorate.model.entries import Position
 from tests.waiting import PATIENCE_SECONDS
@@ -63,11 +63,11 @@ def append(key: int) -> effects.AppendJournal:
 
 def test_records_that_gathered_share_one_flush_and_each_is_answered() -> None:
     disk, listener = FakeDisk(), Listener()
-    writer = Writer(disk, listener.saved.put, listener.tell)
+    writer = StorageWriter(disk, listener.saved.put, listener.tell)
     writer.put(append(1))
     for key in (2, 3):
         writer.put(append(key))
-    writer.put(effects.SavePromise(key=4, promised=9, lineage=1))
+    writer.put(effects.SavePromisedEpoch(key=4, promised_epoch=9, lineage=1))
     writer.put(append(5))
     disk.gate.set()
     writer.close()
@@ -85,13 +85,13 @@ def test_the_configuration_is_serialised_when_it_is_asked_for() -> None:
     disk, listener, cib = FakeDisk(), Listener(), Cib.empty()
     disk.gate.set()
     before = cib.serialize()
-    writer = Writer(disk, listener.saved.put, listener.tell)
-    writer.put(effects.SaveState(key=1, promised=1, position=AT, cib=cib))
+    writer = StorageWriter(disk, listener.saved.put, listener.tell)
+    writer.put(effects.SaveState(key=1, promised_epoch=1, position=AT, cib=cib))
     cib.root.set("epoch", "77")
     writer.put(effects.SaveFork(name="lost", cib=cib))
     writer.close()
     assert disk.calls[0] == ("state", before)
-    assert listener.everything() == [events.Saved(key=1)]
+    assert listener.everything() == [events.SaveFinished(key=1)]
     assert listener.told == [("warning", "fork-kept", {"file": "/forks/lost"})]
 
 
@@ -99,12 +99,12 @@ def test_a_full_disk_is_told_to_each_who_asked() -> None:
     disk, listener = FakeDisk(), Listener()
     disk.full = True
     disk.gate.set()
-    writer = Writer(disk, listener.saved.put, listener.tell)
+    writer = StorageWriter(disk, listener.saved.put, listener.tell)
     for key in (1, 2):
         writer.put(append(key))
     writer.close()
     answered = sorted(listener.everything(), key=lambda saved: saved.key)
-    assert answered == [events.Saved(key=key, error="no space left") for key in (1, 2)]
+    assert answered == [events.SaveFinished(key=key, error="no space left") for key in (1, 2)]
     assert {code for _, code, _ in listener.told} == {"storage-failed"}
 
 
@@ -113,7 +113,7 @@ class FakeBook:
         self.calls: list[tuple[object, ...]] = []
         self.fails = False
 
-    def add_snapshot(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None:
+    def add_snapshot(self, position: Position, document: bytes, change: bytes, fork: str, wall_seconds: int) -> None:
         if self.fails:
             raise OSError("no room for the history")
         self.calls.append(("state", change, fork))
@@ -125,12 +125,12 @@ class FakeBook:
 def test_the_history_gets_what_is_durable_and_what_it_took_the_place_of() -> None:
     disk, listener, book = FakeDisk(), Listener(), FakeBook()
     disk.gate.set()
-    writer = Writer(disk, listener.saved.put, listener.tell, book)
-    writer.put(effects.SaveState(key=1, promised=1, position=AT, cib=Cib.empty(), change=b"by whom"))
+    writer = StorageWriter(disk, listener.saved.put, listener.tell, book)
+    writer.put(effects.SaveState(key=1, promised_epoch=1, position=AT, cib=Cib.empty(), change=b"by whom"))
     writer.put(append(2))
-    writer.put(effects.SaveFork(name="fork-1", cib=Cib.empty(), lost=True))
+    writer.put(effects.SaveFork(name="fork-1", cib=Cib.empty(), has_lost_changes=True))
     for key in (3, 4):
-        writer.put(effects.SaveState(key=key, promised=1, position=AT, cib=Cib.empty()))
+        writer.put(effects.SaveState(key=key, promised_epoch=1, position=AT, cib=Cib.empty()))
     writer.close()
     assert book.calls == [("state", b"by whom", ""), ("changes", b"2"), ("state", b"", "fork-1"), ("state", b"", "")]
 
@@ -138,9 +138,9 @@ def test_the_history_gets_what_is_durable_and_what_it_took_the_place_of() -> Non
 def test_a_history_that_cannot_be_written_is_told_once_and_costs_nothing_else() -> None:
     disk, listener, book = FakeDisk(), Listener(), FakeBook()
     book.fails = True
-    writer = Writer(disk, listener.saved.put, listener.tell, book)
+    writer = StorageWriter(disk, listener.saved.put, listener.tell, book)
     for key in (1, 2):
-        writer.put(effects.SaveState(key=key, promised=1, position=AT, cib=Cib.empty()))
+        writer.put(effects.SaveState(key=key, promised_epoch=1, position=AT, cib=Cib.empty()))
     writer.close()
-    assert [event.error for event in listener.everything() if isinstance(event, events.Saved)] == ["", ""]
+    assert [event.error for event in listener.everything() if isinstance(event, events.SaveFinished)] == ["", ""]
     assert listener.told == [("warning", "history-failed", {"error": "no room for the history"})]

@@ -28,7 +28,7 @@ REPORT_UID = 'echo "uid $(id -u)"; exit 1'
 @pytest.fixture
 def home(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     """A directory of root outside /etc, /var and /run, with a service's files. The machine's packages are not examined."""
-    monkeypatch.setattr(look.packages, "list_installed", dict)
+    monkeypatch.setattr(look.packages, "list_installed_packages", dict)
     with tempfile.TemporaryDirectory(dir="/opt", prefix="quorate-test-") as name:
         path = Path(name)
         path.chmod(0o755)

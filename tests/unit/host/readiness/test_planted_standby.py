@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.readiness import find_problems, follow_up_questions
+from quorate.core.readiness import find_problems, follow_up_requests
 from quorate.model.readiness import Readiness, decode_readiness
 from quorate.model.state.drills import ReadinessProblem
 from quorate.model.words import in_words
@@ -48,7 +48,7 @@ def machine(name: str, also: dict[str, tuple[tuple[str, str], ...]] | None = Non
 def found(*machines: Readiness) -> tuple[ReadinessProblem, ...]:
     """As the command does it: what differs is asked for once more."""
     answers = {f"n{number}": each for number, each in enumerate(machines, start=1)}
-    details = {name: machine(name, also) for name, also in follow_up_questions(answers).items()}
+    details = {name: machine(name, also) for name, also in follow_up_requests(answers).items()}
     return find_problems(answers, details, int(time.time()))
 
 

@@ -39,13 +39,13 @@ def test_the_key_is_there_from_the_start_to_the_stop_and_only_root_reads_it(tmp_
         ("stop", False),
         ("stop", False),
     ):
-        bundle_keys.prepare(action(operation), lambda resource, node: f"of {node}", file.parent)
+        bundle_keys.update_bundle_key_file(action(operation), lambda resource, node: f"of {node}", file.parent)
         assert file.exists() is is_there
         assert not is_there or (file.read_text(), file.stat().st_mode & 0o777) == ("of box-0", 0o600)
 
 
 def test_a_name_does_not_lead_out_of_the_directory(tmp_path: Path) -> None:
-    bundle_keys.prepare(action("start", "../out"), lambda resource, node: "key", tmp_path / "keys")
+    bundle_keys.update_bundle_key_file(action("start", "../out"), lambda resource, node: "key", tmp_path / "keys")
     assert list(tmp_path.iterdir()) == []
 
 
@@ -56,7 +56,7 @@ def test_without_a_key_the_start_says_why(tmp_path: Path) -> None:
     with pytest.raises(
         bundle_keys.NoBundleKey, match=r"cannot be given its key .*box-0\.key: /etc/quorate/authkey: is missing"
     ):
-        bundle_keys.prepare(action("start"), none, tmp_path)
+        bundle_keys.update_bundle_key_file(action("start"), none, tmp_path)
 
 
 def test_a_renewed_key_is_not_replaced_by_the_given_one(tmp_path: Path) -> None:
@@ -67,7 +67,7 @@ def test_a_renewed_key_is_not_replaced_by_the_given_one(tmp_path: Path) -> None:
 def test_a_long_log_is_put_aside(tmp_path: Path) -> None:
     (log := tmp_path / "log").touch()
     os.truncate(log, container.LOG_BYTES_MAX + 1)
-    assert container.log_file(log) == str(log) and [each.name for each in tmp_path.iterdir()] == ["log.1"]
+    assert container.prepare_log_file(log) == str(log) and [each.name for each in tmp_path.iterdir()] == ["log.1"]
 
 
 FIRST = """

@@ -18,10 +18,10 @@ from quorate.core import effects, events
 from quorate.core.remotes.node import SendToHost
 from quorate.host.log import Log
 from quorate.host.manager.daemon import Daemon as ManagerDaemon
-from quorate.host.manager.inbox import Inbox
+from quorate.host.manager.inbox import EventQueue
 from quorate.host.remote import daemon
 from quorate.host.remote.calls import Calls
-from quorate.host.remote.daemon import UNAUTHENTICATED_MAX, Daemon
+from quorate.host.remote.daemon import UNAUTHENTICATED_CONNECTIONS_MAX, RemoteNodeDaemon
 from quorate.host.remote.link import ClusterHandshake, LinkBroken, RemoteLink
 from quorate.host.secrets import SecretStore
 from quorate.model.entries import ActionRequest
@@ -48,7 +48,7 @@ class World:
         settings: Any = SimpleNamespace(engine="heartbeat", key_file=str(place / "authkey"), cluster="shop")
         self.calls = Calls(settings, place / "secrets", self.heard.append)
         (place / "run").mkdir()
-        self.daemon = Daemon(self.key_file, "far", place / "run", Log("far", "remote", str(place / "log")))
+        self.daemon = RemoteNodeDaemon(self.key_file, "far", place / "run", Log("far", "remote", str(place / "log")))
         self.serving = asyncio.get_running_loop().create_task(self.daemon.serve("127.0.0.1", self.port))
 
     def write(self, path: Path, text: str) -> None:
@@ -75,9 +75,9 @@ class World:
             if self.messages(remote.RemoteHello):
                 break
             self.heard.clear()  # it does not listen yet
-        self.say(remote.Begin(version=1, host="n1", token=1, start_kind=remote.SessionStart.START))
+        self.say(remote.Begin(version=1, host="n1", token=1, start_kind=remote.SessionStartKind.START))
         await self.until(lambda: self.messages(remote.Ready))
-        self.say(remote.Allowed(token=1, keep=True, take_over=True))
+        self.say(remote.Allowed(token=1, may_keep_services=True, may_start_services=True))
 
     def say(self, message: remote.ToRemote) -> None:
         self.calls.perform(effects.ToRemote(node="far", message=message))
@@ -135,7 +135,7 @@ def test_what_a_remote_node_says_is_read_no_faster_than_it_is_handled() -> None:
         def __init__(self) -> None:
             pass
 
-        async def receive(self, seconds: float, max_bytes: int = 0) -> bytes:
+        async def receive(self, timeout_s: float, max_bytes: int = 0) -> bytes:
             return b"question"
 
         async def _send_keepalives(self, data: bytes) -> None:
@@ -146,7 +146,7 @@ def test_what_a_remote_node_says_is_read_no_faster_than_it_is_handled() -> None:
 
     async def case() -> None:
         heard: list[bytes] = []
-        inbox = Inbox()
+        inbox = EventQueue()
         inbox.put(events.Asked(client=1, uid=0, user="root", request=protocol.StatusQuery(serial=1), remote="far"))
         manager = SimpleNamespace(_inbox=inbox, finished=asyncio.get_running_loop().create_future())
         serving = asyncio.create_task(
@@ -170,7 +170,7 @@ def test_a_command_there_asks_the_cluster_for_its_own_node(tmp_path: Path) -> No
         def ask() -> tuple[protocol.AttributeReply, protocol.Reply]:
             with Connection(str(tmp_path / "run"), client="test") as connection:
                 found = connection.ask(protocol.AttributeQuery(serial=1, name="colour"), protocol.AttributeReply)
-                return found, connection.ask(protocol.Shutdown(serial=2, request="r"), protocol.Reply)
+                return found, connection.ask(protocol.ShutdownRequest(serial=2, request="r"), protocol.Reply)
 
         command = asyncio.get_running_loop().create_task(asyncio.to_thread(ask))
         asked = await world.until(lambda: [each for each in world.heard if isinstance(each, events.Asked)])
@@ -303,15 +303,15 @@ def test_a_host_that_was_followed_by_another_has_no_more_say(tmp_path: Path) -> 
         links: list[Any] = [Slow(), Slow()]
         serving = []
         for link, host in zip(links, ("n1", "n2"), strict=True):
-            begin = remote.Begin(version=1, host=host, token=1, start_kind=remote.SessionStart.MOVE)
-            serving.append(asyncio.get_running_loop().create_task(world.daemon._serve(link, begin)))
+            begin = remote.Begin(version=1, host=host, token=1, start_kind=remote.SessionStartKind.MOVE)
+            serving.append(asyncio.get_running_loop().create_task(world.daemon._serve_session(link, begin)))
             await asyncio.sleep(0)
         links[0].arrives.set()
         await serving[0]
-        assert world.daemon._node.host == "n2"
+        assert world.daemon._state_machine.host == "n2"
         links[1].arrives.set()
         await serving[1]
-        assert world.daemon._node.host == ""
+        assert world.daemon._state_machine.host == ""
 
     played(tmp_path, case)
 
@@ -329,7 +329,9 @@ def test_a_crowd_from_one_address_ends_no_greeting_from_another(tmp_path: Path) 
     async def case(world: World) -> None:
         await world.until(lambda: is_heard(world.port))
         slow, writer = await asyncio.open_connection("127.0.0.1", world.port, local_addr=("127.0.0.2", 0))
-        crowd = [await asyncio.open_connection("127.0.0.1", world.port) for _ in range(2 * UNAUTHENTICATED_MAX)]
+        crowd = [
+            await asyncio.open_connection("127.0.0.1", world.port) for _ in range(2 * UNAUTHENTICATED_CONNECTIONS_MAX)
+        ]
         assert await crowd[0][0].read() == b""
         assert not slow.at_eof()
         for each in (writer, *(writer for _, writer in crowd)):
@@ -343,7 +345,7 @@ def test_strangers_who_say_nothing_keep_the_cluster_out_neither_before_nor_durin
         held: list[asyncio.StreamWriter] = []
 
         async def crowd() -> None:
-            for _ in range(2 * UNAUTHENTICATED_MAX):
+            for _ in range(2 * UNAUTHENTICATED_CONNECTIONS_MAX):
                 held.append((await asyncio.open_connection("127.0.0.1", world.port))[1])
 
         await world.until(lambda: is_heard(world.port))

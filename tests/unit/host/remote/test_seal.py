@@ -54,7 +54,7 @@ def test_what_is_changed_repeated_or_left_out_does_not_open() -> None:
 
 
 def test_the_key_file_comes_back_as_it_was() -> None:
-    assert remote_key.parse(remote_key.render(FAR), "x") == FAR
+    assert remote_key.parse_remote_key_file(remote_key.render(FAR), "x") == FAR
     assert all(key.secret not in [each.secret for each in CLUSTER] for key in FAR.keys)
 
 
@@ -72,10 +72,10 @@ def test_the_key_file_comes_back_as_it_was() -> None:
 )
 def test_a_file_that_is_none_is_refused_with_the_remedy(text: str, says: str) -> None:
     with pytest.raises(AuthKeyError, match=says) as caught:
-        remote_key.parse(text, "/etc/quorate/remotekey")
+        remote_key.parse_remote_key_file(text, "/etc/quorate/remotekey")
     assert "quorate remote-key" in str(caught.value)
 
 
 def test_a_key_file_with_a_name_that_is_no_text_is_refused() -> None:
     with pytest.raises(AuthKeyError):
-        remote_key.parse(remote_key.render(FAR).replace("remote far ", "remote far\udcff "), "x")
+        remote_key.parse_remote_key_file(remote_key.render(FAR).replace("remote far ", "remote far\udcff "), "x")

@@ -27,11 +27,11 @@ def test_a_request_becomes_an_event_and_its_answer_comes_back(tmp_path: Path) ->
         await house.until(lambda: bool(asked(house)))
         (event,) = asked(house)
         assert (event.uid, event.request) == (os.geteuid(), protocol.Fate(serial=3, request="r"))
-        house.server.answer(event.client, protocol.Reply(serial=3, data={"known": False}))
+        house.server.send_answer(event.client, protocol.Reply(serial=3, data={"known": False}))
         assert await client.answer() == protocol.Reply(serial=3, data={"known": False})
         client.socket.close()
         await house.until(lambda: events.ClientGone(client=event.client) in house.events)
-        house.server.answer(event.client, protocol.Reply(serial=4))  # nobody is there: nothing happens
+        house.server.send_answer(event.client, protocol.Reply(serial=4))  # nobody is there: nothing happens
 
     inside(test, tmp_path)
 
@@ -64,7 +64,7 @@ def test_members_of_the_group_may_ask_under_their_own_name_only(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def test(house: House) -> None:
-        house.server._group.gid = 999
+        house.server._client_group_watcher.gid = 999
         monkeypatch.setattr(ipc, "peer_of", lambda connection: (1, 4242, 999))
         client = house.client()
         client.ask(protocol.StatusQuery(serial=1, user="root"))
@@ -130,7 +130,7 @@ def test_a_client_with_many_open_requests_is_not_read_until_some_are_answered(tm
         await house.until(lambda: len(asked(house)) >= 64)
         seen = len(asked(house))
         for event in asked(house):
-            house.server.answer(event.client, protocol.Reply(serial=event.request.serial))
+            house.server.send_answer(event.client, protocol.Reply(serial=event.request.serial))
         await house.until(lambda: len(asked(house)) == 200)
         assert seen <= 200
 
@@ -143,7 +143,7 @@ def test_a_reader_that_stopped_is_cut_after_a_while_and_one_with_too_much_at_onc
         client.ask(protocol.StatusQuery(serial=1))
         await house.until(lambda: bool(asked(house)))
         number = asked(house)[0].client
-        house.server.answer(number, protocol.Reply(serial=1, data=b"x" * 4_000_000))
+        house.server.send_answer(number, protocol.Reply(serial=1, data=b"x" * 4_000_000))
         house.server.drop_stuck_clients(clock.now() + 10 * SECOND)
         assert number in house.server._clients
         house.server.drop_stuck_clients(clock.now() + 60 * SECOND)
@@ -167,7 +167,7 @@ def test_what_is_told_to_a_client_that_does_not_read_is_no_sign_of_its_life(
         number = asked(house)[0].client
         large = protocol.Reply(serial=1, data=b"x" * 1_000_000)
         for _ in range(4):
-            house.server.answer(number, large)
+            house.server.send_answer(number, large)
             time[0] += 10 * SECOND
             house.server.drop_stuck_clients(time[0])
         assert number not in house.server._clients
@@ -175,7 +175,7 @@ def test_what_is_told_to_a_client_that_does_not_read_is_no_sign_of_its_life(
         slow.ask(protocol.StatusQuery(serial=2))
         await house.until(lambda: len(asked(house)) == 2)
         number = asked(house)[1].client
-        house.server.answer(number, protocol.Reply(serial=2, data=b"x" * 4_000_000))
+        house.server.send_answer(number, protocol.Reply(serial=2, data=b"x" * 4_000_000))
         for _ in range(5):  # it does read, though slowly
             time[0] += 20 * SECOND
             pending = house.server._clients[number].writer.pending
@@ -206,7 +206,7 @@ class Others:
 
     def __init__(self, house: House, monkeypatch: pytest.MonkeyPatch) -> None:
         self._house, self._uid = house, os.geteuid()
-        house.server._group.gid = 999
+        house.server._client_group_watcher.gid = 999
         monkeypatch.setattr(ipc, "peer_of", lambda connection: (1, self._uid, 999))
 
     async def dial(self, uid: int) -> Client:
@@ -246,7 +246,7 @@ def test_half_sent_requests_do_not_fill_the_memory(tmp_path: Path, monkeypatch: 
         await begin(house, roots, 6 << 20)
         held: dict[int, int] = {}
         for client in house.server._clients.values():
-            held[client.uid] = held.get(client.uid, 0) + client.held
+            held[client.uid] = held.get(client.uid, 0) + client.held_bytes
         assert held[4242] + held[4243] <= (4 << 20) + 65_536 and held[4243] > 1 << 20 and held[os.geteuid()] > 6 << 20
         assert "exceeds the memory limit" in house.log.read_text()
         answer = await house.clients[0].answer()
@@ -269,7 +269,7 @@ def test_what_is_not_answered_holds_room_too(tmp_path: Path, monkeypatch: pytest
                 await asyncio.sleep(0)
             if serial == 1:
                 await house.until(lambda: bool(asked(house)))
-                house.server.answer(asked(house)[0].client, protocol.Reply(serial=1))
+                house.server.send_answer(asked(house)[0].client, protocol.Reply(serial=1))
         await house.until(lambda: len(asked(house)) == 2)
         with suppress(ConnectionError):
             data = memoryview(frames.frame(protocol.encode(change)))
@@ -342,7 +342,7 @@ def test_a_user_who_does_not_read_makes_room_for_the_replies_of_another(
             (await others.dial(uid)).ask(protocol.StatusQuery(serial=1))
         await house.until(lambda: len(asked(house)) == 4)
         for event in asked(house):
-            house.server.answer(event.client, protocol.Reply(serial=1, data=bytes(3 << 20)))
+            house.server.send_answer(event.client, protocol.Reply(serial=1, data=bytes(3 << 20)))
         assert [each.uid for each in house.server._clients.values()] == [4242, 4243]
         assert "bytes of replies" in house.log.read_text()
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.update.updater import Task, TaskResult, UpdateJob
+from quorate.core.update.updater import TaskResult, UpdateJob, UpdaterTask
 from quorate.host.update import reboots, service
-from quorate.model.update import Options, Package, Survey
+from quorate.model.update import Package, PackageSurvey, UpdateOptions
 from quorate.tools.doctor import machine as patching
 
 APT_LIST = """\
@@ -40,9 +40,13 @@ class Machine:
         (self.root / name).write_text(text)
 
     def do(
-        self, task: Task, survey: Survey | None = None, options: Options | None = None, kernel: str = ""
+        self,
+        task: UpdaterTask,
+        survey: PackageSurvey | None = None,
+        options: UpdateOptions | None = None,
+        kernel: str = "",
     ) -> TaskResult:
-        job = UpdateJob(survey=survey, options=options or Options(), kernel=kernel)
+        job = UpdateJob(survey=survey, options=options or UpdateOptions(), expected_kernel=kernel)
         return service.TaskExecutor("n1", "quorate", self.root / "output.log", {}, lambda: None).run_task(task, job)
 
     def call(self, word: str) -> str:
@@ -55,8 +59,8 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
     monkeypatch.setattr(reboots, "ROOT", tmp_path)
     monkeypatch.setattr(patching, "ROOT", tmp_path)
     monkeypatch.setattr(reboots, "running_kernel", lambda: "6.1.0-9-amd64")
-    monkeypatch.setattr(service, "FREE_SPACE", {})
-    monkeypatch.setattr(service, "FREE_SPACE_FOR_KERNEL", {})
+    monkeypatch.setattr(service, "REQUIRED_FREE_BYTES", {})
+    monkeypatch.setattr(service, "REQUIRED_FREE_BYTES_FOR_KERNEL", {})
     return Machine(tmp_path)
 
 
@@ -65,12 +69,18 @@ def test_apt_installs_the_versions_of_the_plan(machine: Machine) -> None:
     machine.program(
         "apt-get", f"*--simulate*) echo '{APT_LIST}';;\n*install*) read x || echo \"Configuration file '/etc/a'\";;"
     )
-    survey = machine.do(Task.SURVEY).survey
+    survey = machine.do(UpdaterTask.SURVEY).survey
     packages = (Package("libc6:i386", "2.36-9+deb12u4", "2.36-9"), Package("linux-image-6.1.0-18-amd64", "6.1.76-1"))
-    assert survey == Survey(
-        manager="apt", count=2, packages=packages, kept_back=("held-one", "held-two"), reboot="a new kernel"
+    assert survey == PackageSurvey(
+        package_manager="apt",
+        count=2,
+        packages=packages,
+        kept_back=("held-one", "held-two"),
+        reboot_reason="a new kernel",
     )
-    assert machine.do(Task.INSTALL, survey).notes == ("/etc/a is kept as it was; the package's is /etc/a.dpkg-dist",)
+    assert machine.do(UpdaterTask.INSTALL, survey).notes == (
+        "/etc/a is kept as it was; the package's is /etc/a.dpkg-dist",
+    )
     assert machine.call("install").endswith(
         "install -- libc6:i386=2.36-9+deb12u4"
     ) and "--force-confold" in machine.call("install")
@@ -95,15 +105,18 @@ def test_what_is_wrong_is_found_before_a_node_is_emptied(
     machine.program("dpkg")
     machine.program("apt-get")
     machine.program(program, cases)
-    assert sentence in machine.do(Task.SURVEY).problem
+    assert sentence in machine.do(UpdaterTask.SURVEY).problem
 
 
 def test_a_full_disk_and_a_missing_program(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert "no apt, dnf or zypper" in machine.do(Task.SURVEY).problem
-    assert "/no/such is missing" in machine.do(Task.SURVEY, options=Options(program=("/no/such",))).problem
+    assert "no apt, dnf or zypper" in machine.do(UpdaterTask.SURVEY).problem
+    assert (
+        "/no/such is missing"
+        in machine.do(UpdaterTask.SURVEY, options=UpdateOptions(install_command=("/no/such",))).problem
+    )
     machine.program("own")
-    monkeypatch.setattr(service, "FREE_SPACE", {str(machine.root): 1 << 60})
-    assert "free some space" in machine.do(Task.SURVEY, options=Options(program=("own",))).problem
+    monkeypatch.setattr(service, "REQUIRED_FREE_BYTES", {str(machine.root): 1 << 60})
+    assert "free some space" in machine.do(UpdaterTask.SURVEY, options=UpdateOptions(install_command=("own",))).problem
     assert "own" not in (machine.root / "calls").read_text()  # it is only run to install
 
 
@@ -113,8 +126,8 @@ def test_dnf_does_not_hide_a_failed_script(machine: Machine) -> None:
         "dnf",
         "*repoquery*) echo 'new bash.x86_64 0:5.1.8-9.el9';;\n*upgrade*) echo 'warning: %post(bash) scriptlet failed';;",
     )
-    survey = machine.do(Task.SURVEY).survey
-    assert "scriptlet failed" in machine.do(Task.INSTALL, survey).problem
+    survey = machine.do(UpdaterTask.SURVEY).survey
+    assert "scriptlet failed" in machine.do(UpdaterTask.INSTALL, survey).problem
     assert machine.call(" upgrade ") == "dnf -y upgrade bash-0:5.1.8-9.el9.x86_64"
 
 
@@ -124,8 +137,8 @@ def test_the_exit_codes_of_zypper(machine: Machine, code: int, is_good: bool) ->
     machine.program(
         "zypper", f"*list-updates) echo '{ZYPPER_LIST}';;\n*install*) exit {code};;\n*needs-rebooting) exit 102;;"
     )
-    result = machine.do(Task.INSTALL, machine.do(Task.SURVEY).survey)
-    assert (not result.problem, bool(result.reboot)) == (is_good, is_good)
+    result = machine.do(UpdaterTask.INSTALL, machine.do(UpdaterTask.SURVEY).survey)
+    assert (not result.problem, bool(result.reboot_reason)) == (is_good, is_good)
     assert machine.call(" install ").endswith("-- vim.x86_64=9.1-2.1")
 
 
@@ -133,16 +146,20 @@ def test_the_newest_kernel_of_the_same_flavour_must_run_after_the_reboot(machine
     for name in ("6.1.0-9-amd64", "6.1.0-18-amd64", "6.5.0-1-rt-amd64"):
         machine.file(f"boot/vmlinuz-{name}")
     machine.program("own")
-    result = machine.do(Task.INSTALL, options=Options(program=("own",)))
-    assert result.kernel == "6.1.0-18-amd64" and result.reboot
+    result = machine.do(UpdaterTask.INSTALL, options=UpdateOptions(install_command=("own",)))
+    assert result.expected_kernel == "6.1.0-18-amd64" and result.reboot_reason
     assert (
-        "booted the kernel 6.1.0-9-amd64, not 6.1.0-18-amd64" in machine.do(Task.CONFIRM, kernel=result.kernel).problem
+        "booted the kernel 6.1.0-9-amd64, not 6.1.0-18-amd64"
+        in machine.do(UpdaterTask.CONFIRM, kernel=result.expected_kernel).problem
     )
 
 
 def test_a_check_that_hangs_is_ended(machine: Machine) -> None:
     machine.program("check", "*) exec /bin/sleep 600;;")
-    assert "did not exit within 1 s" in machine.do(Task.VERIFY, options=Options(check=("check",), timeout_s=1)).problem
+    assert (
+        "did not exit within 1 s"
+        in machine.do(UpdaterTask.VERIFY, options=UpdateOptions(check_command=("check",), timeout_s=1)).problem
+    )
 
 
 def test_the_doctor_names_what_is_not_wired_up(machine: Machine) -> None:
@@ -157,5 +174,5 @@ def test_the_doctor_names_what_is_not_wired_up(machine: Machine) -> None:
     )
     machine.file("etc/systemd/logind.conf.d/10-early.conf", "[Login]\nInhibitDelayMaxSec=1h\n")
     assert "only 30 s" in str(list(patching.patching_problems())[-1])
-    machine.file(patching.DROP_IN[1:], "[Login]\nInhibitDelayMaxSec=30min\n")
+    machine.file(patching.LOGIND_DROP_IN[1:], "[Login]\nInhibitDelayMaxSec=30min\n")
     assert [each.place for each in patching.patching_problems()] == ["needrestart"]

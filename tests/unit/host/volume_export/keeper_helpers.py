@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from quorate.host.volume_export.keeper import ExportHolder, with_default_addresses
-from quorate.host.volume_export.operations import Operations
+from quorate.host.volume_export.operations import LinuxKernelOperations
 from tests import REPO_ROOT
 
 from .kernel import FakeSight, FakeSystem
@@ -35,7 +35,7 @@ class Node:
     def start_keeper(self) -> None:
         keeper = ExportHolder(
             self.run / "fronts",
-            lambda volume, node: Operations(self.system, volume, node),
+            lambda volume, node: LinuxKernelOperations(self.system, volume, node),
             FakeSight(),
             with_default_addresses,
         )  # type: ignore[arg-type]

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from quorate.host.sockets.connections import TcpConnection
-from quorate.host.volume_export.system import StepFailed, System
+from quorate.host.volume_export.system import ExportStepFailed, SystemAccess
 
 SECTORS = "1048576"
 
 
-class FakeSystem(System):
+class FakeSystem(SystemAccess):
     """`peer`: the other controller. `log`: the commands that were run. `broken`: beginnings of those that fail."""
 
     def __init__(self, root: Path) -> None:
@@ -32,11 +32,11 @@ class FakeSystem(System):
                 (self.root / folder).mkdir(parents=True, exist_ok=True)
                 (self.root / folder / "name").write_text(mapped)
 
-    def run(self, *command: str, data: str = "", seconds: float = 0) -> str:
+    def run(self, *command: str, data: str = "", timeout_s: float = 0) -> str:
         line = " ".join(command)
         self.log.append(line)
         if line.startswith(self.broken) and self.broken:
-            raise StepFailed(f"`{line}` exited with 1")
+            raise ExportStepFailed(f"`{line}` exited with 1")
         words = [word for word in command[2:] if not word.startswith("--")]
         match command[0], command[1]:
             case "dmsetup", "create":
@@ -49,11 +49,11 @@ class FakeSystem(System):
                 return self._iscsi(command)
         return ""
 
-    def mapper(self, action: str, name: str, table: str = "") -> str:
+    def call_device_mapper(self, action: str, name: str, table: str = "") -> str:
         line = f"{action} {name}"
         self.log.append(line)
         if line.startswith(self.broken) and self.broken:
-            raise StepFailed(f"device-mapper refuses {line}")
+            raise ExportStepFailed(f"device-mapper refuses {line}")
         match action:
             case "load":
                 self.loaded[name] = table
@@ -80,7 +80,7 @@ class FakeSystem(System):
         if "--login" in command:
             assert record and command[4] in record.read_text()
             if command[4] not in lent:
-                raise StepFailed("no such target")
+                raise ExportStepFailed("no such target")
             session.mkdir(parents=True)
             self.make_directory("/sys/class/scsi_host/host3/device/session1")
             (session / "targetname").write_text(command[4])
@@ -100,7 +100,7 @@ class FakeSystem(System):
         self.make_directory("/sys/class/iscsi_session/session1/device/target3:0:0/3:0:0:0/block/sdz")
         self.add_block("sdz")
 
-    def targets(
+    def discover_targets(
         self, address: str, port: int, initiator: str, connect_seconds: float, response_seconds: float
     ) -> list[str] | None:
         return None if self.peer is None else self.peer.list("/sys/kernel/config/target/iscsi")

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from quorate.core.volume_export import interface
-from quorate.host.volume_export.operations import Operations
-from quorate.host.volume_export.requests import Access
+from quorate.host.volume_export.operations import LinuxKernelOperations
+from quorate.host.volume_export.requests import InitiatorAccess
 from tests.waiting import until
 
 from .keeper_helpers import Node, node  # noqa: F401
@@ -24,44 +24,46 @@ def settings(system: FakeSystem) -> tuple[str, str]:
 
 
 @pytest.fixture
-def front(tmp_path: Path) -> tuple[FakeSystem, Operations]:
+def front(tmp_path: Path) -> tuple[FakeSystem, LinuxKernelOperations]:
     system = FakeSystem(tmp_path / "c1")
     system.peer = FakeSystem(tmp_path / "c2")
-    return system, Operations(system, VOLUME, "c1")
+    return system, LinuxKernelOperations(system, VOLUME, "c1")
 
 
-def test_a_target_is_never_open_to_those_who_are_not_on_the_list(front: tuple[FakeSystem, Operations]) -> None:
+def test_a_target_is_never_open_to_those_who_are_not_on_the_list(
+    front: tuple[FakeSystem, LinuxKernelOperations],
+) -> None:
     system, operations = front
-    operations.admit(Access(clients=(ONE,)))
-    take(operations, interface.Create())
+    operations.set_access(InitiatorAccess(clients=(ONE,)))
+    take(operations, interface.CreateExport())
     assert settings(system) == ("0", "0") and system.list(f"{GROUP}/acls") == [ONE]
-    take(operations, interface.Remove())
+    take(operations, interface.RemoveExport())
     assert not system.exists(GROUP)
 
 
 def test_who_is_taken_off_the_list_loses_the_session(
-    front: tuple[FakeSystem, Operations], monkeypatch: pytest.MonkeyPatch
+    front: tuple[FakeSystem, LinuxKernelOperations], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     system, operations = front
-    take(operations, interface.Create())
+    take(operations, interface.CreateExport())
     assert settings(system) == ("1", "0")
     system.write(f"{GROUP}/dynamic_sessions", f"{ONE}\0\n{OTHER}\0\n")
     forgotten: list[str] = []
     remove = system.remove
     monkeypatch.setattr(system, "remove", lambda name: (forgotten.append(name.rpartition("/")[2]), remove(name)))
-    operations.admit(Access(clients=(ONE,)))
+    operations.set_access(InitiatorAccess(clients=(ONE,)))
     assert system.list(f"{GROUP}/acls") == [ONE] and OTHER in forgotten and ONE not in forgotten
-    operations.admit(Access())
+    operations.set_access(InitiatorAccess())
     assert settings(system) == ("1", "0") and system.list(f"{GROUP}/acls") == [ONE]  # else its session would end
 
 
-def test_chap_asks_all_who_come(front: tuple[FakeSystem, Operations]) -> None:
+def test_chap_asks_all_who_come(front: tuple[FakeSystem, LinuxKernelOperations]) -> None:
     system, operations = front
-    take(operations, interface.Create())
-    operations.admit(Access(clients=(ONE,), user="web", password="twelve-signs"))
+    take(operations, interface.CreateExport())
+    operations.set_access(InitiatorAccess(clients=(ONE,), user="web", password="twelve-signs"))
     assert settings(system) == ("0", "1")
     assert {system.read(f"{place}/auth/password") for place in (GROUP, f"{GROUP}/acls/{ONE}")} == {"twelve-signs"}
-    operations.admit(Access())
+    operations.set_access(InitiatorAccess())
     assert settings(system) == ("1", "0") and system.read(f"{GROUP}/acls/{ONE}/auth/password") == "NULL"
 
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.host.volume_export.discovery import NoAnswer, discover_targets
+from quorate.host.volume_export.discovery import DiscoveryError, discover_targets
 from tests.waiting import PATIENCE_SECONDS
 
 NAMES = [f"iqn.2003-01.org.linux-iscsi:lent-md11-lun.c{number}" for number in (1, 2)]
@@ -67,7 +67,7 @@ def test_all_targets_are_told(target: Target) -> None:
 
 def test_a_login_that_is_refused() -> None:
     refusing = Target(refuses=True)
-    with pytest.raises(NoAnswer, match="status 0201"):
+    with pytest.raises(DiscoveryError, match="status 0201"):
         discover_targets("127.0.0.1", refusing.port, "iqn.x:borrower", PATIENCE_SECONDS, PATIENCE_SECONDS)
     refusing.close()
 

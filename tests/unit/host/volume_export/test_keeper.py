@@ -17,8 +17,8 @@ import pytest
 from quorate.host import clock
 from quorate.host.volume_export import requests
 from quorate.host.volume_export.keeper import with_default_addresses
-from quorate.host.volume_export.requests import Reply, Volume
-from quorate.host.volume_export.system import StepFailed
+from quorate.host.volume_export.requests import HolderReply, Volume
+from quorate.host.volume_export.system import ExportStepFailed
 from quorate.model.ids import SECOND
 from tests.waiting import PATIENCE_SECONDS, until
 
@@ -46,7 +46,7 @@ def test_a_known_front_needs_one_question_and_most_notifications_none(
     monkeypatch: pytest.MonkeyPatch,  # noqa: F811
 ) -> None:
     monkeypatch.setattr(
-        "quorate.host.volume_export.keeper.IDLE_NS", PATIENCE_SECONDS * SECOND
+        "quorate.host.volume_export.keeper.IDLE_EXIT_DELAY_NS", PATIENCE_SECONDS * SECOND
     )  # the next action may come late
     node.start_keeper()
     assert node.agent("monitor", serial="wrong")[0] == 6  # it is asked for in full
@@ -118,19 +118,19 @@ def test_a_keeper_does_not_end_before_the_last_agent_has_its_answer(
     sent: list[object] = []
 
     def encode(value: object) -> bytes:
-        if isinstance(value, Reply):
+        if isinstance(value, HolderReply):
             time.sleep(0.5)
             sent.append(value)
         return requests.encode(value)
 
     node.start_keeper()
     assert node.agent("start") == (0, "")
-    monkeypatch.setattr("quorate.host.volume_export.keeper.IDLE_NS", 0)
+    monkeypatch.setattr("quorate.host.volume_export.keeper.IDLE_EXIT_DELAY_NS", 0)
     monkeypatch.setattr("quorate.host.volume_export.keeper.encode", encode)
     stop = threading.Thread(target=node.agent, args=("stop",))
     stop.start()
     node.keeper.join(PATIENCE_SECONDS)
-    assert sent == [Reply(code=0)]
+    assert sent == [HolderReply(code=0)]
     stop.join()
 
 
@@ -184,9 +184,9 @@ def test_metadata() -> None:
 
 def test_addresses_come_from_the_settings_where_none_are_given(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("QUORATE_CONFIG", str(tmp_path / "none.toml"))
-    with pytest.raises(StepFailed, match="give them with inner="):
-        with_default_addresses(Volume(set="md11", volume="lun"), "c1")
-    with pytest.raises(StepFailed, match="no address of c3"):
-        with_default_addresses(Volume(set="md11", volume="lun", inner={"c1": "10.1.0.1:3261"}), "c3")
-    known = with_default_addresses(Volume(set="md11", volume="lun", inner={"c1": "10.1.0.1:3261"}), "c1")
+    with pytest.raises(ExportStepFailed, match="give them with inner="):
+        with_default_addresses(Volume(raid_set="md11", volume="lun"), "c1")
+    with pytest.raises(ExportStepFailed, match="no address of c3"):
+        with_default_addresses(Volume(raid_set="md11", volume="lun", peer_portals={"c1": "10.1.0.1:3261"}), "c3")
+    known = with_default_addresses(Volume(raid_set="md11", volume="lun", peer_portals={"c1": "10.1.0.1:3261"}), "c1")
     assert known.portals == {"c1": ("0.0.0.0:3260",)}

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from quorate.core.volume_export import interface
-from quorate.core.volume_export.interface import Table
+from quorate.core.volume_export.interface import DeviceMapperTable
 from quorate.host.sockets.connections import established_connections
 from quorate.host.volume_export.device import path_states
-from quorate.host.volume_export.operations import Operations, RaidJournal
+from quorate.host.volume_export.operations import LinuxKernelOperations, RaidJournal
 from quorate.host.volume_export.requests import Volume
-from quorate.host.volume_export.system import StepFailed, System
+from quorate.host.volume_export.system import ExportStepFailed, SystemAccess
 
 from .kernel import FakeSystem
 from .operations_helpers import LIO, VOLUME, take
@@ -29,13 +29,25 @@ def pair(tmp_path: Path) -> tuple[FakeSystem, FakeSystem]:
 
 def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSystem]) -> None:
     one, other = pair
-    first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
+    first, second = LinuxKernelOperations(one, VOLUME, "c1"), LinuxKernelOperations(other, VOLUME, "c2")
     one.add_block("dm-5", mapped="vmd11-lun")
     one.add_block("253:5", mapped="vmd11-lun")
-    real = interface.LoadTable(table=Table.REAL)
-    take(first, interface.Create(), real, interface.PreferPath(node="c1"), interface.OpenSessions(), interface.Lend())
-    facts = first.facts()
-    assert (facts.table, facts.is_open, facts.is_lending, facts.preferred_node) == (Table.REAL, True, True, "c1")
+    real = interface.LoadTable(table=DeviceMapperTable.LOCAL)
+    take(
+        first,
+        interface.CreateExport(),
+        real,
+        interface.PreferPath(node="c1"),
+        interface.OpenSessions(),
+        interface.LendVolume(),
+    )
+    facts = first.read_state()
+    assert (facts.table, facts.is_open, facts.is_lending, facts.preferred_node) == (
+        DeviceMapperTable.LOCAL,
+        True,
+        True,
+        "c1",
+    )
     assert one.tables["front-md11-lun"].startswith(
         "0 1048576 multipath 3 queue_if_no_path queue_mode bio 0 1 1 round-robin"
     )
@@ -48,13 +60,18 @@ def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSy
 
     take(
         second,
-        interface.Create(),
+        interface.CreateExport(),
         interface.FindLender(owner="c1"),
-        interface.LogIn(owner="c1"),
-        interface.LoadTable(table=Table.REMOTE),
+        interface.LogInToLender(owner="c1"),
+        interface.LoadTable(table=DeviceMapperTable.REMOTE),
     )
-    facts = second.facts()
-    assert (facts.table, facts.session_node, facts.session_works, facts.is_open) == (Table.REMOTE, "c1", True, False)
+    facts = second.read_state()
+    assert (facts.table, facts.session_node, facts.session_works, facts.is_open) == (
+        DeviceMapperTable.REMOTE,
+        "c1",
+        True,
+        False,
+    )
 
     (lent,) = (name for name in one.list(f"{LIO}/iscsi") if "lent" in name)
     assert one.list(f"{LIO}/iscsi/{lent}/tpgt_1/acls") == ["iqn.2003-01.org.linux-iscsi:borrower.c2"]
@@ -62,14 +79,18 @@ def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSy
     assert any(line.endswith("iface.initiatorname -v iqn.2003-01.org.linux-iscsi:borrower.c2") for line in other.log)
     assert any(" -o update -n node.startup -v manual " in line for line in other.log)
 
-    take(first, interface.StopLending(), interface.LoadTable(table=Table.WAIT))
-    assert not first.facts().is_lending and first.facts().table is Table.WAIT
-    with pytest.raises(StepFailed, match="does not lend"):
+    take(first, interface.StopLending(), interface.LoadTable(table=DeviceMapperTable.QUEUE))
+    assert not first.read_state().is_lending and first.read_state().table is DeviceMapperTable.QUEUE
+    with pytest.raises(ExportStepFailed, match="does not lend"):
         second.execute(interface.FindLender(owner="c1"), lambda: False)
     take(
-        second, interface.CloseSessions(), interface.LoadTable(table=Table.FAIL), interface.LogOut(), interface.Remove()
+        second,
+        interface.CloseSessions(),
+        interface.LoadTable(table=DeviceMapperTable.FAIL),
+        interface.LogOutOfLender(),
+        interface.RemoveExport(),
     )
-    assert not second.facts().exists and other.list(f"{LIO}/iscsi") == []
+    assert not second.read_state().exists and other.list(f"{LIO}/iscsi") == []
 
 
 def test_what_the_other_controller_lends_is_looked_at_again_when_it_has_its_volume(
@@ -77,16 +98,16 @@ def test_what_the_other_controller_lends_is_looked_at_again_when_it_has_its_volu
 ) -> None:
     """Size and cache are read at the login, and the lender may not have its volume then. It lends nothing before it knows the size."""
     one, other = pair
-    first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
-    take(first, interface.Create())
-    assert not first.facts().is_sized
+    first, second = LinuxKernelOperations(one, VOLUME, "c1"), LinuxKernelOperations(other, VOLUME, "c2")
+    take(first, interface.CreateExport())
+    assert not first.read_state().is_sized
     one.add_block("dm-5", mapped="vmd11-lun")
     one.add_block("253:5", mapped="vmd11-lun")
-    take(first, interface.LoadTable(table=Table.REAL), interface.Lend())
-    assert first.facts().is_sized
-    take(second, interface.Create(), interface.FindLender(owner="c1"), interface.LogIn(owner="c1"))
+    take(first, interface.LoadTable(table=DeviceMapperTable.LOCAL), interface.LendVolume())
+    assert first.read_state().is_sized
+    take(second, interface.CreateExport(), interface.FindLender(owner="c1"), interface.LogInToLender(owner="c1"))
     assert other.read("/sys/class/block/sdz/device/rescan") == ""
-    take(second, interface.LoadTable(table=Table.REMOTE))
+    take(second, interface.LoadTable(table=DeviceMapperTable.REMOTE))
     assert other.read("/sys/class/block/sdz/device/rescan") == "1"
 
 
@@ -94,12 +115,14 @@ def test_nothing_is_read_from_a_lender_before_requests_go_there(pair: tuple[Fake
     """The next owner holds what it is sent until it is promoted. A read that waits there would block the logout, and so the stop of this
     front, for which the promotion waits: a controller that goes into standby would be fenced."""
     one, other = pair
-    first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
-    take(first, interface.Create(), interface.LoadTable(table=Table.WAIT), interface.Lend())
-    take(second, interface.Create(), interface.FindLender(owner="c1"), interface.LogIn(owner="c1"))
-    assert second.facts().session_works and "read sdz" not in other.log
-    take(second, interface.LoadTable(table=Table.REMOTE), interface.LoadTable(table=Table.REMOTE))
-    assert second.facts().table is Table.REMOTE and other.log.count("read sdz") == 1
+    first, second = LinuxKernelOperations(one, VOLUME, "c1"), LinuxKernelOperations(other, VOLUME, "c2")
+    take(first, interface.CreateExport(), interface.LoadTable(table=DeviceMapperTable.QUEUE), interface.LendVolume())
+    take(second, interface.CreateExport(), interface.FindLender(owner="c1"), interface.LogInToLender(owner="c1"))
+    assert second.read_state().session_works and "read sdz" not in other.log
+    take(
+        second, interface.LoadTable(table=DeviceMapperTable.REMOTE), interface.LoadTable(table=DeviceMapperTable.REMOTE)
+    )
+    assert second.read_state().table is DeviceMapperTable.REMOTE and other.log.count("read sdz") == 1
 
 
 @pytest.mark.parametrize("more", ["../../../../evil", "1/../../evil", "1\nnode.startup = automatic", "", "1 -x"])
@@ -109,30 +132,30 @@ def test_what_another_machine_calls_its_target_is_no_path(
     """Anybody in the network between the controllers may answer, and iscsiadm's records are called as the target."""
     _, other = pair
     told = [VOLUME.lending_target_name("c1") + more]
-    monkeypatch.setattr(other, "targets", lambda *asked: told)
-    with pytest.raises(StepFailed, match="does not lend"):
-        Operations(other, VOLUME, "c2").execute(interface.FindLender(owner="c1"), lambda: False)
+    monkeypatch.setattr(other, "discover_targets", lambda *asked: told)
+    with pytest.raises(ExportStepFailed, match="does not lend"):
+        LinuxKernelOperations(other, VOLUME, "c2").execute(interface.FindLender(owner="c1"), lambda: False)
 
 
 def test_a_login_takes_one_command(pair: tuple[FakeSystem, FakeSystem]) -> None:
     """Clients wait for it."""
     one, other = pair
-    first, second = Operations(one, VOLUME, "c1"), Operations(other, VOLUME, "c2")
-    take(first, interface.Create(), interface.Lend())
-    take(second, interface.Create())
+    first, second = LinuxKernelOperations(one, VOLUME, "c1"), LinuxKernelOperations(other, VOLUME, "c2")
+    take(first, interface.CreateExport(), interface.LendVolume())
+    take(second, interface.CreateExport())
     for _ in range(2):
         other.log.clear()
-        take(second, interface.FindLender(owner="c1"), interface.LogIn(owner="c1"))
-        assert second.facts().session_node == "c1"
+        take(second, interface.FindLender(owner="c1"), interface.LogInToLender(owner="c1"))
+        assert second.read_state().session_node == "c1"
         assert [line.rpartition(" ")[2] for line in other.log if line.startswith("iscsiadm")] == ["--login"]
-        take(second, interface.LogOut())
-        take(first, interface.StopLending(), interface.Lend())
-    take(second, interface.FindLender(owner="c1"), interface.LogIn(owner="c1"))
-    take(second, interface.LogOut(), interface.FindLender(owner="c1"))
+        take(second, interface.LogOutOfLender())
+        take(first, interface.StopLending(), interface.LendVolume())
+    take(second, interface.FindLender(owner="c1"), interface.LogInToLender(owner="c1"))
+    take(second, interface.LogOutOfLender(), interface.FindLender(owner="c1"))
     other.broken = ("iscsiadm -m node",)
     for _ in range(2):  # the second time all is written anew
-        with pytest.raises(StepFailed):
-            second.execute(interface.LogIn(owner="c1"), lambda: False)
+        with pytest.raises(ExportStepFailed):
+            second.execute(interface.LogInToLender(owner="c1"), lambda: False)
     assert other.log[-1].endswith("-o new")
 
 
@@ -140,18 +163,20 @@ def test_a_node_with_capital_letters_may_borrow(pair: tuple[FakeSystem, FakeSyst
     """LIO makes an initiator's name lower case before it looks for it."""
     one, _ = pair
     names = {"C1": "10.1.0.1:3261", "Controller-B": "10.1.0.2:3261"}
-    volume = Volume(set="md11", volume="lun", serial="5e711000", inner=names, portals={"C1": ("10.0.0.1:3260",)})
-    take(Operations(one, volume, "C1"), interface.Create(), interface.Lend())
+    volume = Volume(
+        raid_set="md11", volume="lun", serial="5e711000", peer_portals=names, portals={"C1": ("10.0.0.1:3260",)}
+    )
+    take(LinuxKernelOperations(one, volume, "C1"), interface.CreateExport(), interface.LendVolume())
     (lent,) = (name for name in one.list(f"{LIO}/iscsi") if "lent" in name)
     assert one.list(f"{LIO}/iscsi/{lent}/tpgt_1/acls") == ["iqn.2003-01.org.linux-iscsi:borrower.controller-b"]
 
 
 def test_each_lending_has_a_name_of_its_own(pair: tuple[FakeSystem, FakeSystem]) -> None:
     one, _ = pair
-    first = Operations(one, VOLUME, "c1")
+    first = LinuxKernelOperations(one, VOLUME, "c1")
     names = set()
     for _ in range(3):
-        take(first, interface.Create(), interface.Lend())
+        take(first, interface.CreateExport(), interface.LendVolume())
         names |= {name for name in one.list(f"{LIO}/iscsi") if "lent" in name}
         take(first, interface.StopLending())
     assert len(names) == 3
@@ -159,47 +184,51 @@ def test_each_lending_has_a_name_of_its_own(pair: tuple[FakeSystem, FakeSystem])
 
 def test_what_waits_stays_where_a_client_was_lost(pair: tuple[FakeSystem, FakeSystem]) -> None:
     one, _ = pair
-    first = Operations(one, VOLUME, "c1")
+    first = LinuxKernelOperations(one, VOLUME, "c1")
     one.add_block("dm-5", mapped="vmd11-lun")
-    take(first, interface.Create(), interface.LoadTable(table=Table.WAIT))
-    assert not first.execute(interface.LoadTable(table=Table.REAL, checked=True), lambda: True)
-    assert first.facts().table is Table.WAIT and one.log[-3].startswith("clear")
+    take(first, interface.CreateExport(), interface.LoadTable(table=DeviceMapperTable.QUEUE))
+    assert not first.execute(
+        interface.LoadTable(table=DeviceMapperTable.LOCAL, only_if_no_client_lost=True), lambda: True
+    )
+    assert first.read_state().table is DeviceMapperTable.QUEUE and one.log[-3].startswith("clear")
 
 
 def test_a_table_that_cannot_be_loaded_leaves_the_device_running(pair: tuple[FakeSystem, FakeSystem]) -> None:
     one, _ = pair
-    first = Operations(one, VOLUME, "c1")
-    take(first, interface.Create())
-    with pytest.raises(StepFailed, match="volume vmd11-lun is not active"):
-        first.execute(interface.LoadTable(table=Table.REAL), lambda: False)
+    first = LinuxKernelOperations(one, VOLUME, "c1")
+    take(first, interface.CreateExport())
+    with pytest.raises(ExportStepFailed, match="volume vmd11-lun is not active"):
+        first.execute(interface.LoadTable(table=DeviceMapperTable.LOCAL), lambda: False)
     assert not any(line.startswith("suspend") for line in one.log)
     one.broken = ("load",)
-    with pytest.raises(StepFailed):
-        first.execute(interface.LoadTable(table=Table.WAIT), lambda: False)
+    with pytest.raises(ExportStepFailed):
+        first.execute(interface.LoadTable(table=DeviceMapperTable.QUEUE), lambda: False)
     assert one.log[-1].startswith("resume")
 
 
 def test_disks_with_large_sectors_are_not_served(pair: tuple[FakeSystem, FakeSystem]) -> None:
     one, _ = pair
-    first = Operations(one, VOLUME, "c1")
+    first = LinuxKernelOperations(one, VOLUME, "c1")
     one.add_block("dm-5", mapped="vmd11-lun")
-    take(first, interface.Create())
+    take(first, interface.CreateExport())
     one.write("/sys/class/block/dm-5/queue/logical_block_size", "4096\n")
-    with pytest.raises(StepFailed, match="vmd11-lun have sectors of 4096 bytes, and clients can be given 512 only"):
-        first.execute(interface.LoadTable(table=Table.REAL), lambda: False)
+    with pytest.raises(
+        ExportStepFailed, match="vmd11-lun have sectors of 4096 bytes, and clients can be given 512 only"
+    ):
+        first.execute(interface.LoadTable(table=DeviceMapperTable.LOCAL), lambda: False)
     one.write("/sys/class/block/dm-5/queue/logical_block_size", "512\n")
-    take(first, interface.LoadTable(table=Table.REAL))
+    take(first, interface.LoadTable(table=DeviceMapperTable.LOCAL))
 
 
 def test_a_keeper_that_died_within_a_change_leaves_no_table_that_nobody_approved(
     pair: tuple[FakeSystem, FakeSystem],
 ) -> None:
     one, _ = pair
-    first = Operations(one, VOLUME, "c1")
-    take(first, interface.Create(), interface.LoadTable(table=Table.WAIT))
+    first = LinuxKernelOperations(one, VOLUME, "c1")
+    take(first, interface.CreateExport(), interface.LoadTable(table=DeviceMapperTable.QUEUE))
     one.loaded["front-md11-lun"] = "0 2048 multipath 3 queue_if_no_path queue_mode bio 0 1 1 round-robin 0 1 1 253:5 1"
-    Operations(one, VOLUME, "c1").recover()
-    assert first.facts().table is Table.WAIT and one.log[-2].startswith("resume")
+    LinuxKernelOperations(one, VOLUME, "c1").recover()
+    assert first.read_state().table is DeviceMapperTable.QUEUE and one.log[-2].startswith("resume")
 
 
 def test_sessions_that_end_late_count_as_closed(
@@ -207,8 +236,8 @@ def test_sessions_that_end_late_count_as_closed(
 ) -> None:
     """The kernel says that the target is enabled while requests wait, and they wait until the next step."""
     one, _ = pair
-    first, released = Operations(one, VOLUME, "c1"), threading.Event()
-    take(first, interface.Create(), interface.OpenSessions())
+    first, released = LinuxKernelOperations(one, VOLUME, "c1"), threading.Event()
+    take(first, interface.CreateExport(), interface.OpenSessions())
     original = one.write
 
     def write(name: str, value: str) -> None:
@@ -218,18 +247,18 @@ def test_sessions_that_end_late_count_as_closed(
 
     monkeypatch.setattr(one, "write", write)
     take(first, interface.CloseSessions())
-    assert not first.facts().is_open
+    assert not first.read_state().is_open
     released.set()
     take(first, interface.OpenSessions())
-    assert first.facts().is_open
+    assert first.read_state().is_open
 
 
 def test_a_front_that_cannot_be_made_whole_leaves_nothing(pair: tuple[FakeSystem, FakeSystem]) -> None:
     one, _ = pair
     for broken in ("dmsetup mknodes", "modprobe"):
         one.broken, one.log = (broken,), []
-        with pytest.raises(StepFailed, match=broken):
-            Operations(one, VOLUME, "c1").execute(interface.Create(), lambda: False)
+        with pytest.raises(ExportStepFailed, match=broken):
+            LinuxKernelOperations(one, VOLUME, "c1").execute(interface.CreateExport(), lambda: False)
         assert one.tables == {}
     assert not any(line.startswith("dmsetup") for line in one.log)  # a kernel without a module is told first
 
@@ -246,7 +275,7 @@ def test_the_state_of_a_path(pair: tuple[FakeSystem, FakeSystem], monkeypatch: p
     )
     for number, name in enumerate(said):
         one.add_block(f"dm-{number}", mapped=name)
-    monkeypatch.setattr(one, "mapper", lambda action, name: f"0 2048 multipath 2 0 0 0 1 {said[name]}")
+    monkeypatch.setattr(one, "call_device_mapper", lambda action, name: f"0 2048 multipath 2 0 0 0 1 {said[name]}")
     assert path_states(one) == {"front-a": False, "front-b": True}
 
 
@@ -255,27 +284,27 @@ def test_the_state_of_a_path(pair: tuple[FakeSystem, FakeSystem], monkeypatch: p
     [("UpToDate/UpToDate", 2), ("UpToDate/DUnknown", 1), ("Inconsistent/UpToDate", 1), ("", None)],
 )
 def test_good_copies_of_a_journal(tmp_path: Path, said: str, copies: int | None) -> None:
-    system = System(tmp_path)
+    system = SystemAccess(tmp_path)
     journal = RaidJournal(system, "md11")
-    assert journal.copies() is None
+    assert journal.copy_count() is None
     system.make_directory("/sys/block/md11/md")
     system.make_directory("/sys/block/md11/slaves/drbd11")
     system.make_directory("/proc")
     system.write("/sys/block/md11/md/journal_mode", "[write-through] write-back\n")
     states = f"version: 8.4.11\n 11: cs:Connected ro:Primary/Secondary ds:{said} C r-----\n"
     system.write("/proc/drbd", states if said else "version: 9.2.8\n")
-    assert journal.copies() == copies and not journal.is_write_back()
+    assert journal.copy_count() == copies and not journal.is_write_back()
     system.write("/sys/block/md11/md/degraded", "1\n")
-    assert journal.copies() == 1
+    assert journal.copy_count() == 1
     system.write("/sys/block/md11/md/consistency_policy", "ppl\n")
-    assert journal.copies() is None  # md is not asked for the mode: the answer can take as long as its slowest disk
+    assert journal.copy_count() is None  # md is not asked for the mode: the answer can take as long as its slowest disk
 
 
 def test_a_command_that_is_missing_or_fails_is_one_sentence() -> None:
-    with pytest.raises(StepFailed, match="there-is-none is not installed"):
-        System().run("there-is-none")
-    with pytest.raises(StepFailed, match=r"`ls /there/is/none` exited with 2: ls: cannot access"):
-        System().run("ls", "/there/is/none")
+    with pytest.raises(ExportStepFailed, match="there-is-none is not installed"):
+        SystemAccess().run("there-is-none")
+    with pytest.raises(ExportStepFailed, match=r"`ls /there/is/none` exited with 2: ls: cannot access"):
+        SystemAccess().run("ls", "/there/is/none")
 
 
 def test_connections_of_this_machine() -> None:
@@ -291,5 +320,5 @@ def test_connections_of_this_machine() -> None:
 
 
 def test_strict_names_are_those_of_the_standard_and_others_stay() -> None:
-    assert Volume(set="md11", volume="Data_1", strict_names=True).target_name("C1").endswith(":md11-data-1.c1")
-    assert Volume(set="md11", volume="Data_1").target_name("C1").endswith(":md11-Data_1.C1")
+    assert Volume(raid_set="md11", volume="Data_1", strict_names=True).target_name("C1").endswith(":md11-data-1.c1")
+    assert Volume(raid_set="md11", volume="Data_1").target_name("C1").endswith(":md11-Data_1.C1")

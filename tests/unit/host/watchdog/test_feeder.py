@@ -38,11 +38,11 @@ class Node:
     name, nowayout_reason = "softdog", ""
 
     def __init__(self, place, monkeypatch):
-        self.where = Places(run=place, state=place)
+        self.where = Places(run=place, state_dir=place)
         self.timeout_ms, self.least_ms, self.problem, self.failing_at = 15_000, 0, "", None
         self.second, self.fed, self.is_disarmed = 100, [], False
-        self.manager, self.terms = StampWriter(self.where.stamp, 0), RecordWriter(self.where.feeder_terms)
-        self.renewals = RecordWriter(self.where.renewals)
+        self.manager, self.terms = StampWriter(self.where.stamp, 0), RecordWriter(self.where.feeder_terms_file)
+        self.renewals = RecordWriter(self.where.lease_renewals_file)
         self.terms.write(TERMS)
         monkeypatch.setattr(arming, "open_watchdog", self._open)
         self.start_feeder()
@@ -81,7 +81,7 @@ class Node:
 
     @property
     def report(self):
-        return RecordReader(self.where.feeder_state, FeederState).read().report
+        return RecordReader(self.where.feeder_state_file, FeederState).read().report
 
     @property
     def log(self):

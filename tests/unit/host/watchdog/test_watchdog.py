@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from quorate.host import clock
-from quorate.host.manager.own_attributes import DISK_GUARD_INTERVAL_NS, DiskGuardCheck, WatchdogCheck
+from quorate.host.manager.own_attributes import DISK_FENCING_CHECK_INTERVAL_NS, DiskFencingResetCheck, WatchdogCheck
 from quorate.host.shared_record import RecordWriter
 from quorate.host.spare import START_SIGNAL, WAIT, is_ready
 from quorate.host.stamp import ARMED, StampReader, StampWriter
@@ -247,7 +247,7 @@ def test_what_a_driver_cannot_do_is_told_by_check(
     for name, text in (files | {"identity": "iTCO_wdt\n"}).items():
         (tmp_path / name).write_text(text)
     text = SETTINGS.format(tmp_path).replace("timeout_ms = 2000", f"timeout_ms = {timeout_ms}")
-    found = list(check.examine_driver(Settings.parse(text, "quorate.toml"), tmp_path))
+    found = list(check.examine_watchdog_driver(Settings.parse(text, "quorate.toml"), tmp_path))
     assert len(found) == bool(said)
     assert all(said in str(each) and "(iTCO_wdt)" in str(each) for each in found)
 
@@ -267,7 +267,7 @@ def test_a_driver_that_cannot_do_the_time_is_not_opened(tmp_path: Path) -> None:
 
 def test_a_node_whose_disks_may_be_taken_away_says_when_nothing_looks_for_that(tmp_path: Path) -> None:
     told: list[str | None] = []
-    looking = DiskGuardCheck(lambda event: told.append(event.request.value), tmp_path)  # type: ignore[union-attr]
+    looking = DiskFencingResetCheck(lambda event: told.append(event.request.value), tmp_path)  # type: ignore[union-attr]
     looking.check(0)
     assert told == []  # no such device: nothing is said
     for agent in ("stonith:fence_ipmilan", "stonith:fence_scsi", "stonith:fence_mpath"):
@@ -278,12 +278,12 @@ def test_a_node_whose_disks_may_be_taken_away_says_when_nothing_looks_for_that(t
     scripts.mkdir(parents=True)
     (scripts / "fence_scsi_check").write_text("#!/bin/sh\n")
     (scripts / "fence_scsi_check").chmod(0o755)
-    looking.check(1 + DISK_GUARD_INTERVAL_NS)
+    looking.check(1 + DISK_FENCING_CHECK_INTERVAL_NS)
     assert told == ["fence_mpath fence_scsi"]  # the daemon that would run the script does not run
     (tmp_path / "run").mkdir()
     (tmp_path / "run/watchdog.pid").write_text(f"{os.getpid()}\n")
-    looking.check(1 + 2 * DISK_GUARD_INTERVAL_NS)
+    looking.check(1 + 2 * DISK_FENCING_CHECK_INTERVAL_NS)
     assert told == ["fence_mpath fence_scsi", "fence_mpath"]
     looking.forget()  # the view has changed
-    looking.check(1 + 3 * DISK_GUARD_INTERVAL_NS)
+    looking.check(1 + 3 * DISK_FENCING_CHECK_INTERVAL_NS)
     assert told[2:] == ["fence_mpath"]

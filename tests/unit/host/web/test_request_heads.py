@@ -11,7 +11,7 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from quorate.host.alerts.answering import Refused
-from quorate.host.alerts.receiver import Exchange
+from quorate.host.alerts.receiver import HttpExchange
 from quorate.host.web.server import bind, make_server
 from tests.waiting import PATIENCE_SECONDS
 
@@ -88,5 +88,5 @@ def test_what_proxies_and_old_programs_send_is_answered() -> None:
 @pytest.mark.parametrize("raw", REFUSED.values(), ids=REFUSED.keys())
 def test_the_receiver_of_answers_refuses_them_too(raw: bytes) -> None:
     with pytest.raises(Refused) as caught:
-        Exchange().receive_data(raw)
+        HttpExchange().receive_data(raw)
     assert caught.value.status == 400

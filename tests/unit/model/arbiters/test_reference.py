@@ -38,7 +38,7 @@ def test_addresses_of_both_families_and_how_many_must_answer() -> None:
     read = read_options(
         "gate", {"addresses": "10.0.0.1, fe80::1%eth0,2001:db8::1 10.0.0.1", "need": "2", "reboot": "true"}
     )
-    assert read.addresses == ("10.0.0.1", "fe80::1%eth0", "2001:db8::1") and read.need == 2
+    assert read.addresses == ("10.0.0.1", "fe80::1%eth0", "2001:db8::1") and read.required_responses == 2
 
 
 def faked(monkeypatch: pytest.MonkeyPatch, outcome: dict[str, int | None] | ProbeError, own: str = "") -> None:

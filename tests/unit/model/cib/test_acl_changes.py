@@ -6,7 +6,7 @@ import pytest
 from lxml import etree
 
 from quorate.model.cib import Cib, Operation, acl, apply
-from quorate.model.cib.patchset import diff
+from quorate.model.cib.patchset import create_patchset
 from quorate.model.reports import ExitCode
 
 OPTIONS = """<cluster_property_set id="o"><nvpair id="o-a" name="enable-acl" value="true"/>
@@ -179,7 +179,7 @@ def test_a_patch_set_between_two_documents_is_judged_as_well() -> None:
     assert (
         apply(shadow, Operation(kind="modify", section="crm_config", xml=b'<nvpair id="o-a" value="false"/>')).rc == 0
     )
-    assert tried(cib, "patch", diff(cib, shadow).decode()) == ExitCode.INSUFFICIENT_PRIV
+    assert tried(cib, "patch", create_patchset(cib, shadow).decode()) == ExitCode.INSUFFICIENT_PRIV
     assert tried(cib, "replace", shadow.serialize().decode()) == ExitCode.INSUFFICIENT_PRIV
 
 

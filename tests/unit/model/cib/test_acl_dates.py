@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.replication.apply import operation_of
+from quorate.core.replication.apply import cib_operation_for
 from quorate.model import entries
 from quorate.model.cib import Cib, apply
 
@@ -27,4 +27,4 @@ def test_a_user_without_rights_is_refused_from_that_second_on(at: int, allowed: 
         at=at,
         xml=b'<primitive id="p" class="ocf" provider="heartbeat" type="Dummy"/>',
     )
-    assert (apply(Cib.parse(TEXT), operation_of(change)).rc == 0) is allowed
+    assert (apply(Cib.parse(TEXT), cib_operation_for(change)).rc == 0) is allowed

@@ -7,7 +7,7 @@ import time
 import pytest
 from lxml import etree
 
-from quorate.core.access.changes import check
+from quorate.core.access.changes import permission_errors
 from quorate.model.cib import Cib, Operation, acl
 
 HEAD = '<cib epoch="3" num_updates="0" admin_epoch="0" validate-with="pacemaker-3.9"><!-- top --><configuration>'
@@ -127,16 +127,16 @@ NOT_EVALUATED = [
 def test_searches_that_every_node_does(xpath: str) -> None:
     cib = document()
     by_libxml = [cib.root] if xpath == "/" else list(cib.root.xpath(xpath))
-    assert acl.is_supported(xpath) and acl.select_elements(cib.root, xpath) == by_libxml
+    assert acl.is_supported_xpath(xpath) and acl.select_elements(cib.root, xpath) == by_libxml
 
 
 @pytest.mark.parametrize("xpath", NOT_EVALUATED)
 def test_what_cannot_be_evaluated_grants_nothing_and_denies_everything(xpath: str) -> None:
     search = xpath.replace("'", "&apos;").replace(">", "&gt;")
-    assert not acl.is_supported(xpath)
+    assert not acl.is_supported_xpath(xpath)
     assert acl.readable_copy(document(f'read xpath="{search}"'), "eve") is None
     for attribute in ("", ' attribute="value"'):
         deeper = ('read xpath="//resources"', 'read object-type="nvpair" attribute="name"')
         cib = document('write xpath="/cib"', f'deny xpath="{search}"{attribute}', *deeper)
         assert acl.readable_copy(cib, "eve") is None
-        assert check(cib, "eve", Operation(kind="delete", xml=b'<primitive id="db"/>', section="resources"))
+        assert permission_errors(cib, "eve", Operation(kind="delete", xml=b'<primitive id="db"/>', section="resources"))

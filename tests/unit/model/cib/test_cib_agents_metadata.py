@@ -42,7 +42,7 @@ FENCE = b"""<resource-agent name="fence_fabric" shortdesc="Fabric"><parameters>
 def test_metadata_of_ocf_1_1_is_read() -> None:
     data = parse_metadata(OCF_11)
     assert (data.name, data.version, data.ocf_version) == ("Web", "4.2", "1.1")
-    assert (data.short, data.long) == ("A server", "Long\ntext")
+    assert (data.short_description, data.long_description) == ("A server", "Long\ntext")
     port = data.parameter("port")
     assert port is not None
     assert (port.kind, port.default, port.required, port.unique, port.unique_group) == (
@@ -52,7 +52,7 @@ def test_metadata_of_ocf_1_1_is_read() -> None:
         True,
         "address",
     )
-    assert port.reloadable and not port.private and port.short == "Port"
+    assert port.reloadable and not port.private and port.short_description == "Port"
     mode = data.parameter("mode")
     assert mode is not None and mode.values == ("a", "b")
     assert data.private_parameters == ("secret", "passwd")
@@ -74,7 +74,7 @@ def test_ocf_1_0_reloads_what_is_not_unique() -> None:
 
 def test_unfencing_and_obsolete_parameters_are_read_from_a_fence_agent() -> None:
     data = parse_metadata(FENCE)
-    assert data.unfences and data.short == "Fabric"
+    assert data.requires_unfencing and data.short_description == "Fabric"
     on, plug, port = data.action("on"), data.parameter("plug"), data.parameter("port")
     assert on is not None and on.on_target and on.automatic
     assert plug is not None and plug.obsoletes == "port"

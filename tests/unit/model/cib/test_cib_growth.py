@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from quorate.model.cib import Cib, Operation, apply, patch, validate
+from quorate.model.cib import Cib, Operation, apply, apply_patchset, validate
 from quorate.model.cib.document import attributes_of
 from tests.counting import calls, growth
 
@@ -126,7 +126,7 @@ def test_a_search_through_all_siblings_is_not_done_for_each_path() -> None:
         "</change-list></change>"
         for n in range(40)
     )
-    assert patch(cib, a_patch(*changes).xml or b"").rc == 0
+    assert apply_patchset(cib, a_patch(*changes).xml or b"").rc == 0
     assert Watched.searches <= 8
     assert [each.get("description") for each in cib.configuration.iter("primitive")] == [str(n) for n in range(40)]
 

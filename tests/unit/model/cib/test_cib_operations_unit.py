@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.core.access.changes import check
+from quorate.core.access.changes import permission_errors
 from quorate.model.cib import (
     Cib,
     CibError,
     Operation,
     acl,
     apply,
-    diff,
+    apply_patchset,
+    create_patchset,
     options_at,
-    patch,
     query,
     query_paths,
     validate,
@@ -93,8 +93,8 @@ def test_schema_refusals_name_element_line_and_remedy() -> None:
     outcome = apply(document, Operation(kind="create", section="constraints", xml=xml))
     assert outcome.rc == ExitCode.CONFIG
     assert {report.code for report in outcome.reports} == {"cib-value", "cib-reference"}
-    assert all(report.place.element == "rsc_location" and report.place.id == "z" for report in outcome.reports)
-    assert outcome.reports[0].place.line == 3
+    assert all(report.location.element == "rsc_location" and report.location.id == "z" for report in outcome.reports)
+    assert outcome.reports[0].location.line == 3
     assert outcome.reports[0].remedy == say("configuration.must-be", name="score", kind=say("configuration.a-score"))
 
 
@@ -132,7 +132,7 @@ def test_a_patch_applied_as_an_operation_counts_up_once_more() -> None:
     changed = apply(target, Operation(kind="modify", xml=b'<primitive id="w1" description="d"/>'))
     assert changed.patch is not None
     replica = rich()
-    assert patch(replica, changed.patch).rc == 0
+    assert apply_patchset(replica, changed.patch).rc == 0
     assert replica.version == target.version
     assert apply(document, Operation(kind="patch", xml=changed.patch)).rc == 0
     assert document.version.epoch == target.version.epoch + 1
@@ -155,7 +155,7 @@ def test_a_patch_may_put_another_configuration_in_the_place_of_the_whole(indexed
         f'<diff format="2"><version><source {numbers} epoch="{version.epoch}"/><target {numbers} epoch="{version.epoch + 1}"/></version>'
         f'<change operation="delete" path="/cib/configuration"/><change operation="create" path="/cib" position="0">{text}</change></diff>'
     )
-    assert patch(document, diff.encode()).rc == 0
+    assert apply_patchset(document, diff.encode()).rc == 0
     assert options_at(document, 0).stop_all_resources is True
     assert document.config_digest() != digest
     assert document.find_id("w1") is not None and document.contains(document.find_id("w1"))
@@ -256,12 +256,12 @@ def test_a_user_reads_only_what_the_access_lists_allow() -> None:
 def test_a_user_writes_only_what_the_access_lists_allow(xml: bytes, allowed: bool) -> None:
     document = restricted()
     operation = Operation(kind="modify", xml=xml)
-    reports = check(document, "ann", operation)
+    reports = permission_errors(document, "ann", operation)
     assert (not reports) == allowed
     outcome = apply(document, Operation(kind="modify", xml=xml, user="ann"))
     assert outcome.rc == (ExitCode.OK if allowed else ExitCode.INSUFFICIENT_PRIV)
     assert document.serialize() == restricted().serialize() or allowed
-    assert check(document, "hacluster", operation) == []
+    assert permission_errors(document, "hacluster", operation) == []
 
 
 LIMITED = b"""<cib validate-with="pacemaker-3.9" crm_feature_set="3.20.1" epoch="1" num_updates="0" admin_epoch="0"><configuration>
@@ -352,7 +352,7 @@ def test_a_patch_set_is_in_the_order_of_the_document() -> None:
         '<cib epoch="2"><configuration><nodes><node id="3"><x id="x" a="1"/></node><node id="1" uname="a"/><node id="4"/></nodes>'
         '<tags><tag id="t"/></tags></configuration></cib>'
     )
-    changes = etree.fromstring(diff(Cib.parse(old.encode()), Cib.parse(new.encode()))).iter("change")
+    changes = etree.fromstring(create_patchset(Cib.parse(old.encode()), Cib.parse(new.encode()))).iter("change")
     assert [
         (change.get("operation"), str(change.get("path")).removeprefix("/cib/configuration/")) for change in changes
     ] == [

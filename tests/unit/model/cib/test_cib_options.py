@@ -12,13 +12,13 @@ from quorate.model import options
 from quorate.model.cib import Cib, apply, options_at
 from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.options import (
-    CLUSTER_BY_NAME,
     CLUSTER_OPTIONS,
+    CLUSTER_OPTIONS_BY_NAME,
     FENCING_OPTIONS,
-    OPERATION_BY_NAME,
     OPERATION_OPTIONS,
-    RESOURCE_BY_NAME,
+    OPERATION_OPTIONS_BY_NAME,
     RESOURCE_OPTIONS,
+    RESOURCE_OPTIONS_BY_NAME,
     check_cluster_options,
     option_value,
 )
@@ -50,18 +50,21 @@ def test_options_are_read_as_values_of_their_type() -> None:
     cib = with_options(stonith_enabled="no", dc_deadtime="2min", batch_limit="7", no_quorum_policy="Suicide")
     found = options_at(cib, 0)
     assert (found.stonith_enabled, found.dc_deadtime_ms, found.batch_limit) == (False, 120_000, 7)
-    assert (found.no_quorum_policy, found.policy) == ("fence", "stop")  # without fencing nobody can be fenced
+    assert (found.no_quorum_policy, found.effective_no_quorum_policy) == (
+        "fence",
+        "stop",
+    )  # without fencing nobody can be fenced
     assert (found.symmetric_cluster, found.node_health_red, found.cluster_name) == (True, -1_000_000, None)
 
 
 def test_newer_names_win_and_older_ones_count_last() -> None:
-    option = CLUSTER_BY_NAME["stonith-enabled"]
-    assert option is CLUSTER_BY_NAME["fencing-enabled"]
+    option = CLUSTER_OPTIONS_BY_NAME["stonith-enabled"]
+    assert option is CLUSTER_OPTIONS_BY_NAME["fencing-enabled"]
     assert option_value(option, {"fencing-enabled": "false", "stonith-enabled": "true"}) is False
     assert option_value(option, {"stonith_enabled": "false"}) is False
-    assert option_value(RESOURCE_BY_NAME["promoted-max"], {"master-max": "2"}) == 2
-    assert option_value(RESOURCE_BY_NAME["target-role"], {"target-role": "Master"}) == "Promoted"
-    assert option_value(OPERATION_BY_NAME["timeout"], {"timeout": "PT1M"}) == 60_000
+    assert option_value(RESOURCE_OPTIONS_BY_NAME["promoted-max"], {"master-max": "2"}) == 2
+    assert option_value(RESOURCE_OPTIONS_BY_NAME["target-role"], {"target-role": "Master"}) == "Promoted"
+    assert option_value(OPERATION_OPTIONS_BY_NAME["timeout"], {"timeout": "PT1M"}) == 60_000
 
 
 def test_a_value_that_is_not_valid_falls_back_and_is_reported() -> None:
@@ -85,7 +88,7 @@ def test_a_value_that_is_not_valid_falls_back_and_is_reported() -> None:
 )
 def test_refused_values_name_the_option(name: str, text: str) -> None:
     with pytest.raises(ValueError, match=name):
-        CLUSTER_BY_NAME[name].parse(text)
+        CLUSTER_OPTIONS_BY_NAME[name].parse(text)
 
 
 def test_the_reference_page_is_current() -> None:
@@ -95,9 +98,9 @@ def test_the_reference_page_is_current() -> None:
 
 def test_reports_read_well() -> None:
     place = Location(element="nvpair", id="a", line=3, file="f.xml")
-    report = Diagnostic(code="x", what="is odd", place=place, remedy="mend it")
+    report = Diagnostic(code="x", problem="is odd", location=place, remedy="mend it")
     assert str(report) == "f.xml: <nvpair id='a'>, line 3: is odd (mend it)"
-    assert str(Diagnostic(code="x", what="is odd")) == "is odd"
+    assert str(Diagnostic(code="x", problem="is odd")) == "is odd"
     assert str(Location(file="f")) == "f" and str(Location(id="a")) == "'a'"
 
 

@@ -32,20 +32,22 @@ BEFORE = """
 
 def test_where_a_node_is_named():
     assert node_references(Cib.parse(BEFORE.encode()), "n2") == (
-        NodeReference(id="power", what=say("configuration.a-device", parameter="pcmk_host_list")),
-        NodeReference(id="power", what=say("configuration.a-device", parameter="pcmk_delay_base")),
-        NodeReference(id="ipmi", what=say("configuration.a-device", parameter="pcmk_host_map")),
-        NodeReference(id="db", what="peers=n2:5432,n20:5432", is_certain=False),
-        NodeReference(id="here", what=say("configuration.a-constraint")),
-        NodeReference(id="there", what=say("configuration.a-constraint")),
-        NodeReference(id="f", what=say("configuration.a-level")),
+        NodeReference(id="power", description=say("configuration.a-device", parameter="pcmk_host_list")),
+        NodeReference(id="power", description=say("configuration.a-device", parameter="pcmk_delay_base")),
+        NodeReference(id="ipmi", description=say("configuration.a-device", parameter="pcmk_host_map")),
+        NodeReference(id="db", description="peers=n2:5432,n20:5432", is_certain=False),
+        NodeReference(id="here", description=say("configuration.a-constraint")),
+        NodeReference(id="there", description=say("configuration.a-constraint")),
+        NodeReference(id="f", description=say("configuration.a-level")),
     )
 
 
 def test_a_new_name_and_the_outlet_stays_the_same():
     cib = Cib.parse(BEFORE.encode())
     rename_node(cib, "n2", "m2")
-    assert node_references(cib, "n2") == (NodeReference(id="db", what="peers=n2:5432,n20:5432", is_certain=False),)
+    assert node_references(cib, "n2") == (
+        NodeReference(id="db", description="peers=n2:5432,n20:5432", is_certain=False),
+    )
     devices = {device.id: device for device in read_devices(cib)}
     assert dict(devices["power"].hosts) == {"m2": "n2", "n1": "n1", "n20": "n20"}
     assert dict(devices["ipmi"].hosts) == {"m2": "7", "n20": "8"}
@@ -60,7 +62,7 @@ def test_a_new_name_and_the_outlet_stays_the_same():
     ):
         assert expected in text
     rename_node(cib, "m2", "k2")
-    assert {device.id: device for device in read_devices(cib)}["power"].alias("k2") == "n2"
+    assert {device.id: device for device in read_devices(cib)}["power"].node_alias("k2") == "n2"
 
 
 def test_a_blank_in_an_outlets_name_is_no_end_of_an_entry():

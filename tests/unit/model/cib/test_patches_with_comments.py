@@ -7,7 +7,7 @@ import itertools
 import pytest
 from lxml import etree
 
-from quorate.model.cib import Cib, Operation, apply, diff, patch
+from quorate.model.cib import Cib, Operation, apply, apply_patchset, create_patchset
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 
@@ -27,22 +27,25 @@ def test_every_order_can_be_reached_and_no_comment_is_moved(every_place: bool) -
     for number, old in enumerate(orders):
         new = orders[(number * 71 + 13) % len(orders)]
         replica, wanted = document(old), document(new, epoch=2)
-        changes = diff(replica, wanted, all_moves=every_place)
+        changes = create_patchset(replica, wanted, all_moves=every_place)
         assert b'operation="move" path="/cib/configuration/nodes/comment"' not in changes
-        outcome = patch(replica, changes)
+        outcome = apply_patchset(replica, changes)
         assert outcome.rc == 0, (old, new, changes, outcome.message)
         assert replica.serialize() == wanted.serialize(), (old, new, changes)
 
 
 def test_a_comment_stays_with_the_element_that_it_stands_before() -> None:
-    changes = etree.fromstring(diff(document((PARTS[0], PARTS[2])), document((PARTS[3], PARTS[0], PARTS[2]))))
+    changes = etree.fromstring(
+        create_patchset(document((PARTS[0], PARTS[2])), document((PARTS[3], PARTS[0], PARTS[2])))
+    )
     assert [(change.get("operation"), change.get("position")) for change in changes.iter("change")] == [("create", "0")]
 
 
 def test_a_comment_stays_at_its_place_though_the_elements_after_it_change_theirs() -> None:
     old, new = document((PARTS[0], PARTS[2], PARTS[3])), document((PARTS[0], PARTS[3], PARTS[2]))
     told = [
-        (change.get("operation"), change.get("position")) for change in etree.fromstring(diff(old, new)).iter("change")
+        (change.get("operation"), change.get("position"))
+        for change in etree.fromstring(create_patchset(old, new)).iter("change")
     ]
     assert told == [("move", "1")]
 
@@ -67,7 +70,7 @@ def test_crm_diff_tells_all_that_changed_their_place_and_the_patch_can_be_applie
         ("modify", "node[@id='1']", None, ["uname", "type"]),
         ("move", "node[@id='1']", "2", []),
     ]
-    assert patch(old, out.getvalue().encode()).rc == 0
+    assert apply_patchset(old, out.getvalue().encode()).rc == 0
     assert [node.get("id") for node in old.root.iter("node")] == ["2", "1"]
 
 
@@ -84,7 +87,7 @@ def test_crm_diff_gives_the_result_no_version_that_the_changes_do_not_name() -> 
 
 
 def test_what_is_removed_is_told_in_the_order_of_the_document() -> None:
-    changes = etree.fromstring(diff(document(PARTS), document(())))
+    changes = etree.fromstring(create_patchset(document(PARTS), document(())))
     told = [(change.get("path").rpartition("/")[2], change.get("position")) for change in changes.iter("change")]
     assert told == [
         ("comment", "0"),
@@ -115,7 +118,7 @@ def test_who_may_write_may_take_comments_away_with_the_elements_between_them() -
 
 @pytest.mark.parametrize(("option", "code", "epoch"), [((), 0, "7"), (("--cib",), 103, None)])
 def test_crm_diff_looks_at_versions_only_when_told_to(option: tuple[str, ...], code: int, epoch: str | None) -> None:
-    changes = diff(document(PARTS[2:4]), document(PARTS[2:5])).decode()
+    changes = create_patchset(document(PARTS[2:4]), document(PARTS[2:5])).decode()
     call, out, err = capturing_invocation(
         "crm_diff", "-O", document(PARTS[2:4], epoch=7).serialize().decode(), "-p", "-", *option, stdin=changes.encode()
     )

@@ -55,7 +55,7 @@ def found(cib: Cib, search: str) -> list[Element]:
 @pytest.mark.parametrize("search", QUICK)
 def test_a_quick_search_finds_what_xpath_finds(search: str) -> None:
     cib = Cib.parse(CIB)
-    assert paths.is_quick(search) and paths.quick_search(cib.root, search) == found(cib, search)
+    assert paths.is_quick_search(search) and paths.quick_search(cib.root, search) == found(cib, search)
 
 
 steps = st.tuples(
@@ -74,7 +74,7 @@ def test_whatever_is_quick_finds_the_same(path: str, end: str) -> None:
 
 @pytest.mark.parametrize("search", SLOW)
 def test_all_others_are_left_to_who_asks(search: str) -> None:
-    assert not paths.is_quick(search) and paths.quick_search(Cib.parse(CIB).root, search) is None
+    assert not paths.is_quick_search(search) and paths.quick_search(Cib.parse(CIB).root, search) is None
 
 
 def test_what_grew_with_the_square_of_the_document_does_not_any_more() -> None:
@@ -105,7 +105,7 @@ def test_a_change_names_what_was_found_by_ids_and_by_what_was_asked() -> None:
 def test_deletions_take_away_what_was_found(search: str) -> None:
     ours, theirs = Cib.parse(CIB), Cib.parse(CIB)
     deletions = paths.deletion_patch(paths.affected_matches("delete-all", found(ours, search)), search)
-    assert all(paths.is_path(each.get("path", "")) for each in etree.fromstring(deletions))
+    assert all(paths.is_absolute_path(each.get("path", "")) for each in etree.fromstring(deletions))
     assert apply(ours, Operation(kind="patch", xml=deletions), validate=False).rc == 0
     assert apply(theirs, Operation(kind="delete-all", xpath=search), validate=False).rc == 0
     assert etree.tostring(ours.root) == etree.tostring(theirs.root)

@@ -6,19 +6,19 @@ import stat
 
 import pytest
 
-from quorate.model.files.authkey import AuthKey, AuthKeyError, check_and_parse, format_key_file, parse
+from quorate.model.files.authkey import AuthKey, AuthKeyError, check_and_parse_key_file, format_key_file, parse_key_file
 
 KEY = AuthKey(epoch=3, secret=bytes(range(32)))
 TEXT = format_key_file([KEY])
 
 
 def test_what_is_written_is_read() -> None:
-    assert parse(TEXT, "authkey") == (KEY,)
+    assert parse_key_file(TEXT, "authkey") == (KEY,)
 
 
 def test_the_highest_epoch_comes_first() -> None:
     older = AuthKey(epoch=2, secret=bytes(32))
-    assert [key.epoch for key in parse(format_key_file([older, KEY]), "authkey")] == [3, 2]
+    assert [key.epoch for key in parse_key_file(format_key_file([older, KEY]), "authkey")] == [3, 2]
 
 
 def test_a_key_is_never_shown() -> None:
@@ -39,21 +39,21 @@ def test_a_key_is_never_shown() -> None:
 )
 def test_a_damaged_file_is_refused_without_showing_it(text: str) -> None:
     with pytest.raises(AuthKeyError, match=r"authkey, line \d+: this is not a key") as caught:
-        parse(text, "authkey")
+        parse_key_file(text, "authkey")
     assert "AAEC" not in str(caught.value)
 
 
 def test_a_file_without_a_key_is_refused() -> None:
     with pytest.raises(AuthKeyError, match="there is no key in this file"):
-        parse("# nothing\n", "authkey")
+        parse_key_file("# nothing\n", "authkey")
 
 
 def test_too_many_keys_and_the_same_epoch_twice() -> None:
     with pytest.raises(AuthKeyError, match="two keys have the epoch 3"):
-        parse(TEXT + TEXT, "authkey")
+        parse_key_file(TEXT + TEXT, "authkey")
     many = [AuthKey(epoch=epoch, secret=bytes(32)) for epoch in (1, 2, 3)]
     with pytest.raises(AuthKeyError, match="3 keys are more than the 2"):
-        parse(format_key_file(many), "authkey")
+        parse_key_file(format_key_file(many), "authkey")
 
 
 @pytest.mark.parametrize(
@@ -67,16 +67,16 @@ def test_too_many_keys_and_the_same_epoch_twice() -> None:
 )
 def test_who_may_have_it(mode: int, owner: int, words: str) -> None:
     with pytest.raises(AuthKeyError, match=words):
-        check_and_parse(TEXT.encode(), mode=mode, owner_uid=owner, reader_uid=1000, source="authkey")
+        check_and_parse_key_file(TEXT.encode(), mode=mode, owner_uid=owner, reader_uid=1000, source="authkey")
 
 
 def test_the_readers_own_and_roots_files_are_accepted() -> None:
     for owner in (0, 1000):
-        assert check_and_parse(
+        assert check_and_parse_key_file(
             TEXT.encode(), mode=stat.S_IFREG | 0o600, owner_uid=owner, reader_uid=1000, source="k"
         ) == (KEY,)
 
 
 def test_a_huge_file_is_refused() -> None:
     with pytest.raises(AuthKeyError, match="too long"):
-        check_and_parse(b"#" * 5000, mode=stat.S_IFREG | 0o600, owner_uid=0, reader_uid=0, source="authkey")
+        check_and_parse_key_file(b"#" * 5000, mode=stat.S_IFREG | 0o600, owner_uid=0, reader_uid=0, source="authkey")

@@ -7,8 +7,8 @@ from lxml import etree
 from quorate.core.scheduler import schedule, unpack
 from quorate.model.cib import Cib, status
 from quorate.model.fencing.devices import fencing_levels
-from quorate.tools.commands.attributes import Selection
-from quorate.tools.monitor.status import located_resources
+from quorate.tools.commands.attributes import AttributeSelection
+from quorate.tools.monitor.status import constrained_resources
 from tests import build
 
 COSTLY = "^(a|a|aa)+$"
@@ -36,7 +36,7 @@ def test_in_a_location_constraint() -> None:
     found = with_patterns(f'<rsc_location id="l" rsc-pattern="!{COSTLY}" node="n1" score="5"/>')
     ws = schedule(found.root, 0).working_set
     assert ws is not None and [location.scores for location in ws.locations] == [{0: 5}]
-    assert [rsc.id for rsc in located_resources(ws, found.configuration.find("constraints/rsc_location"))] == [NAME]
+    assert [rsc.id for rsc in constrained_resources(ws, found.configuration.find("constraints/rsc_location"))] == [NAME]
 
 
 def test_what_it_found_is_part_of_an_attributes_name() -> None:
@@ -50,7 +50,7 @@ def test_what_it_found_is_part_of_an_attributes_name() -> None:
 def test_what_is_no_pattern_is_said_and_passed_over() -> None:
     found = with_patterns('<rsc_location id="l" rsc-pattern="(a" node="n1" score="5"/>')
     ws = unpack(found.root, 0)
-    assert located_resources(ws, etree.fromstring('<rsc_location id="l" rsc-pattern="(a"/>')) == []
+    assert constrained_resources(ws, etree.fromstring('<rsc_location id="l" rsc-pattern="(a"/>')) == []
     assert "'(a' is not a pattern (character 1: this ( is not closed)" in " ".join(
         m.text for m in schedule(found.root, 0).messages
     )
@@ -66,7 +66,7 @@ def test_in_the_names_of_attributes() -> None:
     status.set_attribute(found, "n1", NAME, "1")
     assert not status.delete_attributes(found, "n1", COSTLY)
     assert status.delete_attributes(found, "n1", "^a+-b$")
-    assert not Selection(section="nodes", pattern=COSTLY).matches(NAME)
-    assert Selection(section="nodes", pattern="a+").matches(NAME) and not Selection(
+    assert not AttributeSelection(section="nodes", pattern=COSTLY).matches(NAME)
+    assert AttributeSelection(section="nodes", pattern="a+").matches(NAME) and not AttributeSelection(
         section="nodes", pattern="-b"
     ).matches(NAME)

@@ -11,7 +11,7 @@ import pytest
 from lxml import etree
 
 from quorate.model.rules import RuleInput, evaluate_rule
-from quorate.model.time import parse_moment, parse_zoned
+from quorate.model.time import parse_moment, parse_moment_with_zone
 from quorate.model.zones import DAY, UTC, Zone, find_zone, fixed_zone
 
 
@@ -144,7 +144,7 @@ def test_a_date_without_a_zone_is_local_and_one_with_a_zone_is_not() -> None:
     assert parse_moment("2026-12-01", None, berlin) == utc(
         "2026-12-01 00:00"
     )  # a day alone begins in UTC, as the peer's
-    assert parse_zoned("2026-12-01 12:00 +05:30") == (utc("2026-12-01 06:30"), fixed_zone(19_800))
+    assert parse_moment_with_zone("2026-12-01 12:00 +05:30") == (utc("2026-12-01 06:30"), fixed_zone(19_800))
 
 
 def test_times_that_the_clock_skips_or_shows_twice_come_when_it_first_shows_them_or_more() -> None:

@@ -9,10 +9,10 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import (
     SETTINGS_PAIR_NAME,
     SETTINGS_SET_ID,
-    Agreed,
-    AgreedError,
+    AgreedSettings,
+    AgreedSettingsError,
     agreed_settings,
-    differences,
+    describe_differences,
 )
 from quorate.model.words import in_words
 
@@ -52,8 +52,8 @@ token_file = "/etc/quorate/token"
 
 def test_settings_survive_the_way_through_the_cib():
     chosen = Settings.parse(FILE, "quorate.toml")
-    agreed = Agreed.from_settings(chosen)
-    assert Agreed.parse(agreed.text) == agreed
+    agreed = AgreedSettings.from_settings(chosen)
+    assert AgreedSettings.parse(agreed.text) == agreed
     assert agreed.apply_to(chosen) == chosen
     cib = Cib.empty(feature_set="3.16.1", cluster_name="demo")
     assert agreed_settings(cib) is None
@@ -76,20 +76,23 @@ def test_a_link_keeps_its_number():
 
 def test_what_is_no_settings_is_refused():
     for text in ("", "{}", "[1]", '{"cluster":5}'):
-        with pytest.raises(AgreedError):
-            Agreed.parse(text)
+        with pytest.raises(AgreedSettingsError):
+            AgreedSettings.parse(text)
 
 
 def test_differences_are_told_in_words():
     chosen = Settings.parse(FILE, "x")
-    agreed = Agreed.from_settings(chosen)
+    agreed = AgreedSettings.from_settings(chosen)
     other = (
         FILE.replace("id = 2", "id = 2\nvotes = 3")
         .replace('"10.0.0.2"', '"10.0.0.9"')
         .replace('name = "lock"', 'name = "locks"')
     )
     other = other.replace('node = "n1"', 'node = "n1"\ntoken_ms = 2000')
-    told = tuple(in_words(each) for each in differences(agreed, Agreed.from_settings(Settings.parse(other, "x"))))
+    told = tuple(
+        in_words(each)
+        for each in describe_differences(agreed, AgreedSettings.from_settings(Settings.parse(other, "x")))
+    )
     assert told[:4] == (
         "node n2 differs in votes",
         "link net0 differs in addresses",
@@ -97,14 +100,16 @@ def test_differences_are_told_in_words():
         "arbiter locks is added",
     )
     assert "token_ms is 2000 instead of 1000" in told
-    assert differences(agreed, agreed) == ()
+    assert describe_differences(agreed, agreed) == ()
 
 
 def test_requests_about_settings_survive_the_socket():
-    agreed = Agreed.from_settings(Settings.parse(FILE, "x"))
+    agreed = AgreedSettings.from_settings(Settings.parse(FILE, "x"))
     asked = protocol.SettingsChange(serial=1, request="a", next=agreed)
     assert msgspec.msgpack.decode(msgspec.msgpack.encode(asked), type=protocol.SettingsChange) == asked
     told = protocol.SettingsReply(
-        serial=1, agreed=agreed, nodes=(protocol.NodeSettings(node="n1", is_member=True, epoch=1, file=agreed),)
+        serial=1,
+        agreed=agreed,
+        nodes=(protocol.NodeSettings(node="n1", is_member=True, epoch=1, file_settings=agreed),),
     )
     assert msgspec.msgpack.decode(msgspec.msgpack.encode(told), type=protocol.SettingsReply) == told

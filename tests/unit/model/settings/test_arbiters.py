@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.model.arbiters import KIND_OPTIONS, NATURES, Nature
+from quorate.model.arbiters import KIND_OPTIONS, POWER_BY_KIND, Nature
 from quorate.model.settings import Settings, SettingsError
 
 HEAD = 'cluster = "demo"\nnode = "n1"\n'
@@ -29,9 +29,9 @@ def refused(text: str) -> str:
 
 def test_an_arbiter_with_its_options() -> None:
     arbiter = read(WHOLE + LOCK).arbiters[0]
-    assert (arbiter.name, arbiter.kind, arbiter.nature, arbiter.weight) == ("office", "lock", Nature.VOTE, 1)
+    assert (arbiter.name, arbiter.kind, arbiter.nature, arbiter.quorum_votes) == ("office", "lock", Nature.VOTE, 1)
     assert (arbiter.option("url"), arbiter.option("token_file")) == ("http://10.0.0.9:7410", "/etc/quorate/t")
-    assert arbiter.valid_ms == 8000 - 80 - 1
+    assert arbiter.grant_validity_ms == 8000 - 80 - 1
 
 
 def test_lists_numbers_and_switches_become_text() -> None:
@@ -43,7 +43,7 @@ def test_lists_numbers_and_switches_become_text() -> None:
         2,
         True,
     )
-    assert gate.option("method") == "icmp" and gate.weight == 0
+    assert gate.option("method") == "icmp" and gate.quorum_votes == 0
 
 
 @pytest.mark.parametrize(
@@ -126,7 +126,7 @@ def test_a_watchdog_may_be_shorter_than_the_grace() -> None:
 
 
 def test_every_kind_says_what_its_options_are() -> None:
-    assert set(KIND_OPTIONS) == set(NATURES), (
+    assert set(KIND_OPTIONS) == set(POWER_BY_KIND), (
         "each kind has a row in both tables of src/quorate/model/arbiters/__init__.py"
     )
-    assert all(option.text for options in KIND_OPTIONS.values() for option in options)
+    assert all(option.description for options in KIND_OPTIONS.values() for option in options)

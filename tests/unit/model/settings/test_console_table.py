@@ -19,7 +19,7 @@ def parsed(table: str) -> Settings:
 
 def test_addresses_and_names_are_read_from_the_table() -> None:
     chosen = parsed('listen = "0.0.0.0:7480"\nnames = ["db1.example.org"]\nmetrics_listen = "[::1]:9664"')
-    assert (chosen.console.listen, chosen.console.metrics) == (("0.0.0.0", 7480), ("::1", 9664))
+    assert (chosen.console.listen, chosen.console.metrics_listen) == (("0.0.0.0", 7480), ("::1", 9664))
     assert chosen.console.is_enabled and not chosen.console.is_plain_http
     assert console_names(chosen)[:3] == ("db1.example.org", "10.0.0.1", "n1")
     assert parsed('listen = "127.0.0.1:7480"').console.is_plain_http

@@ -39,7 +39,7 @@ FILE = corosync_conf.format_conf(parsed()) + EXTRA
 
 
 def test_what_is_so_already_is_left_alone() -> None:
-    assert plan_reloads(FILE, parsed(), parsed()).steps == ()
+    assert plan_reloads(FILE, parsed(), parsed()).step_texts == ()
 
 
 def test_nodes_links_and_times_are_written_and_the_rest_stays() -> None:
@@ -49,11 +49,19 @@ def test_nodes_links_and_times_are_written_and_the_rest_stays() -> None:
         links=(msgspec.structs.replace(NET0, addresses={**NET0.addresses, "d": "10.0.0.4"}),),
     )
     made = plan_reloads(FILE, parsed(), four)
-    assert made.steps == (made.final,) and made.problem is None
-    assert corosync_conf.check(made.final, four) == []
-    assert "model: net" in made.final and "# of the house" in made.final and "crypto_hash: sha256" in made.final
-    assert made.final.count("token:") == 1 and made.final.count("Together") == 1 and "ring1_addr" not in made.final
-    assert plan_reloads(made.final, four, four).steps == ()
+    assert made.step_texts == (made.final_text,) and made.problem is None
+    assert corosync_conf.check_conf(made.final_text, four) == []
+    assert (
+        "model: net" in made.final_text
+        and "# of the house" in made.final_text
+        and "crypto_hash: sha256" in made.final_text
+    )
+    assert (
+        made.final_text.count("token:") == 1
+        and made.final_text.count("Together") == 1
+        and "ring1_addr" not in made.final_text
+    )
+    assert plan_reloads(made.final_text, four, four).step_texts == ()
 
 
 def test_an_arbiter_takes_the_veto_from_votequorum() -> None:
@@ -61,26 +69,26 @@ def test_an_arbiter_takes_the_veto_from_votequorum() -> None:
     alone = msgspec.structs.replace(parsed(links=1), nodes=parsed().nodes[:2], quorum=Quorum())
     helped = msgspec.structs.replace(alone, arbiters=(Arbiter(name="q", kind="lock"),))
     file = corosync_conf.format_conf(alone)
-    (made,) = plan_reloads(file, alone, helped).steps
-    assert "two_node: 1" not in file and "two_node: 1" in made and plan_reloads(made, helped, helped).steps == ()
-    (back,) = plan_reloads(made, helped, alone).steps
+    (made,) = plan_reloads(file, alone, helped).step_texts
+    assert "two_node: 1" not in file and "two_node: 1" in made and plan_reloads(made, helped, helped).step_texts == ()
+    (back,) = plan_reloads(made, helped, alone).step_texts
     assert "two_node: 1" not in back
 
 
 def test_a_link_with_other_addresses_goes_and_comes_while_another_stays() -> None:
     following = with_links(moved(NET0), NET1)
-    first, last = plan_reloads(FILE, parsed(), following).steps
+    first, last = plan_reloads(FILE, parsed(), following).step_texts
     assert "ring0_addr" not in first and "ring1_addr: 10.1.0.1" in first and "expected_votes: 3" in first
-    assert corosync_conf.check(last, following) == [] and "expected_votes" not in last
+    assert corosync_conf.check_conf(last, following) == [] and "expected_votes" not in last
 
 
 @pytest.mark.parametrize("following", [with_links(moved(NET0), moved(NET1)), with_links(moved(NET0))])
 def test_without_another_link_it_waits_for_the_next_start(following: Settings) -> None:
     made = plan_reloads(FILE, parsed(), following)
-    assert made.steps == () and made.problem == say(
+    assert made.step_texts == () and made.problem == say(
         "conf.link-moved", links=tuple(link.name for link in following.links)
     )
-    assert corosync_conf.check(made.final, following) == []
+    assert corosync_conf.check_conf(made.final_text, following) == []
 
 
 def test_link_0_cannot_go() -> None:
@@ -91,8 +99,8 @@ def test_link_0_cannot_go() -> None:
 def test_the_users_own_times_stay_while_the_token_does() -> None:
     own = FILE.replace("token: 454", "token: 700")
     made = plan_reloads(own, parsed(), with_links(NET0))
-    assert "token: 700" in made.final
-    assert "token: 700" not in plan_reloads(own, parsed(), msgspec.structs.replace(parsed(), token_ms=3000)).final
+    assert "token: 700" in made.final_text
+    assert "token: 700" not in plan_reloads(own, parsed(), msgspec.structs.replace(parsed(), token_ms=3000)).final_text
 
 
 def former(token_ms: int = 1000, links: int = 2) -> str:
@@ -109,12 +117,12 @@ def former(token_ms: int = 1000, links: int = 2) -> str:
 def test_the_times_of_an_earlier_version_are_corrected(token_ms: int, links: int) -> None:
     chosen = parsed(token_ms, links)
     text = update_pings(former(token_ms, links), chosen)
-    assert {each.what.code for each in corosync_conf.check(text, chosen)} <= {"conf.switched-off"}
+    assert {each.description.code for each in corosync_conf.check_conf(text, chosen)} <= {"conf.switched-off"}
     assert (
         "link_mode: active" in text and "model: net" in text and "# of the house" in text and text.count(" token:") == 1
     )
     assert update_pings(text, chosen) == text
-    assert plan_reloads(former(token_ms, links), chosen, chosen).final == text, (
+    assert plan_reloads(former(token_ms, links), chosen, chosen).final_text == text, (
         "and with the next change of the settings"
     )
 
@@ -128,16 +136,16 @@ def test_times_of_a_person_stay_at_a_start() -> None:
 
 
 def test_pings_fit_the_number_of_links() -> None:
-    one = plan_reloads(FILE, parsed(), parsed(links=1)).final
+    one = plan_reloads(FILE, parsed(), parsed(links=1)).final_text
     assert "knet_ping_timeout: 2000" in one
-    two = plan_reloads(one, parsed(links=1), parsed()).final
+    two = plan_reloads(one, parsed(links=1), parsed()).final_text
     assert two.count("knet_ping_timeout: 700") == 2
     own = FILE.replace("knet_ping_timeout: 700", "knet_ping_timeout: 600")
     longer = parsed(3000)
-    assert plan_reloads(own, parsed(), longer).final.count("knet_ping_timeout: 600") == 2, (
+    assert plan_reloads(own, parsed(), longer).final_text.count("knet_ping_timeout: 600") == 2, (
         "a person's own serve as well"
     )
-    assert "knet_ping_timeout: 400" not in plan_reloads(own.replace("600", "400"), parsed(), longer).final
+    assert "knet_ping_timeout: 400" not in plan_reloads(own.replace("600", "400"), parsed(), longer).final_text
 
 
 def test_corosync_is_found_among_the_sockets() -> None:
@@ -174,11 +182,11 @@ def test_votequorum_takes_nothing_from_one_of_two_nodes_whose_quorum_others_deci
         after = msgspec.structs.replace(after, arbiters=(Arbiter(name="office", kind="lock"),))
     for text in (
         corosync_conf.format_conf(after),
-        plan_reloads(corosync_conf.format_conf(before), before, after).final,
+        plan_reloads(corosync_conf.format_conf(before), before, after).final_text,
     ):
         assert text.count("two_node: 1") == 1 and text.count("wait_for_all: 0") == 1 and "wait_for_all: 1" not in text
-        assert corosync_conf.check(text, after) == []
-    (told,) = corosync_conf.check(corosync_conf.format_conf(after).replace("two_node: 1", ""), after)
-    assert told.what == say("conf.two-node-decided")
-    with_device = plan_reloads(corosync_conf.format_conf(pair(Quorum())) + EXTRA, pair(Quorum()), after).final
+        assert corosync_conf.check_conf(text, after) == []
+    (told,) = corosync_conf.check_conf(corosync_conf.format_conf(after).replace("two_node: 1", ""), after)
+    assert told.description == say("conf.two-node-decided")
+    with_device = plan_reloads(corosync_conf.format_conf(pair(Quorum())) + EXTRA, pair(Quorum()), after).final_text
     assert "two_node" not in with_device, "Corosync refuses both"

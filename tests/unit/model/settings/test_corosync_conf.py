@@ -17,21 +17,25 @@ from .corosync_conf_helpers import TOML, parsed
 
 
 def found(text: str, severity: str = "error", token_ms: int = 1000) -> list[str]:
-    return [str(each) for each in corosync_conf.check(text, parsed(token_ms), "c.conf") if each.severity == severity]
+    return [
+        str(each) for each in corosync_conf.check_conf(text, parsed(token_ms), "c.conf") if each.severity == severity
+    ]
 
 
 def codes(text: str) -> list[str]:
-    return [each.what.code for each in corosync_conf.check(text, parsed(), "c.conf")]
+    return [each.description.code for each in corosync_conf.check_conf(text, parsed(), "c.conf")]
 
 
 @pytest.mark.parametrize("token_ms", [200, 1000, 30_000])
 def test_what_is_written_is_sound(token_ms: int) -> None:
     text = corosync_conf.format_conf(parsed(token_ms))
-    assert [each.what.code for each in corosync_conf.check(text, parsed(token_ms))] == (
+    assert [each.description.code for each in corosync_conf.check_conf(text, parsed(token_ms))] == (
         ["conf.switched-off"] if token_ms < 1000 else []
     )
-    assert corosync_conf.check(corosync_conf.format_conf(parsed(token_ms, links=1)), parsed(token_ms, links=1)) == []
-    token, consensus = corosync_conf.effective_times(corosync_conf.parse(text, ""))
+    assert (
+        corosync_conf.check_conf(corosync_conf.format_conf(parsed(token_ms, links=1)), parsed(token_ms, links=1)) == []
+    )
+    token, consensus = corosync_conf.effective_timeouts(corosync_conf.parse_conf(text, ""))
     assert token + consensus == token_ms and consensus * 10 >= token * 12
 
 
@@ -40,7 +44,7 @@ def test_what_is_written_is_sound(token_ms: int) -> None:
 def test_times_are_possible_for_libknet_and_corosync(token_ms: int, links: int) -> None:
     """libknet asks at its links every 200 ms, whatever it is told, and from 1.27 on takes no shorter time-out; Corosync sends a token
     again after 30 ms or later (totemconfig.c, MINIMUM_TIMEOUT)."""
-    totem = corosync_conf.parse(corosync_conf.format_conf(parsed(token_ms, links)), "").merged_section("totem")
+    totem = corosync_conf.parse_conf(corosync_conf.format_conf(parsed(token_ms, links)), "").merged_section("totem")
     for interface in totem.subsections("interface"):
         interval, timeout = (int(interface.values[key]) for key in ("knet_ping_interval", "knet_ping_timeout"))
         lost = (timeout - 1) // 200  # answers in a row that may be missing
@@ -108,7 +112,7 @@ def test_times_that_corosync_cannot_keep_are_named() -> None:
     refused = corosync_conf.format_conf(parsed(200, links=1)).replace(
         "    token_retransmits_before_loss_const: 2\n", ""
     )
-    assert [str(each) for each in corosync_conf.check(refused, parsed(200, links=1), "c.conf")] == [
+    assert [str(each) for each in corosync_conf.check_conf(refused, parsed(200, links=1), "c.conf")] == [
         "c.conf: totem.token: Corosync does not start with a token of 90 ms: it would retransmit it after 21 ms, "
         "and requires 30 ms or more; "
         "write token_retransmits_before_loss_const: 2"
@@ -124,7 +128,7 @@ def test_a_fault_is_told_with_its_place_and_remedy() -> None:
     )
     assert found(text.replace("token: 454", "token: 300")) == [short]
     assert found("a {") == ["c.conf, line 1: section a is not closed; add a brace"]
-    [problem] = corosync_conf.check("a {", parsed(), "c.conf")
+    [problem] = corosync_conf.check_conf("a {", parsed(), "c.conf")
     assert in_words(problem.said, "chinese") == "c.conf，第 1 行：段 a 没有结束；请添加右花括号"
 
 
@@ -151,19 +155,19 @@ def test_what_corosync_cannot_do_is_refused() -> None:
 @pytest.mark.parametrize("text", ["a {", "}", "{", "word", ": x", "a {\n" * 20])
 def test_garbage_is_one_clear_fault(text: str) -> None:
     with pytest.raises(corosync_conf.ConfError, match="c.conf, line "):
-        corosync_conf.parse(text, "c.conf")
+        corosync_conf.parse_conf(text, "c.conf")
 
 
 def test_the_key_is_private_and_long_enough() -> None:
-    assert corosync_conf.key_problem(256, 0o400, 0) == ""
-    assert corosync_conf.key_problem(256, 0o644, 0) == with_remedy(
+    assert corosync_conf.key_file_problem(256, 0o400, 0) == ""
+    assert corosync_conf.key_file_problem(256, 0o644, 0) == with_remedy(
         say("conf.key-open", mode="0644"), say("conf.close-key")
     )
-    assert corosync_conf.key_problem(256, 0o400, 1000) == with_remedy(
+    assert corosync_conf.key_file_problem(256, 0o400, 1000) == with_remedy(
         say("conf.key-of-other", owner=1000), say("conf.own-key")
     )
     short = say("conf.key-length", size=20, least=128, most=4096)
-    assert corosync_conf.key_problem(20, 0o400, 0) == with_remedy(short, say("conf.make-key"))
+    assert corosync_conf.key_file_problem(20, 0o400, 0) == with_remedy(short, say("conf.make-key"))
 
 
 def test_what_an_editor_puts_before_the_first_line() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from quorate.model.settings import OPTIONS, Settings
+from quorate.model.settings import SETTINGS_KEYS, Settings
 from quorate.tools.reference.settings import format_page
 from tests import REPO_ROOT
 
@@ -17,7 +17,7 @@ def test_the_page_is_current() -> None:
 
 def test_every_option_is_on_it() -> None:
     text = PAGE.read_text()
-    assert all(f"| `{option.name}` |" in text for option in OPTIONS)
+    assert all(f"| `{option.name}` |" in text for option in SETTINGS_KEYS)
 
 
 def test_its_example_is_valid() -> None:

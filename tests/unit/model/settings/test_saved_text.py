@@ -17,7 +17,7 @@ from quorate.arbiter_servers.lock_service import etcd_store
 from quorate.arbiter_servers.witness.config import FenceDeviceConfig
 from quorate.arbiter_servers.witness.power import resolve_parameters
 from quorate.host.arbiters.lock import read_token
-from quorate.model.escaping import invisible_names, replace_invisible
+from quorate.model.escaping import invisible_character_names, replace_invisible
 from quorate.model.files.saved_text import secret_in, text_of
 from tests import REPO_ROOT
 
@@ -37,11 +37,14 @@ from tests import REPO_ROOT
 )
 def test_invisible_characters_are_read_as_what_was_meant(typed: str, meant: str):
     assert replace_invisible(typed) == meant
-    assert bool(invisible_names(typed)) is (typed != meant)
+    assert bool(invisible_character_names(typed)) is (typed != meant)
 
 
 def test_invisible_characters_have_names():
-    assert invisible_names("a\u00a0b\u00a0\ufeffc") == ("no-break space (U+00A0)", "zero width no-break space (U+FEFF)")
+    assert invisible_character_names("a\u00a0b\u00a0\ufeffc") == (
+        "no-break space (U+00A0)",
+        "zero width no-break space (U+FEFF)",
+    )
 
 
 def test_a_configuration_keeps_what_stands_in_its_quotation_marks():

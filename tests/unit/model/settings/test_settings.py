@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.model.settings import (
-    OPTIONS,
+    SETTINGS_KEYS,
     BroadcastLink,
     MulticastLink,
     SerialLink,
@@ -47,7 +47,7 @@ def test_a_whole_file_is_read() -> None:
 
 def test_defaults_are_those_of_the_table() -> None:
     settings = Settings.parse(WHOLE, "quorate.toml")
-    for option in OPTIONS:
+    for option in SETTINGS_KEYS:
         if option.table == "" and not option.required:
             assert getattr(settings, option.name) == option.default
 

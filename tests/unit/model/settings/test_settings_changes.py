@@ -5,11 +5,11 @@ import pytest
 from quorate.model.sentences import say
 from quorate.model.settings import ConfiguredNode, Settings, effect
 from quorate.model.settings import changes as change
-from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.raw import ChangeError
+from quorate.model.settings.agreed import AgreedSettings
+from quorate.model.settings.raw import SettingsChangeError
 from quorate.model.words import in_words
 
-PAIR = Agreed.from_settings(
+PAIR = AgreedSettings.from_settings(
     Settings.parse(
         """
 cluster = "demo"
@@ -67,7 +67,7 @@ def test_a_new_name_is_everywhere():
 def test_an_arbiter_that_votes_takes_the_place_of_two_node_in_one_step():
     agreed = change.add_arbiter(PAIR, "office", "lock", {**LOCK, "lease_ms": "9000"})
     assert not agreed.quorum.two_node and agreed.arbiters[0].lease_ms == 9000
-    assert effect.count_votes(agreed) == effect.VoteCounts(total=3, needed=2, may_fail=1)
+    assert effect.count_votes(agreed) == effect.VoteCounts(total=3, needed_for_quorum=2, tolerated_failures=1)
     moved = change.change_arbiter(agreed, "office", {"url": "https://other:5480"})
     assert moved.arbiters[0].option("url") == "https://other:5480"
     assert change.remove_arbiter(agreed, "office") == PAIR
@@ -115,12 +115,12 @@ def test_what_somebody_has_chosen_stays():
     ],
 )
 def test_what_cannot_be_is_said_in_words_of_the_command(wrong, sentence):
-    with pytest.raises(ChangeError, match=sentence) as raised:
+    with pytest.raises(SettingsChangeError, match=sentence) as raised:
         wrong()
     assert "line" not in str(raised.value) and "[[" not in str(raised.value)
 
 
-def told(former: Agreed, agreed: Agreed) -> tuple[str, ...]:
+def told(former: AgreedSettings, agreed: AgreedSettings) -> tuple[str, ...]:
     return tuple(map(in_words, effect.describe_change(former, agreed)))
 
 

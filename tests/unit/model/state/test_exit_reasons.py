@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.replication.apply import Rules, apply_entry
+from quorate.core.replication.apply import ApplyContext, apply_entry
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.status_marks import LOCALIZED_REASON, exit_reason
+from quorate.model.cib.status_marks import LOCALIZED_REASON_ATTRIBUTE, exit_reason
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
@@ -33,7 +33,7 @@ def recorded(later: int, said: entries.Sentence | None = LATE):
         reason=in_words(said) if said else "no disk",
         said=entries.localized_field(said or ""),
     )
-    apply_entry(state, result, Rules(feature_set="3.19.0", lineage_reached=True, version=later))
+    apply_entry(state, result, ApplyContext(feature_set="3.19.0", can_commit_configuration=True, version=later))
     return [record for record in state.cib.status.iter("lrm_rsc_op") if record.get("rc-code") == "1"]
 
 
@@ -48,11 +48,11 @@ def test_the_code_stands_beside_the_text() -> None:
 
 def test_what_an_agent_has_written_is_its_text() -> None:
     (first, *_) = recorded(entries.LOCALIZED_REASONS, None)
-    assert first.get(LOCALIZED_REASON) is None and exit_reason(first) == "no disk"
+    assert first.get(LOCALIZED_REASON_ATTRIBUTE) is None and exit_reason(first) == "no disk"
 
 
 def test_members_of_earlier_releases_have_the_text_only() -> None:
-    assert [each.get(LOCALIZED_REASON) for each in recorded(entries.LOCALIZED_REASONS - 1)] == [None] * len(
+    assert [each.get(LOCALIZED_REASON_ATTRIBUTE) for each in recorded(entries.LOCALIZED_REASONS - 1)] == [None] * len(
         recorded(entries.LOCALIZED_REASONS)
     )
 
@@ -60,7 +60,7 @@ def test_members_of_earlier_releases_have_the_text_only() -> None:
 @pytest.mark.parametrize("damaged", ["", "{", "[]", '{"code": 1}', "[" * 5_000])
 def test_what_cannot_be_read_is_told_as_text(damaged: str) -> None:
     (record, *_) = recorded(entries.LOCALIZED_REASONS)
-    record.set(LOCALIZED_REASON, damaged)
+    record.set(LOCALIZED_REASON_ATTRIBUTE, damaged)
     assert exit_reason(record) == record.get("exit-reason")
 
 
@@ -76,7 +76,7 @@ def test_what_cannot_be_read_is_told_as_text(damaged: str) -> None:
 def test_what_this_release_cannot_say_is_told_as_text(unknown: str) -> None:
     """A manager that is to say why it fences a node must not end at it."""
     (record, *_) = recorded(entries.LOCALIZED_REASONS)
-    record.set(LOCALIZED_REASON, unknown)
+    record.set(LOCALIZED_REASON_ATTRIBUTE, unknown)
     assert exit_reason(record) == record.get("exit-reason")
 
 

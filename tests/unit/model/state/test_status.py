@@ -106,9 +106,9 @@ def test_pending_is_replaced_by_the_result(cib: Cib) -> None:
     pending = records(cib)["ip_last_0"]
     assert pending["transition-magic"] == f"-1:193;3:7:0:{UUID}" and pending["call-id"] == "-1"
     assert pending["op-digest"] == "f2317cad3d54cec5d7d7aa7d0bf35cf8"
-    assert status.pending_keys(cib, "a") == (f"3:7:0:{UUID}",)
+    assert status.pending_transition_keys(cib, "a") == (f"3:7:0:{UUID}",)
     status.record_result(cib, result())
-    assert records(cib)["ip_last_0"]["op-status"] == "0" and status.pending_keys(cib, "a") == ()
+    assert records(cib)["ip_last_0"]["op-status"] == "0" and status.pending_transition_keys(cib, "a") == ()
 
 
 def test_pending_of_a_monitor_has_the_timeout_in_its_digest(cib: Cib) -> None:
@@ -155,7 +155,7 @@ def test_an_expected_code_is_no_failure(cib: Cib) -> None:
     assert set(records(cib)) == {"ip_last_0"}
     status.record_result(cib, result("monitor", rc=0, target=7))  # a probe finds it running: recorded, not counted
     assert set(records(cib)) == {"ip_last_0", "ip_last_failure_0"}
-    assert not status.count_failure(cib, result("monitor", rc=0, target=7))
+    assert not status.increment_fail_count(cib, result("monitor", rc=0, target=7))
 
 
 def test_migration_has_records_of_its_own(cib: Cib) -> None:
@@ -188,7 +188,7 @@ def test_a_refused_start_is_no_failure_and_becomes_unknown(cib: Cib) -> None:
     status.record_result(cib, result("monitor", rc=7, target=7))
     status.record_pending(cib, request())
     refused = result(rc=status.RC_REFUSED, status=status.ERROR)
-    assert status.record_result(cib, refused) and not status.count_failure(cib, refused)
+    assert status.record_result(cib, refused) and not status.increment_fail_count(cib, refused)
     assert records(cib) == {} and not status.record_result(cib, refused)
 
 
@@ -240,7 +240,7 @@ def test_the_instance_and_the_target_are_apart_from_the_executor(cib: Cib) -> No
 def test_a_failure_sets_the_fail_count_and_the_time_if_it_counts(
     cib: Cib, failed: ActionResult, count: str | None
 ) -> None:
-    assert status.count_failure(cib, failed) == (count is not None)
+    assert status.increment_fail_count(cib, failed) == (count is not None)
     suffix = f"ip#{failed.operation}_{failed.interval_ms}"
     assert status.get_attribute(cib, "a", f"fail-count-{suffix}") == count
     assert (status.get_attribute(cib, "a", f"last-failure-{suffix}") == "1000") == (count is not None)
@@ -248,29 +248,29 @@ def test_a_failure_sets_the_fail_count_and_the_time_if_it_counts(
 
 def test_a_failure_is_as_old_as_the_end_of_its_operation(cib: Cib) -> None:
     """Else what hung for as long as the failure-timeout would be forgotten before anybody has seen it."""
-    status.count_failure(cib, result("monitor", 10_000, rc=1, status=status.TIMEOUT, execution_ms=60_000))
+    status.increment_fail_count(cib, result("monitor", 10_000, rc=1, status=status.TIMEOUT, execution_ms=60_000))
     assert status.get_attribute(cib, "a", "last-failure-ip#monitor_10000") == "1060"
 
 
 def test_failures_add_up(cib: Cib) -> None:
     for _ in range(3):
-        status.count_failure(cib, result("monitor", 10_000, rc=7))
+        status.increment_fail_count(cib, result("monitor", 10_000, rc=7))
     assert status.get_attribute(cib, "a", "fail-count-ip#monitor_10000") == "3"
     status.set_attribute(cib, "a", "fail-count-ip#monitor_10000", "INFINITY")
-    status.count_failure(cib, result("monitor", 10_000, rc=7, changed_at=2000))
+    status.increment_fail_count(cib, result("monitor", 10_000, rc=7, changed_at=2000))
     assert status.get_attribute(cib, "a", "fail-count-ip#monitor_10000") == "INFINITY"
 
 
 def test_a_failed_start_counts_one_when_not_fatal() -> None:
     text = CONFIGURATION.replace(b'name="stonith-enabled"', b'name="start-failure-is-fatal"')
     cib = Cib.parse(text)
-    status.count_failure(cib, result(rc=1))
+    status.increment_fail_count(cib, result(rc=1))
     assert status.get_attribute(cib, "a", "fail-count-ip#start_0") == "1"
 
 
 def test_cleanup_of_failures_keeps_what_is_known(cib: Cib) -> None:
     status.record_result(cib, result("monitor", 10_000))
-    for note in (status.record_result, status.count_failure):
+    for note in (status.record_result, status.increment_fail_count):
         note(cib, result("monitor", 10_000, rc=7))
     status.record_result(cib, result("start"))
     assert clear_history(cib, cleared(failures_only=True))
@@ -286,14 +286,14 @@ def test_cleanup_of_failures_keeps_what_a_probe_has_found(cib: Cib) -> None:
 
 
 def test_cleanup_after_a_failed_stop_makes_the_state_unknown(cib: Cib) -> None:
-    for note in (status.record_result, status.count_failure):
+    for note in (status.record_result, status.increment_fail_count):
         note(cib, result("stop", rc=1))
     clear_history(cib, cleared(failures_only=True))
     assert records(cib) == {} and sought(cib, "a") == ["ip"]
 
 
 def test_clearing_fail_counts_takes_the_kept_failure_only(cib: Cib) -> None:
-    for note in (status.record_result, status.count_failure):
+    for note in (status.record_result, status.increment_fail_count):
         note(cib, result("stop", rc=1))
         note(cib, result("monitor", 10_000, rc=7))
     assert clear_history(cib, cleared(history=False, operation="monitor", interval_ms=10_000))
@@ -305,7 +305,7 @@ def test_refresh_forgets_one_resource_on_one_node(cib: Cib) -> None:
     for node in ("a", "b"):
         for resource in ("ip", "other", "clone:0", "clone:1"):
             status.record_result(cib, result(node=node, resource=resource))
-    status.count_failure(cib, result("monitor", 5_000, rc=7, resource="clone:1"))
+    status.increment_fail_count(cib, result("monitor", 5_000, rc=7, resource="clone:1"))
     clear_history(cib, cleared(node="a", resource="clone"))
     assert sought(cib, "a") == ["clone:0", "clone:1"] and status.transient_attributes(cib, "a") == {}
     assert len(cib.status.findall("node_state[@uname='a']//lrm_rsc_op")) == 2
@@ -313,8 +313,8 @@ def test_refresh_forgets_one_resource_on_one_node(cib: Cib) -> None:
 
 
 def test_clearing_one_operation_leaves_the_others_failures(cib: Cib) -> None:
-    status.count_failure(cib, result("monitor", 10_000, rc=7))
-    status.count_failure(cib, result("promote", rc=1))
+    status.increment_fail_count(cib, result("monitor", 10_000, rc=7))
+    status.increment_fail_count(cib, result("promote", rc=1))
     status.record_result(cib, result("monitor", 10_000, rc=7))
     clear_history(cib, cleared(failures_only=True, operation="promote", interval_ms=0))
     assert set(status.transient_attributes(cib, "a")) == {
@@ -351,7 +351,7 @@ def test_erase_keeps_the_node(cib: Cib) -> None:
     status.set_node_state(cib, "a", in_ccm=False)
     status.record_result(cib, result())
     status.set_attribute(cib, "a", "x", "1")
-    assert status.erase_node(cib, "a") and not status.erase_node(cib, "a")
+    assert status.erase_node_history_and_attributes(cib, "a") and not status.erase_node_history_and_attributes(cib, "a")
     assert len(cib.status[0]) == 0 and cib.status[0].get("in_ccm") == "false"
 
 
@@ -469,7 +469,7 @@ def test_crm_mon_and_crm_simulate_understand_it(cib: Cib, tmp_path: Path) -> Non
     digest = "4811cef7f7f94e3a35a70be7916cb2fd"
     failed = result("monitor", 10_000, rc=7, reason="it went away", digest=digest, call_id=9)
     status.record_result(cib, failed)
-    status.count_failure(cib, failed)
+    status.increment_fail_count(cib, failed)
     shown = show(cib, tmp_path)
     assert "ip\t(ocf:heartbeat:Dummy):\t FAILED a" in shown and "'not running' (it went away)" in shown
     assert "fail-count=1" in shown
@@ -513,5 +513,5 @@ def test_a_failure_reported_by_hand_counts():
         reason="by hand",
     )
     status.set_node_state(cib, "n1", "1", in_ccm=True, crmd="online", join="member", expected="member", origin="test")
-    assert status.count_failure(cib, result)
+    assert status.increment_fail_count(cib, result)
     assert status.get_attribute(cib, "n1", "fail-count-r#asyncmon_0") == "1"

@@ -64,7 +64,7 @@ def steps(draw: st.DrawFn) -> Step:
                 started_at=draw(st.integers(1, 3)),
                 digest="d",
             )
-            return lambda cib: status.record_result(cib, result) and (status.count_failure(cib, result) or True)
+            return lambda cib: status.record_result(cib, result) and (status.increment_fail_count(cib, result) or True)
         case "cancel":
             cancel = ActionCancel(
                 key=key, node=node, executor="a", resource=resource, operation=operation, interval_ms=interval_ms
@@ -90,7 +90,7 @@ def steps(draw: st.DrawFn) -> Step:
         case "void":
             return lambda cib: status.drop_pending_records(cib, node, {key})
         case _:
-            return lambda cib: status.erase_node(cib, node)
+            return lambda cib: status.erase_node_history_and_attributes(cib, node)
 
 
 @at_least(100)

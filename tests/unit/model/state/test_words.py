@@ -38,7 +38,7 @@ def fails(text: bytes, interval_ms: int = 0, at: int = 1001) -> str | None:
         execution_ms=21,
         digest="f2317cad3d54cec5d7d7aa7d0bf35cf8",
     )
-    status.count_failure(cib, failed)
+    status.increment_fail_count(cib, failed)
     return status.get_attribute(cib, "a", f"fail-count-ip#{operation}_{interval_ms}")
 
 

@@ -11,7 +11,7 @@ import quorate
 
 SOURCE = Path(quorate.__path__[0])
 ROOMS = ("core", "model", "host", "peer_requests", "tools/setup", "tools/doctor")
-SAID = re.compile(r"\b(Said|Sentence)\b")  # in the type of a field or a parameter
+SAID = re.compile(r"\b(LocalizedText|Sentence)\b")  # in the type of a field or a parameter
 WORDS = re.compile(r"[A-Za-z']{2,}[ ,:;]+[a-z']{2,}")
 
 

@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 
 import quorate
-from quorate.core.doctor import CODES, explanation_of
+from quorate.core.doctor import FINDING_CODES, explanation_of
 from quorate.model import words
-from quorate.model.options import CLUSTER_BY_NAME
+from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
 from quorate.model.options.option import OptionError
 from quorate.model.sentences import map_texts, say
-from quorate.model.words import LANGUAGES, can_localize, fields_of, in_words, problem_and_remedy, table
+from quorate.model.words import LANGUAGES, can_localize, in_words, problem_and_remedy, table, template_fields
 from quorate.model.words.reports import format_report
 
 SOURCE = Path(quorate.__path__[0])
@@ -125,7 +125,7 @@ def test_every_code_has_words_and_every_sentence_is_said(part: str, language: st
 def test_a_sentence_gets_the_fields_that_it_names(part: str, language: str) -> None:
     known, checked = table(language, part), 0
     for name, given in said_in(part):
-        wanted = fields_of(known[name])
+        wanted = template_fields(known[name])
         assert wanted <= given, name
         checked += 1
     assert (3 if part in FROM_TABLES else 2) * checked > len(known)
@@ -135,7 +135,7 @@ def test_what_the_manager_tells_stands_in_its_text() -> None:
     """Whom access lists restrict is not told a sentence whose text names what he may not see: no field may say more than the text."""
     known = table("english", "manager")
     for name, given in said_in("manager"):
-        assert given == fields_of(known[name]), name
+        assert given == template_fields(known[name]), name
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
@@ -147,11 +147,11 @@ def test_each_language_has_the_same_tables_andfields_of(language: str) -> None:
         known, there = table("english", part), table(language, part)
         assert set(known) == set(there)
         for name, template in there.items():
-            assert fields_of(template) <= fields_of(known[name]), f"{part}.{name}"
+            assert template_fields(template) <= template_fields(known[name]), f"{part}.{name}"
 
 
 def test_every_finding_of_the_doctor_has_a_meaning() -> None:
-    assert set(CODES) == set(table("english", "findings")) and "more than 180 days ago" in in_words(
+    assert set(FINDING_CODES) == set(table("english", "findings")) and "more than 180 days ago" in in_words(
         explanation_of("fencing-test-old")
     )
 
@@ -223,7 +223,7 @@ def test_texts_within_a_sentence_can_be_changed() -> None:
 
 def test_why_a_text_is_no_value_of_an_option_is_told_in_every_language() -> None:
     with pytest.raises(OptionError) as refused:
-        CLUSTER_BY_NAME["stonith-enabled"].parse("perhaps")
+        CLUSTER_OPTIONS_BY_NAME["stonith-enabled"].parse("perhaps")
     assert str(refused.value) == "stonith-enabled='perhaps': must be true or false"
     assert in_words(refused.value.said, "chinese") == "stonith-enabled='perhaps'：必须是 true 或 false"
 

@@ -55,7 +55,7 @@ def test_a_campaign_over_named_defences_has_these_and_tells_how_to_replay(
     assert main(["--jobs", "1", "--seeds", "4", *chosen]) == 1
     plans, Recorded.plans = Recorded.plans, []
     assert [plan.recipe for plan in plans] == ["disk-lapse", "lock", "disk-lapse", "lock"]
-    assert {plan.size for plan in plans} == {2}
+    assert {plan.node_count for plan in plans} == {2}
     said = capsys.readouterr().out
     (line,) = {line for line in said.splitlines() if line.startswith("replay: ") and line.endswith("--replay 3")}
     assert main(["--jobs", "1", *line.removeprefix("replay: quorate simulate ").split()]) == 1

@@ -99,8 +99,8 @@ def test_a_closed_store_refuses_everything_also_its_version(tmp_path: Path) -> N
 def test_a_store_that_waits_answers_reads_and_leases_and_refuses_changes_at_once(store: Alone, client: Client) -> None:
     lease = client.ask("/v3/lease/grant", {"TTL": 20})[1]["ID"]
     client.ask("/v3/kv/txn", race("pg1", lease))
-    store.node.mode, store.node._is_peer_gone = type(store.node.mode).WAITING, False
-    store.node._lost_since = 0
+    store.node.mode, store.node._is_peer_withdrawn_or_off = type(store.node.mode).WAITING, False
+    store.node._peer_lost_at = 0
     assert client.ask("/v3/lease/keepalive", {"ID": lease})[1]["result"]["TTL"] == "20"
     assert client.read("/service/", "/service0", serializable=True) == {LEADER: "pg1"}
     assert client.ask("/v3/lease/grant", {"TTL": 20})[0] == 200
@@ -161,7 +161,7 @@ def test_a_page_in_a_browser_of_this_machine_is_refused(client: Client) -> None:
 
 
 def test_a_client_that_never_reads_loses_its_connection(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(application, "UNREAD_SECONDS", 0.3)
+    monkeypatch.setattr(application, "UNREAD_TIMEOUT_SECONDS", 0.3)
     with socket.socket() as silent:
         silent.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         silent.connect(("127.0.0.1", client.port))
@@ -182,6 +182,6 @@ def _is_cut(connection: socket.socket) -> bool:
 def test_watches_end_when_the_store_of_this_node_may_not_tell_its_values(store: Alone, client: Client) -> None:
     with client.watch("/k") as told:
         assert next(told)["created"]
-        store.node.has_stepped_aside, store.node.reason = True, "disk"
+        store.node.has_withdrawn, store.node.unavailable_reason = True, "disk"
         assert next(told)["canceled"]
     assert client.ask("/version", method="GET")[0] == 503

@@ -10,7 +10,7 @@ import pytest
 from quorate.core.store.table import KeyTable
 from quorate.host.sockets.connections import socket_owner
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import Delete, Image, Put, Transaction, TransactionEntry
+from quorate.model.store.entries import Delete, Put, StoreSnapshot, Transaction, TransactionEntry
 from quorate.model.store.requests import is_within_prefix, prefix_end
 from quorate.store import watches
 
@@ -36,18 +36,20 @@ def test_the_kernel_knows_the_user_until_the_socket_is_closed(address: str) -> N
 
 def test_a_range_that_reaches_beyond_its_prefix_is_not_under_it() -> None:
     assert prefix_end(b"/service/") == b"/service0" and prefix_end(b"\xff") == b"\0"
-    assert is_within_prefix(rq.Read(b"/service/a", b"/service0"), b"/service/")
+    assert is_within_prefix(rq.ReadRequest(b"/service/a", b"/service0"), b"/service/")
     for key, end in ((b"/service/a", b"/service1"), (b"/service/a", b"\0"), (b"/servic", b""), (b"/", b"/service0")):
-        assert not is_within_prefix(rq.Read(key, end), b"/service/")
+        assert not is_within_prefix(rq.ReadRequest(key, end), b"/service/")
     inner = Transaction(otherwise=(Transaction(then=(Delete(b"/other"),)),))
-    assert not is_within_prefix(rq.Do(inner), b"/service/") and is_within_prefix(rq.Renew(5), b"/service/")
+    assert not is_within_prefix(rq.TransactionRequest(inner), b"/service/") and is_within_prefix(
+        rq.RenewLeaseRequest(5), b"/service/"
+    )
 
 
 def test_a_watch_is_ended_where_changes_are_forgotten_and_never_skips_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watches, "EVENTS_MAX", 4)
-    table, told = KeyTable(Image()), list[object]()
+    monkeypatch.setattr(watches, "HISTORY_EVENTS_MAX", 4)
+    table, told = KeyTable(StoreSnapshot()), list[object]()
     changes = watches.ChangeFeed(table)
-    changes.watch("all", rq.Watch(b"/", b"0"), told.append)
+    changes.watch("all", rq.WatchRequest(b"/", b"0"), told.append)
     for number in range(6):
         _, events = table.apply(TransactionEntry(Transaction(then=(Put(b"/a", b"%d" % number), Put(b"/b", b"")))))
         changes.record(tuple(events))
@@ -55,10 +57,10 @@ def test_a_watch_is_ended_where_changes_are_forgotten_and_never_skips_one(monkey
     revisions = [event.revision for each in told if isinstance(each, rq.WatchEvents) for event in each.events]
     assert revisions == sorted(2 * [*range(2, 8)])
     late = list[object]()
-    changes.watch("late", rq.Watch(b"/a", since=3), late.append)
-    assert late == [rq.Watching(), rq.WatchEnded(6)]
+    changes.watch("late", rq.WatchRequest(b"/a", start_revision=3), late.append)
+    assert late == [rq.WatchStarted(), rq.WatchEnded(6)]
     late.clear()
-    changes.watch("in time", rq.Watch(b"/a", since=7), late.append)
+    changes.watch("in time", rq.WatchRequest(b"/a", start_revision=7), late.append)
     changes.deliver()
     assert [event.row.value for event in late[1].events if event.row] == [b"5"]  # type: ignore[attr-defined]
     changes.cancel_all(table)

@@ -11,11 +11,11 @@ from lxml import etree
 
 from quorate.model.cib import Cib, Operation, apply
 from quorate.model.messages import protocol
-from quorate.model.messages.peer_requests import Fitness
+from quorate.model.messages.peer_requests import CheckSettingsResult
 from quorate.model.messages.settings import NodeSettings, SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.settings import Settings
-from quorate.model.settings.agreed import Agreed
-from quorate.tools.changes.cluster import FitnessReports, SettingsClient
+from quorate.model.settings.agreed import AgreedSettings
+from quorate.tools.changes.cluster import SettingsCheckReports, SettingsClient
 from tests.unit.tools.fake_manager import FakeManager
 
 from .desk import CIB, SETTINGS, WEB, Desk, document
@@ -34,7 +34,7 @@ class Manager(FakeManager):
         super().__init__(directory)
         self.cib = Cib.parse(CIB.encode())
         self.agreed = msgspec.structs.replace(
-            Agreed.from_settings(Settings.parse('node = "node1"\n' + SETTINGS, "")), epoch=1, identity="x"
+            AgreedSettings.from_settings(Settings.parse('node = "node1"\n' + SETTINGS, "")), epoch=1, cluster_id="x"
         )
         self.presence = "online"
         self.is_quorate = True
@@ -45,13 +45,13 @@ class Manager(FakeManager):
     def changes(self) -> list[str]:
         return [type(each).__name__ for each in self.asked if isinstance(each, SettingsChange | protocol.CibChange)]
 
-    def query_fitness(self, agreed: Agreed) -> FitnessReports:
+    def query_fitness(self, agreed: AgreedSettings) -> SettingsCheckReports:
         now = time.time() * 1000
-        return FitnessReports(
-            by_node={"node2": Fitness(objections=self.objections, wall_ms=int(now))},
+        return SettingsCheckReports(
+            by_node={"node2": CheckSettingsResult(objections=self.objections, wall_ms=int(now))},
             problems={},
-            start_ms=now,
-            end_ms=now,
+            query_start_ms=now,
+            query_end_ms=now,
         )
 
     def modify(self, section: str, xml: str) -> None:
@@ -73,9 +73,9 @@ class Manager(FakeManager):
 
     def _status(self, request: protocol.StatusQuery) -> protocol.StatusReply:
         reply = super()._status(request)
-        other = msgspec.structs.replace(reply.nodes[1], presence=self.presence, manager=self.presence == "online")
+        other = msgspec.structs.replace(reply.nodes[1], presence=self.presence, has_manager=self.presence == "online")
         return msgspec.structs.replace(
-            reply, nodes=(reply.nodes[0], other), quorate=self.is_quorate, votes=1 + other.manager
+            reply, nodes=(reply.nodes[0], other), quorate=self.is_quorate, votes=1 + other.has_manager
         )
 
 
@@ -87,7 +87,7 @@ def manager(desk: Desk, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytes
     desk.config.parent.mkdir()
     desk.config.write_text('node = "node1"\n' + SETTINGS)
     with Manager(run) as made:
-        monkeypatch.setattr(SettingsClient, "query_fitness", lambda _, agreed: made.query_fitness(agreed))
+        monkeypatch.setattr(SettingsClient, "check_settings_on_nodes", lambda _, agreed: made.query_fitness(agreed))
         yield made
 
 
@@ -97,7 +97,11 @@ def test_a_node_and_resources_come_with_one_document(desk: Desk, manager: Manage
     assert "node node3 is added (id 3): 127.0.0.3 on net0" in found["settings"] and manager.changes == []
     assert not any("ence" in action for action in found["outage"]["actions"])
     desk.applied(text)
-    assert manager.changes == ["SettingsChange", "CibChange"] and manager.agreed.names == ("node1", "node2", "node3")
+    assert manager.changes == ["SettingsChange", "CibChange"] and manager.agreed.node_names == (
+        "node1",
+        "node2",
+        "node3",
+    )
 
 
 def test_a_mistake_in_one_part_leaves_the_other_one_alone(desk: Desk, manager: Manager) -> None:

@@ -8,10 +8,10 @@ import pytest
 
 from quorate.cli.init import format_initial_config
 from quorate.model.messages import peer_requests
-from quorate.model.messages.peer_requests import Follow
+from quorate.model.messages.peer_requests import RewriteSettingsFileRequest
 from quorate.model.sentences import Sentence
 from quorate.model.settings import Settings
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.tools.changes import cluster
 from quorate.tools.failure import CommandFailed, Exit
 
@@ -28,7 +28,7 @@ SETTINGS = Settings.parse(
     ),
     "quorate.toml",
 )
-WORK = Follow(agreed=Agreed.from_settings(SETTINGS))
+WORK = RewriteSettingsFileRequest(agreed=AgreedSettings.from_settings(SETTINGS))
 HERE = peer_requests.NodeAnswer(data=b"x")
 
 
@@ -46,12 +46,12 @@ def asked(
 
     monkeypatch.setattr(cluster, "ask_peers", ask_peers)
     monkeypatch.setattr(cluster, "_POLL_SECONDS", 0)
-    outcome = cluster.ask_all({}, WORK, ("n1", "n2"))
+    outcome = cluster.ask_nodes_with_retries({}, WORK, ("n1", "n2"))
     assert not answers
     return outcome
 
 
-@pytest.mark.parametrize("why", [peer_requests.NOT_UP, peer_requests.WENT_AWAY])
+@pytest.mark.parametrize("why", [peer_requests.NODE_OFFLINE_PROBLEM, peer_requests.NODE_LEFT_PROBLEM])
 def test_a_node_whose_courier_is_away_is_asked_again(monkeypatch: pytest.MonkeyPatch, why: Sentence) -> None:
     away = peer_requests.PeerAnswers(answers={"n1": HERE, "n2": peer_requests.refusal_answer(why)})
     both = peer_requests.PeerAnswers(answers={"n1": HERE, "n2": HERE})

@@ -13,13 +13,13 @@ from quorate.cli import leave as leave_command
 from quorate.cli import main as command
 from quorate.cli.init import format_initial_config
 from quorate.model.messages import peer_requests, protocol
-from quorate.model.messages.peer_requests import Fitness, SeeOut
+from quorate.model.messages.peer_requests import CheckSettingsResult, RemoveNodeRequest
 from quorate.model.messages.settings import NodeSettings, SettingsReply
 from quorate.model.settings import Settings
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.tools.changes import cluster as tables
 from quorate.tools.changes import leave, proposal
-from quorate.tools.changes.cluster import FitnessReports
+from quorate.tools.changes.cluster import SettingsCheckReports
 from quorate.tools.failure import CommandFailed, Exit
 
 CIB = b"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.8" epoch="1" num_updates="0" admin_epoch="0"><configuration>
@@ -47,9 +47,9 @@ class Standing:
         self.path = home / "quorate.toml"
         self.path.write_text(text)
         self.settings = Settings.parse(text, str(self.path))
-        self.agreed = msgspec.structs.replace(Agreed.from_settings(self.settings), epoch=4, identity="x")
+        self.agreed = msgspec.structs.replace(AgreedSettings.from_settings(self.settings), epoch=4, cluster_id="x")
         self.up = ["n1", "n2"]
-        self.says: dict[str, Fitness] = {}
+        self.says: dict[str, CheckSettingsResult] = {}
         self.silent: dict[str, str] = {}
         self.refusal = ""
         self.alive: list[str] = []
@@ -65,7 +65,7 @@ class Standing:
                 id=node.id,
                 name=node.name,
                 in_view=node.name in self.up,
-                manager=node.name in self.up,
+                has_manager=node.name in self.up,
                 synced=True,
                 boot_id="",
                 feature_set="",
@@ -75,13 +75,15 @@ class Standing:
         )
         return protocol.StatusReply(serial=0, cib=CIB, nodes=nodes)
 
-    def query_fitness(self, agreed: Agreed) -> FitnessReports:
+    def query_fitness(self, agreed: AgreedSettings) -> SettingsCheckReports:
         now = time.time() * 1000
-        own = Fitness(keys=("k",), file=self.agreed.without_bookkeeping, wall_ms=int(now))
+        own = CheckSettingsResult(
+            key_fingerprints=("k",), file_settings=self.agreed.without_change_state, wall_ms=int(now)
+        )
         found = {name: self.says.get(name, own) for name in self.up if name not in self.silent}
-        return FitnessReports(by_node=found, problems=self.silent, start_ms=now - 5, end_ms=now + 5)
+        return SettingsCheckReports(by_node=found, problems=self.silent, query_start_ms=now - 5, query_end_ms=now + 5)
 
-    def change(self, agreed: Agreed, force: bool) -> SettingsReply:
+    def change(self, agreed: AgreedSettings, force: bool) -> SettingsReply:
         if self.refusal:
             raise CommandFailed(Exit.QUORUM, self.refusal)
         self.did.append("change")
@@ -145,11 +147,15 @@ def test_nothing_happens_without_a_yes(cluster):
 
 def test_one_objection_ends_it_for_all(cluster):
     strange = "link net0: 10.0.0.9 is not an address of this machine"
-    cluster.says["n2"] = Fitness(objections=(strange,), keys=("k",), wall_ms=int(time.time() * 1000))
+    cluster.says["n2"] = CheckSettingsResult(
+        objections=(strange,), key_fingerprints=("k",), wall_ms=int(time.time() * 1000)
+    )
     told = refused("link change net0 n2=10.0.0.9 --yes")
     assert told == f"error: n2: {strange}\nerror: nothing was changed\n"
-    cluster.says["n2"] = Fitness(
-        keys=("other",), file=cluster.agreed.without_bookkeeping, wall_ms=int(time.time() * 1000) - 5 * 31_556_952_000
+    cluster.says["n2"] = CheckSettingsResult(
+        key_fingerprints=("other",),
+        file_settings=cluster.agreed.without_change_state,
+        wall_ms=int(time.time() * 1000) - 5 * 31_556_952_000,
     )
     told = refused("set token_ms=2000 --yes")
     assert "n2: its clock is 5 years off" in told and "n2: its key differs from that of n1" in told
@@ -159,11 +165,11 @@ def test_one_objection_ends_it_for_all(cluster):
 
 
 def test_an_arbiter_that_a_node_cannot_ask_is_not_counted_on(cluster):
-    silent = Fitness(
-        arbiters={"office": "nobody answers"},
+    silent = CheckSettingsResult(
+        arbiter_problems={"office": "nobody answers"},
         warnings=("arbiter office: nobody answers",),
-        keys=("k",),
-        file=cluster.agreed.without_bookkeeping,
+        key_fingerprints=("k",),
+        file_settings=cluster.agreed.without_change_state,
         wall_ms=int(time.time() * 1000),
     )
     cluster.says = {"n1": silent, "n2": silent}
@@ -176,27 +182,33 @@ def test_an_arbiter_that_a_node_cannot_ask_is_not_counted_on(cluster):
 
 
 def test_a_file_that_was_edited_by_hand_comes_first(cluster):
-    other = msgspec.structs.replace(cluster.agreed.without_bookkeeping, token_ms=500)
-    cluster.says["n2"] = Fitness(keys=("k",), file=other, wall_ms=int(time.time() * 1000))
+    other = msgspec.structs.replace(cluster.agreed.without_change_state, token_ms=500)
+    cluster.says["n2"] = CheckSettingsResult(
+        key_fingerprints=("k",), file_settings=other, wall_ms=int(time.time() * 1000)
+    )
     told = refused("node remove n2 --stop --yes")
     assert "edited by hand (token_ms is 500 instead of 1000); first `quorate settings adopt n2`" in told
     found = quorate("settings diff")
     assert found.return_value == 1 and found.stdout.startswith("n2: token_ms is 500 instead of 1000\n")
     assert quorate("settings discard --yes").return_value == 0 and cluster.did == ["write"]
     assert quorate("settings adopt n2 --yes").return_value == 0
-    assert cluster.agreed.token_ms == 500 and cluster.agreed.identity == "x"
+    assert cluster.agreed.token_ms == 500 and cluster.agreed.cluster_id == "x"
 
 
 def test_a_file_that_is_about_to_be_written_is_not_edited(cluster):
-    other = msgspec.structs.replace(cluster.agreed.without_bookkeeping, token_ms=500)
-    cluster.says["n2"] = Fitness(keys=("k",), file=other, is_behind=True, wall_ms=int(time.time() * 1000))
+    other = msgspec.structs.replace(cluster.agreed.without_change_state, token_ms=500)
+    cluster.says["n2"] = CheckSettingsResult(
+        key_fingerprints=("k",), file_settings=other, is_file_outdated=True, wall_ms=int(time.time() * 1000)
+    )
     assert quorate("settings diff").return_value == 0
     assert quorate("set token_ms=2000 --dry-run").return_value == 0
 
 
 def test_the_engine_changes_where_all_nodes_can(cluster):
     missing = "/etc/corosync/corosync.conf: there is no such file"
-    cluster.says["n2"] = Fitness(objections=(missing,), keys=("k",), wall_ms=int(time.time() * 1000))
+    cluster.says["n2"] = CheckSettingsResult(
+        objections=(missing,), key_fingerprints=("k",), wall_ms=int(time.time() * 1000)
+    )
     assert refused("engine corosync --yes").splitlines() == [f"error: n2: {missing}", "error: nothing was changed"]
     del cluster.says["n2"]
     cluster.up.remove("n2")
@@ -287,13 +299,13 @@ def test_this_node_leaves_for_good(cluster, monkeypatch):
         raise CommandFailed(Exit.DISCONNECT, "it went away with this node")
 
     monkeypatch.setattr(leave_command, "ask_peers", ask_peers)
-    monkeypatch.setattr(leave_command, "has_exited", lambda settings: True)
+    monkeypatch.setattr(leave_command, "has_stack_exited", lambda settings: True)
     assert "leaves for good" in refused("leave --yes")
     assert quorate("leave --forget -n").return_value == 0 and not asked
     done = quorate("leave --forget --yes")
     assert done.return_value == 0 and "node n1 is removed" in done.stdout and "n1 has left" in done.stdout
     assert "warning: fence device (pcmk_host_list) power still names n1" in done.stderr
-    assert asked == [(SeeOut(node="n1"), ("n2",))]
+    assert asked == [(RemoveNodeRequest(node="n1"), ("n2",))]
     assert not cluster.path.exists() and cluster.path.with_name("quorate.toml.left").exists()
 
 

@@ -8,7 +8,7 @@ import pytest
 from quorate.base import locations
 from quorate.model.files import authkey
 from quorate.model.settings import Settings
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import (
     add_arbiter,
     add_link,
@@ -17,7 +17,7 @@ from quorate.model.settings.changes import (
     change_link,
     remove_node,
 )
-from quorate.tools.changes.fitness import check_fitness, is_held_by_node
+from quorate.tools.changes.fitness import check_proposed_settings, is_port_held_by_node
 from quorate.tools.setup import corosync
 from tests.ports import free_port
 
@@ -53,8 +53,8 @@ addresses = {{ n1 = "127.0.0.1", n2 = "127.0.0.2" }}
     return tmp_path
 
 
-def present(home) -> Agreed:
-    return Agreed.from_settings(Settings.parse((home / "quorate.toml").read_text(), ""))
+def present(home) -> AgreedSettings:
+    return AgreedSettings.from_settings(Settings.parse((home / "quorate.toml").read_text(), ""))
 
 
 def test_only_what_is_new_here_is_tried(home):
@@ -62,10 +62,10 @@ def test_only_what_is_new_here_is_tried(home):
     port = agreed.links[0].port
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as engine:  # of this very node
         engine.bind(("127.0.0.2", port))
-        found = check_fitness(home / "quorate.toml", add_node(agreed, "n3", ["127.0.0.3"]))
-        assert (found.objections, found.warnings, found.file) == ((), (), agreed)
-        assert len(found.keys) == 1 and found.wall_ms
-        busy = check_fitness(
+        found = check_proposed_settings(home / "quorate.toml", add_node(agreed, "n3", ["127.0.0.3"]))
+        assert (found.objections, found.warnings, found.file_settings) == ((), (), agreed)
+        assert len(found.key_fingerprints) == 1 and found.wall_ms
+        busy = check_proposed_settings(
             home / "quorate.toml",
             add_link(agreed, "net1", {"n1": "127.0.0.9", "n2": "127.0.0.2"}, {"port": str(port + 1)}),
         )
@@ -73,7 +73,7 @@ def test_only_what_is_new_here_is_tried(home):
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as other:
             other.bind(("127.0.0.2", 0))
             taken = str(other.getsockname()[1])
-            found = check_fitness(home / "quorate.toml", change_link(agreed, "net0", {}, {"port": taken}))
+            found = check_proposed_settings(home / "quorate.toml", change_link(agreed, "net0", {}, {"port": taken}))
             assert f"link net0: port {taken} of 127.0.0.2 is in use by another program" in found.objections[0]
 
 
@@ -87,40 +87,40 @@ def test_a_former_port_is_still_this_nodes(home, family, own, address):
     with socket.socket(getattr(socket, family), socket.SOCK_DGRAM) as engine:
         engine.bind((own, 0))
         port = engine.getsockname()[1]
-        assert not is_held_by_node(settings, address, port)
+        assert not is_port_held_by_node(settings, address, port)
         (home / "run").mkdir()
         (home / "run" / "supervisor.lock").write_text(f"{os.getppid()}\n")
-        assert is_held_by_node(settings, address, port)
-    assert is_held_by_node(settings, address, port)  # closed since it was found taken
+        assert is_port_held_by_node(settings, address, port)
+    assert is_port_held_by_node(settings, address, port)  # closed since it was found taken
 
 
 def test_an_address_that_is_not_here(home):
     moved = change_link(present(home), "net0", {"n2": "192.0.2.7"}, {})
     assert (
         "link net0: 192.0.2.7 is not an address of this machine"
-        in check_fitness(home / "quorate.toml", moved).objections[0]
+        in check_proposed_settings(home / "quorate.toml", moved).objections[0]
     )
     other = change_link(present(home), "net0", {"n1": "192.0.2.7"}, {})
-    assert check_fitness(home / "quorate.toml", other).objections == ()
+    assert check_proposed_settings(home / "quorate.toml", other).objections == ()
 
 
 def test_a_node_that_goes_has_nothing_against_it(home):
-    assert check_fitness(home / "quorate.toml", remove_node(present(home), "n2")).objections == ()
+    assert check_proposed_settings(home / "quorate.toml", remove_node(present(home), "n2")).objections == ()
 
 
 def test_a_new_arbiter_is_asked_by_each_node(home):
     options = {"url": f"http://127.0.0.1:{free_port()}", "token_file": "/nowhere/token", "insecure": "true"}
-    found = check_fitness(home / "quorate.toml", add_arbiter(present(home), "office", "lock", options))
+    found = check_proposed_settings(home / "quorate.toml", add_arbiter(present(home), "office", "lock", options))
     assert found.objections == () and found.warnings[0].startswith("arbiter office: ")
 
 
 def test_no_key_and_no_configuration(home):
     (home / "authkey").unlink()
     agreed = present(home)
-    assert "there is no key file" in check_fitness(home / "quorate.toml", agreed).objections[0]
+    assert "there is no key file" in check_proposed_settings(home / "quorate.toml", agreed).objections[0]
     (home / "quorate.toml").write_text("cluster = 5\n")
-    found = check_fitness(home / "quorate.toml", agreed)
-    assert found.file is None and found.objections[0].startswith("its configuration cannot be used: ")
+    found = check_proposed_settings(home / "quorate.toml", agreed)
+    assert found.file_settings is None and found.objections[0].startswith("its configuration cannot be used: ")
 
 
 def test_another_engine_needs_its_program_file_and_key(home, monkeypatch):
@@ -128,12 +128,15 @@ def test_another_engine_needs_its_program_file_and_key(home, monkeypatch):
     monkeypatch.setattr(locations, "is_corosync_running", lambda: False)
     monkeypatch.setattr(locations, "corosync_program", lambda: "/usr/sbin/corosync")
     config, wanted = home / "quorate.toml", change_engine(present(home), "corosync")
-    assert check_fitness(config, wanted).objections == (
+    assert check_proposed_settings(config, wanted).objections == (
         f"{home}/corosync.conf: there is no such file; `quorate engine corosync --files` writes Corosync's file and key for all nodes",
     )
     assert corosync.write_corosync_files(wanted.apply_to(Settings.parse(config.read_text(), "")), None, False) == 0
-    found = check_fitness(config, wanted)
-    assert (found.objections, len(found.keys)) == ((), 1)
-    assert found.keys != check_fitness(config, present(home)).keys
+    found = check_proposed_settings(config, wanted)
+    assert (found.objections, len(found.key_fingerprints)) == ((), 1)
+    assert found.key_fingerprints != check_proposed_settings(config, present(home)).key_fingerprints
     monkeypatch.setattr(locations, "is_corosync_running", lambda: True)
-    assert "Corosync is already running here, but not for this cluster" in check_fitness(config, wanted).objections[0]
+    assert (
+        "Corosync is already running here, but not for this cluster"
+        in check_proposed_settings(config, wanted).objections[0]
+    )

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.doctor import MachineFacts, Severity, examine
+from quorate.core.doctor import MachineFacts, Severity, examine_cluster
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, SELINUX, Need, Unconfined
 from quorate.model.words import LANGUAGES, in_words
@@ -94,10 +94,12 @@ def test_processes_with_one_reason_are_one_piece_of_advice() -> None:
     ]
     problems = tuple(check_processes(APPARMOR, running, ()))
     (finding,) = [
-        each for each in examine(facts(machine=MachineFacts(problems=problems))).findings if each.code == "unconfined"
+        each
+        for each in examine_cluster(facts(machine=MachineFacts(problems=problems))).findings
+        if each.code == "unconfined"
     ]
     assert finding.severity == Severity.ADVICE
-    assert finding.lines == ("quorate confinement on", "quorate reload", "systemctl restart quorate-arbiter")
+    assert finding.remedy_lines == ("quorate confinement on", "quorate reload", "systemctl restart quorate-arbiter")
     assert all("quorate-console" in in_words(finding.problem, language) for language in LANGUAGES)
 
 

@@ -15,7 +15,7 @@ from quorate.model.words import in_words
 from quorate.tools import firewall
 from tests import build
 
-CARDS = {"10.0.0.1": NetworkInterface(interface="eth0", network="10.0.0.0/24", carrier="eth0")}
+CARDS = {"10.0.0.1": NetworkInterface(interface="eth0", network="10.0.0.0/24", underlying_nic="eth0")}
 UFW = """*filter
 :INPUT DROP [0:0]
 :ufw-before-input - [0:0]
@@ -47,7 +47,7 @@ OWN = """table inet filter {
 
 def found(answers: Mapping[str, str], head: str = "") -> list[MachineProblem]:
     settings = Settings.parse_bytes(build.settings_toml(head).encode(), "quorate.toml")
-    return list(firewall.problems(settings, CARDS, lambda name, *_: answers.get(name, "")))
+    return list(firewall.firewall_problems(settings, CARDS, lambda name, *_: answers.get(name, "")))
 
 
 def listed(rules: str, *commands: str) -> dict[str, str]:

@@ -11,14 +11,14 @@ import pytest
 
 from quorate.core.doctor import MachineProblem, NetworkInterface
 from quorate.host import last_exit
-from quorate.host.manager.storage import Storage
+from quorate.host.manager.storage import StateStorage
 from quorate.model import entries
 from quorate.model.entries import Position
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.tools import invocation
 from quorate.tools.doctor import gathering, machine
-from quorate.tools.doctor.stored import read_configuration
+from quorate.tools.doctor.stored import read_stored_cib
 from quorate.tools.installation import accounts
 from tests import REPO_ROOT
 from tests.unit.core.doctor.clusters import POWER, SETTINGS, WEB, pair_cib
@@ -75,27 +75,27 @@ def change(xml: bytes) -> bytes:
 
 
 def test_a_stored_configuration_is_read_with_its_journal_and_nothing_is_changed(tmp_path: Path) -> None:
-    assert read_configuration(tmp_path / "cib") is None
-    storage = Storage(tmp_path / "cib")
+    assert read_stored_cib(tmp_path / "cib") is None
+    storage = StateStorage(tmp_path / "cib")
     storage.load()
     storage.save_state(3, Position(3, 7), pair_cib(POWER).serialize())
     storage.append([(Position(3, 8), change(f"<resources>{WEB}</resources>".encode()))])
     storage.close()
     files = {path: path.read_bytes() for path in (tmp_path / "cib").iterdir()}
-    found = read_configuration(tmp_path / "cib")
+    found = read_stored_cib(tmp_path / "cib")
     assert found is not None and found.find_id("power") is not None and found.find_id("web") is not None
     assert files == {path: path.read_bytes() for path in (tmp_path / "cib").iterdir()}
 
 
 def test_a_damaged_generation_is_passed_over(tmp_path: Path) -> None:
-    storage = Storage(tmp_path)
+    storage = StateStorage(tmp_path)
     storage.load()
     storage.save_state(3, Position(3, 7), pair_cib(POWER).serialize())
     storage.save_state(3, Position(3, 8), pair_cib(POWER, WEB).serialize())
     storage.close()
     newest = max(tmp_path.glob("cib-*.xml"), key=lambda path: int(path.stem[4:]))
     newest.write_bytes(newest.read_bytes()[:100])
-    found = read_configuration(tmp_path)
+    found = read_stored_cib(tmp_path)
     assert found is not None and found.find_id("web") is None
 
 
@@ -168,7 +168,7 @@ def test_what_may_not_be_read_is_named_and_nothing_follows_from_it(
     def refused(directory: Path) -> None:
         raise PermissionError(13, "Permission denied")
 
-    monkeypatch.setattr(gathering, "read_configuration", refused)
+    monkeypatch.setattr(gathering, "read_stored_cib", refused)
     code, out, _ = quorate("doctor")
     assert code == 3 and "no-fencing" not in out and "not seen  the stored configuration" in out
 
@@ -185,10 +185,10 @@ def test_every_finding_is_in_the_list_and_on_the_page(quorate: Run) -> None:
 def test_a_node_answers_the_doctor_on_another(home: Path) -> None:
     told = gathering.examine_for_peer(home / "quorate.toml")
     assert told.digest == Settings.parse((home / "quorate.toml").read_text(), "f").digest()
-    assert [problem.fatal for problem in told.problems] == [True]  # no key file yet
+    assert [problem.is_fatal for problem in told.problems] == [True]  # no key file yet
     (home / "quorate.toml").write_text("cluster = 7\n")
     changed = gathering.examine_for_peer(home / "quorate.toml")
-    assert changed.digest == "" and changed.problems and all(problem.fatal for problem in changed.problems)
+    assert changed.digest == "" and changed.problems and all(problem.is_fatal for problem in changed.problems)
 
 
 def test_the_card_below_a_vlan_is_found() -> None:
@@ -210,8 +210,8 @@ def test_the_card_below_a_vlan_is_found() -> None:
             interface("veth1", "10.0.5.1", "veth", "veth0"),
         ]
     )
-    assert found["10.0.7.1"] == NetworkInterface(interface="eth0.7", network="10.0.7.0/24", carrier="eth0")
-    assert (found["10.0.9.1"].carrier, found["10.0.5.1"].carrier) == ("", "veth1")
+    assert found["10.0.7.1"] == NetworkInterface(interface="eth0.7", network="10.0.7.0/24", underlying_nic="eth0")
+    assert (found["10.0.9.1"].underlying_nic, found["10.0.5.1"].underlying_nic) == ("", "veth1")
 
 
 def test_what_only_root_may_see_is_no_fault_of_the_node(
@@ -220,7 +220,7 @@ def test_what_only_root_may_see_is_no_fault_of_the_node(
     """Monitoring runs as somebody else: that is unknown, not unsafe."""
     quorate("keygen")
     refused = MachineProblem(
-        fatal=True, place="/etc/quorate/authkey", said=say("keys.unread", error="Permission denied"), is_refused=True
+        is_fatal=True, place="/etc/quorate/authkey", said=say("keys.unread", error="Permission denied"), is_refused=True
     )
     monkeypatch.setattr(gathering, "examine_machine", lambda settings: [refused])
     (home / "good.xml").write_bytes(pair_cib(POWER, WEB).serialize())
@@ -234,9 +234,9 @@ def test_what_only_root_may_see_is_no_fault_of_the_node(
 def test_the_doctor_says_why_the_last_start_has_failed(home: Path, quorate: Run) -> None:
     quorate("keygen")
     (home / "run_dir").mkdir()
-    last_exit.record(home / "run_dir", "link net0: 127.0.0.1 port 5405 is in use by another program")
+    last_exit.record_reason(home / "run_dir", "link net0: 127.0.0.1 port 5405 is in use by another program")
     assert "is in use by another program" in " ".join(quorate("doctor")[1].split())
-    last_exit.clear(home / "run_dir")
+    last_exit.clear_reason(home / "run_dir")
     assert "last-start" not in quorate("doctor", "--json")[1]
 
 

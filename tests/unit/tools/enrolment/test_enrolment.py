@@ -58,7 +58,7 @@ def text(home: Path, cluster: str = "web", nodes: tuple[str, ...] = ("n1", "n2",
 
 
 def test_a_code_is_read_however_it_is_typed() -> None:
-    assert len(enrolment.ALPHABET) ** enrolment.CODE_LENGTH > 2**128
+    assert len(enrolment.CODE_ALPHABET) ** enrolment.CODE_LENGTH > 2**128
     plain = CODE.replace("-", "")
     assert enrolment.parse_code(CODE) == enrolment.parse_code(f" {plain.upper()} ") == plain.encode()
     for typed, said, text in (
@@ -112,9 +112,9 @@ def test_each_node_gets_the_key_once() -> None:
     assert "has fetched its files already" in invitation.admit_node("n2")
 
 
-def offer(home: Path, cluster: str = "web") -> enrolment.Configuration:
+def offer(home: Path, cluster: str = "web") -> enrolment.InvitationSettings:
     known = tuple(authkey.fingerprint(key) for key in KEYS)
-    return enrolment.Configuration(text=text(home, cluster), invited=("n2", "n3"), keys=known)
+    return enrolment.InvitationSettings(text=text(home, cluster), invited_nodes=("n2", "n3"), key_fingerprints=known)
 
 
 def wishes(home: Path, node: str = "", force: bool = False) -> join.JoinOptions:
@@ -123,7 +123,7 @@ def wishes(home: Path, node: str = "", force: bool = False) -> join.JoinOptions:
         "state_dir": str(home / "new/lib"),
         "run_dir": str(home / "new/run"),
     }
-    return join.JoinOptions(target=home / "new/quorate.toml", node=node, path_overrides=places, force=force)
+    return join.JoinOptions(settings_path=home / "new/quorate.toml", node=node, path_overrides=places, force=force)
 
 
 def test_a_machine_is_the_node_whose_address_it_has(tmp_path: Path) -> None:
@@ -184,17 +184,19 @@ def test_corosyncs_key_and_file_come_along(tmp_path: Path, monkeypatch: pytest.M
         settings
     ) == taken.fingerprints
     assert stat.S_IMODE((both[1] / "authkey").stat().st_mode) == 0o400
-    assert corosync_conf.check((both[1] / "corosync.conf").read_text(), settings) == []
+    assert corosync_conf.check_conf((both[1] / "corosync.conf").read_text(), settings) == []
     with pytest.raises(ValueError, match="not a Corosync key"):
         keys.engine_files(settings, "%")
 
 
 def test_a_clock_years_off_is_set_first() -> None:
-    offered = enrolment.Configuration(text="", invited=(), keys=(), wall_ms=1_800_000_000_000)
+    offered = enrolment.InvitationSettings(text="", invited_nodes=(), key_fingerprints=(), wall_ms=1_800_000_000_000)
     join.check_clock(offered, offered.wall_ms + 60_000)
     with pytest.raises(CommandFailed, match="clock is 5 years behind the cluster's; set it"):
         join.check_clock(offered, offered.wall_ms - 5 * 31_556_952_000)
-    join.check_clock(enrolment.Configuration(text="", invited=(), keys=()), 0)  # a version that does not tell
+    join.check_clock(
+        enrolment.InvitationSettings(text="", invited_nodes=(), key_fingerprints=()), 0
+    )  # a version that does not tell
 
 
 class Both:
@@ -212,11 +214,11 @@ class Both:
         settings = Settings.parse(text(self.home), "")
         guests = [
             invite.Invitee(
-                name=name, code=enrolment.parse_code(CODES[name]), addresses=invite.addresses_of(settings, name)
+                name=name, code=enrolment.parse_code(CODES[name]), addresses=invite.node_addresses(settings, name)
             )
             for name in self.invitation.waiting_nodes
         ]
-        listener = invite.Listener(
+        listener = invite.InvitationServer(
             self.invitation, guests, text(self.home), keys.to_transfer_key(KEYS), self.said.append
         )
         serving = asyncio.create_task(
@@ -230,10 +232,10 @@ class Both:
         code = code or CODES[node]
         wish = wishes(self.home, node, force)
 
-        def decide(offered: enrolment.Configuration) -> join.JoinPlan:
+        def decide(offered: enrolment.InvitationSettings) -> join.JoinPlan:
             return join.plan_join(offered, wish, lambda _: True, "box")
 
-        return await join.fetch_files("127.0.0.1", self.port, enrolment.parse_code(code), decide, wish.target)
+        return await join.fetch_files("127.0.0.1", self.port, enrolment.parse_code(code), decide, wish.settings_path)
 
 
 def test_a_node_fetches_its_files_once(tmp_path: Path) -> None:
@@ -253,7 +255,7 @@ def test_a_node_fetches_its_files_once(tmp_path: Path) -> None:
     assert (
         both.invitation.is_over and "n2 (127.0.0.2) has its files" in both.said
     )  # from the address that is configured
-    assert authkey.parse((tmp_path / "new/authkey").read_text(), "") == KEYS
+    assert authkey.parse_key_file((tmp_path / "new/authkey").read_text(), "") == KEYS
     assert 'node = "n3"' in (tmp_path / "new/quorate.toml").read_text()
 
 
@@ -270,7 +272,7 @@ def test_a_code_is_good_for_one_node(tmp_path: Path) -> None:
         await both.run(visits)
         return both
 
-    assert asyncio.run(run()).invitation.format_missing() == ""
+    assert asyncio.run(run()).invitation.format_missing_nodes() == ""
 
 
 def test_a_code_is_good_at_the_address_of_its_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -281,7 +283,7 @@ def test_a_code_is_good_at_the_address_of_its_node(tmp_path: Path, monkeypatch: 
 
         async def visits() -> None:
             with monkeypatch.context() as elsewhere:
-                elsewhere.setattr(join, "is_local", lambda address: False)
+                elsewhere.setattr(join, "is_local_address", lambda address: False)
                 with pytest.raises(CommandFailed, match=r"good for n2 at 127\.0\.0\.2 only"):
                     await both.fetch("n2")
             assert not (tmp_path / "new").exists()
@@ -452,7 +454,7 @@ def test_a_recorded_invitation_stays_closed_when_its_code_is_known_later(tmp_pat
                     port,
                     code,
                     lambda offered: join.plan_join(offered, wish, lambda _: True, "box"),
-                    wish.target,
+                    wish.settings_path,
                 )
                 await over.wait()
 
@@ -551,7 +553,7 @@ def test_files_that_could_not_be_written_are_said_on_both_sides(tmp_path: Path) 
     both = asyncio.run(run())
     assert (
         "n2 (127.0.0.2) was sent its files, but" in both.said[-1]
-        and "n2 did not get" in both.invitation.format_missing()
+        and "n2 did not get" in both.invitation.format_missing_nodes()
     )
     assert not (tmp_path / "new/quorate.toml").exists()
 

@@ -310,7 +310,7 @@ def test_a_service_inside_a_bundle_needs_its_container_and_no_other_node_is_name
 
 
 def test_no_start_is_promised_while_the_cluster_waits() -> None:
-    waits = protocol.WaitReason(code="nodes", text="WAITING FOR n2. Start it", stops_all=True)
+    waits = protocol.WaitReason(code="nodes", text="WAITING FOR n2. Start it", blocks_all_starts=True)
     said = told(scenario(primitive("a")), "a", (waits,))
     assert said.startswith("a: is and stays Stopped\n  does not run: the cluster waits") and said.endswith(
         "! WAITING FOR n2. Start it"
@@ -326,7 +326,7 @@ def test_unmanaged_is_what_blocks() -> None:
 
 def test_the_normal_path_keeps_no_ledger() -> None:
     done = schedule(scenario(primitive("a")), NOW)
-    assert done.working_set is not None and done.working_set.ledger is None
+    assert done.working_set is not None and done.working_set.score_ledger is None
 
 
 def test_answers_as_text_and_values() -> None:

@@ -106,7 +106,7 @@ def test_whatever_does_not_run_has_a_cause(name: str) -> None:
     done = schedule(state.cib.root, NOW, record_causes=True)
     assert done.working_set is not None
     for rsc in done.working_set.resources:
-        for view in (causes.explain(done, part) for part in primitives(rsc)):
+        for view in (causes.explain_placement(done, part) for part in primitives(rsc)):
             assert view.node is not None or causes.main_cause(view) is not None, view.resource
 
 

@@ -13,16 +13,16 @@ from click.testing import CliRunner, Result
 from quorate.cli.history import history
 from quorate.core.quorum import agreement
 from quorate.core.replication.stored import apply_stored_change
-from quorate.host.manager.history import History
+from quorate.host.manager.history import HistoryWriter
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.entries import Position
 from quorate.model.messages import peer_requests
 from quorate.model.settings import ConfiguredNode as Member
 from quorate.model.settings import Quorum
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.state import history as lineages
-from quorate.model.state.history import FORKS_DIRECTORY, LossNote, encode_note
+from quorate.model.state.history import FORKS_DIRECTORY, LostChangesNote, encode_note
 from quorate.tools import pacemaker_commands
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import restore
@@ -41,7 +41,7 @@ class Node:
     def __init__(self, state: Path) -> None:
         state.mkdir()
         self.state = state
-        self.book = History(state / "history")
+        self.book = HistoryWriter(state / "history")
         self.cib = Cib.empty()
         self.at, self.index = NOON, 0
         self.behind: lineages.Lineages = ()
@@ -79,7 +79,9 @@ class Node:
         forks = self.state / "cib" / FORKS_DIRECTORY
         forks.mkdir(parents=True)
         (forks / f"{name}.xml").write_bytes(cib.serialize(pretty=True))
-        (forks / f"{name}.lost").write_bytes(encode_note(LossNote(at=self.at, base=Position(1_000_000, base))))
+        (forks / f"{name}.lost").write_bytes(
+            encode_note(LostChangesNote(replaced_at=self.at, common_position=Position(1_000_000, base)))
+        )
 
 
 def changed(xml: str, section: str = "resources") -> entries.Change:
@@ -153,8 +155,10 @@ def test_secrets_are_masked(node: Node) -> None:
 def test_a_report_has_the_changes_of_its_time(node: Node) -> None:
     for name in ("a", "b", "c"):
         node.change(dummy(name, community="hush"))
-    asked = peer_requests.Collect(since=NOON + 7200, until=NOON + 8000, parts=("changes",))
-    text = collection.collect(os.environ["QUORATE_CONFIG"], asked, pacemaker_commands.execute)["changes.txt"].decode()
+    asked = peer_requests.CollectFilesRequest(since=NOON + 7200, until=NOON + 8000, name_prefixes=("changes",))
+    text = collection.collect_node_report(os.environ["QUORATE_CONFIG"], asked, pacemaker_commands.execute)[
+        "changes.txt"
+    ].decode()
     assert "+ primitive b" in text and "primitive a" not in text and "primitive c" not in text and "hush" not in text
 
 
@@ -182,7 +186,7 @@ def test_what_happened_while_the_node_was_away_is_one_entry(node: Node) -> None:
     node.change(dummy("a"))
     assert apply_stored_change(node.cib, changed(dummy("b"))) == ""
     node.behind = lineages.with_change(node.behind, Position(1_000_000, 2), "x")
-    node.book = History(node.state / "history")
+    node.book = HistoryWriter(node.state / "history")
     node.save()
     node.save()
     *_, last = ConfigurationHistory(node.state / "history").latest_changes(5)
@@ -209,7 +213,7 @@ def test_damage_costs_the_differences_up_to_the_next_whole_configuration(node: N
     before = path.read_bytes()
     marks = [at for at in range(len(before)) if before.startswith(b"\xffQH1", at)]
     path.write_bytes(before[: marks[2] + 30] + b"??" + before[marks[2] + 32 :])
-    node.book = History(node.state / "history")
+    node.book = HistoryWriter(node.state / "history")
     node.change(dummy("d"))
     node.index += 1
     node.behind = lineages.with_change(node.behind, Position(1_000_000, node.index), "r")
@@ -240,9 +244,9 @@ def test_restoring_leaves_nodes_votes_and_status_as_they_are(node: Node) -> None
     present.invalidate_caches()
     staged = restore.stage_change(present, restore.with_past_configuration(present, past), NOON)
     assert staged is not None
-    assert [each.get("uname") for each in staged.result.configuration.iterfind("nodes/node")] == ["n1", "n3"]
-    assert staged.result.find_id("s-old") is not None and staged.result.find_id("s-new") is None
-    assert len(staged.result.status) == 1
+    assert [each.get("uname") for each in staged.new_cib.configuration.iterfind("nodes/node")] == ["n1", "n3"]
+    assert staged.new_cib.find_id("s-old") is not None and staged.new_cib.find_id("s-new") is None
+    assert len(staged.new_cib.status) == 1
 
 
 def test_one_section_comes_back_alone_and_what_the_cluster_would_refuse_is_told(node: Node) -> None:
@@ -256,12 +260,12 @@ def test_one_section_comes_back_alone_and_what_the_cluster_would_refuse_is_told(
     with pytest.raises(CommandFailed, match="would refuse this: .*give other sections with it, or fewer"):
         restore.stage_change(node.cib, restore.with_past_configuration(node.cib, past, ["resources"]), NOON)
     staged = restore.stage_change(node.cib, restore.with_past_configuration(node.cib, past, ["constraints"]), NOON)
-    assert staged is not None and staged.result.find_id("l") is None and staged.result.find_id("b") is not None
+    assert staged is not None and staged.new_cib.find_id("l") is None and staged.new_cib.find_id("b") is not None
     assert restore.stage_change(node.cib, restore.with_past_configuration(node.cib, node.cib), NOON) is None
 
 
 def test_the_clusters_settings_are_told_in_words_and_never_restored(node: Node) -> None:
-    first = Agreed(
+    first = AgreedSettings(
         cluster="web",
         nodes=(Member(name="n1", id=1),),
         links=(),
@@ -269,15 +273,15 @@ def test_the_clusters_settings_are_told_in_words_and_never_restored(node: Node) 
         token_ms=1000,
         quorum=Quorum(),
         epoch=1,
-        identity="mine",
+        cluster_id="mine",
     )
-    second = msgspec.structs.replace(first, token_ms=2000, epoch=2, former=first)
+    second = msgspec.structs.replace(first, token_ms=2000, epoch=2, previous_settings=first)
     past = node.cib.copy()
     docs = []
     for agreed in (first, second):
         assert (
             apply_stored_change(
-                past, agreement.settings_change(agreed, request="", node="n1", at=NOON, client="quorate-core")
+                past, agreement.settings_change_entry(agreed, request="", node="n1", at=NOON, client="quorate-core")
             )
             == ""
         )
@@ -295,7 +299,7 @@ def test_a_forks_changes_come_back_beside_what_came_since(node: Node) -> None:
         assert apply_stored_change(cib, changed(dummy(name))) == ""
     staged = restore.stage_change(present, restore.merge_fork(present, base, fork), NOON)
     assert staged is not None and staged.diff_lines == ["+ primitive mine ocf:quorate:Dummy"]
-    assert {each.get("id") for each in staged.result.configuration.iter("primitive")} == {"common", "mine", "theirs"}
+    assert {each.get("id") for each in staged.new_cib.configuration.iter("primitive")} == {"common", "mine", "theirs"}
 
 
 def test_a_loss_is_told_until_somebody_has_looked(node: Node) -> None:

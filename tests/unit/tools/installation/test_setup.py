@@ -19,7 +19,7 @@ PREFIX = Path("/opt/quorate")
 @pytest.fixture
 def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """With an installation in /opt/quorate."""
-    monkeypatch.setattr(command, "prefix", lambda: PREFIX)
+    monkeypatch.setattr(command, "installation_prefix", lambda: PREFIX)
     files = {
         "bin/quorate": 0o755,
         "bin/crm_mon": 0o755,
@@ -172,7 +172,9 @@ def test_the_package_has_no_file_that_pacemakers_may_have(machine: Path) -> None
     remote = machine / "opt/quorate/share/quorate/ocf/resource.d/pacemaker/remote"
     remote.parent.mkdir(parents=True)
     remote.touch(0o755)
-    contested = {str(link.path) for link in layout.links(PREFIX, machine) if link.is_contested}
+    contested = {
+        str(link.path) for link in layout.required_symlinks(PREFIX, machine) if link.may_belong_to_other_package
+    }
     assert {"/usr/sbin/crm_mon", "/usr/lib/ocf/resource.d/pacemaker/remote"} <= contested
     assert not contested & {"/usr/sbin/quorate", "/usr/sbin/fence_serial"}
 

@@ -7,11 +7,11 @@ from collections.abc import Mapping
 import pytest
 
 from quorate.model.migration import MigrationError
-from quorate.model.migration.corosync import ImportedSettings, convert
-from quorate.model.migration.members import KnownMembers
+from quorate.model.migration.corosync import ImportedSettings, convert_corosync_conf
+from quorate.model.migration.members import NodeLookup
 from quorate.model.sentences import Sentence
 from quorate.model.settings import UdpLink
-from quorate.model.settings.corosync import parse
+from quorate.model.settings.corosync import parse_conf
 from quorate.model.words import SaidError, in_words
 
 PLAIN = """
@@ -53,8 +53,10 @@ HOSTS = {"n1": "10.0.0.1", "n2.example.net": "10.0.0.2", "n2": "10.0.0.2", "n3":
 
 
 def take(text: str, names: Mapping[str, str] | None = None, node: str = "n1") -> ImportedSettings:
-    known = KnownMembers(names=names or {}, resolve=lambda host: HOSTS.get(host, ""), source="corosync.conf")
-    return convert(parse(text, "corosync.conf"), known, node=node, cluster="", target="quorate.toml")
+    known = NodeLookup(names=names or {}, resolve_host=lambda host: HOSTS.get(host, ""), source="corosync.conf")
+    return convert_corosync_conf(
+        parse_conf(text, "corosync.conf"), known, node=node, cluster="", target_file="quorate.toml"
+    )
 
 
 def three(quorum: str) -> str:

@@ -8,7 +8,7 @@ import pytest
 
 from quorate.model.cib import Cib
 from quorate.model.migration.configuration import build_first_cib, configuration_differences
-from quorate.model.migration.members import Member
+from quorate.model.migration.members import ImportedNode
 from quorate.model.migration.old_defaults import old_default_sets, old_defaults
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
@@ -24,7 +24,7 @@ MEANT = {
     "rsc_defaults": {"resource-stickiness": "100", "is-managed": "false", "migration-threshold": "1"},
     "op_defaults": {"timeout": "90s"},
 }
-MEMBERS = (Member(name="n1", id=1, former_id="1", votes=1, addresses={}),)
+MEMBERS = (ImportedNode(name="n1", id=1, former_id="1", votes=1, addresses={}),)
 
 
 def document(schema: str = "pacemaker-2.0", defaults: str = "", **options: str) -> Cib:

@@ -12,12 +12,12 @@ from click.testing import CliRunner, Result
 
 from quorate.cli.import_ import import_
 from quorate.model.cib import Cib, options_at, parse_fragment
-from quorate.model.cib.holdings import holders
+from quorate.model.cib.holdings import holder_boot_ids
 from quorate.model.files import authkey
 from quorate.model.migration.configuration import active_nodes_by_resource, build_first_cib, configuration_differences
-from quorate.model.migration.members import Member
+from quorate.model.migration.members import ImportedNode
 from quorate.model.settings import Settings
-from quorate.tools.doctor.stored import read_configuration
+from quorate.tools.doctor.stored import read_stored_cib
 from quorate.tools.failure import CommandFailed
 from quorate.tools.migration import old_cluster, steps
 from tests.unit.core.doctor.departure_helpers import running
@@ -46,13 +46,13 @@ quorum {
     two_node: 1
 }
 """
-MEMBERS = tuple(Member(name=f"n{n}", id=n, former_id=str(n), votes=1, addresses={}) for n in (1, 2))
+MEMBERS = tuple(ImportedNode(name=f"n{n}", id=n, former_id=str(n), votes=1, addresses={}) for n in (1, 2))
 
 
 @pytest.fixture(autouse=True)
 def nothing_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     """Whatever this machine has installed."""
-    monkeypatch.setattr(old_cluster, "is_running", lambda program: False)
+    monkeypatch.setattr(old_cluster, "is_process_running", lambda program: False)
 
 
 class Place:
@@ -108,12 +108,12 @@ def test_both_nodes_get_their_files(place: Place) -> None:
         assert "load-threshold: has no effect here" in done.output and "quorate import hold" in done.output
     assert place.settings("n1").digest() == place.settings("n2").digest()
     keys = [(place.directory / node / "key").read_text() for node in ("n1", "n2")]
-    assert keys[0] == keys[1] and len(authkey.parse(keys[0], "key")) == 1
+    assert keys[0] == keys[1] and len(authkey.parse_key_file(keys[0], "key")) == 1
     assert os.stat(place.directory / "n1" / "key").st_mode & 0o777 == 0o600
-    stored = [read_configuration(place.directory / node / "state" / "cib") for node in ("n1", "n2")]
+    stored = [read_stored_cib(place.directory / node / "state" / "cib") for node in ("n1", "n2")]
     assert stored[0] is not None and stored[1] is not None and stored[0].digest() == stored[1].digest()
     assert options_at(stored[0], 0).maintenance_mode
-    assert active_nodes_by_resource(stored[0]) == {"web": {"n1"}, "db": {"n2"}} and set(holders(stored[0])) == {
+    assert active_nodes_by_resource(stored[0]) == {"web": {"n1"}, "db": {"n2"}} and set(holder_boot_ids(stored[0])) == {
         "n1",
         "n2",
     }
@@ -140,7 +140,7 @@ def test_it_may_be_done_again_and_is_taken_back(place: Place) -> None:
     assert place.run().return_value == 0
     assert place.run("--undo").return_value == 0
     assert (own / "quorate.toml").read_text() == "# mine\n" and not (own / "key").exists()
-    assert read_configuration(own / "state" / "cib") is None
+    assert read_stored_cib(own / "state" / "cib") is None
     (own / "quorate.toml.undone").rename(own / "quorate.toml")
     assert "nothing to undo" in place.run("--undo").output
 
@@ -206,7 +206,7 @@ def test_pacemaker_that_manages_its_services_is_not_ended(place: Place, monkeypa
 
 def test_nothing_is_ended_under_a_running_dlm(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     assert place.run().return_value == 0
-    monkeypatch.setattr(old_cluster, "is_running", lambda program: program == "dlm_controld")
+    monkeypatch.setattr(old_cluster, "is_process_running", lambda program: program == "dlm_controld")
     done = place.run("switch")
     assert done.return_value == 107 and "the DLM runs here" in done.output
 
@@ -253,7 +253,7 @@ def test_systemd_exchanges_the_units_and_a_failure_names_what_is_left(
 
     monkeypatch.setattr(steps, "examine_machine", lambda settings: iter(()))
     monkeypatch.setattr(steps, "has_systemd", lambda: True)
-    monkeypatch.setattr(old_cluster, "run", run)
+    monkeypatch.setattr(old_cluster, "run_command", run)
     assert place.run("switch").return_value == 0
     commands = ["systemctl disable --now pacemaker corosync", "systemctl enable --now quorate"]
     assert done == ["systemctl cat quorate", *commands]

@@ -16,7 +16,7 @@ from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.monitor import formatting, html, output_schema, text, xml
 from quorate.tools.monitor.options import DisplayOptions, apply_section_option
-from quorate.tools.monitor.status import build_status, name_key
+from quorate.tools.monitor.status import build_status, natural_sort_key
 from quorate.tools.pacemaker_commands import crm_mon
 from tests.build import primitive
 from tests.unit.tools.fake_manager import FakeManager
@@ -194,7 +194,7 @@ def test_intervals_are_shown_in_their_units(value: int, shown: str) -> None:
 
 
 def test_names_with_numbers_sort_as_numbers() -> None:
-    assert sorted(["node10", "node9", "Node1", "a"], key=name_key) == ["a", "Node1", "node9", "node10"]
+    assert sorted(["node10", "node9", "Node1", "a"], key=natural_sort_key) == ["a", "Node1", "node9", "node10"]
 
 
 BUNDLE = """<bundle id="web"><docker image="img" replicas="2"/><network ip-range-start="10.0.0.5"/>
@@ -257,7 +257,9 @@ def test_a_description_is_shown_by_node_or_when_asked_for() -> None:
     out = show(data, description=True)
     assert "* Resource Group: g (all of it):\n    * r1\t(ocf:pacemaker:Dummy):\t Started node1 (the shop)\n" in out
     root = etree.Element("crm_mon")
-    xml.add_status_sections(root, build_status(parse_fragment(data), NOW, options=DisplayOptions(description=True)))
+    xml.add_status_sections(
+        root, build_status(parse_fragment(data), NOW, options=DisplayOptions(show_descriptions=True))
+    )
     assert [each.get("description") for each in root.iterfind("resources//*[@managed]")] == ["all of it", "the shop"]
 
 

@@ -32,21 +32,21 @@ class Nodes:
         self.seen: list[str | None] = []
 
     def errand(
-        self, _: Mapping[str, str], work: peer_requests.Work, nodes: tuple[str, ...] | None, **__: object
+        self, _: Mapping[str, str], work: peer_requests.PeerTask, nodes: tuple[str, ...] | None, **__: object
     ) -> PeerAnswers:
         if "n1" in self.down:
             raise CommandFailed(102, "The cluster is not running on this node")
         answers = {}
         for name in self.stores if nodes is None else nodes:
             if name in self.down:
-                answers[name] = peer_requests.refusal_answer(peer_requests.NOT_UP)
+                answers[name] = peer_requests.refusal_answer(peer_requests.NODE_OFFLINE_PROBLEM)
                 continue
             try:
                 match work:
-                    case peer_requests.KeepSecrets():
+                    case peer_requests.StoreSecretsRequest():
                         self.seen.append(self.parameter("key"))
                         answer: object = self.stores[name].merge(work.secrets)
-                    case peer_requests.ReadSecret():
+                    case peer_requests.ReadSecretRequest():
                         answer = self.stores[name].get(work.resource, work.parameter)
                     case _:
                         answer = self.stores[name].all_secrets()

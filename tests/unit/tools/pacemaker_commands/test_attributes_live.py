@@ -133,7 +133,7 @@ def test_cleaning_up_and_fencing(manager: FakeManager) -> None:
     assert run(manager, "stonith_admin", "-Q", "fd")[0] == 0
     assert run(manager, "stonith_admin", "-Q", "none")[0] == 105
     assert run(manager, "stonith_admin", "-B", "node2", "-t", "5")[0] == 0
-    asked = next(r for r in manager.asked if isinstance(r, protocol.FenceAsked))
+    asked = next(r for r in manager.asked if isinstance(r, protocol.FenceNodeRequest))
     assert (asked.target, asked.action, asked.timeout_ms) == ("node2", "reboot", 5000)
     manager.refuse["fence"] = protocol.Reply(serial=0, rc=1, message="no device")
     assert run(manager, "stonith_admin", "-F", "unknown")[0] == 105

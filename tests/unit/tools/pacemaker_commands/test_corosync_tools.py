@@ -154,7 +154,7 @@ def test_with_corosync_or_without_this_stack_the_real_command_answers(
     real = node.place / "real"
     real.write_text('#!/bin/sh\necho "real $*"; exit 2\n')
     real.chmod(0o755)
-    monkeypatch.setattr(group_facts, "real_command", lambda name: str(real))
+    monkeypatch.setattr(group_facts, "real_command_path", lambda name: str(real))
     if text:
         node.file.write_text(text)
     else:
@@ -167,8 +167,10 @@ def test_a_script_of_the_same_name_is_not_the_real_command(tmp_path: Path) -> No
     for place, content in ((ours, b"#!/bin/sh\n"), (theirs, b"\x7fELF...")):
         place.mkdir()
         (place / "corosync-cfgtool").write_bytes(content)
-    assert group_facts.real_command("corosync-cfgtool", (str(ours),)) is None
-    assert group_facts.real_command("corosync-cfgtool", (str(ours), str(theirs))) == str(theirs / "corosync-cfgtool")
+    assert group_facts.real_command_path("corosync-cfgtool", (str(ours),)) is None
+    assert group_facts.real_command_path("corosync-cfgtool", (str(ours), str(theirs))) == str(
+        theirs / "corosync-cfgtool"
+    )
 
 
 def test_a_real_command_that_watches_takes_the_callers_place(node: Node) -> None:

@@ -7,7 +7,7 @@ from lxml import etree
 
 from quorate.model.options import CLUSTER_OPTIONS, FENCING_OPTIONS
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import DAEMONS, capturing_invocation
+from quorate.tools.invocation import PACEMAKER_DAEMONS, capturing_invocation
 
 TYPES = {"boolean", "string", "integer", "percentage", "time", "select"}  # of the schema with which pcs checks it
 
@@ -20,7 +20,7 @@ def parameters(daemon: str) -> dict[str, etree._Element]:
     return {str(each.get("name")): each for each in agent.iterfind("parameters/parameter")}
 
 
-@pytest.mark.parametrize("daemon", DAEMONS)
+@pytest.mark.parametrize("daemon", PACEMAKER_DAEMONS)
 def test_the_form_is_one_that_pcs_accepts(daemon: str) -> None:
     found = parameters(daemon)
     assert found
@@ -32,7 +32,7 @@ def test_the_form_is_one_that_pcs_accepts(daemon: str) -> None:
 
 
 def test_each_option_is_told_by_one_daemon() -> None:
-    told = [name for daemon in DAEMONS if daemon != "pacemaker-fenced" for name in parameters(daemon)]
+    told = [name for daemon in PACEMAKER_DAEMONS if daemon != "pacemaker-fenced" for name in parameters(daemon)]
     assert len(told) == len(set(told))
     assert {each.name for each in CLUSTER_OPTIONS} <= set(told)
     assert {each.name for each in FENCING_OPTIONS} == set(parameters("pacemaker-fenced"))

@@ -149,7 +149,7 @@ def test_a_failed_fencing_says_what_has_settled_it(manager: FakeManager) -> None
 def test_its_cleanup_goes_through_the_log(manager: FakeManager) -> None:
     code, out, _ = run(manager, "-H", "node2", "-c")
     assert (code, out) == (0, "cleaning up fencing-history for node node2\n")
-    (asked,) = [each for each in manager.asked if isinstance(each, protocol.FenceHistory)]
+    (asked,) = [each for each in manager.asked if isinstance(each, protocol.FenceHistoryRequest)]
     assert asked.clear and asked.target == "node2" and asked.request
 
 
@@ -162,11 +162,11 @@ def test_the_last_fencing_by_name_or_node_id(manager: FakeManager) -> None:
 
 def test_tolerance_delay_and_tag_are_passed_on(manager: FakeManager) -> None:
     assert run(manager, "-F", "node2", "--tolerance", "30", "-y", "5", "-T", "backup")[0] == 0
-    asked = next(each for each in manager.asked if isinstance(each, protocol.FenceAsked))
+    asked = next(each for each in manager.asked if isinstance(each, protocol.FenceNodeRequest))
     assert (asked.action, asked.tolerance_ms, asked.delay_ms) == ("off", 30_000, 5_000)
     assert asked.client == "stonith_admin.backup"
     assert run(manager, "-F", "node2", "-y", "-1")[0] == 0
-    assert [each.delay_ms for each in manager.asked if isinstance(each, protocol.FenceAsked)][-1] == -1
+    assert [each.delay_ms for each in manager.asked if isinstance(each, protocol.FenceNodeRequest)][-1] == -1
 
 
 @pytest.mark.parametrize(

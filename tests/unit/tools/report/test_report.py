@@ -13,9 +13,9 @@ import pytest
 from lxml import etree
 
 from quorate.model.cib.digests import parameters_digest, secure_digest
-from quorate.model.cib.grammar import ELEMENTS
+from quorate.model.cib.grammar import GRAMMAR_BY_TAG
 from quorate.model.messages import peer_requests
-from quorate.model.options import CLUSTER_BY_NAME, FENCING_BY_NAME, RESOURCE_BY_NAME
+from quorate.model.options import CLUSTER_OPTIONS_BY_NAME, FENCING_OPTIONS_BY_NAME, RESOURCE_OPTIONS_BY_NAME
 from quorate.model.secrets import names_a_secret
 from quorate.model.words.english.reports import SENTENCES
 from quorate.tools import pacemaker_commands
@@ -114,8 +114,8 @@ def test_one_rule_for_all_places(held: str) -> None:
 
 def test_names_of_the_clusters_own_are_shown() -> None:
     codes = {*SENTENCES}
-    attributes = {name for shape in ELEMENTS.values() for name in shape.attributes}
-    options = {*CLUSTER_BY_NAME, *RESOURCE_BY_NAME, *FENCING_BY_NAME}
+    attributes = {name for shape in GRAMMAR_BY_TAG.values() for name in shape.attributes}
+    options = {*CLUSTER_OPTIONS_BY_NAME, *RESOURCE_OPTIONS_BY_NAME, *FENCING_OPTIONS_BY_NAME}
     assert [name for name in sorted(codes | attributes | options) if names_a_secret(name)] == []
 
 
@@ -159,8 +159,8 @@ def node(place: Path) -> str:
 
 
 def test_what_a_node_collects(tmp_path: Path) -> None:
-    asked = peer_requests.Collect(since=NOON - 5400, until=NOON - 1800)
-    found = collection.collect(node(tmp_path), asked, pacemaker_commands.execute)
+    asked = peer_requests.CollectFilesRequest(since=NOON - 5400, until=NOON - 1800)
+    found = collection.collect_node_report(node(tmp_path), asked, pacemaker_commands.execute)
     assert found["log.txt"].decode().splitlines() == [
         "2026-11-21T11:00:00.500Z n1 manager error agent-failed: passwd=****** rejected, login=me",
         "  a line that belongs to it",
@@ -176,17 +176,17 @@ def test_an_input_that_cannot_be_unpacked_is_named(tmp_path: Path) -> None:
     path = tmp_path / "state" / "pengine" / "pe-input-1.bz2"
     path.write_bytes(b"BZh9 no more")
     os.utime(path, (NOON - 3600, NOON - 3600))
-    found = collection.collect(
+    found = collection.collect_node_report(
         config,
-        peer_requests.Collect(since=NOON - 5400, until=NOON - 1800, parts=("pengine",)),
+        peer_requests.CollectFilesRequest(since=NOON - 5400, until=NOON - 1800, name_prefixes=("pengine",)),
         pacemaker_commands.execute,
     )
     assert list(found) == ["pengine/pe-input-1.bz2.DAMAGED"]
 
 
 def test_only_what_is_asked_for_is_collected(tmp_path: Path) -> None:
-    asked = peer_requests.Collect(since=0, until=NOON, parts=("log.txt",), logs=("/nonexistent",))
-    assert list(collection.collect(node(tmp_path), asked, pacemaker_commands.execute)) == ["log.txt"]
+    asked = peer_requests.CollectFilesRequest(since=0, until=NOON, name_prefixes=("log.txt",), logs=("/nonexistent",))
+    assert list(collection.collect_node_report(node(tmp_path), asked, pacemaker_commands.execute)) == ["log.txt"]
 
 
 def test_the_logs_of_all_nodes_are_merged_by_time() -> None:

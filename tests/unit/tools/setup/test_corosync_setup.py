@@ -18,7 +18,7 @@ from quorate.host.places import PlaceError
 from quorate.model.settings import Settings
 from quorate.model.settings.corosync_change import plan_reloads
 from quorate.model.words import in_words
-from quorate.tools.setup.corosync import examine
+from quorate.tools.setup.corosync import examine_corosync
 
 
 @pytest.fixture
@@ -37,8 +37,8 @@ def errors(place: Path) -> list[str]:
     settings = Settings.parse((place / "quorate.toml").read_text(), "quorate.toml")
     return [
         in_words(found.full_message)
-        for found in examine(settings)
-        if found.fatal and found.reason != "machine.no-corosync"
+        for found in examine_corosync(settings)
+        if found.is_fatal and found.message_code != "machine.no-corosync"
     ]
 
 
@@ -123,7 +123,7 @@ def test_times_of_an_earlier_version_are_corrected_before_corosync_starts(
     monkeypatch.setattr(locations, "is_corosync_running", lambda: runs)
     monkeypatch.setattr(corosync_process, "key_file_problem", lambda key: "")  # whoever runs the tests owns it
     corosync_process.check_configuration(settings)
-    warnings = [found.reason for found in examine(settings) if not found.fatal]
+    warnings = [found.message_code for found in examine_corosync(settings) if not found.is_fatal]
     if runs:
         assert conf.read_text() == former and warnings == ["conf.link-shaky", "conf.link-shaky"]
     else:
@@ -136,7 +136,7 @@ def test_corosync_finds_the_directories_that_only_its_unit_makes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     wanted = (tmp_path / "lib/corosync", tmp_path / "log/corosync")
-    monkeypatch.setattr(corosync_process, "DIRECTORIES", wanted)
+    monkeypatch.setattr(corosync_process, "COROSYNC_DIRECTORIES", wanted)
     monkeypatch.setattr(locations, "is_corosync_running", lambda: False)
     monkeypatch.setattr(locations, "_COROSYNC_PATH", str(tmp_path))
     (tmp_path / "corosync").write_text("#!/bin/sh\n")
@@ -144,7 +144,7 @@ def test_corosync_finds_the_directories_that_only_its_unit_makes(
     assert corosync_process.child_commands()[0][:2] == [str(tmp_path / "corosync"), "-f"]
     assert all(each.is_dir() for each in wanted)
     (tmp_path / "file").touch()
-    monkeypatch.setattr(corosync_process, "DIRECTORIES", (tmp_path / "file/corosync",))
+    monkeypatch.setattr(corosync_process, "COROSYNC_DIRECTORIES", (tmp_path / "file/corosync",))
     with pytest.raises(PlaceError, match="cannot be created"):
         corosync_process.child_commands()
 
@@ -158,10 +158,10 @@ def test_a_running_corosync_gets_better_times_and_nothing_hangs_on_it(
     conf = place / "corosync.conf"
     former = conf.read_text().replace("_interval: 200", "_interval: 50").replace("_timeout: 700", "_timeout: 250")
     conf.write_text(former)
-    monkeypatch.setattr(corosync_process, "_reload", lambda: answer)
+    monkeypatch.setattr(corosync_process, "_reload_corosync", lambda: answer)
     if answer == "read-only":
         monkeypatch.setattr(os, "replace", lambda source, target: (_ for _ in ()).throw(OSError(errno.EROFS, answer)))
-    change = corosync_process.Reconfiguration(settings, settings, is_running=True)
+    change = corosync_process.ReconfigurationThread(settings, settings, is_corosync_running=True)
     change.run()
     assert change.problem == ""
     assert ("knet_ping_timeout: 700" in conf.read_text()) == (not answer)
@@ -179,12 +179,12 @@ def test_a_link_to_corosyncs_file_stays_one_and_its_rights_stay(
     link.rename(conf)
     conf.chmod(0o640)
     link.symlink_to(conf)
-    monkeypatch.setattr(corosync_process, "_reload", lambda: answer)
+    monkeypatch.setattr(corosync_process, "_reload_corosync", lambda: answer)
     monkeypatch.setattr(corosync_process, "key_file_problem", lambda key: "")
     following, former = msgspec.structs.replace(settings, token_ms=3000), conf.read_text()
-    corosync_process.Reconfiguration(settings, following, is_running=True).run()
+    corosync_process.ReconfigurationThread(settings, following, is_corosync_running=True).run()
     monkeypatch.setattr(locations, "is_corosync_running", lambda: False)
     corosync_process.check_configuration(following)
-    assert conf.read_text() == plan_reloads(former, settings, following).final != former
+    assert conf.read_text() == plan_reloads(former, settings, following).final_text != former
     assert link.is_symlink() and stat.S_IMODE(conf.stat().st_mode) == 0o640
     assert [each.name for each in conf.parent.iterdir()] == ["ours.conf"]

@@ -29,21 +29,21 @@ def write(machine: Path, place: str, text: str) -> None:
 
 
 def test_the_commands_of_the_finding_mend_it(machine: Path) -> None:
-    (found,) = networkd.examine()
-    assert NAME in str(found) and not found.fatal
+    (found,) = networkd.examine_networkd()
+    assert NAME in str(found) and not found.is_fatal
     for line in found.lines:
         subprocess.run(["sh", "-c", line.replace("/etc/", f"{machine}/etc/")], check=True)
     assert (machine / f"etc/systemd/network/{NAME}.d/keep.conf").read_text() == "[Network]\nKeepConfiguration=static\n"
-    assert list(networkd.examine()) == []
+    assert list(networkd.examine_networkd()) == []
 
 
 @pytest.mark.parametrize(("word", "is_told"), [("yes", False), ("static", False), ("dhcp", True), ("no", True)])
 def test_the_last_word_counts(machine: Path, word: str, is_told: bool) -> None:
     write(machine, f"etc/systemd/network/{NAME}.d/a.conf", "[Network]\nKeepConfiguration=static\n")
     write(machine, f"usr/lib/systemd/network/{NAME}.d/b.conf", f"[Network]\nKeepConfiguration = {word}\n")
-    assert bool(list(networkd.examine())) is is_told
+    assert bool(list(networkd.examine_networkd())) is is_told
 
 
 def test_a_machine_without_networkd_is_told_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(networkd, "ROOT", tmp_path)
-    assert list(networkd.examine()) == []
+    assert list(networkd.examine_networkd()) == []

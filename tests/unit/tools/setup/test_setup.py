@@ -68,7 +68,7 @@ def test_keygen_writes_a_private_key(home: Path) -> None:
     path = home / "keys" / "authkey"
     assert quorate("keygen", str(path)) == 0
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
-    (key,) = authkey.parse(path.read_text(), "authkey")
+    (key,) = authkey.parse_key_file(path.read_text(), "authkey")
     assert key.epoch == 1 and len(key.secret) == 32
 
 
@@ -79,7 +79,7 @@ def test_keygen_replaces_only_by_force_and_counts_the_epoch(home: Path, capsys: 
     assert quorate("keygen", str(path)) == 108
     assert path.read_text() == before
     assert quorate("keygen", str(path), "--force") == 0
-    assert authkey.parse(path.read_text(), "authkey")[0].epoch == 2
+    assert authkey.parse_key_file(path.read_text(), "authkey")[0].epoch == 2
     secret = path.read_text().split()[-2]
     shown = capsys.readouterr()
     assert secret not in shown.out + shown.err
@@ -295,17 +295,17 @@ def test_keygen_rotates_and_finishes(home: Path, capsys: pytest.CaptureFixture[s
     assert quorate("keygen", "--rotate") == 78
     quorate("keygen")
     path = home / "authkey"
-    (first,) = authkey.parse(path.read_text(), "f")
+    (first,) = authkey.parse_key_file(path.read_text(), "f")
     assert quorate("keygen", "--finish") == 64 and quorate("keygen", "--rotate", "--force") == 64
     assert quorate("keygen", "--rotate") == 0
-    newer, older = authkey.parse(path.read_text(), "f")
+    newer, older = authkey.parse_key_file(path.read_text(), "f")
     assert older == first and newer.epoch == 2 and path.stat().st_mode & 0o777 == 0o600
     capsys.readouterr()
     assert quorate("check") == 0
     assert "the key is being changed from epoch 1 to 2" in capsys.readouterr().out
     assert quorate("keygen", "--rotate") == 108
     assert quorate("keygen", "--finish") == 0
-    assert authkey.parse(path.read_text(), "f") == (newer,)
+    assert authkey.parse_key_file(path.read_text(), "f") == (newer,)
     path.chmod(0o644)
     assert quorate("keygen", "--rotate") == 78 and "others may read" in capsys.readouterr().err
 
@@ -320,20 +320,20 @@ def test_the_change_of_a_key_is_not_finished_before_the_running_node_has_it(
     both = (home / "authkey").read_text()
     nodes = tuple(
         protocol.NodeInfo(
-            name=name, id=number, in_view=number < 3, votes=1, manager=True, synced=True, boot_id="", feature_set=""
+            name=name, id=number, in_view=number < 3, votes=1, has_manager=True, synced=True, boot_id="", feature_set=""
         )
         for number, name in enumerate(("n1", "n2", "n3"), start=1)
     )
     told = protocol.StatusReply(serial=1, key_epoch=1, nodes=nodes)
-    monkeypatch.setattr(keygen, "running_status", lambda settings: told)
+    monkeypatch.setattr(keygen, "query_manager_status", lambda settings: told)
     capsys.readouterr()
     assert quorate("keygen", "--finish") == 75 and "`quorate key reload` here" in capsys.readouterr().err
-    told = protocol.StatusReply(serial=1, key_epoch=2, keys_behind=("n2", "n3"), nodes=nodes)
+    told = protocol.StatusReply(serial=1, key_epoch=2, nodes_with_old_key=("n2", "n3"), nodes=nodes)
     assert quorate("keygen", "--finish") == 75
     said = capsys.readouterr().err
     assert "n2" in said and "n3" not in said  # who is away needs the file later, and is not waited for
     assert (home / "authkey").read_text() == both
-    told = protocol.StatusReply(serial=1, key_epoch=2, keys_behind=("n3",), nodes=nodes)
+    told = protocol.StatusReply(serial=1, key_epoch=2, nodes_with_old_key=("n3",), nodes=nodes)
     assert quorate("keygen", "--finish") == 0
 
 

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.model.cib import Cib
-from quorate.model.cib.options import option_texts
+from quorate.model.cib.options import literal_option_values
 from quorate.tools import pacemaker_commands
 from quorate.tools.history.restore import with_past_configuration
 from quorate.tools.invocation import capturing_invocation
@@ -26,7 +26,7 @@ SAVED = WRITTEN.replace("property", "property cib-bootstrap-options: dc-version=
 
 def values(done: Done) -> list[str]:
     assert done.code == 0, done.err
-    return option_texts(Cib.parse(done.text.encode()), "failover-time")
+    return literal_option_values(Cib.parse(done.text.encode()), "failover-time")
 
 
 def load(shell: Shell, method: str, text: str) -> Done:
@@ -77,7 +77,9 @@ def test_cibadmin_and_the_history_restore_a_backup_without_auto(tmp_path: Path) 
     )
     assert code == 0 and "failover-time" not in shell.path.read_text(), text
     assert (
-        option_texts(with_past_configuration(Cib.parse(NEW.encode()), Cib.parse(SAVED_XML.encode())), "failover-time")
+        literal_option_values(
+            with_past_configuration(Cib.parse(NEW.encode()), Cib.parse(SAVED_XML.encode())), "failover-time"
+        )
         == []
     )
 

@@ -6,11 +6,11 @@ import pytest
 from lxml import etree
 
 from quorate.tools.shell.language.kinds import KIND_BY_KEYWORD, ConfigObject, Element, assign_ids
-from quorate.tools.shell.language.lexer import LanguageError, split
-from quorate.tools.shell.language.parse import kind_for, parse
+from quorate.tools.shell.language.lexer import LanguageError, split_line
+from quorate.tools.shell.language.parse import parse, parsed_object_kind
 from quorate.tools.shell.language.render import render
 from quorate.tools.shell.language.render_sets import RenderOptions
-from quorate.tools.shell.language.sets import ParseContext, score_value
+from quorate.tools.shell.language.sets import ParseContext, parse_score_attribute
 
 
 def agent(spec: str) -> tuple[str, str | None, str]:
@@ -24,15 +24,15 @@ CONTEXT = ParseContext(find_element=lambda id: None, resolve_agent=agent)
 
 
 def element_of(line: str) -> Element:
-    return parse(split(line), CONTEXT, nodes=["node1", "node2"])
+    return parse(split_line(line), CONTEXT, nodes=["node1", "node2"])
 
 
 def shown(line: str) -> str:
-    words = split(line)
+    words = split_line(line)
     element = element_of(line)
     for mark in list(element.iter("member")):
         mark.tag = "primitive"
-    kind = kind_for(words, element)
+    kind = parsed_object_kind(words, element)
     found = ConfigObject(kind=kind, id=element.get("uname") or element.get("id") or "", element=element)
     return render(found, RenderOptions(nodes=["node1", "node2"]), single_line=True)
 
@@ -189,11 +189,11 @@ def test_what_is_wrong_is_said(line: str, complaint: str) -> None:
     [("inf", "INFINITY"), ("-inf", "-INFINITY"), ("+INFINITY", "+INFINITY"), ("Mandatory", "INFINITY"), ("5", "5")],
 )
 def test_scores_are_read_in_each_spelling(text: str, value: str) -> None:
-    assert score_value(text) == ("score", value)
+    assert parse_score_attribute(text) == ("score", value)
 
 
 def test_a_word_as_score_is_an_attribute() -> None:
-    assert score_value("pingd") == ("score-attribute", "pingd")
+    assert parse_score_attribute("pingd") == ("score-attribute", "pingd")
 
 
 def test_ids_are_made_of_their_parents() -> None:
@@ -232,7 +232,7 @@ def test_what_the_language_cannot_say_is_shown_as_xml() -> None:
     element = etree.fromstring(text)
     line = render(ConfigObject(kind=KIND_BY_KEYWORD["location"], id="l", element=element), RenderOptions())
     assert line.startswith("xml <rsc_location")
-    assert split(line.replace("\\\n", " "))[0] == "xml"
+    assert split_line(line.replace("\\\n", " "))[0] == "xml"
 
 
 def test_passwords_are_obscured_in_both_forms() -> None:

@@ -8,16 +8,16 @@ from hypothesis import strategies as st
 
 from quorate.tools.shell.language.lexer import (
     LanguageError,
-    lines_of,
+    logical_lines,
     normalize_typography,
     quote_value,
-    split,
+    split_line,
     tokenize_arguments,
 )
 
 
 def test_words_are_split_as_a_shell_does() -> None:
-    assert split(r'primitive x Dummy params fake="a b \"c\"" state=\/x') == [
+    assert split_line(r'primitive x Dummy params fake="a b \"c\"" state=\/x') == [
         "primitive",
         "x",
         "Dummy",
@@ -29,7 +29,7 @@ def test_words_are_split_as_a_shell_does() -> None:
 
 def test_an_open_quote_is_refused() -> None:
     with pytest.raises(LanguageError, match="quotation mark"):
-        split("params fake=it's")
+        split_line("params fake=it's")
 
 
 def test_an_argument_with_blanks_was_quoted_already() -> None:
@@ -69,7 +69,7 @@ def test_an_apostrophe_in_a_word_is_none() -> None:
 
 def test_lines_go_on_and_keep_their_number_and_comments() -> None:
     text = "# first\nprimitive x \\\n  Dummy \\\n  params a=1\n\ngroup g x\n"
-    found = list(lines_of(text))
+    found = list(logical_lines(text))
     assert [(line.number, line.text, line.comments) for line in found] == [
         (2, "primitive x Dummy params a=1", ("# first",)),
         (6, "group g x", ()),
@@ -84,7 +84,7 @@ def test_plain_values_are_shown_without_quotes(value: str) -> None:
 @pytest.mark.parametrize("value", ["", "a b", "/x", "a:b", 'a"b', "a\\b", "é"])
 def test_other_values_are_quoted_and_come_back(value: str) -> None:
     assert quote_value(value).startswith('"')
-    assert split(f"x={quote_value(value)}") == [f"x={value}"]
+    assert split_line(f"x={quote_value(value)}") == [f"x={value}"]
 
 
 @given(st.text(st.sampled_from(" \t\r\n'\"\\ab=$é\u00a0"), max_size=16))
@@ -93,9 +93,9 @@ def test_any_line_has_the_words_that_a_shell_gives_it(text: str) -> None:
         expected = shlex.split(text)
     except ValueError:
         with pytest.raises(LanguageError):
-            split(text)
+            split_line(text)
     else:
-        assert split(text) == expected
+        assert split_line(text) == expected
 
 
 @pytest.mark.parametrize(

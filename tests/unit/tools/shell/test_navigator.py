@@ -38,14 +38,14 @@ def test_a_line_of_levels_stays_there_and_a_command_does_not(shell: Shell) -> No
 
 
 def test_every_command_has_a_summary_and_an_example() -> None:
-    for name in levels.LEVELS:
+    for name in levels.MODULE_BY_LEVEL:
         for command in levels.load_level(name).commands:
             assert command.summary, (name, command.name)
             assert command.example or command.hidden, (name, command.name)
 
 
 def test_names_of_a_level_are_told_apart() -> None:
-    for name in levels.LEVELS:
+    for name in levels.MODULE_BY_LEVEL:
         seen: set[str] = set()
         for command in levels.load_level(name).commands:
             for each in {spelled.replace("-", "_") for spelled in command.names}:

@@ -130,5 +130,5 @@ def test_a_service_that_may_run_nowhere_is_told_at_the_commit(shell: Shell) -> N
 def test_a_fence_agent_that_is_not_installed_is_not_taken_for_another_one(
     agent: str, told: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(agents, "agents", lambda *_: ["fence_our_plugs", "fence_serial"])
+    monkeypatch.setattr(agents, "list_agents", lambda *_: ["fence_our_plugs", "fence_serial"])
     assert AgentRegistry({}).explain_missing_metadata(f"stonith:{agent}") == told

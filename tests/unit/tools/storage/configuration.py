@@ -8,10 +8,10 @@ from ipaddress import IPv4Interface, IPv6Interface
 from quorate.model.cib import Cib
 from quorate.model.storage_sets import storage_of
 from quorate.tools.shell.insertion import insert
-from quorate.tools.shell.language.parse import kind_for, parse
+from quorate.tools.shell.language.parse import parse, parsed_object_kind
 from quorate.tools.shell.language.sets import ParseContext
 from quorate.tools.storage import layout
-from quorate.tools.storage.arguments import ExportProtocol, SetRequest, VolumeRequest
+from quorate.tools.storage.arguments import CreateSetRequest, ExportProtocol, VolumeRequest
 
 
 def _agent(spec: str) -> tuple[str, str | None, str]:
@@ -29,7 +29,7 @@ def with_set(
     address: IPv4Interface | IPv6Interface | None = None,
 ) -> Cib:
     """`changes`: words of the lines to write otherwise; `without`: ids of objects to leave out."""
-    wanted = SetRequest(
+    wanted = CreateSetRequest(
         name="md11",
         disks=("/dev/shelf/d0", "/dev/shelf/d1"),
         volumes=(VolumeRequest(name="lun"),),
@@ -41,9 +41,9 @@ def with_set(
     )
     found = cib.copy()
     context = ParseContext(find_element=found.find_id, resolve_agent=_agent, has_legacy_acls=False)
-    for line in layout.set_definition(wanted, storage_of(found.root), nodes, {"lun": "5e711000"}, 1):
+    for line in layout.storage_set_commands(wanted, storage_of(found.root), nodes, {"lun": "5e711000"}, 1):
         if line[1] not in without:
             words = [(changes or {}).get(word, word) for word in line]
             element = parse([word for word in words if word], context)
-            insert(found, kind_for(words, element), element)
+            insert(found, parsed_object_kind(words, element), element)
     return found

@@ -12,9 +12,9 @@ from quorate.cli.storage import storage
 from quorate.core.scheduler import schedule, unpack
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
-from quorate.tools.monitor.storage_sets import SetState, storage_set_states
-from quorate.tools.simulate.execution import Execution
-from quorate.tools.simulate.injection import inject
+from quorate.tools.monitor.storage_sets import StorageSetState, storage_set_states
+from quorate.tools.simulate.execution import TransitionSimulator
+from quorate.tools.simulate.injection import inject_events
 
 NOW = 1_800_000_000
 A, B = "controller-1", "controller-2"
@@ -57,7 +57,7 @@ class Controllers(msgspec.Struct):
     def event(self, key: str, node: str) -> None:
         """As crm_simulate has them: node-fail, node-down, node-up."""
         root = self.root
-        inject([(key, node)], root, NOW)
+        inject_events([(key, node)], root, NOW)
         self._write(root)
 
     def settle(self) -> list[str]:
@@ -67,7 +67,7 @@ class Controllers(msgspec.Struct):
         for _ in range(12):
             found = schedule(root, NOW)
             assert found.working_set is not None
-            execution = Execution(root, found.working_set, lambda _: None, (), NOW)
+            execution = TransitionSimulator(root, found.working_set, lambda _: None, (), NOW)
             assert execution.run(found.graph)
             acts = [_act(tag, values) for tag, values, _ in execution.events if tag in ("rsc_action", "fencing_action")]
             if not any(acts):
@@ -76,7 +76,7 @@ class Controllers(msgspec.Struct):
             done += acts
         raise AssertionError(f"it never settles: {done[-10:]}")
 
-    def states(self) -> dict[str, SetState]:
+    def states(self) -> dict[str, StorageSetState]:
         return {each.storage_set.name: each for each in storage_set_states(unpack(self.root, NOW))}
 
     def where(self, resource: str) -> list[str]:

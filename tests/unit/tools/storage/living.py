@@ -9,7 +9,7 @@ from lxml import etree
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
-from quorate.tools.simulate.execution import Execution, FailedAction
+from quorate.tools.simulate.execution import InjectedFailure, TransitionSimulator
 from tests.unit.tools.fake_manager import FakeManager
 
 ROUNDS_MAX = 12
@@ -18,7 +18,7 @@ ROUNDS_MAX = 12
 class LivingManager(FakeManager):
     """Whoever waits until the cluster is idle lets it work. `failures`: actions that fail."""
 
-    failures: tuple[FailedAction, ...] = ()
+    failures: tuple[InjectedFailure, ...] = ()
 
     def _work(self, request: protocol.Request) -> protocol.Answer:
         if isinstance(request, protocol.WaitIdle):
@@ -33,7 +33,7 @@ class LivingManager(FakeManager):
         for _ in range(ROUNDS_MAX):
             found = schedule(root, now)
             assert found.working_set is not None
-            execution = Execution(root, found.working_set, lambda _: None, self.failures, now)
+            execution = TransitionSimulator(root, found.working_set, lambda _: None, self.failures, now)
             execution.run(found.graph)
             for pair in root.iterfind("status//nvpair"):  # as the controller counts a failed start
                 if (pair.get("name") or "").startswith("fail-count-") and "#start" in (pair.get("name") or ""):

@@ -13,7 +13,7 @@ from quorate.model.storage_sets import storage_of
 from quorate.tools.backends import live
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.storage import steps
-from quorate.tools.storage.devices import Devices
+from quorate.tools.storage.devices import LocalDevices
 from tests.unit.tools.storage.agents import install
 from tests.unit.tools.storage.controllers import BARE, A, B, Controllers, call
 from tests.unit.tools.storage.living import LivingManager
@@ -93,9 +93,9 @@ def sited(manager: LivingManager, prepared: Path, place: Path, patch: pytest.Mon
     machine = Machine(place / "machine")
     found = Site(manager, machine)
     patch.setattr(live.LiveBackend, "local_node", lambda backend: found.here)
-    patch.setattr(storage_changes, "Devices", lambda: Devices(str(machine.root)))
+    patch.setattr(storage_changes, "LocalDevices", lambda: LocalDevices(str(machine.root)))
     patch.setattr("quorate.tools.storage.disks.validate_with_agent", lambda *given: None)
-    patch.setattr(steps, "execute", found.execute)
+    patch.setattr(steps, "run_system_command", found.execute)
     return found
 
 

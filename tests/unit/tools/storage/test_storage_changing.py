@@ -147,7 +147,7 @@ def test_a_set_goes_on_when_its_deletion_is_interrupted(
         assert b"target-role" in site.manager.cib.serialize()
         raise trouble
 
-    monkeypatch.setattr(resources, "wait_for", wait_for)
+    monkeypatch.setattr(resources, "wait_for_condition", wait_for)
     try:
         assert "the manager is gone" in call("delete", "md11", "--yes").stderr
     except (KeyboardInterrupt, click.Abort):

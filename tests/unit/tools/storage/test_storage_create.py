@@ -11,9 +11,9 @@ from lxml import etree
 
 from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.storage.arguments import ExportProtocol, SetRequest, VolumeRequest
-from quorate.tools.storage.create import JOURNAL_BYTES_MIN, check_new_set
-from quorate.tools.storage.devices import Devices
+from quorate.tools.storage.arguments import CreateSetRequest, ExportProtocol, VolumeRequest
+from quorate.tools.storage.create import JOURNAL_BYTES_MIN, check_new_storage_set
+from quorate.tools.storage.devices import LocalDevices
 from tests.unit.tools.storage.agents import install
 from tests.unit.tools.storage.controllers import BARE, DISKS, A, B, Controllers, call, in_order
 from tests.unit.tools.storage.machine import Machine
@@ -35,11 +35,11 @@ def test_one_command_writes_all_that_a_set_needs(pair: Controllers) -> None:
     done = call("create", "md11", *ISCSI, "--yes")
     assert (done.return_value, done.stderr) == (0, ""), done.output
     storage = storage_of(pair.root)
-    assert storage.controllers == {A: "c1", B: "c2"}
+    assert storage.disk_claim_resources == {A: "c1", B: "c2"}
     (found,) = storage.sets
-    assert (found.name, found.home, found.disks) == ("md11", A, tuple(DISKS.split(",")))
+    assert (found.name, found.home_node, found.disks) == ("md11", A, tuple(DISKS.split(",")))
     assert [(port.interface, port.attribute) for port in found.ports] == [("san1", "port-san1")]
-    assert [(volume.name, volume.front, volume.clone) for volume in found.volumes] == [
+    assert [(volume.name, volume.export_resource, volume.clone) for volume in found.volumes] == [
         ("lun", "front-md11", "cache-md11")
     ]
     orders = {each.get("id"): each.get("kind") for each in pair.root.iter("rsc_order")}
@@ -81,7 +81,7 @@ def test_a_second_set_uses_the_claims_and_ports_that_are_there(pair: Controllers
     )
     assert second.return_value == 0, second.stderr
     storage = storage_of(pair.root)
-    assert storage.controllers == {A: "c1", B: "c2"} and len(storage.monitored_ports) == 1
+    assert storage.disk_claim_resources == {A: "c1", B: "c2"} and len(storage.monitored_ports) == 1
     volumes = [volume for each in storage.sets for volume in each.volumes]
     assert [volume.clone for volume in volumes] == ["cache-md11", "cache-md21", "cache-md21-b"]
     assert len({volume.serial for volume in volumes}) == 3
@@ -303,8 +303,8 @@ def test_without_fencing_the_findings_of_a_commit_stop_it(pair: Controllers) -> 
     assert pair.file.read_text() == bare
 
 
-def asked(*disks: str, journal: str = "", port: str = "san1") -> SetRequest:
-    return SetRequest(
+def asked(*disks: str, journal: str = "", port: str = "san1") -> CreateSetRequest:
+    return CreateSetRequest(
         name="md11",
         disks=tuple(f"/dev/disk/by-id/{name}" for name in disks),
         volumes=(VolumeRequest(name="lun"),),
@@ -334,7 +334,9 @@ def asked(*disks: str, journal: str = "", port: str = "san1") -> SetRequest:
         (asked("a", "b", port="san9"), "this controller has no port san9; it has san1"),
     ],
 )
-def test_disks_and_ports_of_this_controller_are_looked_at(tmp_path: Path, wanted: SetRequest, sentence: str) -> None:
+def test_disks_and_ports_of_this_controller_are_looked_at(
+    tmp_path: Path, wanted: CreateSetRequest, sentence: str
+) -> None:
     machine = Machine(tmp_path)
     machine.disk("sda", "a", "also-a")
     machine.disk("sdb", "b")
@@ -345,10 +347,10 @@ def test_disks_and_ports_of_this_controller_are_looked_at(tmp_path: Path, wanted
     bare = Controllers(tmp_path / "cib.xml")
     bare.file.write_text(BARE)
     if not sentence:
-        check_new_set(wanted, storage_of(bare.root), (A, B), Devices(str(tmp_path)))
+        check_new_storage_set(wanted, storage_of(bare.root), (A, B), LocalDevices(str(tmp_path)))
         return
     with pytest.raises(CommandFailed) as failed:
-        check_new_set(wanted, storage_of(bare.root), (A, B), Devices(str(tmp_path)))
+        check_new_storage_set(wanted, storage_of(bare.root), (A, B), LocalDevices(str(tmp_path)))
     assert sentence in failed.value.message and failed.value.message.endswith("nothing was changed")
 
 

@@ -11,17 +11,17 @@ from pathlib import Path
 import pytest
 
 from quorate.console.metrics import own as metrics
-from quorate.console.metrics.samples import Samples
+from quorate.console.metrics.samples import MetricSamples
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
-from quorate.tools.simulate.execution import FailedAction
-from quorate.tools.storage.arguments import ExportProtocol, SetRequest, VolumeRequest
+from quorate.tools.simulate.execution import InjectedFailure
+from quorate.tools.storage.arguments import CreateSetRequest, ExportProtocol, VolumeRequest
 from quorate.tools.storage.create import create_set
-from quorate.tools.storage.devices import Devices
+from quorate.tools.storage.devices import LocalDevices
 from tests.unit.tools.storage.agents import install, stand_in
 from tests.unit.tools.storage.controllers import BARE, DISKS, NOW, A, B, Controllers, call
 from tests.unit.tools.storage.living import LivingManager
@@ -149,7 +149,7 @@ def test_a_set_goes_home_and_no_constraint_stays(cluster: LivingManager) -> None
 
 
 def test_a_start_that_fails_at_home_is_told_and_the_set_serves_on(cluster: LivingManager) -> None:
-    cluster.failures = (FailedAction("md11_start_0", A, 1),)
+    cluster.failures = (InjectedFailure("md11_start_0", A, 1),)
     done = call("give-back", "md11")
     assert done.return_value == Exit.ERROR
     assert f"md11 could not be given back to {A} and is on {B}, taken over from {A}, not given back" in done.stderr
@@ -187,7 +187,7 @@ def degraded(cib: Cib) -> None:
 
 def test_metrics_tell_what_status_does(away: Controllers) -> None:
     def rows(cib: Cib) -> list[str]:
-        sheet = Samples()
+        sheet = MetricSamples()
         metrics.add_storage_samples(sheet, "shop", unpack(cib.root, NOW))
         told = sheet.render().decode().replace('cluster="shop",', "").replace("quorate_storage_", "")
         return [line for line in told.splitlines() if not line.startswith("#")]
@@ -313,7 +313,7 @@ def test_a_new_set_on_a_running_cluster_is_looked_at_by_its_agent(
     machine = Machine(tmp_path / "machine")
     machine.disk("sda", "a")
     machine.disk("sdb", "b")
-    wanted = SetRequest(
+    wanted = CreateSetRequest(
         name="md12",
         disks=("/dev/disk/by-id/a", "/dev/disk/by-id/b"),
         volumes=(VolumeRequest(name="lun"),),
@@ -325,9 +325,9 @@ def test_a_new_set_on_a_running_cluster_is_looked_at_by_its_agent(
     invocation, _, _ = capturing_invocation("quorate", environ=dict(os.environ))
     before = cluster.cib.serialize()
     with pytest.raises(CommandFailed) as failed:
-        create_set(invocation, wanted, dry_run=False, yes=True, devices=Devices(str(machine.root)))
+        create_set(invocation, wanted, dry_run=False, yes=True, devices=LocalDevices(str(machine.root)))
     said = "/dev/disk/by-id/a /dev/disk/by-id/b are reserved by another cluster; nothing was changed"
     assert failed.value.message == said and cluster.cib.serialize() == before
     stand_in(tmp_path / "ocf", "heartbeat/makeRAID")
-    assert create_set(invocation, wanted, dry_run=False, yes=True, devices=Devices(str(machine.root))) == 0
+    assert create_set(invocation, wanted, dry_run=False, yes=True, devices=LocalDevices(str(machine.root))) == 0
     assert "md12" in call("status").output

@@ -12,10 +12,10 @@ from quorate.core.doctor import storage
 from quorate.model.cib import Cib
 from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import Exit
-from quorate.tools.invocation import from_process
-from quorate.tools.monitor.storage_sets import SetLocation
+from quorate.tools.invocation import invocation_from_process
+from quorate.tools.monitor.storage_sets import StorageSetLocation
 from quorate.tools.shell.session import Session
-from quorate.tools.shell.structure import group_add
+from quorate.tools.shell.structure import add_group_member
 from tests.unit.core.doctor.clusters import facts
 from tests.unit.tools.storage.agents import install
 from tests.unit.tools.storage.controllers import BARE, A, B, Controllers, call, in_order
@@ -64,7 +64,7 @@ colocation nas-where-md21 inf: nas-md21 md21
 
 def type_in(lines: str) -> None:
     """Into the crm shell."""
-    session = Session(from_process("crm", []))
+    session = Session(invocation_from_process("crm", []))
     for line in filter(None, lines.splitlines()):
         session.staged.create(shlex.split(line))
     session.staged.commit()
@@ -99,7 +99,7 @@ def running(made: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iter
 
 def test_they_start_at_home_and_move_when_a_port_fails(pair: Controllers) -> None:
     assert {name: state.location for name, state in pair.states().items()} == dict.fromkeys(
-        ("md11", "md21"), SetLocation.HOME
+        ("md11", "md21"), StorageSetLocation.HOME
     )
     assert not any(pair.states()["md21"].missing_resources.values())
     pair.port(A, "0")
@@ -138,13 +138,13 @@ def test_files_that_clients_keep_in_use_are_stopped_only_when_that_can_end(runni
     refused = call("delete", "md21", "--yes")
     assert refused.return_value == Exit.UNSAFE and "the controller would be fenced" in refused.stderr
     assert running.manager.cib.serialize() == before
-    (found,) = storage.nfs_exports(facts(configuration=running.manager.cib))
-    primitive, member = (line.removeprefix("crm configure ") for line in found.lines)
+    (found,) = storage.nfs_export_findings(facts(configuration=running.manager.cib))
+    primitive, member = (line.removeprefix("crm configure ") for line in found.remedy_lines)
     type_in(primitive)
     _, group, _, name, _, beside = member.split()
-    session = Session(from_process("crm", []))
+    session = Session(invocation_from_process("crm", []))
     try:
-        group_add(session.staged.configuration, group, name, before=beside, after=None)
+        add_group_member(session.staged.configuration, group, name, before=beside, after=None)
         session.staged.cib.invalidate_caches()
         session.staged.commit()
     finally:

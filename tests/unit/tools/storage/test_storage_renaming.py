@@ -7,7 +7,7 @@ import re
 import pytest
 
 from quorate.tools.failure import Exit
-from quorate.tools.simulate.execution import FailedAction
+from quorate.tools.simulate.execution import InjectedFailure
 from tests.unit.tools.storage.controllers import A, B, call
 
 from .storage_changing_helpers import NAMES, Site, prepared, site  # noqa: F401
@@ -50,7 +50,7 @@ def test_clients_of_files_go_on_with_the_same_directory(files: Site) -> None:  #
 
 
 def test_a_set_that_does_not_start_gets_its_old_name_back(site: Site) -> None:  # noqa: F811
-    site.manager.failures = tuple(FailedAction(key="md12_start_0", node=node, rc=1) for node in (A, B))
+    site.manager.failures = tuple(InjectedFailure(key="md12_start_0", node=node, rc=1) for node in (A, B))
     done = call("rename", "md11", "md12", "--yes")
     assert done.return_value == Exit.ERROR and "the set is called md11 again, and runs" in done.stderr
     assert site.sets() == {"md11": ["lun"]} and "target-role" not in configuration(site)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.tools.monitor.storage_sets import SetLocation
+from quorate.tools.monitor.storage_sets import StorageSetLocation
 from tests.unit.tools.storage.agents import install
 from tests.unit.tools.storage.controllers import BARE, DISKS, A, B, Controllers, call, in_order
 
@@ -55,8 +55,8 @@ def pair(new: Controllers) -> Controllers:
         new.port(node, "1")
     new.settle()
     assert {name: (state.node, state.location) for name, state in new.states().items()} == {
-        "md11": (A, SetLocation.HOME),
-        "md21": (B, SetLocation.HOME),
+        "md11": (A, StorageSetLocation.HOME),
+        "md21": (B, StorageSetLocation.HOME),
     }
     return new
 
@@ -110,7 +110,7 @@ def test_a_dead_controllers_disks_are_claimed_after_its_fencing_and_before_its_s
     assert not [
         act for act in back if act.startswith("md") and " monitor " not in act
     ]  # D4: it comes back and activates nothing
-    assert pair.states()["md11"].location is SetLocation.AWAY
+    assert pair.states()["md11"].location is StorageSetLocation.FAILED_OVER
     pair.event("node-fail", B)
     done = pair.settle()
     for name in ("md11", "md21"):

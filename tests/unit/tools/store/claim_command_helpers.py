@@ -18,7 +18,7 @@ class Played:
     """Answers each question by `answer`."""
 
     def __init__(self, directory: Path) -> None:
-        self.answer: Answers = lambda request: rq.Claimed("backup", "n1", is_mine=True)
+        self.answer: Answers = lambda request: rq.ClaimStatus("backup", "n1", is_held_by_requester=True)
         self.asked: list[object] = []
         self.breaks_off = False  # with the next question
         self.listener = socket.socket(socket.AF_UNIX)
@@ -45,7 +45,9 @@ class Played:
                 if self.breaks_off:
                     self.breaks_off = False
                     return
-                connection.sendall(frames.frame(rq.encode(rq.Answered(question.number, self.answer(question.request)))))  # type: ignore[arg-type]
+                connection.sendall(
+                    frames.frame(rq.encode(rq.NumberedReply(question.number, self.answer(question.request))))
+                )  # type: ignore[arg-type]
 
 
 def guardians(run_dir: Path) -> list[int]:

@@ -29,7 +29,7 @@ def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Played]:
     monkeypatch.setenv("QUORATE_RUN", str(tmp_path))
     played = Played(tmp_path)
     yield played
-    played.answer = lambda request: rq.Claimed("backup", "", is_mine=False)
+    played.answer = lambda request: rq.ClaimStatus("backup", "", is_held_by_requester=False)
     until(lambda: not guardians(tmp_path), "no guardian is left")
     played.listener.close()
 
@@ -46,12 +46,12 @@ def test_this_node_has_it(store: Played) -> None:
 
 
 def test_another_node_has_it(store: Played) -> None:
-    store.answer = lambda request: rq.Claimed("backup", "n2", is_mine=False)
+    store.answer = lambda request: rq.ClaimStatus("backup", "n2", is_held_by_requester=False)
     assert run("backup") == (1, "n2 has the claim backup\n")
 
 
 def test_it_cannot_be_decided_now(store: Played) -> None:
-    store.answer = lambda request: rq.Unavailable("not-off", about="n2")
+    store.answer = lambda request: rq.UnavailableReply("not-off", subject="n2")
     code, said = run("backup")
     assert code == 75 and said.startswith("error: the store waits until n2 is known to be off")
 
@@ -59,11 +59,15 @@ def test_it_cannot_be_decided_now(store: Played) -> None:
 def test_a_command_runs_and_the_claim_is_given_back(store: Played) -> None:
     assert run("backup", "--", "sh", "-c", "exit 3")[0] == 3
     first, last = store.asked[0], store.asked[-1]
-    assert isinstance(first, rq.Claim) and isinstance(last, rq.Release) and first.holder == last.holder != ""
+    assert (
+        isinstance(first, rq.ClaimRequest)
+        and isinstance(last, rq.ReleaseClaimRequest)
+        and first.holder == last.holder != ""
+    )
 
 
 def test_a_command_ends_when_the_claim_is_lost(store: Played) -> None:
-    store.answer = lambda request: rq.Claimed("backup", "n1", is_mine=len(store.asked) < 3)
+    store.answer = lambda request: rq.ClaimStatus("backup", "n1", is_held_by_requester=len(store.asked) < 3)
     code, said = run("backup", "--", "sleep", "60")
     assert code == 75 and "the command was ended" in said
 
@@ -77,9 +81,9 @@ def test_without_a_store_it_says_what_to_do(tmp_path: Path, monkeypatch: pytest.
 
 def test_a_program_has_the_claim_within_a_block(store: Played) -> None:
     with claims.claim("backup") as held:
-        assert held and isinstance(store.asked[-1], rq.Claim)
-    assert isinstance(store.asked[-1], rq.Release)
-    store.answer = lambda request: rq.Unavailable("not-off", about="n2")
+        assert held and isinstance(store.asked[-1], rq.ClaimRequest)
+    assert isinstance(store.asked[-1], rq.ReleaseClaimRequest)
+    store.answer = lambda request: rq.UnavailableReply("not-off", subject="n2")
     with pytest.raises(claims.ClaimError, match="known to be off"), claims.claim("backup"):
         pass
 
@@ -89,24 +93,24 @@ def test_a_claim_is_given_back_to_the_next_process_of_the_store(store: Played) -
     with claims.claim("backup") as held:
         assert held
         store.breaks_off = True
-    assert isinstance(store.asked[-1], rq.Release) and len(store.asked) == 3
+    assert isinstance(store.asked[-1], rq.ReleaseClaimRequest) and len(store.asked) == 3
 
 
 def test_a_claim_is_given_back_after_a_long_fencing(store: Played, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(holding, "BRIEF_OUTAGE_SECONDS", 0.0)
     monkeypatch.setattr(holding, "RETRY_PAUSE_SECONDS", 0.01)
-    later = {10: rq.Claimed("backup", "", is_mine=False)}
-    mine = rq.Claimed("backup", "n1", is_mine=True)
+    later = {10: rq.ClaimStatus("backup", "", is_held_by_requester=False)}
+    mine = rq.ClaimStatus("backup", "n1", is_held_by_requester=True)
     store.answer = lambda request: (
-        mine if isinstance(request, rq.Claim) else later.get(len(store.asked), rq.Unavailable("not-off"))
+        mine if isinstance(request, rq.ClaimRequest) else later.get(len(store.asked), rq.UnavailableReply("not-off"))
     )
     assert run("backup", "--", "true")[0] == 0 and len(store.asked) == 10
 
 
 def test_the_claim_of_a_command_that_was_ended_is_given_back(store: Played) -> None:
     """A store that has started again still has it."""
-    store.answer = lambda request: rq.Claimed("backup", "n1", is_mine=len(store.asked) < 2)
-    assert run("backup", "--", "sleep", "60")[0] == 75 and isinstance(store.asked[-1], rq.Release)
+    store.answer = lambda request: rq.ClaimStatus("backup", "n1", is_held_by_requester=len(store.asked) < 2)
+    assert run("backup", "--", "sleep", "60")[0] == 75 and isinstance(store.asked[-1], rq.ReleaseClaimRequest)
 
 
 def test_who_waits_until_a_claim_is_given_back_is_told_and_may_end_it(
@@ -124,18 +128,24 @@ def test_who_waits_until_a_claim_is_given_back_is_told_and_may_end_it(
         sleep(seconds)
 
     monkeypatch.setattr(holding.time, "sleep", pause)
-    mine = rq.Claimed("backup", "n1", is_mine=True)
-    store.answer = lambda request: mine if isinstance(request, rq.Claim) else rq.Unavailable("not-off", about="n2")
+    mine = rq.ClaimStatus("backup", "n1", is_held_by_requester=True)
+    store.answer = lambda request: (
+        mine if isinstance(request, rq.ClaimRequest) else rq.UnavailableReply("not-off", subject="n2")
+    )
     code, said = run("backup", "--", "sh", "-c", "exit 3")
     assert code == 3 and said.count("for two minutes") == 1 and "quorate claim backup --release" in said
 
 
 def test_what_a_program_raises_is_not_hidden(store: Played) -> None:
-    mine = rq.Claimed("backup", "n1", is_mine=True)
+    mine = rq.ClaimStatus("backup", "n1", is_held_by_requester=True)
 
     def refuse_the_program(request: object) -> object:
         """Refuse the first release of each holder. The second comes from the guardian."""
-        return rq.Refused(code="full") if isinstance(request, rq.Release) and store.asked.count(request) == 1 else mine
+        return (
+            rq.RefusedReply(code="full")
+            if isinstance(request, rq.ReleaseClaimRequest) and store.asked.count(request) == 1
+            else mine
+        )
 
     store.answer = refuse_the_program
     with pytest.raises(ZeroDivisionError), claims.claim("backup"):
@@ -176,23 +186,23 @@ def test_a_name_may_follow_the_end_of_the_options(store: Played) -> None:
 
 def test_the_guardian_releases_a_name_after_a_lost_answer(store: Played, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(holding, "BRIEF_OUTAGE_SECONDS", 0.0)
-    free = rq.Claimed("backup", "", is_mine=False)
+    free = rq.ClaimStatus("backup", "", is_held_by_requester=False)
     store.answer = lambda request: (
-        rq.Unavailable("slow", may_take_effect=True) if isinstance(request, rq.Claim) else free
+        rq.UnavailableReply("slow", may_take_effect=True) if isinstance(request, rq.ClaimRequest) else free
     )
     assert run("backup", "--", "true")[0] == 75
     first = store.asked[0]
-    assert isinstance(first, rq.Claim)
-    until(lambda: rq.Release("backup", first.holder) in store.asked, "it is released")
+    assert isinstance(first, rq.ClaimRequest)
+    until(lambda: rq.ReleaseClaimRequest("backup", first.holder) in store.asked, "it is released")
 
 
 def test_a_time_that_is_no_number_is_refused(store: Played) -> None:
-    store.answer = lambda request: rq.Claimed("backup", "n2", is_mine=False)
+    store.answer = lambda request: rq.ClaimStatus("backup", "n2", is_held_by_requester=False)
     code, said = run("backup", "--wait", "nan")
     assert code == 64 and "nan" in said
 
 
 def test_a_claim_is_not_given_back_under_a_running_command(store: Played) -> None:
-    store.answer = lambda request: rq.Refused(code="held-by-command", about="backup")
+    store.answer = lambda request: rq.RefusedReply(code="held-by-command", subject="backup")
     code, said = run("backup", "--release")
     assert code == 1 and "Stop the command instead" in said

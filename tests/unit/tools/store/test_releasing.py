@@ -15,8 +15,8 @@ from quorate.tools.store import holding, releasing
 from quorate.tools.store.client import StoreConnection, StoreUnreachable
 
 DAY = 24 * 3600
-FREE = rq.Claimed("job", "", is_mine=False)
-WAITING = rq.Unavailable("not-off", about="n2")
+FREE = rq.ClaimStatus("job", "", is_held_by_requester=False)
+WAITING = rq.UnavailableReply("not-off", subject="n2")
 
 
 class FakeStore(StoreConnection):
@@ -25,9 +25,9 @@ class FakeStore(StoreConnection):
     def __init__(self, run_dir: Path) -> None:
         super().__init__({"QUORATE_RUN": str(run_dir)})
         self.now = 0.0
-        self.answer: Callable[[object], rq.Reply | None] = lambda request: None
+        self.answer: Callable[[object], rq.StoreReply | None] = lambda request: None
 
-    def ask(self, request: object) -> rq.Reply:
+    def send_request(self, request: object) -> rq.StoreReply:
         if (answer := self.answer(request)) is None:
             raise StoreUnreachable(Exit.DISCONNECT, "No store answers")
         return answer
@@ -40,7 +40,7 @@ class FakeStore(StoreConnection):
         """Return whether the name was released."""
         with contextlib.suppress(CommandFailed):
             releasing.release_with_retries(
-                self, "job", "holder", keep_until=keep_until, is_terminated=lambda: self.now >= terminated_at
+                self, "job", "holder", keep_until=keep_until, should_exit_soon=lambda: self.now >= terminated_at
             )
             return True
         return False
@@ -49,7 +49,7 @@ class FakeStore(StoreConnection):
 @pytest.fixture
 def store(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeStore:
     fake = FakeStore(tmp_path)
-    monkeypatch.setattr(holding, "now", lambda: fake.now)
+    monkeypatch.setattr(holding, "boottime_now", lambda: fake.now)
     monkeypatch.setattr(releasing, "time", fake)
     return fake
 
@@ -77,12 +77,12 @@ def test_a_removed_run_directory_ends_the_wait(store: FakeStore, tmp_path: Path)
 
 
 def test_a_refused_release_is_not_repeated(store: FakeStore) -> None:
-    store.answer = lambda request: rq.Refused(code="too-large")
+    store.answer = lambda request: rq.RefusedReply(code="too-large")
     assert not store.release() and store.now == 0
 
 
 def test_a_refused_expiry_becomes_a_release_at_its_time(store: FakeStore) -> None:
-    store.answer = lambda request: rq.Refused(code="full") if isinstance(request, rq.Claim) else FREE
+    store.answer = lambda request: rq.RefusedReply(code="full") if isinstance(request, rq.ClaimRequest) else FREE
     assert store.release(keep_until=600) and 600 <= store.now < 610
 
 

@@ -11,7 +11,7 @@ import pytest
 from quorate.core.store.table import KeyTable
 from quorate.model.store import backup, entries
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import Image, Lease, Put, RestorePart, Transaction, TransactionEntry
+from quorate.model.store.entries import Lease, Put, RestorePart, StoreSnapshot, Transaction, TransactionEntry
 from quorate.tools.failure import CommandFailed
 from quorate.tools.store import backups
 
@@ -22,7 +22,7 @@ class Store:
     """Answers from a table of its own, as a store with one client does."""
 
     def __init__(self) -> None:
-        self.table = KeyTable(Image())
+        self.table = KeyTable(StoreSnapshot())
         self.parts = 0
         self.put({b"config": b"old", b"gone": b"1"})
         self.table.apply(TransactionEntry(Transaction((), (Put(b"leader", b"n1", 7),)), (LEASE,)))
@@ -31,11 +31,11 @@ class Store:
         self.table.apply(TransactionEntry(Transaction((), tuple(Put(key, value) for key, value in values.items()))))
 
     def ask(self, request: object) -> object:
-        if isinstance(request, rq.Restore):
+        if isinstance(request, rq.RestoreRequest):
             assert len(entries.encode(request.part)) <= entries.REQUEST_BYTES_MAX
             self.parts += 1
             return self.table.apply(request.part)[0]
-        assert isinstance(request, rq.Read)
+        assert isinstance(request, rq.ReadRequest)
         return rq.ReadResult(revision=self.table.revision, rows=self.table.read_range(request.key, request.end))
 
     def query_state(self) -> rq.StoreState:
@@ -51,7 +51,7 @@ def test_a_restore_brings_back_what_was_saved_and_leaves_what_programs_hold() ->
     assert count == 3 and json.loads(data)["values"] == {"config": "old", "gone": "1"}
     store.put({b"config": b"new", b"later": b""})
     before = store.table.revision
-    backups.restore(store, backup.decode(data))  # type: ignore[arg-type]
+    backups.restore_values(store, backup.decode_backup(data))  # type: ignore[arg-type]
     assert {key: row.value for key, row in store.table.rows.items()} == {
         b"config": b"old",
         b"gone": b"1",
@@ -64,10 +64,10 @@ def test_a_restore_brings_back_what_was_saved_and_leaves_what_programs_hold() ->
 def test_a_large_backup_comes_in_parts_and_changes_all_at_one_stroke() -> None:
     store = Store()
     values = {b"%04d" % number: bytes(1000) for number in range(200)}
-    backups.restore(store, values)  # type: ignore[arg-type]
+    backups.restore_values(store, values)  # type: ignore[arg-type]
     assert store.parts > 3 and len(store.table.rows) == 201
-    assert {row.changed for key, row in store.table.rows.items() if key != b"leader"} == {store.table.revision}
-    backups.restore(store, {})  # type: ignore[arg-type]
+    assert {row.mod_revision for key, row in store.table.rows.items() if key != b"leader"} == {store.table.revision}
+    backups.restore_values(store, {})  # type: ignore[arg-type]
     assert [*store.table.rows] == [b"leader"]
 
 
@@ -75,8 +75,10 @@ def test_two_restores_at_once_do_not_mix() -> None:
     store = Store()
     for part in (RestorePart(1, ((b"a", b"1"),), 0, False), RestorePart(2, ((b"b", b"2"),), 0, False)):
         store.table.apply(part)
-    assert store.table.apply(RestorePart(1, ((b"c", b"1"),), 1, True)) == (rq.Refused(code="other-restore"), [])
-    assert store.table.apply(RestorePart(2, (), 2, True)) == (rq.Refused(code="other-restore"), []), "a part is missing"
+    assert store.table.apply(RestorePart(1, ((b"c", b"1"),), 1, True)) == (rq.RefusedReply(code="other-restore"), [])
+    assert store.table.apply(RestorePart(2, (), 2, True)) == (rq.RefusedReply(code="other-restore"), []), (
+        "a part is missing"
+    )
     store.table.apply(RestorePart(2, (), 1, True))
     assert [*store.table.rows] == [b"leader", b"b"]
 
@@ -84,7 +86,7 @@ def test_two_restores_at_once_do_not_mix() -> None:
 def test_what_is_too_large_for_the_store_changes_nothing() -> None:
     store = Store()
     with pytest.raises(CommandFailed, match="the store is full"):
-        backups.restore(store, {b"%04d" % number: bytes(50_000) for number in range(90)})  # type: ignore[arg-type]
+        backups.restore_values(store, {b"%04d" % number: bytes(50_000) for number in range(90)})  # type: ignore[arg-type]
     assert store.table.rows[b"config"].value == b"old"
 
 

@@ -1,5 +1,5 @@
 """Handles the requests that clients, such as `cibadmin` and `crm_mon`, send to this node's manager."""
 
-from .requests import Requests
+from .requests import ClientRequestHandler
 
-__all__ = ["Requests"]
+__all__ = ["ClientRequestHandler"]

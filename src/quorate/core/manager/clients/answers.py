@@ -7,25 +7,25 @@ from typing import Any
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.messages import protocol
-from quorate.model.sentences import Said, Sentence
+from quorate.model.sentences import LocalizedText, Sentence
 from quorate.model.words import in_words
 
 RC_ERROR, RC_PERMISSION, RC_USAGE, RC_DATA, RC_CONFIGURATION = 1, 4, 64, 65, 78
 RC_DISCONNECTED, RC_NO_SUCH, RC_QUORUM, RC_UNSAFE, RC_INDETERMINATE, RC_TIMEOUT = 102, 105, 106, 107, 112, 124
 
 
-def reply(event: ev.Asked, rc: int = 0, message: Said = "", data: Any = None) -> fx.Answer:
+def reply_to_request(event: ev.Asked, rc: int = 0, message: LocalizedText = "", data: Any = None) -> fx.AnswerClient:
     """Return the effect that replies to the request in `event`."""
-    return answer(event.client, event.request.serial, rc, message, data)
+    return reply_to_client(event.client, event.request.serial, rc, message, data)
 
 
-def answer(client: int, serial: int, rc: int, message: Said, data: Any) -> fx.Answer:
+def reply_to_client(client: int, serial: int, rc: int, message: LocalizedText, data: Any) -> fx.AnswerClient:
     """Return the effect that replies to a client's request with this serial number.
 
     The reply carries the message as plain text. If `message` is a localized message (`Sentence`), the reply also
     carries that, in `said`.
     """
     localized = message if isinstance(message, Sentence) else None
-    return fx.Answer(
+    return fx.AnswerClient(
         client=client, answer=protocol.Reply(serial=serial, rc=rc, message=in_words(message), data=data, said=localized)
     )

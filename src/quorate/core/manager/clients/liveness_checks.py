@@ -15,32 +15,32 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.manager.signs_of_life import SignsOfLife
-from quorate.core.quorum.conditions import settled_by
+from quorate.core.quorum.conditions import stop_evidence
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange
 from quorate.model.sentences import Sentence, say
 
-from ..cluster import KnownCluster
-from ..settings import AgreedSettings
+from ..cluster import ClusterKnowledge
+from ..settings import SettingsTracker
 
 # How long a request is held: two probes by `host/manager/absent_nodes`, plus the time for their results to pass through
 # the replicated log.
 HOLD_NS = 6 * SECOND
-HELD_MAX = 100  # if more requests are held, the oldest is refused
+HELD_REQUESTS_MAX = 100  # if more requests are held, the oldest is refused
 
 
 class _HeldRequest(msgspec.Struct, frozen=True):
     """A request that is held because its target shows signs of life."""
 
     event: ev.Asked
-    until: int  # in ns
+    refuse_at: int = msgspec.field(name="until")  # in ns
 
 
 class LivenessChecks:
     """Holds the requests whose target shows signs of life, until the signs disappear or the time is up."""
 
-    def __init__(self, cluster: KnownCluster, signs: SignsOfLife, settings: AgreedSettings) -> None:
+    def __init__(self, cluster: ClusterKnowledge, signs: SignsOfLife, settings: SettingsTracker) -> None:
         self._cluster = cluster
         self._signs = signs
         self._settings = settings
@@ -53,7 +53,7 @@ class LivenessChecks:
         """Hold the request if its target shows signs of life, and return whether it is held. `take_due` returns it
         later.
         """
-        if self.objection(event) is None:
+        if self.refusal_if_alive(event) is None:
             return False
         self._held_requests.append(_HeldRequest(event, now + HOLD_NS))
         return True
@@ -69,31 +69,31 @@ class LivenessChecks:
         Yield each with the reason to refuse it, or with None if it may be executed.
         """
         held_requests, self._held_requests = self._held_requests, []
-        for remaining, held_request in zip(range(len(held_requests), 0, -1), held_requests, strict=True):
-            objection = self.objection(held_request.event)
-            if objection is None or now >= held_request.until or remaining > HELD_MAX:
+        for remaining_count, held_request in zip(range(len(held_requests), 0, -1), held_requests, strict=True):
+            objection = self.refusal_if_alive(held_request.event)
+            if objection is None or now >= held_request.refuse_at or remaining_count > HELD_REQUESTS_MAX:
                 yield held_request.event, objection
             else:
                 self._held_requests.append(held_request)
 
-    def objection(self, event: ev.Asked) -> Sentence | None:
+    def refusal_if_alive(self, event: ev.Asked) -> Sentence | None:
         """Return the reason to refuse the request because its target is alive, or None."""
         match event.request:
-            case protocol.FenceConfirmed(forced=False, target=name):
+            case protocol.ConfirmFencingRequest(forced=False, target=name):
                 return self._message_if_alive("refusals.alive-not-off", name)
-            case protocol.TakeoverAsked(forced=False, decision="now", node=name):
+            case protocol.FailoverDecisionRequest(forced=False, decision="now", node=name):
                 return self._message_if_alive("refusals.alive-no-takeover", name)
-            case protocol.NodeRemove(forced=False, node=name):
+            case protocol.NodeRemovalRequest(forced=False, node=name):
                 return self._removal_objection(name)
             case SettingsChange(force=False) as change if (current_settings := self._settings.agreed) is not None:
                 remaining_ids = {node.id for node in change.next.nodes}
-                names = {node.name for node in change.next.nodes} - {change.replaces}
+                remaining_names = {node.name for node in change.next.nodes} - {change.replaced_node}
                 objections = (
                     self._removal_objection(node.name)
                     if node.id not in remaining_ids
                     else self._replacement_objection(node.name)
                     for node in current_settings.nodes
-                    if node.id not in remaining_ids or node.name not in names
+                    if node.id not in remaining_ids or node.name not in remaining_names
                 )
                 return next((objection for objection in objections if objection is not None), None)
         return None
@@ -118,7 +118,7 @@ class LivenessChecks:
 
     def _has_stopped(self, name: str) -> bool:
         """Return whether the node is known to run no services."""
-        return settled_by(self._cluster.state.presence(name)) is not None
+        return stop_evidence(self._cluster.state.presence(name)) is not None
 
     def _message_if_alive(self, code: str, name: str) -> Sentence | None:
         """Return the message `code`, filled in with the node's sign of life, or None if it shows none."""

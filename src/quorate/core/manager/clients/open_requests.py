@@ -16,21 +16,21 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.access import changes
-from quorate.core.effects import Output
-from quorate.core.quorum.conditions import blocks_takeover
-from quorate.core.replication.machine import Replication
-from quorate.core.replication.outbox import NO_ROOM
+from quorate.core.effects import ManagerOutput
+from quorate.core.quorum.conditions import blocks_failover
+from quorate.core.replication.machine import ReplicationMachine
+from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model import entries
 from quorate.model.cib import acl
 from quorate.model.ids import MILLISECOND, SECOND, ViewId
 from quorate.model.messages import protocol
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 
-from ..cluster import KnownCluster
-from .answers import RC_DISCONNECTED, RC_INDETERMINATE, RC_QUORUM, RC_TIMEOUT, answer, reply
+from ..cluster import ClusterKnowledge
+from .answers import RC_DISCONNECTED, RC_INDETERMINATE, RC_QUORUM, RC_TIMEOUT, reply_to_client, reply_to_request
 
-OPEN_MAX = 2_000
-WAIT_NS = 20 * SECOND
+OPEN_REQUESTS_MAX = 2_000
+REQUEST_TIMEOUT_NS = 20 * SECOND
 TIMER = "request-deadline"
 
 
@@ -42,14 +42,16 @@ class OpenRequest(msgspec.Struct):
     request: protocol.Request
     entry: entries.Entry | None  # the log entry for the request; None for a fencing, which has several
     deadline: int  # in ns
-    index: int = 0  # the entry's index in the log of `view`, once it is applied
+    log_index: int = msgspec.field(
+        default=0, name="index"
+    )  # the entry's index in the log of `view`, once it is applied
     view: ViewId | None = None  # the view in which the entry was applied
-    applied: bool = False
-    committed: bool = False
-    logged: bool = False  # the entry has been submitted to the log
+    is_applied: bool = msgspec.field(default=False, name="applied")
+    is_committed: bool = msgspec.field(default=False, name="committed")
+    is_submitted: bool = msgspec.field(default=False, name="logged")  # the entry has been submitted to the log
     not_before: int = 0  # the earliest time to submit the entry again, in ns
     rc: int = 0  # `rc` and `message` are the outcome of applying the entry
-    message: Said = ""
+    message: LocalizedText = ""
     boot_id: str = ""  # the boot id of a fencing's target at the time of the request
     is_from_root: bool = msgspec.field(
         default=False, name="is_roots"
@@ -67,10 +69,10 @@ def _is_from_root(event: ev.Asked) -> bool:
 class OpenRequests:
     """The client requests that have no reply yet, by request id, in order of arrival."""
 
-    def __init__(self, cluster: KnownCluster) -> None:
+    def __init__(self, cluster: ClusterKnowledge) -> None:
         self._cluster = cluster
         self._requests: dict[str, OpenRequest] = {}
-        self._number = 0
+        self._last_number = 0
 
     def __len__(self) -> int:
         return len(self._requests)
@@ -85,18 +87,18 @@ class OpenRequests:
     def is_full(self, event: ev.Asked) -> bool:
         """Return whether the sender's quota of open requests is used up.
 
-        Root has one quota of `OPEN_MAX`, and all other users share another.
+        Root has one quota of `OPEN_REQUESTS_MAX`, and all other users share another.
         """
         is_from_root = _is_from_root(event)
         return (
-            len(self._requests) >= OPEN_MAX
-            and sum(pending.is_from_root == is_from_root for pending in self._requests.values()) >= OPEN_MAX
+            len(self._requests) >= OPEN_REQUESTS_MAX
+            and sum(pending.is_from_root == is_from_root for pending in self._requests.values()) >= OPEN_REQUESTS_MAX
         )
 
     def next_number(self) -> int:
         """Return a number that is unique within this run of the manager."""
-        self._number += 1
-        return self._number
+        self._last_number += 1
+        return self._last_number
 
     def new_id(self) -> str:
         number = self.next_number()
@@ -105,7 +107,7 @@ class OpenRequests:
     def add(
         self, key: str, event: ev.Asked, entry: entries.Entry | None, deadline: int, boot_id: str = ""
     ) -> OpenRequest:
-        pending = self._requests[key] = OpenRequest(
+        open_request = self._requests[key] = OpenRequest(
             client=event.client,
             serial=event.request.serial,
             request=event.request,
@@ -114,7 +116,7 @@ class OpenRequests:
             boot_id=boot_id,
             is_from_root=_is_from_root(event),
         )
-        return pending
+        return open_request
 
     def get(self, key: str) -> OpenRequest | None:
         return self._requests.get(key)
@@ -125,38 +127,40 @@ class OpenRequests:
     def on_client_gone(self, client: int) -> None:
         self._requests = {key: pending for key, pending in self._requests.items() if pending.client != client}
 
-    def redirect(self, key: str, event: ev.Asked) -> list[fx.Answer]:
+    def redirect(self, key: str, event: ev.Asked) -> list[fx.AnswerClient]:
         """Redirect an open request to the client that has just repeated it, and return the reply to the previous
         client.
 
         The request is executed only once, and its result goes to the client that asked last. Return nothing if `key` is
         not open.
         """
-        pending = self._requests.get(key)
-        if pending is None:
+        open_request = self._requests.get(key)
+        if open_request is None:
             return []
         message = say("refusals.asked-again")
-        superseded_reply = self.answer(pending.client, pending.serial, rc=RC_INDETERMINATE, message=message)
-        pending.client, pending.serial = event.client, event.request.serial
+        superseded_reply = self.reply_with_version(
+            open_request.client, open_request.serial, rc=RC_INDETERMINATE, message=message
+        )
+        open_request.client, open_request.serial = event.client, event.request.serial
         return [superseded_reply]
 
-    def close(self, key: str, rc: int = 0, message: Said = "") -> fx.Answer:
+    def close(self, key: str, rc: int = 0, message: LocalizedText = "") -> fx.AnswerClient:
         """Remove an open request and return its reply."""
-        pending = self._requests.pop(key)
-        return self.answer(pending.client, pending.serial, rc, message)
+        open_request = self._requests.pop(key)
+        return self.reply_with_version(open_request.client, open_request.serial, rc, message)
 
-    def answer(self, client: int, serial: int, rc: int = 0, message: Said = "") -> fx.Answer:
+    def reply_with_version(self, client: int, serial: int, rc: int = 0, message: LocalizedText = "") -> fx.AnswerClient:
         """Return a reply to a client that includes the current version of the CIB."""
         version = self._cluster.state.cib.version
         data = {"version": [version.admin_epoch, version.epoch, version.num_updates]}
-        return answer(client, serial, rc, message, data)
+        return reply_to_client(client, serial, rc, message, data)
 
 
 # Requests that go through the log.
 # A configuration change is answered when it is committed and every synced member has applied it. Any other request is
 # answered when it is applied on this node. An outcome is reported only when it can no longer be undone: a change that
 # is applied but has not reached a majority is not done yet. A request that cannot proceed (no view, no quorum) waits at
-# most `WAIT_NS`, and is then refused with an explanation.
+# most `REQUEST_TIMEOUT_NS`, and is then refused with an explanation.
 
 
 # The delay before an entry is submitted again after the engine had no room for it or had left the group.
@@ -166,26 +170,26 @@ REFUSED_RETRY_NS = 50 * MILLISECOND
 class LoggedRequests:
     """Submits the log entries of client requests, resubmits lost ones, and replies when the outcome is final."""
 
-    def __init__(self, cluster: KnownCluster, open_requests: OpenRequests) -> None:
+    def __init__(self, cluster: ClusterKnowledge, open_requests: OpenRequests) -> None:
         self._cluster = cluster
         self._open_requests = open_requests
 
-    def submit(self, event: ev.Asked, request_id: str, entry: entries.Entry, now: int) -> list[Output]:
+    def submit(self, event: ev.Asked, request_id: str, entry: entries.Entry, now: int) -> list[ManagerOutput]:
         """Submit the entry to the log as soon as possible. The client gets its reply later, unless the outcome is
         already known.
         """
         request_id = request_id or self._open_requests.new_id()
         if self._open_requests.is_full(event):
-            return [reply(event, rc=RC_TIMEOUT, message=say("refusals.too-many-open"))]
+            return [reply_to_request(event, rc=RC_TIMEOUT, message=say("refusals.too-many-open"))]
         outcome = self.final_outcome(request_id, entry)
         if outcome is not None:  # the client retries after a lost reply
-            return [reply(event, rc=outcome[0], message=outcome[1])]
+            return [reply_to_request(event, rc=outcome[0], message=outcome[1])]
         if request_id in self._open_requests:
             return [*self._open_requests.redirect(request_id, event)]
-        pending = self._open_requests.add(request_id, event, entry, now + WAIT_NS)
-        outputs: list[Output] = [fx.SetTimer(name=TIMER, at=now + SECOND)]
-        if request_id not in self._cluster.state.fates and self._may_log(entry):
-            outputs.append(self._log(request_id, pending, entry))
+        open_request = self._open_requests.add(request_id, event, entry, now + REQUEST_TIMEOUT_NS)
+        outputs: list[ManagerOutput] = [fx.SetTimer(name=TIMER, at=now + SECOND)]
+        if request_id not in self._cluster.state.request_outcomes and self._may_submit(entry):
+            outputs.append(self._submit_entry(request_id, open_request, entry))
         return outputs
 
     def final_outcome(self, key: str, entry: entries.Entry | None = None) -> tuple[int, str] | None:
@@ -194,7 +198,7 @@ class LoggedRequests:
         If `entry` is None, the kind of request is unknown, and it is treated like a configuration change.
         """
         replica = self._cluster.replica
-        outcome = self._cluster.state.fates.get(key)  # `fates` has the outcome of each applied request
+        outcome = self._cluster.state.request_outcomes.get(key)  # `fates` has the outcome of each applied request
         if outcome is None or replica is None:
             return None
         if entry is not None and not isinstance(entry, entries.Change):
@@ -202,27 +206,27 @@ class LoggedRequests:
         forced = isinstance(entry, entries.Change) and entry.forced
         return outcome if (replica.writable or (forced and replica.is_synced)) and replica.is_committed(key) else None
 
-    def _may_log(self, entry: entries.Entry) -> bool:
+    def _may_submit(self, entry: entries.Entry) -> bool:
         """Return whether the entry may be submitted now.
 
         A configuration change waits until this partition can commit it, which takes a moment after a view change.
         """
         if not isinstance(entry, entries.Change) or entry.is_of_status:
             return True
-        state, wall = self._cluster.state, self._cluster.wall
-        return self._cluster.situation.rights.write or (
+        state, wall = self._cluster.state, self._cluster.wall_time
+        return self._cluster.situation.rights.may_write or (
             entry.forced and not acl.is_restricted(state.cib, entry.user, wall)
         )
 
-    def _log(self, key: str, pending: OpenRequest, entry: entries.Entry) -> Output:
+    def _submit_entry(self, key: str, open_request: OpenRequest, entry: entries.Entry) -> ManagerOutput:
         """Submit an entry in the form that fits the current state, or close the request if the change is refused."""
         if isinstance(entry, entries.Change):
-            resolved = changes.prepare_for_log(self._cluster.state.cib, entry)
-            if isinstance(resolved, changes.ChangeRefusal):
-                return self._open_requests.close(key, rc=resolved.rc, message=resolved.message)
-            pending.entry = entry = resolved
-        pending.logged = True
-        return fx.Log(entry=entry)
+            prepared_change = changes.prepare_for_log(self._cluster.state.cib, entry)
+            if isinstance(prepared_change, changes.ChangeRefusal):
+                return self._open_requests.close(key, rc=prepared_change.rc, message=prepared_change.message)
+            open_request.entry = entry = prepared_change
+        open_request.is_submitted = True
+        return fx.SubmitEntry(entry=entry)
 
     def find(self, entry: entries.Entry) -> OpenRequest | None:
         """Return the open request that this entry was created for, or None."""
@@ -231,21 +235,25 @@ class LoggedRequests:
         return self._open_requests.find(lambda pending: pending.entry is entry or pending.entry == entry)
 
     def on_log_event(
-        self, pending: OpenRequest, event: ev.Applied | ev.Committed | ev.EntryLost, now: int
-    ) -> list[Output]:
+        self, open_request: OpenRequest, event: ev.EntryApplied | ev.EntryCommitted | ev.EntryLost, now: int
+    ) -> list[ManagerOutput]:
         """Record that the request's entry was applied, committed or lost."""
         match event:
-            case ev.Applied():
-                if event.mine:
-                    pending.applied, pending.index, pending.view = True, event.view_index, self._view()
-                    pending.rc, pending.message = event.rc, event.message
-            case ev.Committed():
-                pending.committed = True
+            case ev.EntryApplied():
+                if event.is_own:
+                    open_request.is_applied, open_request.log_index, open_request.view = (
+                        True,
+                        event.view_index,
+                        self._view(),
+                    )
+                    open_request.rc, open_request.message = event.rc, event.message
+            case ev.EntryCommitted():
+                open_request.is_committed = True
             case ev.EntryLost():
-                pending.logged = pending.applied = pending.committed = False
-                if event.cause in NO_ROOM:
-                    pending.not_before = now + REFUSED_RETRY_NS
-                    return [fx.SetTimer(name=TIMER, at=pending.not_before)]
+                open_request.is_submitted = open_request.is_applied = open_request.is_committed = False
+                if event.cause in NO_ROOM_CAUSES:
+                    open_request.not_before = now + REFUSED_RETRY_NS
+                    return [fx.SetTimer(name=TIMER, at=open_request.not_before)]
         return []
 
     def _view(self) -> ViewId | None:
@@ -253,49 +261,62 @@ class LoggedRequests:
         return None if replica is None or replica.view is None else replica.view.id
 
     def advance(
-        self, key: str, pending: OpenRequest, entry: entries.Entry, replica: Replication, now: int
-    ) -> list[Output]:
+        self, key: str, open_request: OpenRequest, entry: entries.Entry, replica: ReplicationMachine, now: int
+    ) -> list[ManagerOutput]:
         """Reply to the request if its outcome is final, or submit its entry if that is still needed."""
-        if pending.applied and pending.view != self._view():  # its index belongs to a view that has ended
-            pending.logged = pending.applied = pending.committed = False
-        if not pending.logged and replica.is_synced:
+        if open_request.is_applied and open_request.view != self._view():  # its index belongs to a view that has ended
+            open_request.is_submitted = open_request.is_applied = open_request.is_committed = False
+        if not open_request.is_submitted and replica.is_synced:
             outcome = self.final_outcome(key, entry)
             if outcome is not None:  # it was applied before the view changed, and survived
                 return [self._open_requests.close(key, rc=outcome[0], message=outcome[1])]
-            if key not in self._cluster.state.fates and now >= pending.not_before and self._may_log(entry):
-                return [self._log(key, pending, entry)]
+            if (
+                key not in self._cluster.state.request_outcomes
+                and now >= open_request.not_before
+                and self._may_submit(entry)
+            ):
+                return [self._submit_entry(key, open_request, entry)]
             return []
         return (
-            [self._open_requests.close(key, rc=pending.rc, message=pending.message)]
-            if self._is_due(pending, replica)
+            [self._open_requests.close(key, rc=open_request.rc, message=open_request.message)]
+            if self._can_reply(open_request, replica)
             else []
         )
 
-    def _is_due(self, pending: OpenRequest, replica: Replication) -> bool:
+    def _can_reply(self, open_request: OpenRequest, replica: ReplicationMachine) -> bool:
         """Return whether the request can be answered now."""
-        if not pending.applied:
+        if not open_request.is_applied:
             return False
-        if pending.rc != 0 or not isinstance(pending.entry, entries.Change):
+        if open_request.rc != 0 or not isinstance(open_request.entry, entries.Change):
             return True
-        return pending.committed and replica.is_applied_everywhere(pending.index) and not self._awaits_release(pending)
+        return (
+            open_request.is_committed
+            and replica.is_applied_everywhere(open_request.log_index)
+            and not self._awaits_promise_release(open_request)
+        )
 
-    def _awaits_release(self, pending: OpenRequest) -> bool:
+    def _awaits_promise_release(self, open_request: OpenRequest) -> bool:
         """Return whether this change should release nodes from their promise to self-fence when cut off, and some are
         not released yet.
 
         An example is a change to maintenance mode.
         """
         return (
-            bool(self._cluster.still_bound) and pending.committed and pending.index == self._cluster.still_bound_since
+            bool(self._cluster.unreleased_nodes)
+            and open_request.is_committed
+            and open_request.log_index == self._cluster.unreleased_since_index
         )
 
-    def expire(self, key: str, pending: OpenRequest) -> Output:
+    def expire(self, key: str, open_request: OpenRequest) -> ManagerOutput:
         """Close a request that has timed out, with the reason why it did not complete."""
-        if self._awaits_release(pending):
+        if self._awaits_promise_release(open_request):
             return self._open_requests.close(
-                key, rc=RC_INDETERMINATE, message=say("promise.not-released", nodes=self._cluster.still_bound)
+                key, rc=RC_INDETERMINATE, message=say("promise.not-released", nodes=self._cluster.unreleased_nodes)
             )
-        if pending.logged or getattr(pending.entry, "request", "") in self._cluster.state.fates:
+        if (
+            open_request.is_submitted
+            or getattr(open_request.entry, "request", "") in self._cluster.state.request_outcomes
+        ):
             return self._open_requests.close(key, rc=RC_INDETERMINATE, message=say("refusals.not-confirmed"))
         if not self._cluster.situation.synced:
             return self._open_requests.close(key, rc=RC_DISCONNECTED, message=say("refusals.not-joined"))
@@ -303,7 +324,7 @@ class LoggedRequests:
             # absent and not known to be stopped
             name
             for name in self._cluster.electorate.names
-            if blocks_takeover(self._cluster.state.presence(name))
+            if blocks_failover(self._cluster.state.presence(name))
         ]
         if lost_nodes and self._cluster.situation.rights.quorate:
             return self._open_requests.close(

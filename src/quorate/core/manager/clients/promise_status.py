@@ -12,22 +12,22 @@ from collections.abc import Iterator
 from lxml import etree
 
 from quorate.core.scheduler.constraints.defence import ACCEPTED
-from quorate.model.cib import CibError, option_name, parse_fragment
+from quorate.model.cib import CibError, effective_option_name, parse_fragment
 from quorate.model.entries import PROMISES
 from quorate.model.messages import protocol
 from quorate.model.promises import COMPATIBLE, failover_ms
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.time import parse_interval_ms
 
-from ..cluster import KnownCluster
+from ..cluster import ClusterKnowledge
 from ..safety import relies_on_fencing
 
-OPTION = "failover-time"
+FAILOVER_TIME_OPTION = "failover-time"
 
 
-def node_promises(cluster: KnownCluster) -> tuple[protocol.NodePromise, ...]:
+def node_promises(cluster: ClusterKnowledge) -> tuple[protocol.NodePromise, ...]:
     """Return the last known promise of each node, or nothing if this cluster has no promises."""
-    if not cluster.configuration.self_fences:
+    if not cluster.configuration.can_self_fence:
         return ()
     timing = cluster.timing
     return tuple(
@@ -43,28 +43,34 @@ def node_promises(cluster: KnownCluster) -> tuple[protocol.NodePromise, ...]:
     )
 
 
-def fencing_off_banner(cluster: KnownCluster) -> Sentence:
+def fencing_off_banner(cluster: ClusterKnowledge) -> Sentence:
     """Return the banner that explains what `stonith-enabled=false` means in this cluster.
 
     The conditions are the same as in `WatchdogWaits.unproven_nodes`.
     """
     configuration, options = cluster.configuration, cluster.options
     # the operator has accepted that the cluster lacks split-brain protection
-    is_accepted = options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(configuration, options.policy)
-    waits_for_promises = configuration.self_fences and not cluster.electorate.shares_quorum and not is_accepted
+    is_accepted = options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(
+        configuration, options.effective_no_quorum_policy
+    )
+    waits_for_promises = configuration.can_self_fence and not cluster.electorate.allows_dual_quorum and not is_accepted
     return say("promise.fencing-off" if waits_for_promises else "manager.fencing-off")
 
 
-def promise_banners(cluster: KnownCluster) -> Iterator[Sentence]:
+def promise_banners(cluster: ClusterKnowledge) -> Iterator[Sentence]:
     """Yield a warning for each promise that differs from what the options and settings ask for."""
     promises = [
         entry for entry in node_promises(cluster) if entry.node in cluster.situation.online and entry.promise.off_ms
     ]
-    if cluster.still_bound:  # these nodes have not been released from an earlier, stronger promise yet
-        yield say("promise.still-bound", nodes=cluster.still_bound)
+    if cluster.unreleased_nodes:  # these nodes have not been released from an earlier, stronger promise yet
+        yield say("promise.still-bound", nodes=cluster.unreleased_nodes)
     if short_promise := next((entry for entry in promises if entry.promise.reason == "too-short"), None):
-        is_set = isinstance(cluster.options.failover_time_ms, int)
-        name = OPTION if is_set else option_name(cluster.state.cib, "stonith-watchdog-timeout")
+        has_failover_time = isinstance(cluster.options.failover_time_ms, int)
+        name = (
+            FAILOVER_TIME_OPTION
+            if has_failover_time
+            else effective_option_name(cluster.state.cib, "stonith-watchdog-timeout")
+        )
         yield say("promise.too-short", name=name, failover_ms=short_promise.failover_ms)
     for entry in promises:
         if entry.promise.reason == "slow-watchdog":
@@ -73,21 +79,25 @@ def promise_banners(cluster: KnownCluster) -> Iterator[Sentence]:
             yield say("promise.no-device", node=entry.node)
     if promises and cluster.options.failover_time_ms != COMPATIBLE:
         records = cluster.promises.records
-        possibly_older = tuple(
+        possibly_older_nodes = tuple(
             name for name in cluster.electorate.votes if name not in records or records[name].is_older_release
         )
         if older_members := cluster.log.members_older_than(PROMISES):
             yield say("promise.older-release", nodes=older_members)
-        elif possibly_older and any(entry.is_assumed for entry in promises):
-            yield say("promise.not-met", nodes=possibly_older)  # the version of these nodes is not known
+        elif possibly_older_nodes and any(entry.is_assumed for entry in promises):
+            yield say("promise.not-met", nodes=possibly_older_nodes)  # the version of these nodes is not known
 
 
-def failover_time_refusal(cluster: KnownCluster, xml: bytes | None) -> Said:
+def failover_time_refusal(cluster: ClusterKnowledge, xml: bytes | None) -> LocalizedText:
     """Return the reason to refuse a change that sets a new failover time that is too short, or else ""."""
-    if xml is None or OPTION.encode() not in xml:
+    if xml is None or FAILOVER_TIME_OPTION.encode() not in xml:
         return ""
     try:
-        values = [pair.get("value", "") for pair in parse_fragment(xml).iter("nvpair") if pair.get("name") == OPTION]
+        values = [
+            pair.get("value", "")
+            for pair in parse_fragment(xml).iter("nvpair")
+            if pair.get("name") == FAILOVER_TIME_OPTION
+        ]
     except (CibError, etree.XMLSyntaxError, ValueError):
         return ""  # the change is refused with a better message when it is applied
     timing = cluster.timing

@@ -20,17 +20,17 @@ from quorate.core.arbitration.lost_node_waits import NEVER
 from quorate.core.arbitration.machine import Arbitration, LostNode
 from quorate.core.manager.signs_of_life import SignsOfLife
 from quorate.model.ids import SECOND
-from quorate.model.messages.protocol import OpenQuestion
+from quorate.model.messages.protocol import PendingDecision
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
-from ..cluster import KnownCluster
-from ..waiting_for import CONFIRM_COMMAND, WaitingFor, lacks_votes
+from ..cluster import ClusterKnowledge
+from ..waiting_for import CONFIRM_COMMAND, WaitReporter, lacks_votes
 
-CACHED_TIMES_MAX = 256  # the number of conversions that `WallTimes` caches
+CACHED_TIMES_MAX = 256  # the number of conversions that `WallTimeConverter` caches
 
 
-class WallTimes:
+class WallTimeConverter:
     """Converts times of the monotonic clock (ns) to wall-clock seconds.
 
     Each time is converted once and then cached. The two clocks do not start a new second at the same instant, so
@@ -50,22 +50,23 @@ class WallTimes:
 
 
 def open_questions(
-    cluster: KnownCluster,
+    cluster: ClusterKnowledge,
     arbitration: Arbitration,
-    waiting_for: WaitingFor,
+    waiting_for: WaitReporter,
     signs: SignsOfLife,
-    wall_times: WallTimes,
+    wall_times: WallTimeConverter,
     now: int,
-) -> Iterator[OpenQuestion]:
+) -> Iterator[PendingDecision]:
     """Yield the questions that an operator can answer now."""
     if lacks_votes(cluster.situation):
         return
     postponed = arbitration.postponed_nodes(now) if cluster.situation.synced else ()
-    for lost_node in arbitration.facts.lost:
+    for lost_node in arbitration.facts.lost_nodes:
         if lost_node.name in postponed:
-            until = arbitration.postponed_until(lost_node)
+            postponed_until = arbitration.postponed_until(lost_node)
             question = _failover_question(
-                lost_node, 0 if until >= NEVER else wall_times.wall_time_of(until, now, cluster.wall)
+                lost_node,
+                0 if postponed_until >= NEVER else wall_times.wall_time_of(postponed_until, now, cluster.wall_time),
             )
             if signs.best_sign(lost_node.name) is not None:  # a "now" would be refused, because the node is alive
                 question = msgspec.structs.replace(
@@ -77,30 +78,30 @@ def open_questions(
         command, _, name = wait.command.rpartition(" ")
         if command == CONFIRM_COMMAND and name not in postponed:
             record = cluster.state.record(name)
-            yield OpenQuestion(
+            yield PendingDecision(
                 id=f"off:{name}:{record.boot_id}",
                 node=name,
                 choices=("off",),
                 text=in_words(wait.said),
                 boot_id=record.boot_id,
-                loss_number=record.losses,
+                loss_number=record.loss_count,
             )
 
 
-def _failover_question(lost_node: LostNode, until: int) -> OpenQuestion:
+def _failover_question(lost_node: LostNode, postponed_until: int) -> PendingDecision:
     """Return the question whether a lost node's services may fail over. After a "no", the operator can still answer
     "now".
 
-    `until` is the wall-clock time at which the postponement ends by itself, or 0 if it never does.
+    `postponed_until` is the wall-clock time at which the postponement ends by itself, or 0 if it never does.
     """
     is_refused = lost_node.decision == "no"
     message = say("manager.takeover-denied" if is_refused else "manager.takeover-open", node=lost_node.name)
-    return OpenQuestion(
+    return PendingDecision(
         id=f"takeover:{lost_node.name}:{lost_node.boot_id}",
         node=lost_node.name,
         choices=("now",) if is_refused else ("now", "no"),
         text=in_words(message),
         boot_id=lost_node.boot_id,
-        loss_number=lost_node.loss,
-        until=until,
+        loss_number=lost_node.loss_number,
+        deadline_at=postponed_until,
     )

@@ -25,17 +25,17 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.attributes import Attributes
+from quorate.core.attributes import AttributeDampener
 from quorate.core.controller import Controller
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.core.fencing import Fencer
 from quorate.core.manager.arbiter_status import arbiters_report
 from quorate.core.manager.signs_of_life import SignsOfLife
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.core.remotes import rights
-from quorate.core.replication.outbox import NO_ROOM
+from quorate.core.replication.outbox import NO_ROOM_CAUSES
 from quorate.model import entries
-from quorate.model.alerts import OWN_KINDS
+from quorate.model.alerts import QUORATE_KINDS
 from quorate.model.entries import MEMBERS_PRIVACY
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
@@ -46,27 +46,36 @@ from quorate.model.state.optional_parts import format_parts
 from quorate.model.time import INTERVAL_MS_MAX
 from quorate.model.words import in_words
 
-from ..cluster import KnownCluster
-from ..link_facts import LinkFacts
-from ..settings import AgreedSettings
-from ..updating import Updating
-from ..waiting_for import WaitingFor
+from ..cluster import ClusterKnowledge
+from ..link_facts import EngineLinkReports
+from ..settings import SettingsTracker
+from ..updating import RollingUpdateCoordinator
+from ..waiting_for import WaitReporter
 from . import restricted
-from .answers import RC_DISCONNECTED, RC_ERROR, RC_NO_SUCH, RC_PERMISSION, RC_TIMEOUT, RC_UNSAFE, RC_USAGE, reply
-from .fence_requests import FenceRequests
+from .answers import (
+    RC_DISCONNECTED,
+    RC_ERROR,
+    RC_NO_SUCH,
+    RC_PERMISSION,
+    RC_TIMEOUT,
+    RC_UNSAFE,
+    RC_USAGE,
+    reply_to_request,
+)
+from .fence_requests import ClientFenceRequests
 from .liveness_checks import LivenessChecks
 from .open_requests import TIMER, LoggedRequests, OpenRequests
-from .queries import Queries
-from .status_page import StatusPage
-from .waits import Wait, Waits
-from .writes import Writes
+from .queries import ClientQueries
+from .status_page import StatusReplyBuilder
+from .waits import IdleWait, IdleWaits
+from .writes import ClientWrites
 
 # Log entries that change the status without necessarily changing the CIB version. `TakeoverWord` is an operator's
 # decision on a failover.
 _UNVERSIONED_ENTRIES = (entries.FenceRequest, entries.FenceResult, entries.TakeoverWord)
 
 
-class UnversionedState:
+class UnversionedChangeDetector:
     """Detects changes that the CIB version does not reflect, for subscribed clients.
 
     These are changes of the partition's permissions, links, arbiters, fencing, operators' decisions, and what the
@@ -75,19 +84,23 @@ class UnversionedState:
     """
 
     def __init__(
-        self, cluster: KnownCluster, arbitration: Arbitration, waiting_for: WaitingFor, link_facts: LinkFacts
+        self,
+        cluster: ClusterKnowledge,
+        arbitration: Arbitration,
+        waiting_for: WaitReporter,
+        link_facts: EngineLinkReports,
     ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
         self._waiting_for = waiting_for
         self._link_facts = link_facts
         self._entry_count = 0  # the number of relevant log entries that were applied
-        self._count = 0
+        self._change_count = 0
         self._last_snapshot: tuple[object, ...] = ()
 
-    def on_log_event(self, event: ev.Applied | ev.Committed | ev.EntryLost) -> None:
+    def on_log_event(self, event: ev.EntryApplied | ev.EntryCommitted | ev.EntryLost) -> None:
         entry = event.entry
-        if isinstance(event, ev.Applied) and (
+        if isinstance(event, ev.EntryApplied) and (
             isinstance(entry, _UNVERSIONED_ENTRIES) or (isinstance(entry, entries.HistoryCleared) and entry.fences)
         ):
             self._entry_count += 1
@@ -97,43 +110,53 @@ class UnversionedState:
         situation, arbitration = self._cluster.situation, self._arbitration
         snapshot = (
             self._entry_count,
-            self._link_facts.link_changes,
+            self._link_facts.link_change_count,
             arbitration.version,
-            tuple(arbiter_state.last and arbiter_state.last.verdict for arbiter_state in arbitration.states),
+            tuple(
+                arbiter_state.last_answer and arbiter_state.last_answer.verdict for arbiter_state in arbitration.states
+            ),
             tuple(self._waiting_for.reported_keys),
-            (situation.synced, situation.dc, situation.rights, situation.postponed),
+            (situation.synced, situation.dc, situation.rights, situation.postponed_nodes),
         )
         if snapshot != self._last_snapshot:
             self._last_snapshot = snapshot
-            self._count += 1
-        return self._count
+            self._change_count += 1
+        return self._change_count
 
 
 ID_CHARACTERS_MAX = 500  # the longest request id; all members remember the ids of recent requests
 _NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 
-class Requests(ManagerPart):
+class ClientRequestHandler(ManagerPart):
     """The part of the manager that accepts client requests and replies when they are done."""
 
-    EVENTS = (ev.Asked, ev.ClientGone, ev.MetadataLoaded, ev.Applied, ev.Committed, ev.EntryLost, ev.AnswersDue)
+    EVENTS = (
+        ev.Asked,
+        ev.ClientGone,
+        ev.MetadataLoaded,
+        ev.EntryApplied,
+        ev.EntryCommitted,
+        ev.EntryLost,
+        ev.AnswersDue,
+    )
     TIMERS = ("request-",)
 
     def __init__(
         self,
-        cluster: KnownCluster,
-        page: StatusPage,
+        cluster: ClusterKnowledge,
+        page: StatusReplyBuilder,
         *,
         alerts: Alerts,
         arbitration: Arbitration,
-        attributes: Attributes,
+        attributes: AttributeDampener,
         controller: Controller,
         fencer: Fencer,
-        settings: AgreedSettings,
+        settings: SettingsTracker,
         signs: SignsOfLife,
-        waiting_for: WaitingFor,
-        updating: Updating,
-        link_facts: LinkFacts,
+        waiting_for: WaitReporter,
+        updating: RollingUpdateCoordinator,
+        link_facts: EngineLinkReports,
     ) -> None:
         self._cluster = cluster
         self._alerts = alerts
@@ -144,22 +167,22 @@ class Requests(ManagerPart):
         self._settings = settings
         self._updating = updating
         self._open_requests = OpenRequests(cluster)
-        self._queries = Queries(cluster, attributes, page)
+        self._queries = ClientQueries(cluster, attributes, page)
         self._logged_requests = LoggedRequests(cluster, self._open_requests)
-        self._writes = Writes(cluster, attributes, self._queries, self._logged_requests, self._open_requests)
-        self._fence_requests = FenceRequests(cluster, fencer, self._open_requests)
-        self._waits = Waits(cluster, controller)
+        self._writes = ClientWrites(cluster, attributes, self._queries, self._logged_requests, self._open_requests)
+        self._fence_requests = ClientFenceRequests(cluster, fencer, self._open_requests)
+        self._idle_waits = IdleWaits(cluster, controller)
         self._liveness_checks = LivenessChecks(cluster, signs, settings)
-        self._unversioned = UnversionedState(cluster, arbitration, waiting_for, link_facts)
+        self._unversioned_changes = UnversionedChangeDetector(cluster, arbitration, waiting_for, link_facts)
         self._subscribers: dict[int, tuple[Any, ...]] = {}  # by client: the state that it was last notified of
         # by agent: the (client, serial) pairs that wait for its metadata
         self._metadata_waiters: dict[str, list[tuple[int, int]]] = {}
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         match event:
             case ev.AnswersDue():
-                return self._answer_due(moment.now)
-            case ev.Applied() | ev.Committed() | ev.EntryLost():
+                return self._advance_pending_requests(moment.now)
+            case ev.EntryApplied() | ev.EntryCommitted() | ev.EntryLost():
                 return self._on_log_event(event, moment.now)
             case ev.Asked():
                 return self._on_request(event, moment.now)
@@ -172,13 +195,13 @@ class Requests(ManagerPart):
         return ()
 
     @property
-    def queries(self) -> Queries:
+    def queries(self) -> ClientQueries:
         """The object that answers read-only requests. The replay of a recorded run uses it directly, because the replay
         cannot wait for a deferred answer.
         """
         return self._queries
 
-    def _normalize(self, request: protocol.Request) -> protocol.Request:
+    def _normalize_request(self, request: protocol.Request) -> protocol.Request:
         """Return the request with node names spelled as the cluster knows them (NODE1 becomes node1), and times clamped
         to a timer's range.
         """
@@ -196,7 +219,7 @@ class Requests(ManagerPart):
         }
         return msgspec.structs.replace(request, **changed_fields) if changed_fields else request
 
-    def _confine(self, remote: str, request: protocol.Request) -> protocol.Request:
+    def _confine_remote_request(self, remote: str, request: protocol.Request) -> protocol.Request:
         """Strip from an untrusted remote node's request whatever would affect other nodes. Return any other request
         unchanged.
         """
@@ -209,7 +232,7 @@ class Requests(ManagerPart):
             remote, request, delayed_count=self._attributes.delayed_count(remote), has_own_privacy=all_support_privacy
         )
 
-    def _on_request(self, event: ev.Asked, now: int) -> list[Output]:
+    def _on_request(self, event: ev.Asked, now: int) -> list[ManagerOutput]:
         """Validate and authorize a request, then execute it, unless it is held because its target shows signs of life."""
         request = event.request
         if event.remote and rights.is_trusted(self._cluster.state.cib, event.remote):
@@ -218,26 +241,30 @@ class Requests(ManagerPart):
             text = getattr(request, attribute)
             if isinstance(text, str) and (bad_character := _NOT_XML.search(text)):
                 message = say("refusals.character", field=name, character=f"{bad_character[0]!a}")
-                return [reply(event, rc=RC_USAGE, message=message)]
+                return [reply_to_request(event, rc=RC_USAGE, message=message)]
         if (count := len(getattr(request, "request", ""))) > ID_CHARACTERS_MAX:
-            return [reply(event, rc=RC_USAGE, message=say("refusals.long-id", most=ID_CHARACTERS_MAX, count=count))]
-        request = self._confine(event.remote, self._normalize(request))
+            return [
+                reply_to_request(
+                    event, rc=RC_USAGE, message=say("refusals.long-id", most=ID_CHARACTERS_MAX, count=count)
+                )
+            ]
+        request = self._confine_remote_request(event.remote, self._normalize_request(request))
         event = msgspec.structs.replace(event, request=request)
         if event.remote and (
             refusal := rights.refusal_reason(
                 self._cluster.state.cib, event.remote, request, self._attributes.pending_characters
             )
         ):
-            return [reply(event, rc=RC_PERMISSION, message=refusal)]
-        if not restricted.is_allowed(self._cluster, event):
-            return [reply(event, rc=RC_PERMISSION, message=say("refusals.restricted", user=event.user))]
+            return [reply_to_request(event, rc=RC_PERMISSION, message=refusal)]
+        if not restricted.is_request_allowed(self._cluster, event):
+            return [reply_to_request(event, rc=RC_PERMISSION, message=say("refusals.restricted", user=event.user))]
         if not self._is_in_the_cluster() and not restricted.may_ask_before_joining(event):
-            return [reply(event, rc=RC_DISCONNECTED, message=say("refusals.not-in-cluster"))]
+            return [reply_to_request(event, rc=RC_DISCONNECTED, message=say("refusals.not-in-cluster"))]
         if self._liveness_checks.hold_if_alive(event, now):
             return [fx.SetTimer(name=TIMER, at=now + SECOND)]
         return self._execute(event, now)
 
-    def _execute(self, event: ev.Asked, now: int) -> list[Output]:
+    def _execute(self, event: ev.Asked, now: int) -> list[ManagerOutput]:
         """Pass an authorized request to its handler."""
         request = event.request
         match request:
@@ -251,34 +278,38 @@ class Requests(ManagerPart):
                 return [self._queries.query_attribute(event, request)]
             case protocol.StatusQuery():
                 return [self._queries.query_status(event, request, now)]
-            case protocol.FenceAsked() | protocol.FenceConfirmed():
+            case protocol.FenceNodeRequest() | protocol.ConfirmFencingRequest():
                 return self._fence_requests.on_request(event, request, now)
             case protocol.FenceDevices():
-                names = self._fencer.devices(self._cluster.state, request.target)
-                return [reply(event, data=list(names), rc=0 if names or request.target is None else RC_NO_SUCH)]
-            case protocol.NodeRemove():
+                names = self._fencer.device_ids(self._cluster.state, request.target)
+                return [
+                    reply_to_request(event, data=list(names), rc=0 if names or request.target is None else RC_NO_SUCH)
+                ]
+            case protocol.NodeRemovalRequest():
                 return self._writes.remove_node(event, request, now)
-            case protocol.FenceHistory(clear=True):
+            case protocol.FenceHistoryRequest(clear=True):
                 return self._writes.clear_fence_history(event, request, now)
-            case protocol.FenceHistory():
+            case protocol.FenceHistoryRequest():
                 return [self._queries.fence_history(event, request)]
             case protocol.ClearHistory():
                 return self._writes.clear_history(event, request, now)
-            case protocol.Shutdown():
+            case protocol.ShutdownRequest():
                 return self._writes.shut_down(event, request, now)
             case protocol.ResourceFail():
                 return self._writes.report_failure(event, request)
             case protocol.ArbitersQuery():
-                return [reply(event, data=arbiters_report(self._cluster, self._arbitration, now))]
-            case protocol.TakeoverAsked():
+                return [reply_to_request(event, data=arbiters_report(self._cluster, self._arbitration, now))]
+            case protocol.FailoverDecisionRequest():
                 return self._writes.decide_failover(event, request, now)
             # a query for recent problems; the manager's I/O layer has that list, and adds it to the reply
-            case protocol.TroublesQuery():
-                return [fx.Answer(client=event.client, answer=protocol.TroublesReply(serial=request.serial))]
+            case protocol.NetworkProblemsQuery():
+                return [
+                    fx.AnswerClient(client=event.client, answer=protocol.NetworkProblemsReply(serial=request.serial))
+                ]
             # the I/O layer handles these requests, not the core
-            case protocol.AnswerGiven() | protocol.AnswerQuery() | protocol.Agents():
-                return [reply(event, rc=RC_USAGE, message=say("refusals.not-of-core"))]
-            case protocol.AlertRaised():
+            case protocol.AnswerGiven() | protocol.AnswerQuery() | protocol.AgentListQuery():
+                return [reply_to_request(event, rc=RC_USAGE, message=say("refusals.not-of-core"))]
+            case protocol.RaiseAlertRequest():
                 return self._raise_alert(event, request, now)
             case protocol.Fate():  # a query for the outcome of an earlier request
                 outcome = self._logged_requests.final_outcome(request.request)
@@ -287,10 +318,10 @@ class Requests(ManagerPart):
                     "rc": outcome[0] if outcome else 0,
                     "message": outcome[1] if outcome else "",
                 }
-                return [reply(event, data=data)]
+                return [reply_to_request(event, data=data)]
             case protocol.WaitIdle():
-                if not self._waits.add(self._open_requests.new_id(), event.client, request, now):
-                    return [reply(event, rc=RC_TIMEOUT, message=say("refusals.too-many-open"))]
+                if not self._idle_waits.add(self._open_requests.new_id(), event.client, request, now):
+                    return [reply_to_request(event, rc=RC_TIMEOUT, message=say("refusals.too-many-open"))]
                 return [fx.SetTimer(name=TIMER, at=now + min(request.timeout_ms, 1_000) * MILLISECOND)]
             case protocol.Metadata():
                 self._metadata_waiters.setdefault(request.agent, []).append((event.client, request.serial))
@@ -299,90 +330,94 @@ class Requests(ManagerPart):
                 return self._settings.on_request(event, now)
             case protocol.UpdateChange():
                 return self._on_update_request(event, request, now)
-            case protocol.Subscribe():
+            case protocol.SubscribeRequest():
                 self._subscribers[event.client] = ()
-                return [reply(event)]
+                return [reply_to_request(event)]
 
     def _is_in_the_cluster(self) -> bool:
         """Return whether this node has joined the cluster. That remains true during the short time between two views."""
         replica = self._cluster.replica
         return self._queries.was_synced and replica is not None and replica.view is not None
 
-    def _on_update_request(self, event: ev.Asked, request: protocol.UpdateChange, now: int) -> list[Output]:
+    def _on_update_request(self, event: ev.Asked, request: protocol.UpdateChange, now: int) -> list[ManagerOutput]:
         """Handle a request that controls a rolling update (`quorate update`)."""
         if (
             outcome := self._logged_requests.final_outcome(request.request)
         ) is not None:  # the client retries after a lost reply
-            return [reply(event, rc=outcome[0], message=outcome[1])]
+            return [reply_to_request(event, rc=outcome[0], message=outcome[1])]
         entry = self._updating.on_request(request, event.user)
         if not isinstance(entry, entries.Change):
-            return [reply(event, rc=RC_UNSAFE, message=entry)]
+            return [reply_to_request(event, rc=RC_UNSAFE, message=entry)]
         return self._logged_requests.submit(event, request.request, entry, now)
 
-    def _raise_alert(self, event: ev.Asked, request: protocol.AlertRaised, now: int) -> list[Output]:
-        if request.kind not in OWN_KINDS:
+    def _raise_alert(self, event: ev.Asked, request: protocol.RaiseAlertRequest, now: int) -> list[ManagerOutput]:
+        if request.kind not in QUORATE_KINDS:
             return [
-                reply(event, rc=RC_USAGE, message=say("refusals.no-alert", kind=request.kind, kinds=tuple(OWN_KINDS)))
+                reply_to_request(
+                    event, rc=RC_USAGE, message=say("refusals.no-alert", kind=request.kind, kinds=tuple(QUORATE_KINDS))
+                )
             ]
         cluster = self._cluster
         result = cluster.optional_parts.call(
-            "alerts", None, self._alerts.on_alert_raised, request, now, cluster.wall, cluster.state
+            "alerts", None, self._alerts.on_alert_raised, request, now, cluster.wall_time, cluster.state
         )
         if result is None:
-            return [reply(event, rc=RC_ERROR, message=next(format_parts(cluster.node, ["alerts"])))]
+            return [reply_to_request(event, rc=RC_ERROR, message=next(format_parts(cluster.node, ["alerts"])))]
         recipient_count, effects = result
-        return [*effects, reply(event, data={"recipients": recipient_count})]
+        return [*effects, reply_to_request(event, data={"recipients": recipient_count})]
 
     def _on_client_gone(self, client: int) -> None:
         self._fence_requests.on_client_gone(client)
         self._open_requests.on_client_gone(client)
-        self._waits.on_client_gone(client)
+        self._idle_waits.on_client_gone(client)
         self._liveness_checks.on_client_gone(client)
-        self._settings.on_client_gone(client)
+        self._settings.on_client_disconnected(client)
         self._queries.on_client_gone(client)
         self._subscribers.pop(client, None)
 
-    def _on_metadata_loaded(self, event: ev.MetadataLoaded) -> list[Output]:
+    def _on_metadata_loaded(self, event: ev.MetadataLoaded) -> list[ManagerOutput]:
         rc = 0 if event.xml is not None else RC_ERROR
         return [
-            fx.Answer(client=client, answer=protocol.Reply(serial=serial, rc=rc, message=event.error, data=event.xml))
+            fx.AnswerClient(
+                client=client, answer=protocol.Reply(serial=serial, rc=rc, message=event.error, data=event.xml)
+            )
             for client, serial in self._metadata_waiters.pop(event.agent, ())
         ]
 
-    def _on_log_event(self, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
+    def _on_log_event(self, event: ev.EntryApplied | ev.EntryCommitted | ev.EntryLost, now: int) -> list[ManagerOutput]:
         """Pass an applied, committed or lost log entry to the request that waits for it."""
         entry = event.entry
-        self._unversioned.on_log_event(event)
+        self._unversioned_changes.on_log_event(event)
         if isinstance(entry, entries.FenceResult):
-            return self._fence_requests.on_result(entry, event) if isinstance(event, ev.Applied) else []
+            return self._fence_requests.on_result(entry, event) if isinstance(event, ev.EntryApplied) else []
         # the entries by which clients wait for the cluster to become idle
         if isinstance(entry, (entries.IdleAsked, entries.Noted)):
-            return self._answer_finished_waits(self._waits.on_log_event(entry, event, now))
-        pending = self._logged_requests.find(entry)
-        if pending is not None:
-            return self._logged_requests.on_log_event(pending, event, now)
+            return self._answer_finished_waits(self._idle_waits.on_log_event(entry, event, now))
+        open_request = self._logged_requests.find(entry)
+        if open_request is not None:
+            return self._logged_requests.on_log_event(open_request, event, now)
         return self._on_attribute_event(entry, event, now) if isinstance(entry, entries.AttributeUpdate) else []
 
     def _on_attribute_event(
-        self, entry: entries.AttributeUpdate, event: ev.Applied | ev.Committed | ev.EntryLost, now: int
-    ) -> list[Output]:
+        self, entry: entries.AttributeUpdate, event: ev.EntryApplied | ev.EntryCommitted | ev.EntryLost, now: int
+    ) -> list[ManagerOutput]:
         """Handle an applied or lost attribute update that no client waits for."""
         if isinstance(event, ev.EntryLost):
-            return list(self._attributes.on_lost(entry, now, is_queue_full=event.cause in NO_ROOM))
-        if isinstance(event, ev.Applied) and event.mine:
+            return list(self._attributes.on_lost(entry, now, is_queue_full=event.cause in NO_ROOM_CAUSES))
+        if isinstance(event, ev.EntryApplied) and event.is_own:
             self._attributes.on_applied(entry)
         return []
 
-    def _answer_finished_waits(self, results: list[Wait | Output]) -> list[Output]:
-        """Replace each finished `Wait` by the reply to its client, and pass the other outputs through."""
+    def _answer_finished_waits(self, results: list[IdleWait | ManagerOutput]) -> list[ManagerOutput]:
+        """Replace each finished `IdleWait` by the reply to its client, and pass the other outputs through."""
         return [
-            self._open_requests.answer(result.client, result.serial, result.rc, result.message)
-            if isinstance(result, Wait)
+            self._open_requests.reply_with_version(result.client, result.serial, result.rc, result.message)
+            if isinstance(result, IdleWait)
             else result
             for result in results
         ]
 
-    def _answer_due(self, now: int) -> list[Output]:
+    def _advance_pending_requests(self, now: int) -> list[ManagerOutput]:
         """Advance all pending requests, reply to those that are finished, and notify the subscribers."""
         outputs = self._queries.answer_deferred(now)
         replica = self._cluster.replica
@@ -390,29 +425,29 @@ class Requests(ManagerPart):
             return outputs
         for event, objection in self._liveness_checks.take_due(now) if self._liveness_checks else ():
             outputs += self._execute(event, now) if objection is None else [self._refusal_reply(event, objection)]
-        for key, pending in self._open_requests:
-            if pending.entry is None:
-                outputs += self._fence_requests.close_if_dropped(key, pending)
+        for key, open_request in self._open_requests:
+            if open_request.entry is None:
+                outputs += self._fence_requests.close_if_dropped(key, open_request)
             else:
-                outputs += self._writes.answer_if_quorum_lost(key, pending) or self._logged_requests.advance(
-                    key, pending, pending.entry, replica, now
+                outputs += self._writes.answer_if_quorum_lost(key, open_request) or self._logged_requests.advance(
+                    key, open_request, open_request.entry, replica, now
                 )
         outputs += self._writes.tickets.repeat_withdrawals(self._cluster.situation, replica.epoch)
-        if results := self._waits.advance(now):
+        if results := self._idle_waits.advance(now):
             outputs += self._answer_finished_waits(results)
         return outputs + self._notify_subscribers()
 
-    def _refusal_reply(self, event: ev.Asked, objection: Sentence) -> Output:
+    def _refusal_reply(self, event: ev.Asked, objection: Sentence) -> ManagerOutput:
         """Return the reply to a request that is refused because its target is alive."""
         if not isinstance(event.request, SettingsChange):
-            return reply(event, rc=RC_UNSAFE, message=objection)
+            return reply_to_request(event, rc=RC_UNSAFE, message=objection)
         message = in_words(objection)
         settings_reply = SettingsReply(
             serial=event.request.serial, rc=RC_UNSAFE, message=message, agreed=self._settings.agreed, said=objection
         )
-        return fx.Answer(client=event.client, answer=settings_reply)
+        return fx.AnswerClient(client=event.client, answer=settings_reply)
 
-    def _notify_subscribers(self) -> list[Output]:
+    def _notify_subscribers(self) -> list[ManagerOutput]:
         """Notify each subscriber for which the state has changed since its last notification."""
         if not self._subscribers:
             return []
@@ -421,33 +456,38 @@ class Requests(ManagerPart):
             (version.admin_epoch, version.epoch, version.num_updates),
             (view.id.counter, view.id.coordinator, view.id.minor) if view is not None else (0, 0, 0),
             self._controller.is_idle,
-            self._unversioned.change_count(),
+            self._unversioned_changes.change_count(),
         )
-        outputs: list[Output] = []
+        outputs: list[ManagerOutput] = []
         for client, notified_state in self._subscribers.items():
             if notified_state != current_state:
                 self._subscribers[client] = current_state
-                notification = protocol.Changed(
+                notification = protocol.ChangeNotification(
                     version=current_state[0],
                     view=current_state[1],
                     idle=current_state[2],
                     other_changes=current_state[3],
                 )
-                outputs.append(fx.Answer(client=client, answer=notification))
+                outputs.append(fx.AnswerClient(client=client, answer=notification))
         return outputs
 
-    def _on_timer(self, now: int) -> list[Output]:
+    def _on_timer(self, now: int) -> list[ManagerOutput]:
         """Expire the requests whose deadline has passed, and set the timer again while any are pending."""
-        outputs: list[Output] = []
-        for key, pending in self._open_requests:
-            if pending.deadline <= now:
+        outputs: list[ManagerOutput] = []
+        for key, open_request in self._open_requests:
+            if open_request.deadline <= now:
                 outputs.append(
-                    self._fence_requests.expire(key, pending)
-                    if pending.entry is None
-                    else self._logged_requests.expire(key, pending)
+                    self._fence_requests.expire(key, open_request)
+                    if open_request.entry is None
+                    else self._logged_requests.expire(key, open_request)
                 )
-        outputs += self._answer_finished_waits(self._waits.take_expired(now))
+        outputs += self._answer_finished_waits(self._idle_waits.take_expired(now))
         outputs += self._queries.answer_deferred(now)
-        if self._open_requests or self._liveness_checks or self._waits.has_local_waits or self._queries.has_deferred:
+        if (
+            self._open_requests
+            or self._liveness_checks
+            or self._idle_waits.has_local_waits
+            or self._queries.has_deferred_requests
+        ):
             outputs.append(fx.SetTimer(name=TIMER, at=now + SECOND))
         return outputs

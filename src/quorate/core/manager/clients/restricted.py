@@ -16,7 +16,7 @@ from contextlib import contextmanager, nullcontext
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.access.visible import filter_status, resources_of
+from quorate.core.access.visible import filter_status, resource_ids_in
 from quorate.core.remotes import rights
 from quorate.core.replication.guard import hide_internal_sets
 from quorate.model.access.rules import Role
@@ -24,22 +24,22 @@ from quorate.model.access.table import MANAGER
 from quorate.model.cib import Cib, acl, status
 from quorate.model.cib.document import Element
 from quorate.model.messages import protocol
-from quorate.model.messages.permissions import OPEN_TO_RESTRICTED
+from quorate.model.messages.permissions import REQUESTS_OPEN_TO_RESTRICTED_USERS
 from quorate.model.sentences import say
 
-from ..cluster import KnownCluster
-from .answers import RC_PERMISSION, reply
-from .status_page import StatusPage
+from ..cluster import ClusterKnowledge
+from .answers import RC_PERMISSION, reply_to_request
+from .status_page import StatusReplyBuilder
 
 
-def is_restricted(cluster: KnownCluster, event: ev.Asked) -> bool:
+def is_restricted(cluster: ClusterKnowledge, event: ev.Asked) -> bool:
     """Return whether the ACLs restrict the sender of the request."""
     if event.uid == 0 and not event.request.user:
         return False
-    return acl.is_restricted(cluster.state.cib, event.user, cluster.wall)
+    return acl.is_restricted(cluster.state.cib, event.user, cluster.wall_time)
 
 
-def is_allowed(cluster: KnownCluster, event: ev.Asked) -> bool:
+def is_request_allowed(cluster: ClusterKnowledge, event: ev.Asked) -> bool:
     """Return whether the authorization table lets the sender make this request."""
     if event.uid == 0 and not event.request.user:
         return MANAGER.allows(Role.ROOT, event.request)
@@ -56,11 +56,13 @@ def may_ask_before_joining(event: ev.Asked) -> bool:
     """
     if (event.uid == 0 and not event.request.user) or event.user in acl.UNRESTRICTED_USERS:
         return True
-    return isinstance(event.request, OPEN_TO_RESTRICTED) and not isinstance(event.request, protocol.ClearHistory)
+    return isinstance(event.request, REQUESTS_OPEN_TO_RESTRICTED_USERS) and not isinstance(
+        event.request, protocol.ClearHistory
+    )
 
 
 @contextmanager
-def readable_cib(cluster: KnownCluster, event: ev.Asked) -> Iterator[Cib | None]:
+def readable_cib(cluster: ClusterKnowledge, event: ev.Asked) -> Iterator[Cib | None]:
     """Provide the CIB as the sender may see it, without the cluster's internal property sets, or None if the sender may
     read nothing.
 
@@ -68,7 +70,7 @@ def readable_cib(cluster: KnownCluster, event: ev.Asked) -> Iterator[Cib | None]
     """
     user = event.user if is_restricted(cluster, event) else None
     visible_part = rights.visible_cib(cluster.state.cib) if event.remote else nullcontext(cluster.state.cib)
-    with visible_part as cib, acl.readable_view(cib, user, event.groups, cluster.wall) as visible_cib:
+    with visible_part as cib, acl.readable_view(cib, user, event.groups, cluster.wall_time) as visible_cib:
         if visible_cib is None:
             yield None
             return
@@ -76,7 +78,9 @@ def readable_cib(cluster: KnownCluster, event: ev.Asked) -> Iterator[Cib | None]
             yield visible_cib
 
 
-def readable_attributes(cluster: KnownCluster, event: ev.Asked, name: str, values: dict[str, str]) -> dict[str, str]:
+def readable_attributes(
+    cluster: ClusterKnowledge, event: ev.Asked, name: str, values: dict[str, str]
+) -> dict[str, str]:
     """Return those values of a transient attribute, by node, that the sender may read.
 
     A value that is not in the CIB yet is checked as if it were.
@@ -92,11 +96,11 @@ def readable_attributes(cluster: KnownCluster, event: ev.Asked, name: str, value
     return {
         node: value
         for node, value in values.items()
-        if any(permissions.may_read(pair, "value") for pair in _pairs(cib, node, name))
+        if any(permissions.may_read(pair, "value") for pair in _attribute_nvpairs(cib, node, name))
     }
 
 
-def _pairs(cib: Cib, node: str, name: str) -> list[Element]:
+def _attribute_nvpairs(cib: Cib, node: str, name: str) -> list[Element]:
     """Return the `nvpair` elements of a node's transient attribute."""
     state = status.find_node_state(cib, node)
     pairs = () if state is None else state.iterfind("transient_attributes/instance_attributes/nvpair")
@@ -104,16 +108,16 @@ def _pairs(cib: Cib, node: str, name: str) -> list[Element]:
 
 
 def status_reply(
-    cluster: KnownCluster, page: StatusPage, event: ev.Asked, request: protocol.StatusQuery, now: int
+    cluster: ClusterKnowledge, page: StatusReplyBuilder, event: ev.Asked, request: protocol.StatusQuery, now: int
 ) -> protocol.Answer:
     """Return the status reply, reduced to what the sender may see."""
     if not event.remote and not is_restricted(cluster, event):
-        return page.reply(request, now)
-    full_status = page.reply(msgspec.structs.replace(request, cib=False), now)
+        return page.build_reply(request, now)
+    full_status = page.build_reply(msgspec.structs.replace(request, cib=False), now)
     if is_restricted(cluster, event):
         full_status = msgspec.structs.replace(full_status, updates=None)  # it names programs, services and nodes
-    resources = resources_of(cluster.state.cib)
+    resources = resource_ids_in(cluster.state.cib)
     with readable_cib(cluster, event) as visible_cib:
         if visible_cib is not None:
             return filter_status(full_status, visible_cib, resources, with_document=request.cib)
-    return reply(event, rc=RC_PERMISSION, message=say("refusals.reads-nothing", user=event.user)).answer
+    return reply_to_request(event, rc=RC_PERMISSION, message=say("refusals.reads-nothing", user=event.user)).answer

@@ -23,8 +23,8 @@ from quorate.core.executor import Executor
 from quorate.core.fencing.watchdog_fencing import may_be_armed
 from quorate.core.manager import arbiter_status
 from quorate.core.manager.signs_of_life import SignsOfLife
-from quorate.core.quorum.conditions import Presence, settled_by
-from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, is_quorate
+from quorate.core.quorum.conditions import Presence, stop_evidence
+from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, check_quorum
 from quorate.core.replication.guard import hide_internal_sets
 from quorate.core.replication.refuted import is_refuted, refuted_devices, result_reason
 from quorate.core.replication.state import ReplicatedState
@@ -32,12 +32,12 @@ from quorate.model.arbiters import Verdict
 from quorate.model.cib import Cib, status
 from quorate.model.cib.private import get_any_attribute
 from quorate.model.cib.recovery import has_event_option, is_monitored_on_event
-from quorate.model.cib.remotes import min_rules_version
+from quorate.model.cib.remotes import min_rules_version_for_remotes
 from quorate.model.entries import DRILLS, HANDOVERS
 from quorate.model.fencing.advice import ineffective_devices
 from quorate.model.fencing.devices import read_devices
 from quorate.model.messages import protocol
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 from quorate.model.settings import Link, SerialLink
 from quorate.model.state import left_running, link_faults, optional_parts, usage
 from quorate.model.state.history import LOST_FORKS_ATTRIBUTE
@@ -45,20 +45,20 @@ from quorate.model.state.run_directory import RUN_DIRECTORY_FULL
 from quorate.model.store import won
 from quorate.model.words import in_words
 
-from ..cluster import KnownCluster
-from ..link_facts import LinkFacts
-from ..losses import Losses
-from ..safety import Safety
-from ..settings import AgreedSettings
-from ..updating import Updating
-from ..waiting_for import ClusterWait, WaitingFor
+from ..cluster import ClusterKnowledge
+from ..link_facts import EngineLinkReports
+from ..losses import NodeLossHistory
+from ..safety import SplitBrainGuard
+from ..settings import SettingsTracker
+from ..updating import RollingUpdateCoordinator
+from ..waiting_for import ClusterWait, WaitReporter
 from .promise_status import fencing_off_banner, node_promises, promise_banners
-from .questions import WallTimes, open_questions
+from .questions import WallTimeConverter, open_questions
 
 _KEEP_RUNNING_POLICIES = ("ignore", "freeze")  # values of `no-quorum-policy` that stop nothing when quorum is lost
 
 
-def quorum_at_risk_banner(cluster: KnownCluster, arbitration: Arbitration, now: int) -> Sentence | None:
+def quorum_at_risk_banner(cluster: ClusterKnowledge, arbitration: Arbitration, now: int) -> Sentence | None:
     """Return a warning if the loss of one more node would cost the quorum, or else None.
 
     There is no warning while all nodes are present, because the number of tolerated failures then depends only on the
@@ -68,18 +68,18 @@ def quorum_at_risk_banner(cluster: KnownCluster, arbitration: Arbitration, now: 
     offline_nodes = tuple(
         name
         for name in electorate.votes
-        if presences.get(name) not in (Presence.ONLINE, Presence.JOINING, Presence.GRACED)
+        if presences.get(name) not in (Presence.ONLINE, Presence.JOINING, Presence.IN_GRACE_PERIOD)
     )
     if not rights.quorate or not offline_nodes or rights.policy in _KEEP_RUNNING_POLICIES:
         return None
     arbiter_verdicts = arbitration.status(now)
     if all(
-        arbiter_state.last is None or arbiter_state.last.verdict is not Verdict.SILENT
+        arbiter_state.last_answer is None or arbiter_state.last_answer.verdict is not Verdict.SILENT
         for arbiter_state in arbitration.states
         if arbiter_state.is_voter
     ):
         # Assume that the arbiters grant their votes: they are asked as soon as a node is lost.
-        arbiter_verdicts = msgspec.structs.replace(arbiter_verdicts, granted=electorate.arbiter_votes)
+        arbiter_verdicts = msgspec.structs.replace(arbiter_verdicts, granted_votes=electorate.arbiter_votes)
     online_nodes = [name for name in electorate.votes if presences.get(name) is Presence.ONLINE]
     if len(online_nodes) < 2 or all(
         _keeps_quorum_without(electorate, presences, name, arbiter_verdicts) for name in online_nodes
@@ -89,18 +89,18 @@ def quorum_at_risk_banner(cluster: KnownCluster, arbitration: Arbitration, now: 
 
 
 def _keeps_quorum_without(
-    electorate: Electorate, presences: Mapping[str, Presence], lost: str, arbiter_verdicts: ArbiterAnswers
+    electorate: Electorate, presences: Mapping[str, Presence], lost_node: str, arbiter_verdicts: ArbiterAnswers
 ) -> bool:
-    """Return whether the partition would keep its quorum if the node `lost` failed."""
+    """Return whether the partition would keep its quorum if the node `lost_node` failed."""
     facts = QuorumFacts(
-        presences={**presences, lost: Presence.LOST},
-        seen_all=True,
+        presences={**presences, lost_node: Presence.LOST},
+        has_seen_all_nodes=True,
         synced=True,
         writable=True,
         policy="stop",
         arbiter_answers=arbiter_verdicts,
     )
-    return is_quorate(electorate, facts)[0]
+    return check_quorum(electorate, facts)[0]
 
 
 def untrusted_device_banners(state: ReplicatedState) -> Iterator[Sentence]:
@@ -126,7 +126,7 @@ def store_holdings(cib: Cib, presences: Mapping[str, Presence]) -> Iterator[tupl
     """Yield each node with what it holds in the store. A lost node keeps its holdings until it is known to be stopped."""
     for name, presence in sorted(presences.items()):
         if (
-            settled_by(presence) is None
+            stop_evidence(presence) is None
             and (holdings := won.parse_attribute(get_any_attribute(cib, name, won.ATTRIBUTE))) != won.WonKeysReport()
         ):
             yield name, holdings
@@ -136,32 +136,36 @@ def store_banners(cib: Cib, online: Collection[str]) -> Iterator[Sentence]:
     """Yield a banner for each online node on which the store is closed, and one with the cause if it has failed there."""
     for name in online:
         store_state = won.parse_attribute(get_any_attribute(cib, name, won.ATTRIBUTE))
-        if store_state.why:
-            yield say("manager.store-closed", node=name, why=say(f"store.{store_state.why}", node=store_state.other))
-        if store_state.why == won.DISABLED and (cause := get_any_attribute(cib, name, won.CAUSE_ATTRIBUTE)):
+        if store_state.closed_reason:
+            yield say(
+                "manager.store-closed",
+                node=name,
+                why=say(f"store.{store_state.closed_reason}", node=store_state.other_node),
+            )
+        if store_state.closed_reason == won.DISABLED and (cause := get_any_attribute(cib, name, won.FAULT_ATTRIBUTE)):
             yield say("store.failed", node=name, cause=cause[:200])
 
 
-SLOW_MAX = 5  # the most slow operations that get a banner
+SLOW_ACTION_BANNERS_MAX = 5  # the most slow operations that get a banner
 
 
-class StatusPage:
+class StatusReplyBuilder:
     """Collects the state of the manager's parts into a `StatusReply`."""
 
     def __init__(
         self,
-        cluster: KnownCluster,
+        cluster: ClusterKnowledge,
         *,
         arbitration: Arbitration,
         controller: Controller,
         executor: Executor,
-        losses: Losses,
-        safety: Safety,
-        settings: AgreedSettings,
+        losses: NodeLossHistory,
+        safety: SplitBrainGuard,
+        settings: SettingsTracker,
         signs: SignsOfLife,
-        waiting_for: WaitingFor,
-        updating: Updating,
-        link_facts: LinkFacts,
+        waiting_for: WaitReporter,
+        updating: RollingUpdateCoordinator,
+        link_facts: EngineLinkReports,
     ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
@@ -174,9 +178,9 @@ class StatusPage:
         self._waiting_for = waiting_for
         self._updating = updating
         self._link_facts = link_facts
-        self._wall_times = WallTimes()
+        self._wall_times = WallTimeConverter()
 
-    def reply(self, request: protocol.StatusQuery, now: int) -> protocol.StatusReply:
+    def build_reply(self, request: protocol.StatusQuery, now: int) -> protocol.StatusReply:
         """Return the complete status, before any ACLs are applied."""
         cluster, situation = self._cluster, self._cluster.situation
         configuration, replica, view = cluster.configuration, cluster.replica, situation.view
@@ -185,7 +189,9 @@ class StatusPage:
         updates, is_update_committed = parts.call(
             "updates", (None, False), lambda: (self._updating.updates, self._updating.is_actionable)
         )
-        present_votes = sum(electorate.votes.get(name, 0) for name in (*situation.online, *situation.graced))
+        present_votes = sum(
+            electorate.votes.get(name, 0) for name in (*situation.online, *situation.nodes_in_grace_period)
+        )
         backoff_waits = [ClusterWait(code="slowed-down", said=message) for message in self._controller.delay_messages()]
         waits = (*self._waiting_for.current_waits(now), *backoff_waits)
         quorum_warning = quorum_at_risk_banner(cluster, self._arbitration, now)
@@ -195,7 +201,7 @@ class StatusPage:
             *self._banners(),
             *([quorum_warning] if quorum_warning is not None else []),
         )
-        banners += tuple(message for _, message in self._executor.describe_delays()[:SLOW_MAX])
+        banners += tuple(message for _, message in self._executor.describe_delays()[:SLOW_ACTION_BANNERS_MAX])
         return protocol.StatusReply(
             serial=request.serial,
             cib=_public_cib(cluster.state) if request.cib else None,
@@ -206,8 +212,8 @@ class StatusPage:
             version=configuration.version,
             dc=situation.dc,
             quorate=situation.rights.quorate,
-            votes=present_votes + self._arbitration.status(now).granted,
-            expected_votes=electorate.expected + electorate.arbiter_votes,
+            votes=present_votes + self._arbitration.status(now).granted_votes,
+            expected_votes=electorate.expected_votes + electorate.arbiter_votes,
             rights=self._rights(),
             view=(view.id.counter, view.id.coordinator, view.id.minor) if view is not None else (0, 0, 0),
             epoch=replica.epoch if replica is not None else 0,
@@ -217,11 +223,13 @@ class StatusPage:
             banners=tuple(in_words(message) for message in banners),
             controller_state=self._controller.state_name,
             configuration_synced=situation.synced,
-            key_epoch=self._link_facts.keys.newest if self._link_facts.keys is not None else 0,
-            keys_behind=self._keys_behind(),
-            waiting=tuple(wait.for_client for wait in waits),
-            arbiters=tuple(arbiter_status.states(self._arbitration, self._arbitration.postponed_nodes(now), now)),
-            questions=tuple(
+            key_epoch=self._link_facts.key_state.newest_epoch if self._link_facts.key_state is not None else 0,
+            nodes_with_old_key=self._nodes_with_outdated_key(),
+            wait_reasons=tuple(wait.for_client for wait in waits),
+            arbiters=tuple(
+                arbiter_status.arbiter_states(self._arbitration, self._arbitration.postponed_nodes(now), now)
+            ),
+            pending_decisions=tuple(
                 open_questions(cluster, self._arbitration, self._waiting_for, self._signs, self._wall_times, now)
             ),
             banner_messages=banners,
@@ -231,7 +239,7 @@ class StatusPage:
             usage=node_usage,
             updates=updates,
             is_update_committed=is_update_committed,
-            won=tuple(store_holdings(cluster.state.cib, cluster.state.presences)),
+            leader_keys_by_node=tuple(store_holdings(cluster.state.cib, cluster.state.presences)),
             promises=node_promises(cluster),
             # the longest time without a renewal of this node's promise, as the watchdog-feeding process reports it
             renewal_gap_ms=cluster.feeder_report.longest_gap_ms if cluster.feeder_report is not None else 0,
@@ -240,7 +248,12 @@ class StatusPage:
     def _rights(self) -> tuple[str, ...]:
         """Return the names of the permissions that this partition has."""
         rights = self._cluster.situation.rights
-        permissions = {"keep": rights.keep, "fence": rights.fence, "write": rights.write, "take-over": rights.take_over}
+        permissions = {
+            "keep": rights.may_keep_services,
+            "fence": rights.may_fence,
+            "write": rights.may_write,
+            "take-over": rights.may_take_over,
+        }
         return tuple(name for name, is_granted in permissions.items() if is_granted)
 
     def _nodes(self, now: int) -> tuple[protocol.NodeInfo, ...]:
@@ -250,16 +263,16 @@ class StatusPage:
         view_node_ids = situation.view.nodes if situation.view is not None else ()
         # Drills and handovers are features. `DRILLS` and `HANDOVERS` are the versions of the log's rules that
         # introduced them.
-        without_drills = cluster.replica.members_older_than(DRILLS) if cluster.replica is not None else ()
+        nodes_without_drills = cluster.replica.members_older_than(DRILLS) if cluster.replica is not None else ()
         nodes = []
-        least = min_rules_version(cluster.state.cib)
-        without_remotes = (
+        required_rules_version = min_rules_version_for_remotes(cluster.state.cib)
+        nodes_without_remotes = (
             # `outdated_hellos` has the nodes that are kept out because their release is too old
-            (*cluster.replica.members_older_than(least), *cluster.replica.outdated_hellos)
+            (*cluster.replica.members_older_than(required_rules_version), *cluster.replica.outdated_hellos)
             if cluster.replica is not None
             else ()
         )
-        without_handovers = cluster.replica.members_older_than(HANDOVERS) if cluster.replica is not None else ()
+        nodes_without_handovers = cluster.replica.members_older_than(HANDOVERS) if cluster.replica is not None else ()
         for name, node_id, votes in cluster.configuration.nodes:
             record = cluster.state.record(name)
             lost_at = (
@@ -270,35 +283,37 @@ class StatusPage:
                     id=node_id,
                     name=name,
                     in_view=node_id in view_node_ids,
-                    manager=node_id in members,
+                    has_manager=node_id in members,
                     synced=name in situation.online,
                     boot_id=record.boot_id,
                     feature_set=record.feature_set,
                     votes=votes,
                     presence=record.presence.value,
-                    lost_at=0 if lost_at is None else self._wall_times.wall_time_of(lost_at, now, cluster.wall),
-                    supports_remotes=name not in without_remotes,
-                    supports_handovers=name not in without_handovers,
-                    supports_drills=name in situation.online and name not in without_drills,
+                    lost_at=0 if lost_at is None else self._wall_times.wall_time_of(lost_at, now, cluster.wall_time),
+                    supports_remotes=name not in nodes_without_remotes,
+                    supports_handovers=name not in nodes_without_handovers,
+                    supports_drills=name in situation.online and name not in nodes_without_drills,
                 )
             )
         return tuple(nodes)
 
     def _polled_services(self) -> tuple[str, ...]:
         """Return the services on this node whose failure is noticed only by their next monitor, and not by an event."""
-        polled, cib = self._executor.polled_services(), self._cluster.state.cib
+        polled_services, cib = self._executor.polled_services(), self._cluster.state.cib
         if "events" in self._cluster.optional_parts.disabled:
             return self._executor.active_services()
         if not has_event_option(cib):
-            return polled
+            return polled_services
         return tuple(
-            name for name in self._executor.active_services() if name in polled or not is_monitored_on_event(cib, name)
+            name
+            for name in self._executor.active_services()
+            if name in polled_services or not is_monitored_on_event(cib, name)
         )
 
     def _usage(self) -> Iterator[usage.NodeUsage]:
         """Yield the resource usage that each online node has published."""
         for name in self._cluster.situation.online:
-            if "usage" in optional_parts.decode(
+            if "usage" in optional_parts.decode_parts(
                 get_any_attribute(self._cluster.state.cib, name, optional_parts.ATTRIBUTE)
             ):
                 continue  # the node has disabled its measurements, so its last figures would grow stale
@@ -310,7 +325,7 @@ class StatusPage:
         """Return the state of each link. Removed nodes and links are left out, because their last reported state is
         "down".
         """
-        configuration, engine_status = self._cluster.configuration, self._link_facts.status
+        configuration, engine_status = self._cluster.configuration, self._link_facts.engine_status
         peers = {node_id for _, node_id, _ in configuration.nodes}
         # the settings in force, and those in this node's edited file
         cluster_settings, file_settings = self._settings.agreed, self._settings.proposal
@@ -337,10 +352,10 @@ class StatusPage:
             links.append(protocol.LinkState(peer=name, link=link, kind=kind, address=address, up=change.up))
         return tuple(links)
 
-    def _keys_behind(self) -> tuple[str, ...]:
+    def _nodes_with_outdated_key(self) -> tuple[str, ...]:
         """Return the nodes that do not use the newest cluster key yet."""
-        keys = self._link_facts.keys
-        return tuple(map(self._cluster.configuration.name_of, keys.behind)) if keys is not None else ()
+        keys = self._link_facts.key_state
+        return tuple(map(self._cluster.configuration.name_of, keys.lagging_nodes)) if keys is not None else ()
 
     def _banners(self) -> Iterator[Sentence]:
         """Yield the warnings about the configuration, the arbiters, the members and this node."""
@@ -349,19 +364,19 @@ class StatusPage:
             yield update
         if not options.stonith_enabled:
             yield fencing_off_banner(cluster)
-        if options.policy == "ignore":
+        if options.effective_no_quorum_policy == "ignore":
             yield say("manager.quorum-ignored")
-        if cluster.state.forked:
+        if cluster.state.fork_name:
             # the configuration has diverged from the cluster's
-            yield say("manager.forked", where=cluster.state.forked)
+            yield say("manager.forked", where=cluster.state.fork_name)
         # Corosync's quorum service reports no quorum
-        if situation.view is not None and situation.view.vetoed:
+        if situation.view is not None and situation.view.is_quorum_vetoed:
             yield say("manager.vetoed")
-        if safety_banner := self._safety.banner(fencing=options.stonith_enabled):
+        if safety_banner := self._safety.banner(is_fencing_enabled=options.stonith_enabled):
             yield safety_banner
         if options.stonith_enabled:
             yield from untrusted_device_banners(cluster.state)
-        yield from arbiter_status.banners(self._arbitration)
+        yield from arbiter_status.arbiter_banners(self._arbitration)
         yield from promise_banners(cluster)
         yield from self._settings.banners()
         yield from store_banners(cluster.state.cib, situation.online)
@@ -369,8 +384,8 @@ class StatusPage:
             yield say("manager.stranger", node=name)
         for name in cluster.replica.outdated_hellos if cluster.replica is not None else ():
             yield say("manager.release-too-old", node=name)
-        if self._link_facts.keys is not None and (outdated_key_nodes := self._keys_behind()):
-            yield say("manager.key-changes", nodes=outdated_key_nodes, epoch=self._link_facts.keys.newest)
+        if self._link_facts.key_state is not None and (outdated_key_nodes := self._nodes_with_outdated_key()):
+            yield say("manager.key-changes", nodes=outdated_key_nodes, epoch=self._link_facts.key_state.newest_epoch)
         if cluster.replica is not None and cluster.replica.is_disk_full:
             yield say("manager.disk-full", node=cluster.node)
         if not situation.synced:
@@ -386,14 +401,14 @@ class StatusPage:
             name: get_any_attribute(cluster.state.cib, name, link_faults.ATTRIBUTE) for name in situation.online
         }
         yield from link_faults.format_faults(
-            {name: link_faults.decode(value) for name, value in published_faults.items() if value}
+            {name: link_faults.decode_faults(value) for name, value in published_faults.items() if value}
         )
 
     def _describe_disabled_parts(self) -> Iterator[Sentence]:
         """Yield a banner for each optional part of a manager that was disabled after an exception."""
         cluster = self._cluster
         for name in dict.fromkeys((cluster.node, *status.node_names(cluster.state.cib))):
-            parts = optional_parts.decode(get_any_attribute(cluster.state.cib, name, optional_parts.ATTRIBUTE))
+            parts = optional_parts.decode_parts(get_any_attribute(cluster.state.cib, name, optional_parts.ATTRIBUTE))
             local_parts = cluster.optional_parts.disabled if name == cluster.node else ()
             yield from optional_parts.format_parts(name, dict.fromkeys((*parts, *local_parts)))
 
@@ -457,6 +472,6 @@ def fence_records(state: ReplicatedState) -> list[protocol.FenceRecord]:
     return records
 
 
-def _localized_or_none(message: Said) -> Sentence | None:
+def _localized_or_none(message: LocalizedText) -> Sentence | None:
     """Return the message if it is a localized one, or None if it is plain text."""
     return message if isinstance(message, Sentence) else None

@@ -18,14 +18,14 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.model import entries
 from quorate.model.cib import CibError, parse_fragment
 from quorate.model.cib.document import Element
 from quorate.model.sentences import Sentence, say
 from quorate.model.values import is_true, parse_digits
 
-from ..cluster import KnownCluster
+from ..cluster import ClusterKnowledge
 
 
 def _ticket_commands(xml: bytes | None) -> dict[str, Element]:
@@ -48,7 +48,7 @@ def _is_withdrawn(state: Element) -> bool:
     return not is_true(state.get("granted"), True) or is_true(state.get("standby"))
 
 
-class _Withdrawal(NamedTuple):
+class _TicketWithdrawal(NamedTuple):
     """A command that withdrew a ticket in a partition without quorum."""
 
     entry: entries.Change
@@ -61,13 +61,13 @@ class TicketCommands:
     every change.
     """
 
-    def __init__(self, cluster: KnownCluster) -> None:
+    def __init__(self, cluster: ClusterKnowledge) -> None:
         self._cluster = cluster
-        self._withdrawals: dict[str, _Withdrawal] = {}  # the unconfirmed withdrawals, by ticket id
+        self._withdrawals: dict[str, _TicketWithdrawal] = {}  # the unconfirmed withdrawals, by ticket id
         # the epoch (the number of the agreed membership) in which they were last repeated
         self._repeated_epoch = 0
 
-    def handle_without_quorum(self, entry: entries.Change) -> tuple[list[Output], Sentence] | None:
+    def handle_without_quorum(self, entry: entries.Change) -> tuple[list[ManagerOutput], Sentence] | None:
         """Handle a change in a partition without quorum, and return the outputs and the message for the client.
 
         Return None if the change is not a ticket command.
@@ -79,12 +79,12 @@ class TicketCommands:
             return [], say("refusals.ticket-without-quorum", ticket=grants[0])
         states = self._ticket_states()
         self._withdrawals |= {
-            ticket: _Withdrawal(entry, _last_granted(states.get(ticket)), command.get("term", ""))
+            ticket: _TicketWithdrawal(entry, _last_granted(states.get(ticket)), command.get("term", ""))
             for ticket, command in commands.items()
         }
-        return [fx.Log(entry=entry)], say("refusals.ticket-taken-here", ticket=next(iter(commands)))
+        return [fx.SubmitEntry(entry=entry)], say("refusals.ticket-taken-here", ticket=next(iter(commands)))
 
-    def repeat_withdrawals(self, situation: ev.Situation, epoch: int) -> list[Output]:
+    def repeat_withdrawals(self, situation: ev.ClusterSituation, epoch: int) -> list[ManagerOutput]:
         """Log the withdrawals again that are not in effect, once per epoch, if the partition has quorum."""
         if (
             not self._withdrawals
@@ -103,7 +103,8 @@ class TicketCommands:
             self._withdrawals.clear()
         unique_entries = {entry.request: entry for entry in outstanding_entries}.values()
         return [
-            fx.Log(entry=msgspec.structs.replace(entry, request=f"{entry.request}-{epoch}")) for entry in unique_entries
+            fx.SubmitEntry(entry=msgspec.structs.replace(entry, request=f"{entry.request}-{epoch}"))
+            for entry in unique_entries
         ]
 
     def _ticket_states(self) -> dict[str, Element]:
@@ -117,7 +118,7 @@ def _last_granted(state: Element | None) -> str:
     return "" if state is None else state.get("last-granted", "")
 
 
-def _must_repeat(state: Element | None, withdrawal: _Withdrawal) -> bool:
+def _must_repeat(state: Element | None, withdrawal: _TicketWithdrawal) -> bool:
     """Return whether the withdrawal must be repeated, because the ticket is still held and no later grant has
     superseded the command.
 

@@ -14,13 +14,13 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import Controller
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.model import entries
 from quorate.model.ids import MILLISECOND, ViewId
 from quorate.model.messages import protocol
-from quorate.model.sentences import Said, say
+from quorate.model.sentences import LocalizedText, say
 
-from ..cluster import KnownCluster
+from ..cluster import ClusterKnowledge
 from .answers import RC_TIMEOUT
 
 WAITS_MAX = 2_000
@@ -29,7 +29,7 @@ RETRY_NS = 50 * MILLISECOND
 TIMER = "request-waits"
 
 
-class Wait(msgspec.Struct):
+class IdleWait(msgspec.Struct):
     """One client's wait for the cluster to become idle."""
 
     client: int
@@ -38,20 +38,20 @@ class Wait(msgspec.Struct):
     view: ViewId | None = None  # the view in which the wait was announced to the other members
     not_before: int = 0  # the earliest time to announce it again, in ns
     rc: int = 0  # `rc` and `message` are the reply, once the wait is over
-    message: Said = ""
+    message: LocalizedText = ""
 
 
-class Waits:
+class IdleWaits:
     """The waits of local clients, and those that members have announced through the log.
 
-    The methods that return a list mix outputs with finished `Wait` objects. The caller sends the replies for the
+    The methods that return a list mix outputs with finished `IdleWait` objects. The caller sends the replies for the
     latter.
     """
 
-    def __init__(self, cluster: KnownCluster, controller: Controller) -> None:
+    def __init__(self, cluster: ClusterKnowledge, controller: Controller) -> None:
         self._cluster = cluster
         self._controller = controller
-        self._local_waits: dict[str, Wait] = {}  # the waits of local clients, by request id
+        self._local_waits: dict[str, IdleWait] = {}  # the waits of local clients, by request id
         # The waits that members have announced in this view, by request id. The value is whether this node, as the DC,
         # has answered.
         self._announced_waits: dict[str, bool] = {}
@@ -69,25 +69,28 @@ class Waits:
         """Add a client's wait. Return False if the limit is reached."""
         if len(self._local_waits) >= WAITS_MAX:
             return False
-        self._local_waits[key] = Wait(client, request.serial, now + request.timeout_ms * MILLISECOND)
+        self._local_waits[key] = IdleWait(client, request.serial, now + request.timeout_ms * MILLISECOND)
         return True
 
     def on_client_gone(self, client: int) -> None:
         self._local_waits = {key: wait for key, wait in self._local_waits.items() if wait.client != client}
 
     def on_log_event(
-        self, entry: entries.IdleAsked | entries.Noted, event: ev.Applied | ev.Committed | ev.EntryLost, now: int
-    ) -> list[Wait | Output]:
+        self,
+        entry: entries.IdleAsked | entries.Noted,
+        event: ev.EntryApplied | ev.EntryCommitted | ev.EntryLost,
+        now: int,
+    ) -> list[IdleWait | ManagerOutput]:
         """Handle the announcement of a wait or the DC's answer. If the log has lost the entry, arrange to send it
         again.
         """
         self._forget_former_view()
         key = entry.request
         match event:
-            case ev.Applied() if isinstance(entry, entries.IdleAsked):
+            case ev.EntryApplied() if isinstance(entry, entries.IdleAsked):
                 if len(self._announced_waits) < WAITS_MAX:
                     self._announced_waits.setdefault(key, False)
-            case ev.Applied():
+            case ev.EntryApplied():
                 self._announced_waits.pop(key, None)
                 if key in self._local_waits:
                     return [self._local_waits.pop(key)]
@@ -99,11 +102,11 @@ class Waits:
                 if wait is not None:
                     wait.view, wait.not_before = None, now + RETRY_NS
                     return [fx.SetTimer(name=TIMER, at=wait.not_before)]
-            case ev.Committed():
+            case ev.EntryCommitted():
                 pass
         return []
 
-    def advance(self, now: int) -> list[Wait | Output]:
+    def advance(self, now: int) -> list[IdleWait | ManagerOutput]:
         """Finish all waits if this node is the DC and the cluster is idle. Otherwise announce those that this view does
         not know yet.
 
@@ -113,24 +116,24 @@ class Waits:
         if replica is None or not self.has_waits:
             return []
         self._forget_former_view()
-        outputs: list[Wait | Output] = []
+        outputs: list[IdleWait | ManagerOutput] = []
         if self._controller.is_idle and replica.is_stable():
             outputs += self._local_waits.values()
             self._local_waits = {}
             for key in [key for key, is_answered in self._announced_waits.items() if not is_answered]:
                 self._announced_waits[key] = True
-                outputs.append(fx.Log(entry=entries.Noted(request=key, rc=0, message="")))
+                outputs.append(fx.SubmitEntry(entry=entries.Noted(request=key, rc=0, message="")))
             return outputs
         for key, wait in self._local_waits.items():
             if replica.is_synced and wait.view != self._view and now >= wait.not_before:
                 wait.view = self._view
-                outputs.append(fx.Log(entry=entries.IdleAsked(request=key)))
+                outputs.append(fx.SubmitEntry(entry=entries.IdleAsked(request=key)))
         return outputs
 
-    def take_expired(self, now: int) -> list[Wait | Output]:
+    def take_expired(self, now: int) -> list[IdleWait | ManagerOutput]:
         """Remove and return the waits that have timed out."""
         expired_keys = [key for key, wait in self._local_waits.items() if wait.deadline <= now]
-        outputs: list[Wait | Output] = []
+        outputs: list[IdleWait | ManagerOutput] = []
         for key in expired_keys:
             wait = self._local_waits.pop(key)
             wait.rc, wait.message = RC_TIMEOUT, say("refusals.not-idle")

@@ -19,11 +19,11 @@ from lxml import etree
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.access import changes
-from quorate.core.attributes import Attributes
-from quorate.core.effects import Output
+from quorate.core.attributes import AttributeDampener
+from quorate.core.effects import ManagerOutput
 from quorate.core.manager.clients.ticket_commands import TicketCommands
-from quorate.core.replication.apply import next_value
-from quorate.core.replication.guard import CLIENT
+from quorate.core.replication.apply import next_attribute_value
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, bundles, parse_fragment, status, unsupported
 from quorate.model.cib.document import Element
@@ -32,38 +32,38 @@ from quorate.model.entries import BUNDLES, REMOTE_NODES
 from quorate.model.messages import protocol
 from quorate.model.patterns import lazy_pattern
 from quorate.model.posix import PatternError, compile_pattern
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import LocalizedText, Sentence, say
 
-from ..cluster import KnownCluster
+from ..cluster import ClusterKnowledge
 from ..node_elements import node_element, removal_refusal
 from . import restricted
-from .answers import RC_CONFIGURATION, RC_NO_SUCH, RC_PERMISSION, RC_QUORUM, RC_UNSAFE, RC_USAGE, reply
+from .answers import RC_CONFIGURATION, RC_NO_SUCH, RC_PERMISSION, RC_QUORUM, RC_UNSAFE, RC_USAGE, reply_to_request
 from .open_requests import LoggedRequests, OpenRequest, OpenRequests
 from .promise_status import failover_time_refusal
-from .queries import Queries
+from .queries import ClientQueries
 
 # A change must not add a remote or guest node if a member has the same name, or if a member's quorate version does not
 # support such nodes. The containers of a bundle with a primitive inside are guest nodes too. Force overrides neither
 # refusal: an older member considers the resources on a remote node stopped, and it may be the DC.
 
 
-_KEYWORDS = (b"remote", b"bundle")  # a change that contains none of these adds no remote or guest node
+_REMOTE_NODE_KEYWORDS = (b"remote", b"bundle")  # a change that contains none of these adds no remote or guest node
 _IN_BUNDLE = lazy_pattern(r"/bundle(?:\[[^/]*\])?$")
 
 
-def new_remote_node_refusal(cluster: KnownCluster, xml: bytes | None) -> Said:
+def new_remote_node_refusal(cluster: ClusterKnowledge, xml: bytes | None) -> LocalizedText:
     """Return the reason to refuse a change that adds a remote or guest node, or "" if there is none.
 
     The message says what to do. Nodes that are already configured are ignored.
     """
-    if xml is None or not any(keyword in xml for keyword in _KEYWORDS):
+    if xml is None or not any(keyword in xml for keyword in _REMOTE_NODE_KEYWORDS):
         return ""
     try:
         root = parse_fragment(xml)
     except (CibError, etree.XMLSyntaxError, ValueError):
         return ""  # the change is refused with a better message when it is applied
     guests = [pair.get("value", "") for pair in root.iter("nvpair") if pair.get("name") == GUEST]
-    node_names = (*remote_nodes_in(root), *guests, *bundles.nodes_in(root))
+    node_names = (*remote_nodes_in(root), *guests, *bundles.all_guest_nodes(root))
     new_nodes = [name for name in node_names if name and name not in remote_names(cluster.state.cib)]
     members = {name for name, _, _ in cluster.configuration.nodes}
     if duplicate := next((name for name in new_nodes if name in members), ""):
@@ -94,8 +94,8 @@ def _new_bundled_primitive(cib: Cib, root: Element) -> str:
     return next((id for id in incoming_ids if id not in existing_ids), "")
 
 
-COMMAND_MAX = 1_000  # how many characters of a client's command line the history keeps
-_PROGRAM = lazy_pattern(r"[\w./+-]{1,64}(?: [\w-]{1,64})?", re.ASCII)
+COMMAND_CHARACTERS_MAX = 1_000  # how many characters of a client's command line the history keeps
+_PROGRAM_NAME_PATTERN = lazy_pattern(r"[\w./+-]{1,64}(?: [\w-]{1,64})?", re.ASCII)
 
 
 def client_name(client: str) -> str:
@@ -104,18 +104,18 @@ def client_name(client: str) -> str:
     The status shows this name beside the user who made the last change, so it must not contain text that names another
     user. No client may use the name of the cluster itself.
     """
-    match = _PROGRAM.match(client)
-    return "" if match is None or match[0] == CLIENT else match[0]
+    match = _PROGRAM_NAME_PATTERN.match(client)
+    return "" if match is None or match[0] == INTERNAL_CLIENT_NAME else match[0]
 
 
-class Writes:
+class ClientWrites:
     """Checks clients' change requests, and submits the log entries for them."""
 
     def __init__(
         self,
-        cluster: KnownCluster,
-        attributes: Attributes,
-        queries: Queries,
+        cluster: ClusterKnowledge,
+        attributes: AttributeDampener,
+        queries: ClientQueries,
         logged_requests: LoggedRequests,
         open_requests: OpenRequests,
     ) -> None:
@@ -126,37 +126,41 @@ class Writes:
         self._open_requests = open_requests
         self.tickets = TicketCommands(cluster)
 
-    def change_cib(self, event: ev.Asked, request: protocol.CibChange, now: int) -> list[Output]:
+    def change_cib(self, event: ev.Asked, request: protocol.CibChange, now: int) -> list[ManagerOutput]:
         """Check a CIB change and submit it to the log, or refuse it."""
         cluster = self._cluster
         state, situation = cluster.state, cluster.situation
-        if request.request not in state.fates:
-            if change_refusal := changes.request_refusal(state.cib, request, event.user, event.groups, cluster.wall):
-                return [reply(event, rc=change_refusal.rc, message=change_refusal.message)]
+        if request.request not in state.request_outcomes:
+            if change_refusal := changes.request_refusal(
+                state.cib, request, event.user, event.groups, cluster.wall_time
+            ):
+                return [reply_to_request(event, rc=change_refusal.rc, message=change_refusal.message)]
         may_force = not restricted.is_restricted(cluster, event)
         if (
             situation.synced
             and not situation.rights.quorate
-            and not situation.rights.write
+            and not situation.rights.may_write
             and not entries.is_of_status(request.kind, request.section, request.xpath)
             and not (request.forced and may_force)
-            and request.request not in state.fates
+            and request.request not in state.request_outcomes
         ):
-            reason = dict(situation.rights.why).get("write", "")
+            reason = dict(situation.rights.denial_reasons).get("write", "")
             remedy = say("refusals.force-forks") if may_force else say("refusals.force-is-no-help", user=event.user)
             rc = RC_PERMISSION if request.forced else RC_QUORUM
-            return [reply(event, rc=rc, message=say("refusals.no-right", why=reason, remedy=remedy))]
-        if request.request not in state.fates and (objection := new_remote_node_refusal(cluster, request.xml)):
-            return [reply(event, rc=RC_CONFIGURATION, message=objection)]
-        if not request.forced and request.request not in state.fates:
+            return [reply_to_request(event, rc=rc, message=say("refusals.no-right", why=reason, remedy=remedy))]
+        if request.request not in state.request_outcomes and (
+            objection := new_remote_node_refusal(cluster, request.xml)
+        ):
+            return [reply_to_request(event, rc=RC_CONFIGURATION, message=objection)]
+        if not request.forced and request.request not in state.request_outcomes:
             if time_refusal := failover_time_refusal(cluster, request.xml):
-                return [reply(event, rc=RC_CONFIGURATION, message=time_refusal)]
+                return [reply_to_request(event, rc=RC_CONFIGURATION, message=time_refusal)]
             if (refusal := unsupported.unsupported_reason(state.cib, request.xml)) is not None:
                 problem, would_be_inactive = refusal
                 message = say(
                     "refusals.rests-by-force" if would_be_inactive else "refusals.stored-by-force", problem=problem
                 )
-                return [reply(event, rc=RC_CONFIGURATION, message=message)]
+                return [reply_to_request(event, rc=RC_CONFIGURATION, message=message)]
         entry = entries.Change(
             request=request.request,
             origin=cluster.node,
@@ -168,49 +172,49 @@ class Writes:
             xml=request.xml,
             allow_create=request.allow_create,
             forced=request.forced,
-            at=cluster.wall,
-            command=request.command[:COMMAND_MAX],
+            at=cluster.wall_time,
+            command=request.command[:COMMAND_CHARACTERS_MAX],
             groups=event.groups,
         )
         if (outcome := self._handle_ticket_without_quorum(entry)) is not None:
-            return [*outcome[0], reply(event, rc=RC_QUORUM, message=outcome[1])]
+            return [*outcome[0], reply_to_request(event, rc=RC_QUORUM, message=outcome[1])]
         return self._logged_requests.submit(event, request.request, entry, now)
 
-    def answer_if_quorum_lost(self, key: str, pending: OpenRequest) -> list[Output]:
+    def answer_if_quorum_lost(self, key: str, open_request: OpenRequest) -> list[ManagerOutput]:
         """Answer a ticket command that was in flight when this partition lost quorum. Return nothing for any other
         request.
         """
         if (
-            not isinstance(pending.entry, entries.Change)
-            or (outcome := self._handle_ticket_without_quorum(pending.entry)) is None
+            not isinstance(open_request.entry, entries.Change)
+            or (outcome := self._handle_ticket_without_quorum(open_request.entry)) is None
         ):
             return []
         outputs, message = outcome
         # There are no outputs only if the command grants a ticket. If it was already submitted, the other nodes may
         # have received it, so its outcome is unknown.
-        if not outputs and (pending.logged or key in self._cluster.state.fates):
-            return [self._logged_requests.expire(key, pending)]
+        if not outputs and (open_request.is_submitted or key in self._cluster.state.request_outcomes):
+            return [self._logged_requests.expire(key, open_request)]
         return [*outputs, self._open_requests.close(key, rc=RC_QUORUM, message=message)]
 
-    def _handle_ticket_without_quorum(self, entry: entries.Change) -> tuple[list[Output], Sentence] | None:
+    def _handle_ticket_without_quorum(self, entry: entries.Change) -> tuple[list[ManagerOutput], Sentence] | None:
         """Return the outputs and the client's message if this is a ticket command in a partition without quorum, or
         else None.
         """
         situation = self._cluster.situation
-        lacks_quorum = situation.synced and not situation.rights.quorate and not situation.rights.write
+        lacks_quorum = situation.synced and not situation.rights.quorate and not situation.rights.may_write
         return self.tickets.handle_without_quorum(entry) if lacks_quorum and entry.is_of_status else None
 
-    def remove_node(self, event: ev.Asked, request: protocol.NodeRemove, now: int) -> list[Output]:
+    def remove_node(self, event: ev.Asked, request: protocol.NodeRemovalRequest, now: int) -> list[ManagerOutput]:
         """Remove a node's element from the configuration, as an ordinary CIB change."""
         state = self._cluster.state
-        recorded_outcome = state.fates.get(request.request)
+        recorded_outcome = state.request_outcomes.get(request.request)
         if recorded_outcome is not None:  # the client retries after a lost reply
-            return [reply(event, rc=recorded_outcome[0], message=recorded_outcome[1])]
+            return [reply_to_request(event, rc=recorded_outcome[0], message=recorded_outcome[1])]
         xml, objection = node_element(state, request.node), removal_refusal(state, request.node)
         if objection:
-            return [reply(event, rc=RC_UNSAFE, message=objection)]
+            return [reply_to_request(event, rc=RC_UNSAFE, message=objection)]
         if xml is None:
-            return [reply(event, rc=RC_NO_SUCH, message=say("refusals.no-node", node=request.node))]
+            return [reply_to_request(event, rc=RC_NO_SUCH, message=say("refusals.no-node", node=request.node))]
         change = protocol.CibChange(
             serial=request.serial,
             request=request.request,
@@ -222,7 +226,7 @@ class Writes:
         )
         return self.change_cib(event, change, now)
 
-    def set_attribute(self, event: ev.Asked, request: protocol.AttributeSet, now: int) -> list[Output]:
+    def set_attribute(self, event: ev.Asked, request: protocol.AttributeSet, now: int) -> list[ManagerOutput]:
         """Set or delete a transient node attribute.
 
         The client gets its reply when the update is applied on this node. If the update is delayed, or the client does
@@ -233,7 +237,7 @@ class Writes:
                 compile_pattern(request.name)
             except PatternError as error:
                 return [
-                    reply(
+                    reply_to_request(
                         event, rc=RC_USAGE, message=say("refusals.no-expression", name=request.name, error=error.said)
                     )
                 ]
@@ -249,13 +253,15 @@ class Writes:
             user=event.user,
         )
         if request.delay_ms > 0 or not request.wait:
-            return [*self._set_later(update, request.delay_ms, now), reply(event)]
+            return [*self._queue_attribute_update(update, request.delay_ms, now), reply_to_request(event)]
         return [
             *self._attributes.submit_preceding(update),
             *self._logged_requests.submit(event, request.request, update, now),
         ]
 
-    def _set_later(self, update: entries.AttributeUpdate, delay_ms: int, now: int) -> Sequence[Output]:
+    def _queue_attribute_update(
+        self, update: entries.AttributeUpdate, delay_ms: int, now: int
+    ) -> Sequence[ManagerOutput]:
         """Queue an attribute update. A repeated request is queued only once.
 
         An increment (`++`) is normally evaluated when the entry is applied, so that no increment from another node is
@@ -267,10 +273,14 @@ class Writes:
             return []
         if update.value is not None and (delay_ms > 0 or pending_update is not None):
             current_value = self._queries.attribute_value(update.node, update.name, update.set_type)
-            update = msgspec.structs.replace(update, value=next_value(current_value, update.name, update.value))
+            update = msgspec.structs.replace(
+                update, value=next_attribute_value(current_value, update.name, update.value)
+            )
         return self._attributes.set(update, delay_ms, now)
 
-    def decide_failover(self, event: ev.Asked, request: protocol.TakeoverAsked, now: int) -> list[Output]:
+    def decide_failover(
+        self, event: ev.Asked, request: protocol.FailoverDecisionRequest, now: int
+    ) -> list[ManagerOutput]:
         """Log an operator's decision ("now" or "no") about the failover of a lost node's services.
 
         Whether the decision is still valid is checked when the entry is applied.
@@ -278,29 +288,29 @@ class Writes:
         state = self._cluster.state
         if request.decision not in ("now", "no"):
             # the decision is not a valid one
-            return [reply(event, rc=RC_USAGE, message=say("refusals.no-word", word=request.decision))]
+            return [reply_to_request(event, rc=RC_USAGE, message=say("refusals.no-word", word=request.decision))]
         if request.node not in state.nodes:
-            return [reply(event, rc=RC_NO_SUCH, message=say("refusals.no-node", node=request.node))]
+            return [reply_to_request(event, rc=RC_NO_SUCH, message=say("refusals.no-node", node=request.node))]
         # `once` marks an answer that may be used only once
-        recorded_outcome = state.fates.get(request.request) if request.once else None
-        if recorded_outcome is not None or (request.once and request.request in self._open_requests):
+        recorded_outcome = state.request_outcomes.get(request.request) if request.refuse_repeat else None
+        if recorded_outcome is not None or (request.refuse_repeat and request.request in self._open_requests):
             message = say("refusals.answer-used", node=request.node)
             if recorded_outcome is not None and recorded_outcome[1]:
                 message = say("refusals.answer-used-so", node=request.node, outcome=recorded_outcome[1])
-            return [reply(event, rc=RC_UNSAFE, message=message, data={"code": "used"})]
+            return [reply_to_request(event, rc=RC_UNSAFE, message=message, data={"code": "used"})]
         decision = entries.TakeoverWord(
             request=request.request or self._open_requests.new_id(),
             node=request.node,
             boot_id=request.boot_id or state.boot_ids.get(request.node, ""),
             word=request.decision,
             user=request.decided_by or event.user,
-            at=self._cluster.wall,
-            once=request.once,
+            at=self._cluster.wall_time,
+            once=request.refuse_repeat,
             loss=request.loss_number,
         )
         return self._logged_requests.submit(event, decision.request, decision, now)
 
-    def report_failure(self, event: ev.Asked, request: protocol.ResourceFail) -> list[Output]:
+    def report_failure(self, event: ev.Asked, request: protocol.ResourceFail) -> list[ManagerOutput]:
         """Log a resource failure that an operator has reported.
 
         As in Pacemaker, it is recorded as the result of an `asyncmon` operation that never ran.
@@ -316,7 +326,7 @@ class Writes:
         )
         if history is None:
             return [
-                reply(
+                reply_to_request(
                     event,
                     rc=RC_NO_SUCH,
                     message=say("refusals.no-history", resource=request.resource, node=request.node),
@@ -337,17 +347,19 @@ class Writes:
             status=0,
             call_id=number,
             reason=f"failure reported by hand ({event.user})",
-            started_at=cluster.wall,
-            changed_at=cluster.wall,
+            started_at=cluster.wall_time,
+            changed_at=cluster.wall_time,
         )
-        return [fx.Log(entry=result), reply(event)]
+        return [fx.SubmitEntry(entry=result), reply_to_request(event)]
 
-    def clear_fence_history(self, event: ev.Asked, request: protocol.FenceHistory, now: int) -> list[Output]:
+    def clear_fence_history(
+        self, event: ev.Asked, request: protocol.FenceHistoryRequest, now: int
+    ) -> list[ManagerOutput]:
         key = request.request or self._open_requests.new_id()
         entry = entries.HistoryCleared(request=key, node=request.target, resource=None, fences=True)
         return self._logged_requests.submit(event, key, entry, now)
 
-    def clear_history(self, event: ev.Asked, request: protocol.ClearHistory, now: int) -> list[Output]:
+    def clear_history(self, event: ev.Asked, request: protocol.ClearHistory, now: int) -> list[ManagerOutput]:
         entry = entries.HistoryCleared(
             request=request.request,
             node=request.node,
@@ -357,10 +369,12 @@ class Writes:
             failures_only=request.failures_only,
         )
         cluster = self._cluster
-        if refusal := changes.cleanup_refusal(cluster.state.cib, entry, event.user, event.groups, cluster.wall):
-            return [reply(event, rc=refusal.rc, message=refusal.message)]
+        if refusal := changes.cleanup_refusal(cluster.state.cib, entry, event.user, event.groups, cluster.wall_time):
+            return [reply_to_request(event, rc=refusal.rc, message=refusal.message)]
         return self._logged_requests.submit(event, request.request, entry, now)
 
-    def shut_down(self, event: ev.Asked, request: protocol.Shutdown, now: int) -> list[Output]:
-        entry = entries.ShutdownAsked(node=request.node or self._cluster.node, at=self._cluster.wall, user=event.user)
+    def shut_down(self, event: ev.Asked, request: protocol.ShutdownRequest, now: int) -> list[ManagerOutput]:
+        entry = entries.ShutdownAsked(
+            node=request.node or self._cluster.node, at=self._cluster.wall_time, user=event.user
+        )
         return self._logged_requests.submit(event, request.request, entry, now)

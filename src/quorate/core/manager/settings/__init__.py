@@ -2,6 +2,6 @@
 log.
 """
 
-from .machine import AgreedSettings
+from .machine import SettingsTracker
 
-__all__ = ["AgreedSettings"]
+__all__ = ["SettingsTracker"]

@@ -7,7 +7,7 @@ A change is logged in two steps: the first begins it, and the second finishes or
 increases with each change. The engine is the membership and messaging layer (quorate's own, or Corosync).
 
 In every method, `agreed` is the settings currently in effect, or None if the nodes have not agreed on any. While a
-change is in progress, `agreed.former` holds the previous settings. `Said` is the type of a message for the user, and
+change is in progress, `agreed.former` holds the previous settings. `LocalizedText` is the type of a message for the user, and
 `say` builds one from its code.
 """
 
@@ -18,27 +18,27 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.core.quorum import agreement
 from quorate.core.quorum.conditions import Presence, has_stopped_writing, is_present
 from quorate.core.replication import membership
-from quorate.core.replication.guard import CLIENT
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
 from quorate.model import entries
 from quorate.model.cib.remotes import remote_names
 from quorate.model.ids import SECOND
 from quorate.model.messages.settings import SettingsChange, SettingsQuery, SettingsReply
-from quorate.model.sentences import Said, Sentence, say
-from quorate.model.settings.agreed import Agreed
+from quorate.model.sentences import LocalizedText, Sentence, say
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.shared_settings import SHARED_KEYS, non_default_values
 from quorate.model.words import in_words
 
-from ..cluster import KnownCluster
+from ..cluster import ClusterKnowledge
 from .files import SettingsFiles
 from .steps import finish_obstacle, quorum_loss_refusal, ring_obstacle
 from .switching import ENGINE_CHANGE_PREFIX, EngineSwitcher
 
-WAIT_NS = 20 * SECOND  # how long a client's change may take before it is answered with a timeout
-OPEN_MAX = 100  # the most changes that may wait for a reply at the same time
+CHANGE_TIMEOUT_NS = 20 * SECOND  # how long a client's change may take before it is answered with a timeout
+MAX_PENDING_CHANGES = 100  # the most changes that may wait for a reply at the same time
 CLIENTS_TIMER = "settings-clients"
 # Pacemaker's exit codes, which the replies carry.
 RC_OK, RC_CONFIGURATION, RC_DISCONNECTED, RC_QUORUM, RC_UNSAFE, RC_INDETERMINATE = 0, 78, 102, 106, 107, 112
@@ -52,33 +52,35 @@ class _PendingChange(msgspec.Struct):
     change: SettingsChange
     user: str
     deadline: int  # in ns
-    logged: bool = False  # the change has been submitted to the log
-    engine: str = ""  # the engine that all nodes are to change to, if that is the change
+    is_submitted: bool = msgspec.field(default=False, name="logged")  # the change has been submitted to the log
+    target_engine: str = msgspec.field(
+        default="", name="engine"
+    )  # the engine that all nodes are to change to, if that is the change
 
 
 class SettingsRequests:
     """Tracks the settings requests of this node's clients until they are answered."""
 
     def __init__(
-        self, cluster: KnownCluster, arbitration: Arbitration, files: SettingsFiles, switching: EngineSwitcher
+        self, cluster: ClusterKnowledge, arbitration: Arbitration, files: SettingsFiles, engine_switcher: EngineSwitcher
     ) -> None:
         self._cluster = cluster
         self._arbitration = arbitration
         self._files = files
-        self._switching = switching
+        self._engine_switcher = engine_switcher
         self._pending_changes: dict[str, _PendingChange] = {}
 
-    def on_request(self, event: ev.Asked, agreed: Agreed | None, now: int) -> list[Output]:
+    def on_request(self, event: ev.Asked, agreed: AgreedSettings | None, now: int) -> list[ManagerOutput]:
         """Answer a query, or accept or refuse a change."""
         request = event.request
         if isinstance(request, SettingsQuery):
             return [self._reply(event.client, request.serial, agreed)]
         assert isinstance(request, SettingsChange)
-        pending = _PendingChange(event.client, request.serial, request, event.user, now + WAIT_NS)
+        pending = _PendingChange(event.client, request.serial, request, event.user, now + CHANGE_TIMEOUT_NS)
         # `fates` has the (exit code, message) of each request that the log has decided
-        recorded_outcome = self._cluster.state.fates.get(request.request)
+        recorded_outcome = self._cluster.state.request_outcomes.get(request.request)
         if recorded_outcome is None:
-            if len(self._pending_changes) >= OPEN_MAX:
+            if len(self._pending_changes) >= MAX_PENDING_CHANGES:
                 return [self._reply(event.client, request.serial, agreed, RC_UNSAFE, say("refusals.too-many-changes"))]
             rc, message = self._refusal(request, agreed, now)
             # RC_DISCONNECTED may be temporary: a view change takes a moment
@@ -88,7 +90,7 @@ class SettingsRequests:
                 return [self._reply(event.client, request.serial, agreed)]
         duplicate = self._pending_changes.get(request.request)
         self._pending_changes[request.request] = pending
-        outputs: list[Output] = [fx.SetTimer(name=CLIENTS_TIMER, at=now + SECOND)]
+        outputs: list[ManagerOutput] = [fx.SetTimer(name=CLIENTS_TIMER, at=now + SECOND)]
         if duplicate is not None:
             superseded_message = say("refusals.asked-again")
             return [
@@ -97,7 +99,7 @@ class SettingsRequests:
             ]
         return outputs  # `advance` submits the change to the log
 
-    def on_client_gone(self, client: int) -> None:
+    def on_client_disconnected(self, client: int) -> None:
         self._pending_changes = {
             key: pending for key, pending in self._pending_changes.items() if pending.client != client
         }
@@ -107,30 +109,33 @@ class SettingsRequests:
         if (
             pending := self._pending_changes.get(getattr(entry, "request", "").removeprefix(ENGINE_CHANGE_PREFIX))
         ) is not None:
-            pending.logged = False
+            pending.is_submitted = False
 
-    def on_timer(self, now: int) -> list[Output]:
+    def on_timer(self, now: int) -> list[ManagerOutput]:
         """Set the timer again while any change is pending."""
         return [fx.SetTimer(name=CLIENTS_TIMER, at=now + SECOND)] if self._pending_changes else []
 
-    def advance(self, agreed: Agreed | None, now: int) -> list[Output]:
+    def advance(self, agreed: AgreedSettings | None, now: int) -> list[ManagerOutput]:
         """Reply to the changes that have finished or timed out, and submit those that can be logged now."""
-        outputs: list[Output] = []
+        outputs: list[ManagerOutput] = []
         for key, pending in list(self._pending_changes.items()):
-            rc, message, is_over = self._outcome(pending, agreed, now)
-            if not is_over and now >= pending.deadline:
-                is_over = True
+            rc, message, is_final = self._outcome(pending, agreed, now)
+            if not is_final and now >= pending.deadline:
+                is_final = True
                 if not rc:
-                    rc, message = RC_INDETERMINATE, self._timeout_message(agreed, key in self._cluster.state.fates)
-            if is_over:
+                    rc, message = (
+                        RC_INDETERMINATE,
+                        self._timeout_message(agreed, key in self._cluster.state.request_outcomes),
+                    )
+            if is_final:
                 del self._pending_changes[key]
                 outputs.append(self._reply(pending.client, pending.serial, agreed, rc, message))
-            elif not rc and not pending.logged and key not in self._cluster.state.fates:
+            elif not rc and not pending.is_submitted and key not in self._cluster.state.request_outcomes:
                 assert agreed is not None
                 outputs.append(self._submit(pending, agreed))
         return outputs
 
-    def _refusal(self, request: SettingsChange, agreed: Agreed | None, now: int) -> tuple[int, Said]:
+    def _refusal(self, request: SettingsChange, agreed: AgreedSettings | None, now: int) -> tuple[int, LocalizedText]:
         """Return the exit code and the reason if the change must not be tried now, or else `(RC_OK, "")`.
 
         `RC_DISCONNECTED` marks a temporary obstacle, for which the change waits.
@@ -140,14 +145,14 @@ class SettingsRequests:
             return RC_DISCONNECTED, say("refusals.not-joined-wait")
         if agreed is None:
             return RC_CONFIGURATION, self._no_agreement_reason()
-        if not (situation.rights.quorate and situation.rights.write):
+        if not (situation.rights.quorate and situation.rights.may_write):
             # The obstacle is temporary if an arbiter or a disk has just not answered yet.
-            is_temporary = situation.rights.quorate or situation.rights.deliberating
+            is_temporary = situation.rights.quorate or situation.rights.is_decision_pending
             return (RC_DISCONNECTED if is_temporary else RC_QUORUM), say("refusals.settings-no-quorum")
         if request.next.epoch != agreed.epoch:
             return RC_UNSAFE, say("refusals.settings-old", epoch=agreed.epoch)
-        if request.replaces:
-            problem = self._replacement_refusal(request.replaces)
+        if request.replaced_node:
+            problem = self._replacement_refusal(request.replaced_node)
             if problem or request.next.is_equivalent(agreed):
                 return (RC_UNSAFE if problem else RC_OK), problem
         if request.next.cluster != agreed.cluster:
@@ -164,7 +169,7 @@ class SettingsRequests:
         quorum_problem = "" if request.force else quorum_loss_refusal(state, self._arbitration, step, now)
         return (RC_QUORUM, quorum_problem) if quorum_problem else (RC_OK, "")
 
-    def _replacement_refusal(self, node: str) -> Said:
+    def _replacement_refusal(self, node: str) -> LocalizedText:
         """Return why another machine cannot replace this node yet, or "" if it can.
 
         The first boot of the new machine would count as proof that the old one has stopped, and cancel any fencing that
@@ -173,11 +178,11 @@ class SettingsRequests:
         presence = self._cluster.state.presence(node)
         if is_present(presence):
             return say("refusals.node-runs", node=node)
-        if presence is Presence.HOLDING:  # it has left the cluster while its resources kept running
+        if presence is Presence.LEFT_WITH_SERVICES:  # it has left the cluster while its resources kept running
             return say("refusals.node-left-serving", node=node)
         return "" if has_stopped_writing(presence) else say("refusals.node-may-act", node=node)
 
-    def _compatibility_refusal(self, proposed: Agreed) -> Said:
+    def _compatibility_refusal(self, proposed: AgreedSettings) -> LocalizedText:
         """Return why some members cannot use these settings, or "": a remote node has a node's name, or a member's
         release is too old.
         """
@@ -189,18 +194,18 @@ class SettingsRequests:
         older_members = replica.members_older_than(rules) if replica is not None else ()
         return say("refusals.old-release", nodes=older_members) if older_members else ""
 
-    def _engine_change_refusal(self, agreed: Agreed, proposed: Agreed) -> tuple[int, Said]:
+    def _engine_change_refusal(self, agreed: AgreedSettings, proposed: AgreedSettings) -> tuple[int, LocalizedText]:
         """Return the exit code and the reason if the engine (the membership layer) cannot be changed now, or else
         `(RC_OK, "")`.
         """
         if not msgspec.structs.replace(proposed, engine=agreed.engine).is_equivalent(agreed):
             return RC_CONFIGURATION, say("refusals.engine-alone", engine=proposed.engine)
-        if agreed.former is not None:
+        if agreed.previous_settings is not None:
             return RC_UNSAFE, say("refusals.settings-under-way")
-        problem = self._switching.objection()
+        problem = self._engine_switcher.refusal_reason()
         return (RC_UNSAFE, problem) if problem else (RC_OK, "")
 
-    def _no_agreement_reason(self) -> Said:
+    def _no_agreement_reason(self) -> LocalizedText:
         """Return why the nodes have not agreed on any settings yet."""
         replica, digest = self._cluster.replica, self._cluster.configuration.settings_digest
         hellos = dict(sorted(replica.hellos.items())) if replica is not None else {}
@@ -210,49 +215,64 @@ class SettingsRequests:
             return say("refusals.files-differ", nodes=tuple(differing_members))
         return say("refusals.settings-none")
 
-    def _submit(self, pending: _PendingChange, agreed: Agreed) -> fx.Log:
+    def _submit(self, pending: _PendingChange, agreed: AgreedSettings) -> fx.SubmitEntry:
         """Mark the change as submitted, and return the effect that logs its first step."""
         cluster = self._cluster
         if pending.change.next.engine != agreed.engine:
-            pending.logged, pending.engine = True, pending.change.next.engine
-            return self._switching.announce(pending.change.request, pending.engine)
+            pending.is_submitted, pending.target_engine = True, pending.change.next.engine
+            return self._engine_switcher.announce(pending.change.request, pending.target_engine)
         step = agreement.begin_change(agreed, pending.change.next)
-        change = agreement.settings_change(
-            step, request=pending.change.request, node=cluster.node, at=cluster.wall, client=CLIENT, user=pending.user
+        change = agreement.settings_change_entry(
+            step,
+            request=pending.change.request,
+            node=cluster.node,
+            at=cluster.wall_time,
+            client=INTERNAL_CLIENT_NAME,
+            user=pending.user,
         )
-        pending.logged = True
-        return fx.Log(entry=change)
+        pending.is_submitted = True
+        return fx.SubmitEntry(entry=change)
 
-    def _outcome(self, pending: _PendingChange, agreed: Agreed | None, now: int) -> tuple[int, Said, bool]:
+    def _outcome(
+        self, pending: _PendingChange, agreed: AgreedSettings | None, now: int
+    ) -> tuple[int, LocalizedText, bool]:
         """Return the exit code and message for a change, and whether they are final."""
-        replica, recorded_outcome = self._cluster.replica, self._cluster.state.fates.get(pending.change.request)
+        replica, recorded_outcome = (
+            self._cluster.replica,
+            self._cluster.state.request_outcomes.get(pending.change.request),
+        )
         if recorded_outcome is not None:
-            is_over = bool(recorded_outcome[0]) or (
-                self._is_in_effect(agreed) and replica is not None and replica.are_settings_everywhere
+            is_final = bool(recorded_outcome[0]) or (
+                self._is_in_effect(agreed) and replica is not None and replica.are_settings_applied_everywhere
             )
             if (
-                is_over
+                is_final
                 and not recorded_outcome[0]
                 and agreed is not None
                 and not agreed.is_equivalent(pending.change.next)
             ):
                 return RC_UNSAFE, say("refusals.settings-undone"), True
-            return (RC_UNSAFE if recorded_outcome[0] else RC_OK), recorded_outcome[1], is_over
-        if pending.logged and pending.engine:
-            problem = self._switching.problem
-            is_agreed = agreed is not None and agreed.engine == pending.engine
+            return (RC_UNSAFE if recorded_outcome[0] else RC_OK), recorded_outcome[1], is_final
+        if pending.is_submitted and pending.target_engine:
+            problem = self._engine_switcher.revert_reason
+            is_agreed = agreed is not None and agreed.engine == pending.target_engine
             return (RC_UNSAFE, problem, True) if problem else (RC_OK, "", is_agreed and self._is_in_effect(agreed))
-        if pending.logged:
+        if pending.is_submitted:
             return RC_OK, "", False
         rc, message = self._refusal(pending.change, agreed, now)
         return rc, message, rc not in (RC_OK, RC_DISCONNECTED)
 
-    def _is_in_effect(self, agreed: Agreed | None) -> bool:
+    def _is_in_effect(self, agreed: AgreedSettings | None) -> bool:
         """Return whether the settings are committed and no change is in progress."""
         replica = self._cluster.replica
-        return agreed is not None and agreed.former is None and replica is not None and replica.are_settings_committed
+        return (
+            agreed is not None
+            and agreed.previous_settings is None
+            and replica is not None
+            and replica.are_settings_committed
+        )
 
-    def _timeout_message(self, agreed: Agreed | None, is_applied: bool) -> Said:
+    def _timeout_message(self, agreed: AgreedSettings | None, is_applied: bool) -> LocalizedText:
         """Return the message for a change that has timed out."""
         if not is_applied:
             return say("refusals.not-confirmed")
@@ -261,7 +281,9 @@ class SettingsRequests:
         )
         return say("refusals.settings-unfinished", problem=say("refusals.because", problem=problem) if problem else "")
 
-    def _reply(self, client: int, serial: int, agreed: Agreed | None, rc: int = 0, message: Said = "") -> Output:
+    def _reply(
+        self, client: int, serial: int, agreed: AgreedSettings | None, rc: int = 0, message: LocalizedText = ""
+    ) -> ManagerOutput:
         answer = SettingsReply(
             serial=serial,
             rc=rc,
@@ -270,4 +292,4 @@ class SettingsRequests:
             nodes=self._files.node_settings(agreed),
             said=message if isinstance(message, Sentence) else None,
         )
-        return fx.Answer(client=client, answer=answer)
+        return fx.AnswerClient(client=client, answer=answer)

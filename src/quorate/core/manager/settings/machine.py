@@ -25,16 +25,16 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.core.executor import Executor
 from quorate.core.manager.signs_of_life import SignsOfLife
-from quorate.core.parts import ClusterMoment, ManagerPart
+from quorate.core.parts import ClusterEventContext, ManagerPart
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.sentences import Sentence, say
-from quorate.model.settings.agreed import Agreed, agreed_settings, differences
+from quorate.model.settings.agreed import AgreedSettings, agreed_settings, describe_differences
 
-from ..cluster import KnownCluster
+from ..cluster import ClusterKnowledge
 from ..engine_restarts import EngineRestarts
 from ..promise_records import PromiseRecords
 from ..waiting_for import format_with_commas
@@ -43,47 +43,47 @@ from .files import SettingsFiles
 from .steps import SettingsSteps, finish_obstacle
 from .switching import EngineSearch, EngineSwitcher
 
-SHOWN_MAX = 4  # the most differences that a status banner lists
+MAX_DIFFERENCES_SHOWN = 4  # the most differences that a status banner lists
 
 
-class AgreedSettings(ManagerPart):
+class SettingsTracker(ManagerPart):
     """The part of the manager that follows the agreed settings. The manager calls `refresh` before it recomputes the
     situation.
     """
 
     EVENTS = (
-        ev.FileRead,
-        ev.Applied,
+        ev.SettingsFileChanged,
+        ev.EntryApplied,
         ev.EntryLost,
-        ev.Drained,
+        ev.QueueDrained,
         group.NewerSettingsSeen,
-        group.Reconfigured,
+        group.ReconfigureReply,
         group.ViewChanged,
-        group.EngineGone,
+        group.EngineDied,
     )
     TIMERS = ("settings-",)
 
     def __init__(
         self,
-        cluster: KnownCluster,
+        cluster: ClusterKnowledge,
         arbitration: Arbitration,
         engine_restarts: EngineRestarts,
         executor: Executor,
-        signs: SignsOfLife,
+        signs_of_life: SignsOfLife,
         # the table of the nodes' self-fencing promises; it can also tell what a majority has on disk
-        records: PromiseRecords,
+        promise_records: PromiseRecords,
     ) -> None:
         self._cluster = cluster
         self._local_configuration = cluster.configuration  # the configuration from this node's own file
-        self.agreed: Agreed | None = None
-        # the engine's reply to the last `Reconfigure` request
-        self.engine: group.Reconfigured | None = None
-        self._published_settings: Agreed | None = None  # the settings last passed to the engine and the driver
+        self.agreed: AgreedSettings | None = None
+        # the engine's reply to the last `ReconfigureRequest` request
+        self.last_reconfigure_reply: group.ReconfigureReply | None = None
+        self._published_settings: AgreedSettings | None = None  # the settings last passed to the engine and the driver
         self._files = SettingsFiles(cluster)
-        self._search = EngineSearch(cluster, executor, signs)
-        self._switching = EngineSwitcher(cluster, engine_restarts, self._search)
-        self._steps = SettingsSteps(cluster, arbitration, self._files, self._switching, records)
-        self._clients = SettingsRequests(cluster, arbitration, self._files, self._switching)
+        self._engine_search = EngineSearch(cluster, executor, signs_of_life)
+        self._engine_switcher = EngineSwitcher(cluster, engine_restarts, self._engine_search)
+        self._steps = SettingsSteps(cluster, arbitration, self._files, self._engine_switcher, promise_records)
+        self._clients = SettingsRequests(cluster, arbitration, self._files, self._engine_switcher)
 
     def start(self) -> None:
         """Load the agreed settings from the stored configuration, and compare this node's file with them."""
@@ -91,7 +91,7 @@ class AgreedSettings(ManagerPart):
         self._files.start(self.agreed)
 
     @property
-    def proposal(self) -> Agreed | None:
+    def proposal(self) -> AgreedSettings | None:
         """The content of this node's file if it was edited and differs from the agreed settings, or else None."""
         return self._files.proposal(self.agreed)
 
@@ -100,29 +100,29 @@ class AgreedSettings(ManagerPart):
         """The time until which this node may be without a membership because all nodes are changing their engine. It is
         0 if no such change is in progress.
         """
-        return self._switching.engine_change_until
+        return self._engine_switcher.engine_change_until
 
     @property
     def running_engine(self) -> str:
         """The engine that runs on this node. During an engine change it differs from the agreed one."""
-        return self._switching.engine
+        return self._engine_switcher.engine
 
     @property
-    def seeks_engine(self) -> bool:
+    def is_searching_engines(self) -> bool:
         """Whether this node is still searching for the other nodes, which may be running on the other engine.
 
         Until it has tried both engines, it must not have quorum on its own.
         """
-        return self._search.withholds_quorum
+        return self._engine_search.withholds_quorum
 
     @property
-    def awaits_engine(self) -> bool:
+    def is_engine_switch_pending(self) -> bool:
         """Whether all nodes are changing their engine, and this node's former engine has not exited yet."""
-        return self._switching.is_awaited
+        return self._engine_switcher.is_switch_pending
 
     def refresh(self) -> bool:
         """Read the agreed settings from the CIB, and return whether they have changed. If so, update
-        `KnownCluster.configuration`.
+        `ClusterKnowledge.configuration`.
         """
         agreed = agreed_settings(self._cluster.state.cib)
         if agreed is self.agreed or agreed == self.agreed:
@@ -133,10 +133,12 @@ class AgreedSettings(ManagerPart):
         )
         return True
 
-    def _advance(self, now: int) -> list[Output]:
+    def _advance(self, now: int) -> list[ManagerOutput]:
         """Advance the engine change, the DC's steps and the clients' requests."""
         engine_effects = (
-            self._switching.advance(self.agreed, self.proposal is not None, now) if self.agreed is not None else []
+            self._engine_switcher.advance(self.agreed, self.proposal is not None, now)
+            if self.agreed is not None
+            else []
         )
         # These effects come first. While an engine change is unfinished, each node keeps a record of it on disk. The
         # engine effects may delete that record, which is safe only after the agreed settings have been saved.
@@ -148,12 +150,12 @@ class AgreedSettings(ManagerPart):
             *self._clients.advance(self.agreed, now),
         ]
 
-    def _publish(self) -> list[Output]:
+    def _publish(self) -> list[ManagerOutput]:
         """Pass the agreed settings to the engine and the driver, once they can no longer be undone."""
         replica, agreed = self._cluster.replica, self.agreed
         if (
             agreed is None
-            or agreed.former is not None
+            or agreed.previous_settings is not None
             or agreed == self._published_settings
             or replica is None
             or not replica.are_settings_committed
@@ -166,40 +168,47 @@ class AgreedSettings(ManagerPart):
         edited_file = self.proposal
         report = fx.Report(severity="notice", code="settings-agreed", fields={"epoch": str(agreed.epoch)})
         engine_settings = agreed if edited_file is None else agreed.with_links_of(edited_file)
-        outputs: list[Output] = [report, fx.SaveSettings(agreed=agreed, obsolete_edit=self._files.obsolete_edit)]
+        outputs: list[ManagerOutput] = [
+            report,
+            fx.SaveSettings(agreed_settings=agreed, obsolete_edit=self._files.obsolete_edit),
+        ]
         is_unchanged = agreed.epoch == 1 and edited_file is None  # the first agreed settings are those of the file
-        return outputs if is_unchanged else [*outputs, fx.ToEngine(request=group.Reconfigure(agreed=engine_settings))]
+        return (
+            outputs
+            if is_unchanged
+            else [*outputs, fx.ToEngine(request=group.ReconfigureRequest(settings=engine_settings))]
+        )
 
-    def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
+    def handle(self, event: ev.RoutedEvent, moment: ClusterEventContext) -> Sequence[ManagerOutput]:
         now = moment.now
         match event:
-            case ev.Drained():  # the manager has handled all queued events
+            case ev.QueueDrained():  # the manager has handled all queued events
                 return self._advance(now)
             case ev.TimerFired():
                 return [*self._clients.on_timer(now), *self._advance(now)]
-            case ev.FileRead():
-                return self._files.on_file_changed(event.file, self.agreed)
+            case ev.SettingsFileChanged():
+                return self._files.on_file_changed(event.file_settings, self.agreed)
             # A `Noted` log entry carries a notice to all nodes: a member's file has changed, or an engine change is
             # announced.
-            case ev.Applied(entry=entries.Noted() as note):
+            case ev.EntryApplied(entry=entries.Noted() as note):
                 self._files.on_note(note)
-                self._switching.on_note(note)
+                self._engine_switcher.on_note(note)
             case ev.EntryLost():
                 self._clients.on_entry_lost(event.entry)
             case group.NewerSettingsSeen():
-                return self._on_peer_settings(event.agreed)
-            case group.Reconfigured():
+                return self._on_peer_settings(event.settings)
+            case group.ReconfigureReply():
                 return self._on_reconfigured(event)
             case group.ViewChanged():
                 self._files.on_view_changed()
-                self._search.on_view_changed(event.view, now)
-            case group.EngineGone():
+                self._engine_search.on_view_changed(event.view, now)
+            case group.EngineDied():
                 self._published_settings = None  # the next engine must get the settings again
-                self._switching.on_engine_gone()
-                self._search.on_engine_gone()
+                self._engine_switcher.on_engine_gone()
+                self._engine_search.on_engine_gone()
         return ()
 
-    def _on_peer_settings(self, agreed: Agreed) -> list[Output]:
+    def _on_peer_settings(self, agreed: AgreedSettings) -> list[ManagerOutput]:
         """Pass newer settings from peers to the engine, while this node shares no view with those peers.
 
         The engine may need the settings to know which nodes to contact. The manager itself gets them only with the
@@ -211,27 +220,29 @@ class AgreedSettings(ManagerPart):
         """
         current_settings, rights = self.agreed, self._cluster.situation.rights
         is_same_cluster = agreed.cluster == self._cluster.configuration.cluster and (
-            current_settings is None or current_settings.identity == agreed.identity
+            current_settings is None or current_settings.cluster_id == agreed.cluster_id
         )
         finished_epoch = (
-            -1 if current_settings is None else current_settings.epoch - (current_settings.former is not None)
+            -1
+            if current_settings is None
+            else current_settings.epoch - (current_settings.previous_settings is not None)
         )
-        if not is_same_cluster or rights.write or finished_epoch > agreed.epoch:
+        if not is_same_cluster or rights.may_write or finished_epoch > agreed.epoch:
             return []
-        return [fx.ToEngine(request=group.Reconfigure(agreed=agreed))]
+        return [fx.ToEngine(request=group.ReconfigureRequest(settings=agreed))]
 
-    def _on_reconfigured(self, event: group.Reconfigured) -> list[Output]:
+    def _on_reconfigured(self, event: group.ReconfigureReply) -> list[ManagerOutput]:
         """Record the engine's answer to new settings, and warn once if it could not apply them."""
-        previous, self.engine = self.engine, event
+        previous, self.last_reconfigure_reply = self.last_reconfigure_reply, event
         if event.problem and (previous is None or previous.problem != event.problem):
             return [fx.Report(severity="warning", code="settings-not-active", fields={"problem": event.problem})]
         return []
 
-    def on_request(self, event: ev.Asked, now: int) -> list[Output]:
+    def on_request(self, event: ev.Asked, now: int) -> list[ManagerOutput]:
         return self._clients.on_request(event, self.agreed, now)
 
-    def on_client_gone(self, client: int) -> None:
-        self._clients.on_client_gone(client)
+    def on_client_disconnected(self, client: int) -> None:
+        self._clients.on_client_disconnected(client)
 
     def banners(self) -> list[Sentence]:
         """Return a status banner for each node whose file differs from the agreed settings, and one if a change cannot
@@ -242,10 +253,12 @@ class AgreedSettings(ManagerPart):
             return []
         messages = []
         for node_settings in self._files.node_settings(agreed):
-            if node_settings.file is not None:
-                summary = format_with_commas(differences(agreed, node_settings.file), SHOWN_MAX)
+            if node_settings.file_settings is not None:
+                summary = format_with_commas(
+                    describe_differences(agreed, node_settings.file_settings), MAX_DIFFERENCES_SHOWN
+                )
                 messages.append(say("manager.file-differs", node=node_settings.node, differences=summary))
-        if agreed.former is not None:
+        if agreed.previous_settings is not None:
             obstacle = finish_obstacle(self._cluster.state, self._cluster.situation.view, agreed)
             messages += [say("manager.settings-open", why=obstacle)] if obstacle else []
         return messages

@@ -6,7 +6,7 @@ This module decides:
 - when an added node gets its vote;
 - when files that were all edited in the same way become the cluster's settings.
 
-A change takes two steps. Each step is a complete settings object (`Agreed`) that is written to the replicated log. The
+A change takes two steps. Each step is a complete settings object (`AgreedSettings`) that is written to the replicated log. The
 first step keeps the previous settings in its field `former`, and quorum then needs a majority under both. The second
 step finishes or undoes the change. `core/quorum/agreement` builds the steps.
 
@@ -23,21 +23,21 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.effects import Output
+from quorate.core.effects import ManagerOutput
 from quorate.core.quorum import agreement
-from quorate.core.quorum.conditions import settled_by
-from quorate.core.quorum.rights import QuorumFacts, is_quorate, present_votes
+from quorate.core.quorum.conditions import stop_evidence
+from quorate.core.quorum.rights import QuorumFacts, check_quorum, present_votes
 from quorate.core.replication import membership
-from quorate.core.replication.guard import CLIENT
-from quorate.core.replication.machine import Replication
+from quorate.core.replication.guard import INTERNAL_CLIENT_NAME
+from quorate.core.replication.machine import ReplicationMachine
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.engine import group
 from quorate.model.entries import PROMISES
 from quorate.model.ids import MILLISECOND
-from quorate.model.sentences import Said, say
-from quorate.model.settings.agreed import Agreed
+from quorate.model.sentences import LocalizedText, say
+from quorate.model.settings.agreed import AgreedSettings
 
-from ..cluster import KnownCluster
+from ..cluster import ClusterKnowledge
 from ..promise_records import PromiseRecords
 from .files import SettingsFiles
 from .switching import EngineSwitcher
@@ -46,14 +46,14 @@ from .switching import EngineSwitcher
 # themselves.
 
 
-def ring_obstacle(view: group.View | None, current: Agreed | None, step: Agreed) -> Said:
+def ring_obstacle(view: group.View | None, current: AgreedSettings | None, step: AgreedSettings) -> LocalizedText:
     """Return a refusal that names the removed nodes whose Corosync is still in the ring, or "".
 
     If the remaining nodes remove such a node from their files, the ring breaks for all nodes for minutes.
     """
     if view is None or current is None:
         return ""
-    former = current if current.former is None else current.former
+    former = current if current.previous_settings is None else current.previous_settings
     if former.engine != "corosync":
         return ""
     staying_ids = {node.id for node in step.nodes}
@@ -61,13 +61,15 @@ def ring_obstacle(view: group.View | None, current: Agreed | None, step: Agreed)
     return say("refusals.still-in-ring", nodes=removed_in_ring) if removed_in_ring else ""
 
 
-def finish_obstacle(state: ReplicatedState, view: group.View | None, agreed: Agreed) -> Said:
+def finish_obstacle(state: ReplicatedState, view: group.View | None, agreed: AgreedSettings) -> LocalizedText:
     """Return why the change in progress cannot be finished yet, or ""."""
     step = agreement.complete_change(agreed)
     return membership.settings_step_refusal(state, step) or ring_obstacle(view, agreed, step)
 
 
-def quorum_loss_refusal(state: ReplicatedState, arbitration: Arbitration, step: Agreed, now: int) -> Said:
+def quorum_loss_refusal(
+    state: ReplicatedState, arbitration: Arbitration, step: AgreedSettings, now: int
+) -> LocalizedText:
     """Return a refusal if the present nodes would have no quorum during or after the change, or else "".
 
     An arbiter that the change adds or alters has not granted its vote yet. The votes of arbiters that the change
@@ -75,22 +77,22 @@ def quorum_loss_refusal(state: ReplicatedState, arbitration: Arbitration, step: 
     """
     verdicts_during = arbitration.status(now, agreement.leaving_arbiters(step))
     verdicts_after = msgspec.structs.replace(
-        verdicts_during, granted=verdicts_during.granted - verdicts_during.leaving, leaving=0
+        verdicts_during, granted_votes=verdicts_during.granted_votes - verdicts_during.leaving_votes, leaving_votes=0
     )
     for settings, verdicts in ((step, verdicts_during), (agreement.complete_change(step), verdicts_after)):
         electorate = agreement.electorate_of(settings)
         facts = QuorumFacts(
             presences=state.presences,
-            seen_all=True,
+            has_seen_all_nodes=True,
             synced=True,
             writable=True,
             policy="stop",
             arbiter_answers=verdicts,
         )
-        if not is_quorate(electorate, facts)[0]:
-            votes = present_votes(electorate, state.presences) + verdicts_after.granted
-            total = electorate.expected + electorate.arbiter_votes
-            return say("refusals.costs-quorum", votes=votes, total=total, needed=electorate.needed)
+        if not check_quorum(electorate, facts)[0]:
+            votes = present_votes(electorate, state.presences) + verdicts_after.granted_votes
+            total = electorate.expected_votes + electorate.arbiter_votes
+            return say("refusals.costs-quorum", votes=votes, total=total, needed=electorate.needed_votes)
     return ""
 
 
@@ -103,55 +105,63 @@ class SettingsSteps:
 
     def __init__(
         self,
-        cluster: KnownCluster,
+        cluster: ClusterKnowledge,
         arbitration: Arbitration,
         files: SettingsFiles,
-        switching: EngineSwitcher,
-        records: PromiseRecords,
+        engine_switcher: EngineSwitcher,
+        promise_records: PromiseRecords,
     ) -> None:
         self._cluster = cluster
         # The table of self-fencing promises. It is used here only to learn what every later quorate partition will
         # know, and to open a lineage.
-        self._records = records
+        self._promise_records = promise_records
         self._arbitration = arbitration
         self._files = files
-        self._switching = switching
+        self._engine_switcher = engine_switcher
         self._last_step: tuple[str, int] = ("", 0)  # the text of the last submitted step, and its time
-        self._number = 0  # counts the submitted steps, to make their request ids unique
+        self._step_count = 0  # counts the submitted steps, to make their request ids unique
 
-    def advance(self, agreed: Agreed | None, now: int) -> list[Output]:
+    def advance(self, agreed: AgreedSettings | None, now: int) -> list[ManagerOutput]:
         """Submit the next step, if one is due and this node is the DC of a quorate partition that may change the
         configuration.
         """
         cluster, replica = self._cluster, self._cluster.replica
         situation, rights = cluster.situation, cluster.situation.rights
-        if replica is None or cluster.configuration.file is None or situation.dc != cluster.node:
+        if replica is None or cluster.configuration.file_settings is None or situation.dc != cluster.node:
             return []
         # `deliberating`: the partition waits for a decision, such as an arbiter's, and does nothing meanwhile
-        if not (rights.quorate and rights.write) or rights.deliberating or not replica.are_settings_committed:
+        if (
+            not (rights.quorate and rights.may_write)
+            or rights.is_decision_pending
+            or not replica.are_settings_committed
+        ):
             return []
         step = self._first_settings(replica) if agreed is None else self._next_step(replica, agreed, now)
         if step is None:
             # All members have the first step, but an arbiter may still have to record it. Arbiters record only
             # lineages, so a new one is opened.
-            is_unrecorded = agreed is not None and agreed.former is not None and replica.are_settings_everywhere
-            return self._records.open_lineage(situation.online, now) if is_unrecorded else []
+            is_unrecorded = (
+                agreed is not None and agreed.previous_settings is not None and replica.are_settings_applied_everywhere
+            )
+            return self._promise_records.open_lineage(situation.online, now) if is_unrecorded else []
         text = step.text
         if self._last_step[0] == text and now < self._last_step[1] + RETRY_NS:
             return []
         self._last_step = (text, now)
-        self._number += 1
-        request = f"settings:{cluster.node}:{situation.incarnation}:{self._number}"
-        entry = agreement.settings_change(step, request=request, node=cluster.node, at=cluster.wall, client=CLIENT)
-        return [fx.Log(entry=entry), fx.SetTimer(name=STEP_TIMER, at=now + RETRY_NS)]
+        self._step_count += 1
+        request = f"settings:{cluster.node}:{situation.incarnation}:{self._step_count}"
+        entry = agreement.settings_change_entry(
+            step, request=request, node=cluster.node, at=cluster.wall_time, client=INTERNAL_CLIENT_NAME
+        )
+        return [fx.SubmitEntry(entry=entry), fx.SetTimer(name=STEP_TIMER, at=now + RETRY_NS)]
 
-    def _first_settings(self, replica: Replication) -> Agreed | None:
+    def _first_settings(self, replica: ReplicationMachine) -> AgreedSettings | None:
         """Return the settings of the files as the first agreed settings, once all members of the view have the same
         file.
 
         Return None while a member runs an earlier release that cannot keep agreed settings.
         """
-        cluster, file = self._cluster, self._cluster.configuration.file
+        cluster, file = self._cluster, self._cluster.configuration.file_settings
         view, digest = cluster.situation.view, cluster.configuration.settings_digest
         assert file is not None
         if view is None or len(cluster.situation.online) < len(view.members):
@@ -160,17 +170,17 @@ class SettingsSteps:
             return None
         seed = f"{cluster.configuration.cluster} {cluster.boot_id} {cluster.situation.incarnation}"
         identity = hashlib.sha256(seed.encode()).hexdigest()[:32]
-        return msgspec.structs.replace(file, epoch=1, identity=identity)
+        return msgspec.structs.replace(file, epoch=1, cluster_id=identity)
 
-    def _next_step(self, replica: Replication, agreed: Agreed, now: int) -> Agreed | None:
+    def _next_step(self, replica: ReplicationMachine, agreed: AgreedSettings, now: int) -> AgreedSettings | None:
         """Return the next step after `agreed`, or None if none is due."""
         cluster = self._cluster
-        if agreed.former is not None:
-            if not replica.are_settings_everywhere:
+        if agreed.previous_settings is not None:
+            if not replica.are_settings_applied_everywhere:
                 return None
             if self._must_undo(agreed):
                 return agreement.revert_change(agreed)
-            if not self._is_recorded(now):
+            if not self._is_first_step_recorded(now):
                 return None
             return (
                 None
@@ -178,18 +188,18 @@ class SettingsSteps:
                 else agreement.complete_change(agreed)
             )
         # `awaited` lists the nodes that were added but have not joined yet
-        if arrived_nodes := set(agreed.awaited) & set(cluster.situation.online):
-            return agreement.begin_arrival(agreed, arrived_nodes)
+        if arrived_nodes := set(agreed.awaited_nodes) & set(cluster.situation.online):
+            return agreement.begin_granting_votes(agreed, arrived_nodes)
         # all nodes have switched to a new engine and met there, so the settings must follow
-        if engine := self._switching.engine_all_met_on:
+        if engine := self._engine_switcher.engine_joined_by_all:
             return agreement.begin_change(agreed, msgspec.structs.replace(agreed, engine=engine))
         # this node has searched for the others and found them on an engine other than the agreed one
-        if (engine := self._switching.engine_found_on(agreed)) and self._files.proposal(agreed) is None:
+        if (engine := self._engine_switcher.engine_found_by_search(agreed)) and self._files.proposal(agreed) is None:
             step = agreement.begin_change(agreed, msgspec.structs.replace(agreed, engine=engine))
             return None if membership.settings_step_refusal(cluster.state, step) else step
         return self._step_from_files(agreed, now)
 
-    def _is_recorded(self, now: int) -> bool:
+    def _is_first_step_recorded(self, now: int) -> bool:
         """Return whether the first step is recorded, so that a node that missed it can no longer get quorum under the
         former settings.
 
@@ -203,19 +213,19 @@ class SettingsSteps:
         former = cluster.electorate.former
         if former is None or not former.arbiter_votes or cluster.log.members_older_than(PROMISES):
             return True
-        return self._records.is_known_to_majority(cluster.situation.online, now)
+        return self._promise_records.is_known_to_majority(cluster.situation.online, now)
 
-    def _must_undo(self, step: Agreed) -> bool:
+    def _must_undo(self, step: AgreedSettings) -> bool:
         """Return whether a node that is being removed has come back meanwhile, so that the change must be undone."""
         staying_names = {node.name for node in step.nodes}
         removed_names = (
-            [node.name for node in step.former.nodes if node.name not in staying_names]
-            if step.former is not None
+            [node.name for node in step.previous_settings.nodes if node.name not in staying_names]
+            if step.previous_settings is not None
             else []
         )
         return any(name in self._cluster.situation.online for name in removed_names)
 
-    def _step_from_files(self, agreed: Agreed, now: int) -> Agreed | None:
+    def _step_from_files(self, agreed: AgreedSettings, now: int) -> AgreedSettings | None:
         """Return the step that adopts the nodes' files if all were edited in the same way, or else None.
 
         This supports the traditional way to change settings: edit all files and restart all nodes. The removal of a
@@ -225,7 +235,7 @@ class SettingsSteps:
         state, proposal = self._cluster.state, self._files.proposal(agreed)
         if proposal is None or self._files.obsolete_edit is not None:
             return None
-        if (proposal.cluster, proposal.engine) != (agreed.cluster, self._switching.engine):
+        if (proposal.cluster, proposal.engine) != (agreed.cluster, self._engine_switcher.engine):
             return None
         staying_names = {node.name for node in proposal.nodes}
         files = self._files.proposals(agreed)
@@ -234,8 +244,8 @@ class SettingsSteps:
         for node in agreed.nodes:
             if node.name in staying_names and files.get(node.name) != proposal:
                 return None
-            # `settled_by` is None unless the node is certain to run no resources
-            if node.name not in staying_names and settled_by(state.presence(node.name)) is None:
+            # `stop_evidence` is None unless the node is certain to run no resources
+            if node.name not in staying_names and stop_evidence(state.presence(node.name)) is None:
                 return None
         step = agreement.begin_change(agreed, proposal)
         if membership.settings_step_refusal(state, step) or ring_obstacle(self._cluster.situation.view, agreed, step):

@@ -4,7 +4,7 @@ Nodes on different engines cannot hear each other, so nothing can be agreed duri
 switch at the same moment, and keep the new engine if they all meet on it:
 - The change is announced through the replicated log while all nodes are online. Each node switches `CHANGE_LEAD_NS`
   later, by asking its supervisor process to run the new engine.
-- A node that then misses another node for `MEET_NS` goes back to the former engine. The others now miss this node, and
+- A node that then misses another node for `REJOIN_TIMEOUT_NS` goes back to the former engine. The others now miss this node, and
   go back too.
 - Once all have met, the DC has the cluster agree on the engine, as on any other setting (`steps`).
 - A node that fails during the change may come back with the wrong engine. It then searches for the others
@@ -32,15 +32,15 @@ from quorate.core import effects as fx
 from quorate.core.arbitration.lost_node_waits import CHANGE_GRACE_NS, CHANGE_LEAD_NS, engine_change_until
 from quorate.core.executor import Executor
 from quorate.core.manager.signs_of_life import SignsOfLife
-from quorate.core.quorum.stop_timeouts import all_stops_ms
+from quorate.core.quorum.stop_timeouts import sequential_stop_ms
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.sentences import Said, say
-from quorate.model.settings.agreed import Agreed
+from quorate.model.sentences import LocalizedText, say
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.words import in_words
 
-from ..cluster import KnownCluster
+from ..cluster import ClusterKnowledge
 from ..engine_restarts import EngineRestarts
 
 # The search for the other nodes on both engines.
@@ -62,11 +62,11 @@ from ..engine_restarts import EngineRestarts
 
 # how long a searching node first stays on an engine before it visits the other; by then the nodes that go back have
 # arrived
-STAY_NS = 10 * SECOND
+INITIAL_STAY_NS = 10 * SECOND
 STAY_MAX_NS = 60 * SECOND  # the longest stay; it doubles after each unsuccessful visit
 STAY_DOUBLINGS_MAX = 3  # how often the stay is doubled at most
 VISIT_NS = 8 * SECOND  # the length of a visit to the other engine
-NO_VIEW_NS = 30 * SECOND  # after this long without a view, the next engine has failed to start
+ENGINE_START_TIMEOUT_NS = 30 * SECOND  # after this long without a view, the next engine has failed to start
 # The interval at which the request for an engine that is not the agreed one is repeated. The supervisor reverts such an
 # engine if it hears nothing more about it.
 REPEAT_REQUEST_NS = 20 * SECOND
@@ -75,15 +75,15 @@ REPEAT_REQUEST_NS = 20 * SECOND
 class EngineSearch:
     """Searches for the other nodes on both engines after an engine change."""
 
-    def __init__(self, cluster: KnownCluster, executor: Executor, signs: SignsOfLife) -> None:
+    def __init__(self, cluster: ClusterKnowledge, executor: Executor, signs_of_life: SignsOfLife) -> None:
         self._cluster = cluster
         self._executor = executor
-        self._signs = signs
+        self._signs_of_life = signs_of_life
         # The former and the next engine of a change that may not have finished on all nodes. It is empty if there is
         # none.
         self.engine_change = cluster.configuration.engine_change
         # `is_alone`: no other node has been seen on the current engine
-        self.is_new = self.is_alone = True
+        self.is_before_first_view = self.is_alone = True
         self._withholds_quorum = False
         self._switch_count = 0  # how often the search has switched the engine
         # Whether the node continues alone on the agreed engine, and is only visiting the other one.
@@ -109,8 +109,8 @@ class EngineSearch:
         )
 
     def on_view_changed(self, view: group.View, now: int) -> None:
-        if self.is_new:
-            self.is_new, self._withholds_quorum = False, not self._executor.active_services()
+        if self.is_before_first_view:
+            self.is_before_first_view, self._withholds_quorum = False, not self._executor.active_services()
         self._view_began_at = now
         self.is_alone = self.is_alone and len(view.members) < 2
         self._withholds_quorum = self._withholds_quorum and self.is_alone and self._switch_count < 2
@@ -118,21 +118,23 @@ class EngineSearch:
     def on_engine_gone(self) -> None:
         self._view_began_at = None
 
-    def advance(self, agreed: Agreed, engine: str, is_edited: bool, now: int) -> tuple[str, list[fx.Effect]]:
+    def advance(
+        self, agreed: AgreedSettings, engine: str, is_file_edited: bool, now: int
+    ) -> tuple[str, list[fx.Effect]]:
         """Take the next step of the search. Return the engine that this node should run, which may still be `engine`,
         and the effects.
 
-        `is_edited` says that this node's settings file differs from the agreed settings.
+        `is_file_edited` says that this node's settings file differs from the agreed settings.
         """
         if not self.engine_change:
             return engine, []
-        if self._is_over(agreed, engine):
+        if self._is_search_finished(agreed, engine):
             self.engine_change = ()
             return engine, [fx.SwitchEngine(engine=engine, at=now)]
-        switch_at = self._next_switch_at(agreed, engine, is_edited, now)
+        switch_at = self._next_switch_at(agreed, engine, is_file_edited, now)
         if switch_at is not None and now >= switch_at:
             other_engine = self.engine_change[engine == self.engine_change[0]]
-            self._is_visiting = self._cluster.situation.rights.fence and engine == agreed.engine
+            self._is_visiting = self._cluster.situation.rights.may_fence and engine == agreed.engine
             self.is_alone, self._view_began_at, self._switch_count = True, None, self._switch_count + 1
             report = fx.Report(
                 severity="notice", code="engine-sought", fields={"engine": other_engine, "former": engine}
@@ -145,37 +147,40 @@ class EngineSearch:
         repeat_at = self._requested_at + REPEAT_REQUEST_NS
         return engine, self._set_timer(repeat_at if switch_at is None else min(repeat_at, switch_at))
 
-    def _is_over(self, agreed: Agreed, engine: str) -> bool:
+    def _is_search_finished(self, agreed: AgreedSettings, engine: str) -> bool:
         """Return whether all nodes are together on the agreed engine, and each has that setting on disk."""
         replica, online = self._cluster.replica, self._cluster.situation.online
-        all_present = all(name in online or name in agreed.awaited for name in agreed.names)
-        is_agreed = agreed.former is None and agreed.engine == engine
-        return all_present and is_agreed and replica is not None and replica.are_settings_everywhere
+        all_present = all(name in online or name in agreed.awaited_nodes for name in agreed.node_names)
+        is_agreed = agreed.previous_settings is None and agreed.engine == engine
+        return all_present and is_agreed and replica is not None and replica.are_settings_applied_everywhere
 
-    def _next_switch_at(self, agreed: Agreed, engine: str, is_edited: bool, now: int) -> int | None:
+    def _next_switch_at(self, agreed: AgreedSettings, engine: str, is_file_edited: bool, now: int) -> int | None:
         """Return when this node switches to the other engine if nothing else happens, or None if it stays."""
         situation, former = self._cluster.situation, self.engine_change[0]
         if self._view_began_at is None:
-            return self._requested_at + NO_VIEW_NS if engine != former and self._switch_count else None
+            return self._requested_at + ENGINE_START_TIMEOUT_NS if engine != former and self._switch_count else None
         if not situation.synced:
             return None
-        if situation.rights.fence and self.is_alone and engine != agreed.engine and not is_edited:
+        if situation.rights.may_fence and self.is_alone and engine != agreed.engine and not is_file_edited:
             # The node continues alone, and the others search for it on the agreed engine.
             return self._view_began_at + VISIT_NS if self._is_visiting else now
-        if situation.rights.deliberating:  # the partition waits for a decision, such as an arbiter's
+        if situation.rights.is_decision_pending:  # the partition waits for a decision, such as an arbiter's
             return None
-        is_active = situation.rights.fence or bool(self._executor.active_services())
+        is_active = situation.rights.may_fence or bool(self._executor.active_services())
         if is_active and not (
-            self._sees_others() and (not situation.rights.fence or engine != former and len(situation.online) == 1)
+            self._is_any_missing_node_alive()
+            and (not situation.rights.may_fence or engine != former and len(situation.online) == 1)
         ):
             return None
         if engine == former or is_active or not self._switch_count:
-            return self._view_began_at + min(STAY_MAX_NS, STAY_NS << min(self._switch_count // 2, STAY_DOUBLINGS_MAX))
+            return self._view_began_at + min(
+                STAY_MAX_NS, INITIAL_STAY_NS << min(self._switch_count // 2, STAY_DOUBLINGS_MAX)
+            )
         return self._view_began_at + VISIT_NS
 
-    def _sees_others(self) -> bool:
+    def _is_any_missing_node_alive(self) -> bool:
         """Return whether a missing node shows signs of life."""
-        return any(self._signs.has_sign(name) for name, _, _ in self._cluster.configuration.nodes)
+        return any(self._signs_of_life.shows_sign_of_life(name) for name, _, _ in self._cluster.configuration.nodes)
 
     def _request_engine(self, engine: str, now: int) -> list[fx.Effect]:
         """Ask the supervisor to run this engine, and set the timer to repeat the request."""
@@ -196,21 +201,21 @@ ENGINE_CHANGE_PREFIX = "settings-engine:"  # the prefix of the request id of the
 # A node that goes missing within this time before the switch does not abort the change: it may just have switched
 # slightly earlier.
 EARLY_SWITCH_NS = 500 * MILLISECOND
-MEET_NS = 8 * SECOND  # how long after the switch all nodes have to meet on the new engine
+REJOIN_TIMEOUT_NS = 8 * SECOND  # how long after the switch all nodes have to meet on the new engine
 # After this time the manager gets the new view even if nodes are missing. That is before it would stop its services.
 HOLD_VIEWS_NS = CHANGE_GRACE_NS - SECOND
 # The minimum time that the nodes get to meet again on the former engine. It matters if all nodes had met on the new
 # engine, and one is lost before they have agreed on it.
-RETURN_NS = 4 * SECOND
-CHECK_NS = 100 * MILLISECOND  # the minimum interval between checks of a change in progress
+REVERT_REJOIN_MIN_NS = 4 * SECOND
+CHECK_INTERVAL_NS = 100 * MILLISECOND  # the minimum interval between checks of a change in progress
 
 
 class _EngineChange(msgspec.Struct):
     """An engine change that is in progress and not agreed yet."""
 
     engine: str  # the new engine
-    former: str
-    at: int  # when this node switches, in ns
+    former_engine: str = msgspec.field(name="former")
+    switch_at: int = msgspec.field(name="at")  # when this node switches, in ns
     has_former_exited: bool = msgspec.field(default=False, name="has_left")  # the former engine has exited
     check_at: int = msgspec.field(default=0, name="look_at")  # the time of the next check, in ns
 
@@ -218,19 +223,19 @@ class _EngineChange(msgspec.Struct):
 class EngineSwitcher:
     """Changes the engine of a running cluster, and goes back if the nodes do not meet on the new one."""
 
-    def __init__(self, cluster: KnownCluster, engine_restarts: EngineRestarts, search: EngineSearch) -> None:
+    def __init__(self, cluster: ClusterKnowledge, engine_restarts: EngineRestarts, search: EngineSearch) -> None:
         self._cluster = cluster
         self._engine_restarts = engine_restarts
         self._search = search
         self._announced_engine = ""  # the engine of an announced change that has not begun yet
         self._change: _EngineChange | None = None
-        self.problem: Said = ""  # why the last change was undone; empty if it was not
+        self.revert_reason: LocalizedText = ""  # why the last change was undone; empty if it was not
         self.engine = cluster.configuration.engine  # the engine that runs on this node
         # Until this time the node may be without a membership and keep its services, because its engine is being
         # changed. It is 0 otherwise.
         self.engine_change_until = 0
 
-    def objection(self) -> Said:
+    def refusal_reason(self) -> LocalizedText:
         """Return why the engine cannot be changed now, or "" if it can."""
         if self._change is not None:
             return say("refusals.engine-under-way")
@@ -248,10 +253,10 @@ class EngineSwitcher:
         members = replica.view.members if replica is not None and replica.view is not None else ()
         return [name for name, node_id, _ in self._cluster.configuration.nodes if node_id not in members]
 
-    def announce(self, request: str, engine: str) -> fx.Log:
+    def announce(self, request: str, engine: str) -> fx.SubmitEntry:
         """Return the effect that announces a change to this engine through the log."""
-        self.problem = ""
-        return fx.Log(entry=entries.Noted(request=ENGINE_CHANGE_PREFIX + request, rc=0, message=engine))
+        self.revert_reason = ""
+        return fx.SubmitEntry(entry=entries.Noted(request=ENGINE_CHANGE_PREFIX + request, rc=0, message=engine))
 
     def on_note(self, entry: entries.Noted) -> None:
         """Record the announcement of an engine change. Other notes are ignored."""
@@ -263,14 +268,14 @@ class EngineSwitcher:
             self._change.has_former_exited, self.engine = True, self._change.engine
 
     @property
-    def is_awaited(self) -> bool:
+    def is_switch_pending(self) -> bool:
         """Whether the change has been announced and this node's former engine has not exited yet. A node that is
         missing at that point may just have switched earlier.
         """
         return self._change is not None and not self._change.has_former_exited
 
     @property
-    def engine_all_met_on(self) -> str:
+    def engine_joined_by_all(self) -> str:
         """The new engine if all nodes have met on it and it is not agreed yet, or else ""."""
         change = self._change
         return (
@@ -282,16 +287,16 @@ class EngineSwitcher:
             else ""
         )
 
-    def engine_found_on(self, agreed: Agreed) -> str:
+    def engine_found_by_search(self, agreed: AgreedSettings) -> str:
         """Return the engine on which the search has found other nodes, if that is not the agreed one, or else ""."""
         search = self._search
         is_found = self._change is None and bool(search.engine_change) and not search.is_alone
         return self.engine if is_found and self.engine != agreed.engine else ""
 
-    def advance(self, agreed: Agreed, is_edited: bool, now: int) -> list[fx.Effect]:
+    def advance(self, agreed: AgreedSettings, is_file_edited: bool, now: int) -> list[fx.Effect]:
         """Take the next step of an engine change: begin it, finish it, go back, or search for the other nodes.
 
-        `is_edited` says that this node's settings file differs from the agreed settings.
+        `is_file_edited` says that this node's settings file differs from the agreed settings.
         """
         effects: list[fx.Effect] = []
         engine = agreed.engine
@@ -302,71 +307,87 @@ class EngineSwitcher:
         change = self._change
         if change is None:
             # This happens if the node stopped after all had agreed, and before its file was written.
-            is_behind = engine != self.engine and not is_edited
-            if is_behind and (self._search.is_new or not self._search.engine_change):
+            is_behind = engine != self.engine and not is_file_edited
+            if is_behind and (self._search.is_before_first_view or not self._search.engine_change):
                 self.engine = engine
                 effects.append(fx.SwitchEngine(engine=engine, at=now, engine_change=self._search.engine_change))
-            previous = self.engine
-            self.engine, search_effects = self._search.advance(agreed, previous, is_edited, now)
-            if self.engine != previous:
+            previous_engine = self.engine
+            self.engine, search_effects = self._search.advance(agreed, previous_engine, is_file_edited, now)
+            if self.engine != previous_engine:
                 self.engine_change_until = now + CHANGE_GRACE_NS
             return [*effects, *search_effects]
         if engine == change.engine:
             self._change, self.engine_change_until = None, 0
             return effects
         missing_nodes = self._missing_nodes()
-        is_late = now >= change.at + MEET_NS
-        if missing_nodes and (now < change.at - EARLY_SWITCH_NS or is_late) or is_late and not change.has_former_exited:
+        is_late = now >= change.switch_at + REJOIN_TIMEOUT_NS
+        if (
+            missing_nodes
+            and (now < change.switch_at - EARLY_SWITCH_NS or is_late)
+            or is_late
+            and not change.has_former_exited
+        ):
             return [*effects, *self._revert(change, missing_nodes, now)]
         if now >= change.check_at:
-            change.check_at = max(change.at + MEET_NS, now + CHECK_NS)
+            change.check_at = max(change.switch_at + REJOIN_TIMEOUT_NS, now + CHECK_INTERVAL_NS)
             effects.append(fx.SetTimer(name="settings-engine", at=change.check_at))
         return effects
 
     def _begin(self, engine: str, former: str, now: int) -> list[fx.Effect]:
-        self.problem = ""
-        at = now + CHANGE_LEAD_NS
-        self._change, self.engine_change_until = _EngineChange(engine, former, at), at + CHANGE_GRACE_NS
+        self.revert_reason = ""
+        switch_at = now + CHANGE_LEAD_NS
+        self._change, self.engine_change_until = _EngineChange(engine, former, switch_at), switch_at + CHANGE_GRACE_NS
         for name in self._other_nodes():
-            self._engine_restarts.expect_engine_change(name, self._awaited_until(name, now))
+            self._engine_restarts.expect_engine_change(name, self._grace_deadline(name, now))
         self._search.begin(former, engine)
         report = fx.Report(severity="notice", code="engine-changes", fields={"engine": engine, "former": former})
         return [
             report,
-            fx.SwitchEngine(engine=engine, at=at, meet_by=at + HOLD_VIEWS_NS, engine_change=self._search.engine_change),
+            fx.SwitchEngine(
+                engine=engine,
+                at=switch_at,
+                rejoin_deadline=switch_at + HOLD_VIEWS_NS,
+                engine_change=self._search.engine_change,
+            ),
         ]
 
-    def _awaited_until(self, node: str, now: int) -> int:
+    def _grace_deadline(self, node: str, now: int) -> int:
         """Return the time until which another node may keep its services, if the change is announced now."""
         cluster = self._cluster
-        stops_ms = 0 if cluster.options.stonith_enabled else all_stops_ms(cluster.state.cib, node)
+        stops_ms = 0 if cluster.options.stonith_enabled else sequential_stop_ms(cluster.state.cib, node)
         return engine_change_until(now, cluster.configuration.token_ms, stops_ms)
 
     def _revert(self, change: _EngineChange, missing_nodes: list[str], now: int) -> list[fx.Effect]:
         """Abort the change, record why, and return to the former engine."""
-        self._change, self.engine = None, change.former
-        names, meet_ms = tuple(missing_nodes), MEET_NS // MILLISECOND
-        meet_by = max(change.at + HOLD_VIEWS_NS, now + RETURN_NS)
-        if now < change.at:
+        self._change, self.engine = None, change.former_engine
+        names, meet_ms = tuple(missing_nodes), REJOIN_TIMEOUT_NS // MILLISECOND
+        meet_by = max(change.switch_at + HOLD_VIEWS_NS, now + REVERT_REJOIN_MIN_NS)
+        if now < change.switch_at:
             self.engine_change_until, meet_by = 0, now
-            self.problem = say("refusals.engine-not-begun", nodes=names, former=change.former)
+            self.revert_reason = say("refusals.engine-not-begun", nodes=names, former=change.former_engine)
         else:
             # Either the former engine has not exited, or there has been no view since it did.
             if len(missing_nodes) in (
                 0,
                 len(self._cluster.configuration.nodes),
             ):
-                self.problem = say(
-                    "refusals.engine-not-met", engine=change.engine, meet_ms=meet_ms, former=change.former
+                self.revert_reason = say(
+                    "refusals.engine-not-met", engine=change.engine, meet_ms=meet_ms, former=change.former_engine
                 )
             else:
-                self.problem = say(
-                    "refusals.engine-missed", nodes=names, engine=change.engine, meet_ms=meet_ms, former=change.former
+                self.revert_reason = say(
+                    "refusals.engine-missed",
+                    nodes=names,
+                    engine=change.engine,
+                    meet_ms=meet_ms,
+                    former=change.former_engine,
                 )
-        report = fx.Report(severity="error", code="engine-back", fields={"problem": in_words(self.problem)})
+        report = fx.Report(severity="error", code="engine-back", fields={"problem": in_words(self.revert_reason)})
         return [
             report,
-            fx.SwitchEngine(engine=change.former, at=now, meet_by=meet_by, engine_change=self._search.engine_change),
+            fx.SwitchEngine(
+                engine=change.former_engine, at=now, rejoin_deadline=meet_by, engine_change=self._search.engine_change
+            ),
         ]
 
     def _other_nodes(self) -> list[str]:

@@ -15,10 +15,10 @@ from ..constraints.new_actions import new_action, pseudo_action
 from ..placement import assignment
 from ..placement.instances import assign_all_to_no_node, find_compatible_instance
 from ..working_set import Action, Node, Resource, ResourceVariant, WorkingSet
-from ..working_set.actions import find_action, op_key, order, split_key
-from ..working_set.parts import METHODS, containers_of, instances_of, is_interleaved, resource_in_container
+from ..working_set.actions import find_action, op_key, order_actions, split_key
+from ..working_set.parts import VARIANT_METHODS, containers_of, instances_of, is_interleaved, resource_in_container
 from ..working_set.terms import (
-    DONE_TASK,
+    COMPLETION_PSEUDO_ACTIONS,
     FIRST_IMPLIES_THEN,
     MIGRATABLE,
     OPTIONAL,
@@ -26,7 +26,7 @@ from ..working_set.terms import (
     RUNNABLE,
     UNRUNNABLE_FIRST_BLOCKS,
 )
-from .notifications import create_promotion_operations, create_pseudo_operations
+from .notifications import create_promotion_notifiers, create_start_stop_notifiers
 
 # Bits that describe what an instance does in this transition.
 STARTING, STOPPING, ACTIVE, RESTARTING = 1, 2, 4, 8
@@ -34,12 +34,12 @@ STARTING, STOPPING, ACTIVE, RESTARTING = 1, 2, 4, 8
 
 def create_actions(ws: WorkingSet, rsc: Resource) -> None:
     """Create all actions that the placement of the resource requires."""
-    METHODS[rsc.kind].create_actions(ws, rsc)  # `METHODS` holds the functions for each resource variant
+    VARIANT_METHODS[rsc.kind].create_actions(ws, rsc)  # `VARIANT_METHODS` holds the functions for each resource variant
 
 
 def action_flags(rsc: Resource, action: Action, node: Node | None) -> int:
     """Return the effective flags of an action. For a collective, they are derived from its members' actions."""
-    return METHODS[rsc.kind].action_flags(rsc, action, node)
+    return VARIANT_METHODS[rsc.kind].action_flags(rsc, action, node)
 
 
 def primitive_flags(rsc: Resource, action: Action, node: Node | None) -> int:
@@ -50,10 +50,10 @@ def clone_flags(clone: Resource, action: Action, node: Node | None) -> int:
     return _collective_flags(clone.children, action, node)
 
 
-_TASK_BY_COMPLETION = {completion: task for task, completion in DONE_TASK.items()}
+_TASK_BY_COMPLETION = {completion: task for task, completion in COMPLETION_PSEUDO_ACTIONS.items()}
 
 
-def _original_task(action: Action) -> str:
+def _member_task(action: Action) -> str:
     """Return the members' task that a collective's action stands for. A notification stands for the task that it
     announces.
     """
@@ -73,7 +73,7 @@ def group_flags(group_rsc: Resource, action: Action, node: Node | None) -> int:
     required or unrunnable.
     """
     flags = OPTIONAL | RUNNABLE | PSEUDO
-    task = _original_task(action)
+    task = _member_task(action)
     for member in group_rsc.children:
         member_action = find_action(member, None, task, node)
         if member_action is not None:
@@ -100,7 +100,7 @@ def _collective_flags(instances: list[Resource], action: Action, node: Node | No
     flags = OPTIONAL | RUNNABLE | PSEUDO
     # A group has its own completion action; a primitive is complete when the task itself is.
     task = (
-        _original_task(action)
+        _member_task(action)
         if not instances or instances[0].kind is ResourceVariant.PRIMITIVE
         else _announced_task(action)
     )
@@ -167,7 +167,7 @@ def _create_instance_actions(
     if not state & RESTARTING:
         stop.flags |= MIGRATABLE
     if collective.kind is ResourceVariant.CLONE:
-        create_pseudo_operations(ws, collective, start, started, stop, stopped)
+        create_start_stop_notifiers(ws, collective, start, started, stop, stopped)
 
 
 def _instance_state(rsc: Resource) -> int:
@@ -206,7 +206,7 @@ def _create_promotions(ws: WorkingSet, clone: Resource) -> None:
         begin, end = (pseudo_action(ws, clone, name, is_optional, True) for name in (task, completion))
         end.synapse_priority = INFINITY
         pseudo_actions += [begin, end]
-    create_promotion_operations(ws, clone, *pseudo_actions)
+    create_promotion_notifiers(ws, clone, *pseudo_actions)
     for instance in clone.children:
         # The instance's own priority only served to choose which ones to promote.
         instance.priority = clone.priority
@@ -235,7 +235,7 @@ def bundle_flags(bundle: Resource, action: Action, node: Node | None) -> int:
     bundle_info = bundle.bundle
     assert bundle_info is not None
     if bundle_info.child is not None and (
-        _original_task(action) in ("promote", "demote") or action.task in ("notify", "notified")
+        _member_task(action) in ("promote", "demote") or action.task in ("notify", "notified")
     ):
         return _collective_flags(bundle_info.child.children, action, node)
     return _collective_flags(containers_of(bundle), action, node)
@@ -244,15 +244,22 @@ def bundle_flags(bundle: Resource, action: Action, node: Node | None) -> int:
 # Interleaved ordering of two clones: each instance waits only for the other clone's instance on the same node.
 
 
-class UpdatesRelations(Protocol):
+class RelationUpdaterProtocol(Protocol):
     """The part of `RelationUpdater` that this module needs."""
 
     ws: WorkingSet
 
     def apply(
-        self, rsc: Resource, first: Action, then: Action, node: Node | None, flags: int, mask: int, kind: int
+        self,
+        rsc: Resource,
+        first: Action,
+        then: Action,
+        node: Node | None,
+        first_flags: int,
+        mask: int,
+        relation_type: int,
     ) -> int: ...
-    def push(self, action: Action) -> None: ...
+    def queue_member_change(self, action: Action) -> None: ...
 
 
 def can_interleave(first: Action, then: Action) -> bool:
@@ -266,7 +273,7 @@ def can_interleave(first: Action, then: Action) -> bool:
 
 
 def update_interleaved(
-    updater: UpdatesRelations,
+    updater: RelationUpdaterProtocol,
     first: Action,
     then: Action,
     node: Node | None,
@@ -282,42 +289,42 @@ def update_interleaved(
     assert first.rsc is not None and then.rsc is not None
     # Match instances by their current node, not their assigned one.
     match_current_node = first.key.endswith(("_stopped_0", "_demoted_0"))
-    changed = 0
+    change_bits = 0
     for then_instance in instances_of(then.rsc):
         first_instance = find_compatible_instance(ws, then_instance, first.rsc, match_current_node)
         if first_instance is None:
             if _unassign_if_mandatory(updater, then_instance, ordering_flags, match_current_node):
-                changed |= 2
+                change_bits |= 2
             continue
         first_action = _instance_action(first, first_instance, None, True)
         then_action = _instance_action(then, then_instance, node, False)
         if first_action is None or then_action is None:
             continue
-        if order(first_action, then_action, ordering_flags):
-            changed |= 3
+        if order_actions(first_action, then_action, ordering_flags):
+            change_bits |= 3
         first_flags = action_flags(first_instance, first_action, None)
         result = updater.apply(then_instance, first_action, then_action, node, first_flags, mask, ordering_flags)
         if result & 2:
-            changed |= 2
-            updater.push(then_action)
+            change_bits |= 2
+            updater.queue_member_change(then_action)
         if result & 1:
-            changed |= 1
-            updater.push(first_action)
-    return changed
+            change_bits |= 1
+            updater.queue_member_change(first_action)
+    return change_bits
 
 
 def _instance_action(action: Action, instance: Resource, node: Node | None, is_first: bool) -> Action | None:
     """Return an instance's share of a collective's action. In a bundle, it is the action of the container or of the
     resource inside.
     """
-    task = _original_task(action)
+    task = _member_task(action)
     rsc = instance
     if instance.parent is not None and instance.parent.kind is ResourceVariant.BUNDLE:
         inner_rsc = resource_in_container(instance)
         if inner_rsc is not None and (task != "stop" if is_first else task in ("promote", "demote")):
             rsc, node = inner_rsc, None
     if rsc.children and is_first:
-        completion_task = DONE_TASK.get(task, task)
+        completion_task = COMPLETION_PSEUDO_ACTIONS.get(task, task)
         completion_action = find_action(rsc, None, completion_task, None)
         if completion_action is not None:
             return completion_action
@@ -325,7 +332,7 @@ def _instance_action(action: Action, instance: Resource, node: Node | None, is_f
 
 
 def _unassign_if_mandatory(
-    updater: UpdatesRelations, instance: Resource, ordering_flags: int, match_current_node: bool
+    updater: RelationUpdaterProtocol, instance: Resource, ordering_flags: int, match_current_node: bool
 ) -> bool:
     """Unassign an instance that has no counterpart to wait for, if the ordering is mandatory. Return whether it was
     assigned.
@@ -335,7 +342,7 @@ def _unassign_if_mandatory(
     ws = updater.ws
     was_assigned = _is_assigned_anywhere(instance)
     if instance.kind is ResourceVariant.PRIMITIVE:
-        if instance.assigned is None and not instance.provisional:
+        if instance.assigned_node is None and not instance.provisional:
             return False
         assignment.set_assignment(ws, instance, None, True, True)
     else:
@@ -343,12 +350,12 @@ def _unassign_if_mandatory(
             return False
         assign_all_to_no_node(ws, instance)
     for action in _all_actions(instance):
-        updater.push(action)
+        updater.queue_member_change(action)
     return was_assigned
 
 
 def _is_assigned_anywhere(rsc: Resource) -> bool:
-    return rsc.assigned is not None or any(_is_assigned_anywhere(child) for child in rsc.children)
+    return rsc.assigned_node is not None or any(_is_assigned_anywhere(child) for child in rsc.children)
 
 
 def _all_actions(rsc: Resource) -> list[Action]:

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from quorate.model.cib.holdings import may_run
+from quorate.model.cib.holdings import may_be_running
 from quorate.model.sentences import say
 
 from ..constraints.new_actions import action_requires
 from ..constraints.orders import add_ordering
-from ..facts.activity import holding_node
-from ..facts.failcounts import parse_score_integer, strip_instance
+from ..facts.activity import departed_node_running
+from ..facts.failcounts import parse_score_integer, strip_instance_number
 from ..facts.fencing import can_fence, fence_action
 from ..facts.nodes import is_quorate_cib
-from ..placement.doubts import is_shutdown_blocked_by_doubt
+from ..placement.doubts import has_unstoppable_resource_in_doubt
 from ..working_set import Action, Node, Requires, Resource, ResourceVariant, Role, WorkingSet
-from ..working_set.actions import cluster_action, find_action, find_actions, op_key, order
+from ..working_set.actions import cluster_action, find_action, find_actions, op_key, order_actions
 from ..working_set.terms import (
     FIRST_IMPLIES_THEN,
     GUEST_ALLOWED,
@@ -23,7 +23,7 @@ from ..working_set.terms import (
     RUNNABLE,
     UNRUNNABLE_FIRST_BLOCKS,
 )
-from .notifications import order_after_fencing
+from .notifications import notify_stop_after_fencing
 
 
 def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
@@ -41,17 +41,20 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
         fencing: Action | None = None
         if has_managed_resources and node.unclean and can_fence(ws, node):
             fencing = fence_action(ws, node, None, False, say("reasons.node-unclean"))
-            _order_vs_fence(ws, fencing)
+            _order_resources_after_fencing(ws, fencing)
             if node.is_dc:
                 dc_down_action = fencing
             else:
                 if not ws.concurrent_fencing and fencings:
-                    order(fencings[-1], fencing, ORDERED)
+                    order_actions(fencings[-1], fencing, ORDERED)
                 fencings.append(fencing)
         elif (
             # A node may not leave if it has failed to stop a service whose state there is unknown, because the agent
             # has only failed on that node since boot.
-            node.shutdown and not node.is_remote_or_guest and node.online and not is_shutdown_blocked_by_doubt(ws, node)
+            node.shutdown
+            and not node.is_remote_or_guest
+            and node.online
+            and not has_unstoppable_resource_in_doubt(ws, node)
         ):
             shutdown = _shutdown_action(ws, node)
             if node.is_dc:
@@ -70,12 +73,12 @@ def schedule_fencing_and_shutdowns(ws: WorkingSet) -> None:
         return
     if dc_down_action.task == "do_shutdown":
         for action in shutdowns:
-            order(action, dc_down_action, ORDERED)
+            order_actions(action, dc_down_action, ORDERED)
     if ws.concurrent_fencing:
         for action in fencings:
-            order(action, dc_down_action, ORDERED)
+            order_actions(action, dc_down_action, ORDERED)
     elif fencings:
-        order(fencings[-1], dc_down_action, ORDERED)
+        order_actions(fencings[-1], dc_down_action, ORDERED)
 
 
 def _has_managed_resource(ws: WorkingSet, rsc: Resource) -> bool:
@@ -83,8 +86,8 @@ def _has_managed_resource(ws: WorkingSet, rsc: Resource) -> bool:
 
     A resource also counts as managed if it is blocked because its node went offline while running it.
     """
-    is_on_offline_node = rsc.blocked and holding_node(ws, rsc) is not None
-    return rsc.managed or is_on_offline_node or any(_has_managed_resource(ws, child) for child in rsc.children)
+    is_blocked_on_offline_node = rsc.blocked and departed_node_running(ws, rsc) is not None
+    return rsc.managed or is_blocked_on_offline_node or any(_has_managed_resource(ws, child) for child in rsc.children)
 
 
 def _shutdown_action(ws: WorkingSet, node: Node) -> Action:
@@ -106,15 +109,15 @@ def _order_stops_before_shutdown(ws: WorkingSet, node: Node, shutdown: Action) -
         add_ordering(ws, rsc, None, action, None, None, shutdown, ORDERED | UNRUNNABLE_FIRST_BLOCKS)
 
 
-def _order_vs_fence(ws: WorkingSet, fencing: Action) -> None:
+def _order_resources_after_fencing(ws: WorkingSet, fencing: Action) -> None:
     for rsc in ws.resources:
-        _order_resource_vs_fence(ws, rsc, fencing)
+        _order_resource_after_fencing(ws, rsc, fencing)
 
 
-def _order_resource_vs_fence(ws: WorkingSet, rsc: Resource, fencing: Action) -> None:
+def _order_resource_after_fencing(ws: WorkingSet, rsc: Resource, fencing: Action) -> None:
     if rsc.children:
         for child in rsc.children:
-            _order_resource_vs_fence(ws, child, fencing)
+            _order_resource_after_fencing(ws, child, fencing)
         return
     if rsc.kind is not ResourceVariant.PRIMITIVE or not rsc.managed:
         return
@@ -126,15 +129,15 @@ def _order_resource_vs_fence(ws: WorkingSet, rsc: Resource, fencing: Action) -> 
             rsc.requires if action.task in ("migrate_to", "migrate_from") else action_requires(rsc, action.task)
         )
         if requirement >= Requires.FENCING:
-            if not is_free_of_fencing(ws, rsc, action.task, action.node):
-                order(fencing, action, ORDERED)
+            if not can_skip_fencing_wait(ws, rsc, action.task, action.node):
+                order_actions(fencing, action, ORDERED)
         elif requirement is Requires.QUORUM and action.task == "start":
-            if target.index in rsc.allowed and not _is_known(rsc, target):
-                order(fencing, action, ORDERED)
+            if target.index in rsc.allowed_node_scores and not _is_state_known_on(rsc, target):
+                order_actions(fencing, action, ORDERED)
     _imply_stops_by_fencing(ws, rsc, fencing, target)
 
 
-def _is_known(rsc: Resource, node: Node) -> bool:
+def _is_state_known_on(rsc: Resource, node: Node) -> bool:
     """Return whether the resource's state on the node is known. For an anonymous clone, one instance's state counts for
     all.
     """
@@ -156,17 +159,17 @@ def _imply_stops_by_fencing(ws: WorkingSet, rsc: Resource, fencing: Action, targ
         action.flags |= PSEUDO | RUNNABLE
         if is_implied:
             if not rsc.is_bundled:  # In a bundle, the bundle's own stop determines the order.
-                order(fencing, action, GUEST_ALLOWED | ORDERED)
-            order(fencing, parent_stop, GUEST_ALLOWED | ORDERED)
+                order_actions(fencing, action, GUEST_ALLOWED | ORDERED)
+            order_actions(fencing, parent_stop, GUEST_ALLOWED | ORDERED)
         if rsc.notify:
-            order_after_fencing(ws, action, rsc, fencing)
+            notify_stop_after_fencing(ws, action, rsc, fencing)
     for action in find_actions(rsc, op_key(rsc.id, "demote"), target):
         node = action.node
         assert node is not None
         if not node.online or node.unclean or rsc.failed:
             action.flags |= PSEUDO | RUNNABLE
             if is_implied and not rsc.is_bundled:
-                order(fencing, action, GUEST_ALLOWED | ORDERED)
+                order_actions(fencing, action, GUEST_ALLOWED | ORDERED)
 
 
 def _is_unfenced(node: Node) -> bool:
@@ -193,7 +196,7 @@ def order_vs_unfence(ws: WorkingSet, rsc: Resource, node: Node, action: Action, 
     if not (rsc.is_fencing_device or rsc.requires is Requires.UNFENCING):
         return
     unfence = fence_action(ws, node, "on", True, None)
-    order(unfence, action, flags)
+    order_actions(unfence, action, flags)
     if not _is_unfenced(node):
         trigger_unfencing(ws, None, node, f"required by {rsc.id} {action.task}")
 
@@ -213,14 +216,14 @@ def _fence_guest(ws: WorkingSet, node: Node) -> None:
     fencing.flags &= ~OPTIONAL
     if stop is not None and stop.flags & PSEUDO and stop.node is not None:
         host_fencing = fence_action(ws, stop.node, None, False, None)
-        order(host_fencing, fencing, UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN)
+        order_actions(host_fencing, fencing, UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN)
     elif stop is not None:
-        order(stop, fencing, UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN)
+        order_actions(stop, fencing, UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN)
     else:
         stop = find_action(node.remote_resource, None, "stop", None)
         if stop is not None:
-            order(stop, fencing, ORDERED)
-    _order_vs_fence(ws, fencing)
+            order_actions(stop, fencing, ORDERED)
+    _order_resources_after_fencing(ws, fencing)
 
 
 # A restart in place need not wait until another node is fenced. The functions below decide which starts and promotions
@@ -238,16 +241,18 @@ def _fence_guest(ws: WorkingSet, node: Node) -> None:
 _MINIMUM_CURRENT_ROLE = {"start": Role.STARTED, "promote": Role.PROMOTED}
 
 
-def is_free_of_fencing(ws: WorkingSet, rsc: Resource, task: str, node: Node | None) -> bool:
+def can_skip_fencing_wait(ws: WorkingSet, rsc: Resource, task: str, node: Node | None) -> bool:
     """Return whether this action need not wait for the fencing of any other node. `rsc` is a primitive or an instance
     of one.
     """
     minimum_role = _MINIMUM_CURRENT_ROLE.get(task)
     if minimum_role is None or node is None or rsc.requires is not Requires.FENCING or not is_quorate_cib(ws):
         return False
-    if not node.online or node.unclean or node.pending or rsc.running_on != [node] or rsc.assigned is not node:
+    if not node.online or node.unclean or node.pending or rsc.running_on != [node] or rsc.assigned_node is not node:
         return False
-    return rsc.role >= minimum_role and not any(_may_run_on(ws, rsc, other) for other in ws.nodes if other.unclean)
+    return rsc.role >= minimum_role and not any(
+        _may_run_on(ws, rsc, other_node) for other_node in ws.nodes if other_node.unclean
+    )
 
 
 def _may_run_on(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
@@ -257,18 +262,18 @@ def _may_run_on(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     configuration. For a unique clone, entries with another instance's number do not count.
     """
     has_history = False
-    for element, name, operations in ws.extra.get("history_elements", {}).get(node.name, ()):
+    for element, name, operations in ws.stage_cache.get("history_elements", {}).get(node.name, ()):
         if not _matches_history_name(rsc, name):
             continue
-        if may_run(element):
+        if may_be_running(element):
             return True
         has_history |= bool(operations)
     return not has_history
 
 
 def _matches_history_name(rsc: Resource, name: str) -> bool:
-    base = strip_instance(rsc.id)
-    return name in (rsc.id, base) if _is_unique_instance(rsc) else strip_instance(name) == base
+    base = strip_instance_number(rsc.id)
+    return name in (rsc.id, base) if _is_unique_instance(rsc) else strip_instance_number(name) == base
 
 
 def _is_unique_instance(rsc: Resource) -> bool:

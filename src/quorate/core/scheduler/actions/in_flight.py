@@ -21,14 +21,14 @@ from quorate.core.scheduler.facts.in_flight import UNDOING_TASKS, OperationKey, 
 
 from ..constraints.new_actions import demote_action
 from ..working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
-from ..working_set.actions import find_actions, op_key, order
-from ..working_set.terms import DONE_TASK, OPTIONAL, ORDERED, PSEUDO, RUNNABLE
+from ..working_set.actions import find_actions, op_key, order_actions
+from ..working_set.terms import COMPLETION_PSEUDO_ACTIONS, OPTIONAL, ORDERED, PSEUDO, RUNNABLE
 
 if TYPE_CHECKING:
     from quorate.model.graph import Graph
 
 
-def lasting_activations(ws: WorkingSet) -> frozenset[OperationKey]:
+def lasting_starts_and_promotions(ws: WorkingSet) -> frozenset[OperationKey]:
     """Return the in-flight starts and promotions that this transition leaves in place."""
     return frozenset(
         pending.key
@@ -42,7 +42,7 @@ def lasting_activations(ws: WorkingSet) -> frozenset[OperationKey]:
 def _stays_in_place(rsc: Resource, node: Node, task: str) -> bool:
     if rsc.failed or node.unclean or not node.online or rsc.running_on != [node]:
         return False
-    if rsc.assigned is not node or rsc.next_role < (Role.PROMOTED if task == "promote" else Role.STARTED):
+    if rsc.assigned_node is not node or rsc.next_role < (Role.PROMOTED if task == "promote" else Role.STARTED):
         return False
     undoing_actions = (find_actions(rsc, op_key(rsc.id, undoing_task), node) for undoing_task in UNDOING_TASKS[task])
     return all(action.flags & OPTIONAL for actions in undoing_actions for action in actions)
@@ -52,10 +52,10 @@ def revert_in_flight(ws: WorkingSet) -> None:
     """After placement, reset each resource with a lasting start or promotion to its earlier role, and require in-flight
     demotions.
     """
-    lasting_keys: frozenset[OperationKey] = ws.extra.get("lasting", frozenset())
+    lasting_keys: frozenset[OperationKey] = ws.stage_cache.get("lasting", frozenset())
     for pending in pending_operations(ws):
         rsc, node = pending.rsc, pending.node
-        if pending.key in lasting_keys and rsc.running_on == [node] and rsc.assigned is node:
+        if pending.key in lasting_keys and rsc.running_on == [node] and rsc.assigned_node is node:
             pending.is_reverted = True
             if not rsc.managed:
                 _mark_awaited(ws, rsc, pending.op.task)
@@ -74,23 +74,23 @@ def _mark_awaited(ws: WorkingSet, rsc: Resource, task: str) -> None:
     Its completion is also an event of each collective that contains the resource, and the sibling instances are
     notified.
     """
-    awaited: set[tuple[str, str]] = ws.extra.setdefault("awaited", set())
+    awaited: set[tuple[str, str]] = ws.stage_cache.setdefault("awaited", set())
     ancestor: Resource | None = rsc
     while ancestor is not None:
-        awaited |= {(ancestor.id, name) for name in (task, DONE_TASK[task], "notify", "notified")}
+        awaited |= {(ancestor.id, name) for name in (task, COMPLETION_PSEUDO_ACTIONS[task], "notify", "notified")}
         awaited |= {(sibling.id, "notify") for sibling in ancestor.children}
         ancestor = ancestor.parent
 
 
-def is_awaited(ws: WorkingSet, rsc: Resource, task: str) -> bool:
+def is_unmanaged_action_in_flight(ws: WorkingSet, rsc: Resource, task: str) -> bool:
     """Return whether this action of an unmanaged resource is in flight."""
-    return (rsc.id, task) in ws.extra.get("awaited", ())
+    return (rsc.id, task) in ws.stage_cache.get("awaited", ())
 
 
 def _remove_from_node(rsc: Resource, node: Node) -> None:
     """Record that the resource is not running on the node, nor is any parent that has no other member there."""
     rsc.running_on.remove(node)
-    node.running.remove(rsc)
+    node.running_resources.remove(rsc)
     ancestor = rsc.parent
     while (
         ancestor is not None
@@ -111,7 +111,7 @@ def is_in_flight(ws: WorkingSet, rsc: Resource, task: str) -> bool:
 
 def adopt_in_flight(ws: WorkingSet) -> None:
     """Record which actions of the transition are already in flight. This runs once the required actions are known."""
-    adopted: dict[int, str] = ws.extra.setdefault("adopted", {})
+    adopted: dict[int, str] = ws.stage_cache.setdefault("adopted", {})
     for pending in pending_operations(ws):
         action = _matching_action(pending)
         if action is not None:
@@ -130,7 +130,7 @@ def _order_after_adopted_promotions(adopted: dict[int, str], promotions: list[Ac
     for first in promotions:
         for then in promotions:
             if first.id in adopted and then.id not in adopted:
-                order(first, then, ORDERED)
+                order_actions(first, then, ORDERED)
 
 
 def _matching_action(pending: PendingOperation) -> Action | None:
@@ -151,11 +151,11 @@ def _matching_action(pending: PendingOperation) -> Action | None:
     return None
 
 
-def has_begun(ws: WorkingSet, clone: Resource, task: str) -> bool:
+def is_in_flight_on_all_instances(ws: WorkingSet, clone: Resource, task: str) -> bool:
     """Return whether the task is in flight on every instance that needs it, in which case the pre notification was
     already sent.
     """
-    adopted: dict[int, str] = ws.extra.get("adopted", {})
+    adopted: dict[int, str] = ws.stage_cache.get("adopted", {})
     if not adopted:
         return False
     required_actions = [
@@ -172,7 +172,7 @@ def _primitive_actions(rsc: Resource, task: str) -> list[Action]:
 
 def mark_adopted(ws: WorkingSet, graph: Graph) -> Graph:
     """Return the graph with each adopted action marked by the transition key of its in-flight operation."""
-    adopted: dict[int, str] = ws.extra.get("adopted", {})
+    adopted: dict[int, str] = ws.stage_cache.get("adopted", {})
     if not adopted:
         return graph
     replace = msgspec.structs.replace

@@ -10,12 +10,12 @@ from quorate.model.values import INFINITY, parse_digits
 
 from ..constraints.new_actions import new_action
 from ..working_set import Action, Node, Resource, Role, WorkingSet
-from ..working_set.actions import find_action, notify_key, order
+from ..working_set.actions import find_action, notify_key, order_actions
 from ..working_set.terms import FIRST_IMPLIES_THEN, OPTIONAL, ORDERED, PSEUDO, RUNNABLE
 from . import in_flight
 
 
-class Notifier(msgspec.Struct, eq=False):
+class NotifyData(msgspec.Struct, eq=False):
     """The notification data for one task (start, stop, promote or demote) of one clone."""
 
     task: str
@@ -23,12 +23,12 @@ class Notifier(msgspec.Struct, eq=False):
     pre_done: Action | None = None
     post: Action | None = None
     post_done: Action | None = None
-    entries: dict[str, list[tuple[str, str]]] = msgspec.field(
+    instances_by_state: dict[str, list[tuple[str, str]]] = msgspec.field(
         default_factory=dict
     )  # State or task -> [(resource, node name)].
     # The `notify_*` meta attributes that the agents receive.
-    keys: dict[str, str] = msgspec.field(default_factory=dict)
-    allowed: dict[int, int] | None = None  # The clone's allowed nodes, as node index -> score.
+    notify_meta: dict[str, str] = msgspec.field(default_factory=dict)
+    allowed_nodes: dict[int, int] | None = None  # The clone's allowed nodes, as node index -> score.
 
 
 def _create_notify_pseudo_action(ws: WorkingSet, rsc: Resource, action: Action, task: str, kind: str) -> Action:
@@ -40,14 +40,14 @@ def _create_notify_pseudo_action(ws: WorkingSet, rsc: Resource, action: Action, 
 
 
 def _create_notifier(
-    ws: WorkingSet, rsc: Resource, task: str, action: Action | None, complete: Action | None
-) -> Notifier | None:
-    """Create and order the pseudo-actions for the notifications before `action` and after `complete`. Return None
+    ws: WorkingSet, rsc: Resource, task: str, action: Action | None, completion: Action | None
+) -> NotifyData | None:
+    """Create and order the pseudo-actions for the notifications before `action` and after `completion`. Return None
     without notify=true.
     """
     if not rsc.notify:
         return None
-    notifier = Notifier(task)
+    notifier = NotifyData(task)
     if action is not None:
         notifier.pre = _create_notify_pseudo_action(ws, rsc, action, "notify", "pre")
         notifier.pre_done = _create_notify_pseudo_action(ws, rsc, action, "notified", "confirmed-pre")
@@ -55,27 +55,27 @@ def _create_notifier(
             pseudo.flags |= RUNNABLE
             pseudo.meta["notify_type"] = "pre"
             pseudo.meta["notify_operation"] = task
-        order(notifier.pre, notifier.pre_done, ORDERED)
-        order(notifier.pre_done, action, ORDERED)
-    if complete is not None:
-        notifier.post = _create_notify_pseudo_action(ws, rsc, complete, "notify", "post")
-        notifier.post_done = _create_notify_pseudo_action(ws, rsc, complete, "notified", "confirmed-post")
+        order_actions(notifier.pre, notifier.pre_done, ORDERED)
+        order_actions(notifier.pre_done, action, ORDERED)
+    if completion is not None:
+        notifier.post = _create_notify_pseudo_action(ws, rsc, completion, "notify", "post")
+        notifier.post_done = _create_notify_pseudo_action(ws, rsc, completion, "notified", "confirmed-post")
         for pseudo in (notifier.post, notifier.post_done):
             pseudo.synapse_priority = INFINITY
-            if complete.flags & RUNNABLE:
+            if completion.flags & RUNNABLE:
                 pseudo.flags |= RUNNABLE
             else:
                 pseudo.flags &= ~RUNNABLE
             pseudo.meta["notify_type"] = "post"
             pseudo.meta["notify_operation"] = task
-        order(complete, notifier.post, FIRST_IMPLIES_THEN)
-        order(notifier.post, notifier.post_done, FIRST_IMPLIES_THEN)
-    if action is not None and complete is not None:
-        order(notifier.pre_done, notifier.post, ORDERED)
+        order_actions(completion, notifier.post, FIRST_IMPLIES_THEN)
+        order_actions(notifier.post, notifier.post_done, FIRST_IMPLIES_THEN)
+    if action is not None and completion is not None:
+        order_actions(notifier.pre_done, notifier.post, ORDERED)
     return notifier
 
 
-def create_pseudo_operations(
+def create_start_stop_notifiers(
     ws: WorkingSet,
     clone: Resource,
     start: Action,
@@ -93,7 +93,7 @@ def create_pseudo_operations(
         _order_notifiers(clone_info.stop_notifier, clone_info.start_notifier)
 
 
-def create_promotion_operations(
+def create_promotion_notifiers(
     ws: WorkingSet,
     clone: Resource,
     promote: Action,
@@ -114,9 +114,9 @@ def create_promotion_operations(
             _order_notifiers(clone_info.demote_notifier, later)
 
 
-def _order_notifiers(first: Notifier | None, then: Notifier | None) -> None:
+def _order_notifiers(first: NotifyData | None, then: NotifyData | None) -> None:
     if first is not None and then is not None:
-        order(first.post_done, then.pre, ORDERED)
+        order_actions(first.post_done, then.pre, ORDERED)
 
 
 def create_notifications(ws: WorkingSet, clone: Resource) -> None:
@@ -131,10 +131,10 @@ def create_notifications(ws: WorkingSet, clone: Resource) -> None:
         clone_info.demote_notifier,
     ):
         if notifier is not None:
-            if in_flight.has_begun(ws, clone, notifier.task):
+            if in_flight.is_in_flight_on_all_instances(ws, clone, notifier.task):
                 notifier.pre = None
-            _collect_entries(ws, clone, True, notifier)
-            _set_notify_keys(ws, clone, notifier)
+            _collect_instance_states(ws, clone, True, notifier)
+            _set_notify_meta(ws, clone, notifier)
             _create_notify_actions(ws, clone, notifier)
 
 
@@ -147,15 +147,15 @@ _STATE_BY_ROLE = {
 _TASKS = ("start", "stop", "promote", "demote")
 
 
-def _collect_entries(ws: WorkingSet, rsc: Resource, include_actions: bool, notifier: Notifier) -> None:
+def _collect_instance_states(ws: WorkingSet, rsc: Resource, include_actions: bool, notifier: NotifyData) -> None:
     """Record the state of each instance in `notifier`, and optionally its scheduled actions."""
-    if notifier.allowed is None:
-        notifier.allowed = rsc.allowed
+    if notifier.allowed_nodes is None:
+        notifier.allowed_nodes = rsc.allowed_node_scores
     if rsc.children:
         for child in rsc.children:
-            _collect_entries(ws, child, include_actions, notifier)
+            _collect_instance_states(ws, child, include_actions, notifier)
         return
-    entries = notifier.entries
+    entries = notifier.instances_by_state
     node = rsc.running_on[0].name if rsc.running_on else ""
     state = _STATE_BY_ROLE.get(rsc.role)
     if state is not None:
@@ -186,8 +186,8 @@ def _format_entries(entries: list[tuple[str, str]]) -> tuple[str, str]:
     )
 
 
-def _set_notify_keys(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
-    keys, entries = notifier.keys, notifier.entries
+def _set_notify_meta(ws: WorkingSet, rsc: Resource, notifier: NotifyData) -> None:
+    keys, entries = notifier.notify_meta, notifier.instances_by_state
     is_required = bool(entries.get(notifier.task))
     for task in _TASKS:
         keys[f"notify_{task}_resource"], keys[f"notify_{task}_uname"] = _format_entries(entries.get(task, []))
@@ -199,7 +199,7 @@ def _set_notify_keys(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
     for name in ("unpromoted", "slave"):
         keys[f"notify_{name}_resource"], keys[f"notify_{name}_uname"] = unpromoted
     keys["notify_inactive_resource"] = _format_entries(entries.get("inactive", []))[0]
-    nodes = sorted(ws.nodes[index].name for index in notifier.allowed or {})
+    nodes = sorted(ws.nodes[index].name for index in notifier.allowed_nodes or {})
     keys["notify_available_uname"] = " ".join(nodes) or " "
     keys["notify_all_uname"] = " ".join(sorted(node.name for node in ws.nodes)) or " "
     if rsc.meta.get("container-attribute-target") == "host":
@@ -217,16 +217,16 @@ def _set_notify_keys(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
                 pseudo.flags &= ~OPTIONAL
 
 
-def _create_notify_actions(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
+def _create_notify_actions(ws: WorkingSet, rsc: Resource, notifier: NotifyData) -> None:
     if rsc.children:
         for child in rsc.children:
             _create_notify_actions(ws, child, notifier)
         return
     for action in list(rsc.actions):
         if not action.flags & OPTIONAL and action.node is not None and action.task in _TASKS:
-            action.meta.update(notifier.keys)
+            action.meta.update(notifier.notify_meta)
     task = notifier.task
-    if task != "stop" and not notifier.entries.get(task):
+    if task != "stop" and not notifier.instances_by_state.get(task):
         return
     if rsc.role is not Role.STOPPED and task in ("stop", "demote"):
         stop = find_action(rsc, None, "stop", None)
@@ -242,34 +242,34 @@ def _create_notify_actions(ws: WorkingSet, rsc: Resource, notifier: Notifier) ->
                 _create_post_notify_action(ws, rsc, current_node, notifier)
     if rsc.next_role is not Role.STOPPED and task in ("start", "promote"):
         start = find_action(rsc, None, "start", None)
-        if rsc.assigned is None or start is not None and not start.flags & RUNNABLE:
+        if rsc.assigned_node is None or start is not None and not start.flags & RUNNABLE:
             return  # The instance will not be running, so it cannot be notified.
         if task != "start" or start is None or start.flags & OPTIONAL:
-            _create_notify_action(ws, rsc, rsc.assigned, notifier.pre, notifier.pre_done, notifier)
-        _create_post_notify_action(ws, rsc, rsc.assigned, notifier)
+            _create_notify_action(ws, rsc, rsc.assigned_node, notifier.pre, notifier.pre_done, notifier)
+        _create_post_notify_action(ws, rsc, rsc.assigned_node, notifier)
 
 
 def _create_notify_action(
     ws: WorkingSet,
     rsc: Resource,
     node: Node | None,
-    cause: Action | None,
+    begin: Action | None,
     done: Action | None,
-    notifier: Notifier,
+    notifier: NotifyData,
 ) -> Action | None:
     """Create the notify action of one instance on a node, ordered between the two given pseudo-actions."""
-    if cause is None or done is None or node is None or not node.online or not cause.flags & RUNNABLE:
+    if begin is None or done is None or node is None or not node.online or not begin.flags & RUNNABLE:
         return None
-    key = notify_key(rsc.id, cause.meta["notify_type"], cause.meta["notify_operation"])
-    action = new_action(ws, rsc, key, cause.task, node, bool(cause.flags & OPTIONAL))
-    for name, value in (*cause.meta.items(), *notifier.keys.items()):
+    key = notify_key(rsc.id, begin.meta["notify_type"], begin.meta["notify_operation"])
+    action = new_action(ws, rsc, key, begin.task, node, bool(begin.flags & OPTIONAL))
+    for name, value in (*begin.meta.items(), *notifier.notify_meta.items()):
         action.meta.setdefault(name, value)
-    order(cause, action, ORDERED)
-    order(action, done, ORDERED)
+    order_actions(begin, action, ORDERED)
+    order_actions(action, done, ORDERED)
     return action
 
 
-def _create_post_notify_action(ws: WorkingSet, rsc: Resource, node: Node, notifier: Notifier) -> None:
+def _create_post_notify_action(ws: WorkingSet, rsc: Resource, node: Node, notifier: NotifyData) -> None:
     """Create an instance's post notification, and order its recurring monitors after all post notifications."""
     action = _create_notify_action(ws, rsc, node, notifier.post, notifier.post_done, notifier)
     if action is not None:
@@ -278,16 +278,16 @@ def _create_post_notify_action(ws: WorkingSet, rsc: Resource, node: Node, notifi
         return
     for monitor in rsc.actions:
         if monitor.meta.get("interval", "0") != "0" and monitor.task != "cancel":
-            order(notifier.post_done, monitor, ORDERED)
+            order_actions(notifier.post_done, monitor, ORDERED)
 
 
-def order_after_fencing(ws: WorkingSet, stop: Action, rsc: Resource, fencing: Action) -> None:
+def notify_stop_after_fencing(ws: WorkingSet, stop: Action, rsc: Resource, fencing: Action) -> None:
     """Notify the other instances, after the fencing, of a stop that the fencing implies."""
     notifier = _create_notifier(ws, rsc, "stop", None, fencing)
     if notifier is None:
         return
-    _collect_entries(ws, rsc, False, notifier)
+    _collect_instance_states(ws, rsc, False, notifier)
     assert stop.node is not None
-    notifier.keys["notify_stop_resource"] = rsc.id
-    notifier.keys["notify_stop_uname"] = stop.node.name
+    notifier.notify_meta["notify_stop_resource"] = rsc.id
+    notifier.notify_meta["notify_stop_uname"] = stop.node.name
     _create_notify_actions(ws, rsc.top, notifier)

@@ -8,45 +8,45 @@ from __future__ import annotations
 
 from ..constraints.new_actions import delete_action, new_action
 from ..constraints.orders import add_ordering, order_tasks
-from ..facts.activity import is_sought
-from ..facts.failcounts import Count, fail_count
-from ..facts.history_entries import active_span, sorted_by_time
-from ..facts.operations import DigestMatch, compare_digests, find_config, needs_host_name
-from ..placement.colocations import node_available
-from ..placement.criteria import clear_fail_count
+from ..facts.activity import needs_removed_resource_probe
+from ..facts.failcounts import FailCountFlags, fail_count
+from ..facts.history_entries import last_start_and_stop_positions, sorted_by_time
+from ..facts.operations import DigestMatch, compare_digests, find_configured_operation, needs_container_host_address
+from ..placement.colocations import is_node_available
+from ..placement.criteria import schedule_clear_fail_count
 from ..working_set import Node, Operation, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import op_key
 from ..working_set.terms import FIRST_IMPLIES_THEN, ORDERED, RESCHEDULE, THEN_CANCELS_FIRST
 from .fencing import trigger_unfencing
-from .recurring import make_cancel
+from .recurring import create_cancel_action
 
 
-def check_history(ws: WorkingSet) -> None:
+def schedule_definition_changes(ws: WorkingSet) -> None:
     """Compare each available node's operation history with the configuration, and schedule the actions that the
     differences require.
     """
     status = ws.cib.find("status")
     if status is None:
         return
-    histories = ws.extra.get("histories", {})
-    elements = ws.extra.get("history_elements", {})
-    by_name: dict[str, list[Resource]] = {}
+    histories = ws.stage_cache.get("histories", {})
+    elements = ws.stage_cache.get("history_elements", {})
+    primitives_by_name: dict[str, list[Resource]] = {}
     for rsc in ws.all_resources:
         if rsc.kind is ResourceVariant.PRIMITIVE:
-            by_name.setdefault(rsc.history_id, []).append(rsc)
+            primitives_by_name.setdefault(rsc.history_id, []).append(rsc)
             if rsc.history_id != rsc.id:
-                by_name.setdefault(rsc.id, []).append(rsc)
+                primitives_by_name.setdefault(rsc.id, []).append(rsc)
     states = {state.get("uname"): state for state in status if state.tag == "node_state"}
     for node in ws.ordered_nodes:
         state = states.get(node.name)
-        if state is None or not (node.maintenance or node_available(node)):
+        if state is None or not (node.maintenance or is_node_available(node)):
             continue
         for element, identifier, _ in elements.pop(node.name, ()):
             entries = histories.get((node.name, identifier))
             if not entries:
                 continue
             agent = (element.get("class") or None, element.get("provider") or None, element.get("type") or None)
-            for rsc in by_name.get(identifier, ()):
+            for rsc in primitives_by_name.get(identifier, ()):
                 _check_resource(ws, rsc, node, agent, entries)
 
 
@@ -59,7 +59,9 @@ def _check_resource(
 ) -> None:
     if rsc.removed:
         # a removed resource is "sought" if it may still run there and must be probed first
-        if (rsc.top.kind is not ResourceVariant.CLONE or rsc.top.unique) and not is_sought(ws, rsc, node):
+        if (rsc.top.kind is not ResourceVariant.CLONE or rsc.top.unique) and not needs_removed_resource_probe(
+            ws, rsc, node
+        ):
             schedule_cleanup(ws, rsc, node, False)
         return
     is_active = node in rsc.running_on
@@ -68,8 +70,8 @@ def _check_resource(
     if not is_active:
         return
     operations = sorted_by_time(entries)
-    start, stop = active_span(op.xml for op in operations)
-    expired_ids = {id(op) for op in ws.extra.get("expired_recurring_ops", ())}
+    start, stop = last_start_and_stop_positions(op.xml for op in operations)
+    expired_ids = {id(op) for op in ws.stage_cache.get("expired_recurring_ops", ())}
     # Operations that an earlier entry shows as working, and that need not be repeated.
     healthy_operations: set[tuple[str, int]] = set()
     for position, op in enumerate(operations):
@@ -83,26 +85,29 @@ def _check_resource(
         if op.interval_ms and (rsc.maintenance or node.maintenance):
             _schedule_cancel(ws, rsc, node, op, "maintenance mode")
         elif op.interval_ms or op.task in ("monitor", "start", "promote", "demote", "migrate_from"):
-            if needs_host_name(ws, rsc):
+            if needs_container_host_address(ws, rsc):
                 ws.deferred_checks.append((rsc, node, op))
             elif (
                 _check_operation_change(ws, rsc, node, op, must_repeat)
-                and fail_count(ws, node, rsc, Count.EFFECTIVE).count
+                and fail_count(ws, node, rsc, FailCountFlags.EFFECTIVE).count
             ):
-                clear_fail_count(ws, rsc, node, "action definition changed")
+                schedule_clear_fail_count(ws, rsc, node, "action definition changed")
 
 
-def run_deferred_checks(ws: WorkingSet) -> None:
+def run_deferred_parameter_checks(ws: WorkingSet) -> None:
     """Run the parameter comparisons that had to wait until the containers were assigned to nodes."""
     for rsc, node, op in ws.deferred_checks:
         if op.id.endswith("_last_failure_0"):
             if compare_digests(ws, rsc, node, op.xml, op.task, op.interval_ms) in (
-                DigestMatch.RESTART,
-                DigestMatch.ALL,
+                DigestMatch.RESTART_PARAMETER_CHANGED,
+                DigestMatch.ANY_PARAMETER_CHANGED,
             ):
-                clear_fail_count(ws, rsc, node, "resource parameters have changed")
-        elif _check_operation_change(ws, rsc, node, op, False) and fail_count(ws, node, rsc, Count.EFFECTIVE).count:
-            clear_fail_count(ws, rsc, node, "action definition changed")
+                schedule_clear_fail_count(ws, rsc, node, "resource parameters have changed")
+        elif (
+            _check_operation_change(ws, rsc, node, op, False)
+            and fail_count(ws, node, rsc, FailCountFlags.EFFECTIVE).count
+        ):
+            schedule_clear_fail_count(ws, rsc, node, "action definition changed")
 
 
 def _check_agent_change(
@@ -126,7 +131,7 @@ def _check_agent_change(
 
 
 def _schedule_cancel(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, reason: str) -> None:
-    action = make_cancel(ws, rsc, op.task, op.interval_ms, node)
+    action = create_cancel_action(ws, rsc, op.task, op.interval_ms, node)
     action.meta["call-id"] = op.xml.get("call-id") or "0"
     if action.reason is None:
         action.reason = reason
@@ -138,14 +143,18 @@ def _check_operation_change(ws: WorkingSet, rsc: Resource, node: Node, op: Opera
     a restart.
     """
     if op.interval_ms:
-        if find_config(rsc, op.task, op.interval_ms) is None:
+        if find_configured_operation(rsc, op.task, op.interval_ms) is None:
             if ws.cancel_removed_actions:
                 _schedule_cancel(ws, rsc, node, op, "orphan")
             return True
-    change = DigestMatch.RESTART if is_expired else compare_digests(ws, rsc, node, op.xml, op.task, op.interval_ms)
+    change = (
+        DigestMatch.RESTART_PARAMETER_CHANGED
+        if is_expired
+        else compare_digests(ws, rsc, node, op.xml, op.task, op.interval_ms)
+    )
     if change in (DigestMatch.MATCH, DigestMatch.UNKNOWN):
         return False  # Without a digest, no change can be detected.
-    if change is DigestMatch.RESTART:
+    if change is DigestMatch.RESTART_PARAMETER_CHANGED:
         _force_restart(ws, rsc, node, op)
         return True
     if op.interval_ms:
@@ -175,7 +184,7 @@ def _schedule_reload(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     if rsc.start_pending:
         new_action(ws, rsc, op_key(rsc.id, "stop"), "stop", node, False)
         return
-    rsc.reload = True
+    rsc.is_reload_scheduled = True
     action = new_action(ws, rsc, op_key(rsc.id, "reload-agent"), "reload-agent", node, False)
     action.reason = "resource definition change"
     for task in ("stop", "demote"):
@@ -187,8 +196,8 @@ def clear_removed_fail_counts(ws: WorkingSet) -> None:
         if not rsc.removed:
             continue
         for node in ws.ordered_nodes:
-            if node.online and fail_count(ws, node, rsc, Count.EFFECTIVE).count:
-                action = clear_fail_count(ws, rsc, node, "it is orphaned")
+            if node.online and fail_count(ws, node, rsc, FailCountFlags.EFFECTIVE).count:
+                action = schedule_clear_fail_count(ws, rsc, node, "it is orphaned")
                 add_ordering(ws, rsc, None, action, rsc, op_key(rsc.id, "stop"), None, ORDERED)
 
 

@@ -6,17 +6,17 @@ from __future__ import annotations
 
 from ..constraints.new_actions import demote_action, new_action, promote_action, start_action, stop_action
 from ..constraints.orders import order_tasks
-from ..facts.activity import holding_node, is_left_running, set_next_role
+from ..facts.activity import departed_node_running, is_left_running, set_next_role
 from ..facts.fencing import fence_action
 from ..working_set import Action, MultipleActive, Node, Requires, Resource, Role, WorkingSet
-from ..working_set.actions import find_actions, op_key, order
-from ..working_set.parts import active_node
+from ..working_set.actions import find_actions, op_key, order_actions
+from ..working_set.parts import current_node_and_counts
 from ..working_set.terms import (
     ALWAYS_IN_GRAPH,
+    DANGLING_MIGRATION_STOP,
     FIRST_IMPLIES_THEN,
     IF_FIRST_UNMIGRATABLE,
     MIGRATABLE,
-    MIGRATION_ABORT,
     OPTIONAL,
     ORDERED,
     PSEUDO,
@@ -62,15 +62,15 @@ def _schedule_role_step(
 def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     """Create the stop, start, promote, demote, migration and recurring actions of a primitive."""
     if rsc.next_role is Role.UNKNOWN:
-        set_next_role(rsc, Role.STOPPED if rsc.assigned is None else Role.STARTED, "default")
-    current_node, active_count, clean_count = active_node(rsc)
-    for node in rsc.dangling:  # the sources of completed migrations that still need a stop
+        set_next_role(rsc, Role.STOPPED if rsc.assigned_node is None else Role.STARTED, "default")
+    current_node, active_count, clean_count = current_node_and_counts(rsc)
+    for node in rsc.dangling_migration_nodes:  # the sources of completed migrations that still need a stop
         _stop_dangling_migration(ws, rsc, node)
     is_moving = can_migrate = need_stop = need_promote = False
     if (
         current_node is not None
-        and rsc.assigned is not None
-        and current_node is not rsc.assigned
+        and rsc.assigned_node is not None
+        and current_node is not rsc.assigned_node
         and (rsc.next_role >= Role.STARTED)
     ):
         is_moving = True
@@ -78,17 +78,17 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         need_stop = True
     is_multiply_active = False
     if (
-        # `partial_source` and `partial_target` are set while a live migration is in progress
-        rsc.partial_source is not None
-        and rsc.partial_target is not None
+        # `partial_migration_source` and `partial_migration_target` are set while a live migration is in progress
+        rsc.partial_migration_source is not None
+        and rsc.partial_migration_target is not None
         and can_migrate
         and active_count == 2
-        and current_node is rsc.partial_source
-        and rsc.assigned is rsc.partial_target
+        and current_node is rsc.partial_migration_source
+        and rsc.assigned_node is rsc.partial_migration_target
     ):
         pass
-    elif rsc.partial_source is not None or rsc.partial_target is not None:
-        rsc.partial_source = rsc.partial_target = None
+    elif rsc.partial_migration_source is not None or rsc.partial_migration_target is not None:
+        rsc.partial_migration_source = rsc.partial_migration_target = None
         need_stop = True
         can_migrate = False
     elif rsc.requires >= Requires.FENCING:
@@ -105,7 +105,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     need_stop |= in_flight.is_in_flight(ws, rsc, "stop")
     if rsc.start_pending:
         # This refers only to the assigned node. A start that is in flight on another node is not waited for.
-        start_action(ws, rsc, rsc.assigned, True).flags |= ALWAYS_IN_GRAPH
+        start_action(ws, rsc, rsc.assigned_node, True).flags |= ALWAYS_IN_GRAPH
     if is_moving:
         pass
     elif rsc.failed:
@@ -115,18 +115,18 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
             need_promote = True
     elif rsc.blocked:
         # no stop if the resource is blocked because its node left the cluster while running it
-        need_stop = holding_node(ws, rsc) is None
-    elif rsc.role > Role.STARTED and current_node is not None and rsc.assigned is not None:
-        if not start_action(ws, rsc, rsc.assigned, True).optional:
+        need_stop = departed_node_running(ws, rsc) is None
+    elif rsc.role > Role.STARTED and current_node is not None and rsc.assigned_node is not None:
+        if not start_action(ws, rsc, rsc.assigned_node, True).optional:
             need_stop = True
         need_promote = rsc.next_role is Role.PROMOTED and in_flight.is_in_flight(ws, rsc, "demote")
     _schedule_restart(ws, rsc, current_node, need_stop, need_promote)
     role = rsc.role
     while role is not rsc.next_role:
         next_role = NEXT_ROLE[role][rsc.next_role]
-        _schedule_role_step(ws, rsc, role, next_role, rsc.assigned, False)
+        _schedule_role_step(ws, rsc, role, next_role, rsc.assigned_node, False)
         role = next_role
-    recurring.create_recurring(ws, rsc)
+    recurring.create_recurring_actions(ws, rsc)
     if can_migrate:
         assert current_node is not None
         _create_migration(ws, rsc, current_node)
@@ -139,18 +139,18 @@ def _schedule_restart(
     unless `need_stop` or `need_promote` is set.
     """
     role = rsc.role
-    rsc.restarting = True
+    rsc.is_scheduling_restart = True
     while role is not Role.STOPPED:
         next_role = NEXT_ROLE[role][Role.STOPPED]
         _schedule_role_step(ws, rsc, role, next_role, current_node, not need_stop)
         role = next_role
-    is_stuck = rsc.blocked and holding_node(ws, rsc) is None
+    is_stuck = rsc.blocked and departed_node_running(ws, rsc) is None
     while rsc.role <= rsc.next_role and role is not rsc.role and not is_stuck:
         next_role = NEXT_ROLE[role][rsc.role]
         is_required = need_stop or next_role is Role.PROMOTED and need_promote
-        _schedule_role_step(ws, rsc, role, next_role, rsc.assigned, not is_required)
+        _schedule_role_step(ws, rsc, role, next_role, rsc.assigned_node, not is_required)
         role = next_role
-    rsc.restarting = False
+    rsc.is_scheduling_restart = False
 
 
 def _is_expected_node(rsc: Resource, node: Node | None) -> bool:
@@ -160,9 +160,9 @@ def _is_expected_node(rsc: Resource, node: Node | None) -> bool:
     return (
         rsc.stop_unexpected
         and rsc.next_role > Role.STOPPED
-        and rsc.assigned is not None
-        and rsc.assigned is node
-        and (rsc.restarting)
+        and rsc.assigned_node is not None
+        and rsc.assigned_node is node
+        and (rsc.is_scheduling_restart)
     )
 
 
@@ -170,14 +170,14 @@ def _schedule_stop(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
     for current_node in list(rsc.running_on):
         if _is_expected_node(rsc, current_node):
             continue
-        if rsc.partial_target is not None:
-            if current_node is rsc.partial_target and current_node is rsc.assigned:
+        if rsc.partial_migration_target is not None:
+            if current_node is rsc.partial_migration_target and current_node is rsc.assigned_node:
                 continue
             optional = False
         stop = stop_action(ws, rsc, current_node, optional)
-        if rsc.assigned is None:
+        if rsc.assigned_node is None:
             stop.reason = "node availability"
-        elif rsc.restarting and rsc.stop_unexpected:
+        elif rsc.is_scheduling_restart and rsc.stop_unexpected:
             stop.reason = "being multiply active"
         if not rsc.managed:
             stop.flags &= ~RUNNABLE
@@ -185,7 +185,7 @@ def _schedule_stop(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
             schedule_cleanup(ws, rsc, current_node, optional)
         if rsc.requires is Requires.UNFENCING:
             unfence = fence_action(ws, current_node, "on", True, None)
-            order(stop, unfence, THEN_IMPLIES_FIRST)
+            order_actions(stop, unfence, THEN_IMPLIES_FIRST)
 
 
 def _schedule_start(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -> None:
@@ -232,13 +232,13 @@ def _schedule_demote(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
 def _can_migrate(ws: WorkingSet, rsc: Resource, current_node: Node) -> bool:
     if not rsc.migratable or not rsc.managed or rsc.failed or rsc.start_pending:
         return False
-    return not current_node.unclean and rsc.assigned is not None and not rsc.assigned.unclean
+    return not current_node.unclean and rsc.assigned_node is not None and not rsc.assigned_node.unclean
 
 
 def _stop_dangling_migration(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     """Schedule the stop that a completed migration still needs on its source. That stop implies no start."""
     stop = stop_action(ws, rsc, node, False)
-    stop.flags |= MIGRATION_ABORT
+    stop.flags |= DANGLING_MIGRATION_STOP
     if ws.remove_after_stop:
         schedule_cleanup(ws, rsc, node, False)
 
@@ -249,12 +249,12 @@ def _set_migration_meta(action: Action, source: Node, target: Node) -> None:
 
 
 def _create_migration(ws: WorkingSet, rsc: Resource, source: Node) -> None:
-    target = rsc.assigned
+    target = rsc.assigned_node
     assert target is not None
     start = start_action(ws, rsc, target, True)
     stop = stop_action(ws, rsc, source, True)
     migrate_to: Action | None = None
-    if rsc.partial_target is None:
+    if rsc.partial_migration_target is None:
         migrate_to = new_action(ws, rsc, op_key(rsc.id, "migrate_to"), "migrate_to", source, True)
     migrate_from = new_action(ws, rsc, op_key(rsc.id, "migrate_from"), "migrate_from", target, True)
     start.flags |= MIGRATABLE | PSEUDO

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from ..facts.nodes import is_quorate_cib
 from ..placement.instances import find_compatible_instance
 from ..working_set import Action, Resource, ResourceVariant, WorkingSet
-from ..working_set.actions import find_actions, op_key, order
+from ..working_set.actions import find_actions, op_key, order_actions
 from ..working_set.parts import is_interleaved, primitives_below
 from ..working_set.terms import (
     FIRST_IMPLIES_THEN,
@@ -32,14 +32,14 @@ def order_probes(ws: WorkingSet) -> None:
         _order_probes_before_restarts(ws, rsc)
     _order_probes_like_stops(ws)
     # "doubted" lists the resources that may be running although their history was cleared
-    if is_quorate_cib(ws) and "doubted" in ws.extra:
-        _order_refresh_probes(ws, ws.extra["doubted"])
+    if is_quorate_cib(ws) and "doubted" in ws.stage_cache:
+        _order_refresh_probes(ws, ws.stage_cache["doubted"])
 
 
-def _order_refresh_probes(ws: WorkingSet, refreshed: set[tuple[int, str]]) -> None:
+def _order_refresh_probes(ws: WorkingSet, refreshed_histories: set[tuple[int, str]]) -> None:
     """Order the probe of a refreshed resource before the stops of its dependents, whether the probe has begun or not.
 
-    A refresh clears the history, so the resource's state is unknown although it may be running. `refreshed` holds (node
+    A refresh clears the history, so the resource's state is unknown although it may be running. `refreshed_histories` holds (node
     index, history name) pairs.
     """
     probes = [
@@ -49,7 +49,7 @@ def _order_refresh_probes(ws: WorkingSet, refreshed: set[tuple[int, str]]) -> No
         and action.node is not None
         and action.rsc is not None
         and not action.flags & OPTIONAL
-        and (action.node.index, _name_in_histories(action.rsc)) in refreshed
+        and (action.node.index, _name_in_histories(action.rsc)) in refreshed_histories
     ]
     if not probes:
         return
@@ -68,12 +68,12 @@ def _order_refresh_probes(ws: WorkingSet, refreshed: set[tuple[int, str]]) -> No
             and key
             and key.endswith(("_start_0", "_promote_0"))
         ):
-            is_anywhere = first.top.kind is not ResourceVariant.CLONE
-            dependents.setdefault(first.index, []).append((then, is_anywhere))
+            depends_on_any_node = first.top.kind is not ResourceVariant.CLONE
+            dependents.setdefault(first.index, []).append((then, depends_on_any_node))
     for probe_action in probes:
         assert probe_action.rsc is not None
-        for rsc, is_anywhere in _all_dependents(dependents, probe_action.rsc):
-            node = None if is_anywhere else probe_action.node
+        for rsc, depends_on_any_node in _all_dependents(dependents, probe_action.rsc):
+            node = None if depends_on_any_node else probe_action.node
             _order_before_stops(ws, probe_action, find_actions(rsc, op_key(rsc.id, "stop"), node))
 
 
@@ -90,18 +90,18 @@ def _all_dependents(
         ancestor: Resource | None = stack.pop()
         while ancestor is not None and ancestor.index not in visited_indexes:
             visited_indexes.add(ancestor.index)
-            for dependent, is_anywhere in dependents.get(ancestor.index, ()):
+            for dependent, depends_on_any_node in dependents.get(ancestor.index, ()):
                 group = (
                     dependent.parent
                     if dependent.parent is not None and dependent.parent.kind is ResourceVariant.GROUP
                     else dependent
                 )
-                if (group.index, is_anywhere) in visited_groups:
+                if (group.index, depends_on_any_node) in visited_groups:
                     continue
-                visited_groups.add((group.index, is_anywhere))
+                visited_groups.add((group.index, depends_on_any_node))
                 for primitive in primitives_below(group):
                     if primitive is not rsc:
-                        yield primitive, is_anywhere
+                        yield primitive, depends_on_any_node
                         stack.append(primitive)
             ancestor = ancestor.parent
 
@@ -119,7 +119,7 @@ def _order_before_stops(ws: WorkingSet, probe_action: Action, stops: list[Action
             action for stop in stops for action in (stop, *_demotions_before(stop)) if action.id not in prerequisite_ids
         ]
     for stop in stops:
-        order(probe_action, stop, ORDERED)
+        order_actions(probe_action, stop, ORDERED)
 
 
 def _demotions_before(stop: Action) -> list[Action]:
@@ -205,7 +205,7 @@ def _order_probes_like_stops(ws: WorkingSet) -> None:
         for probe_action in probes:
             for then in then_actions:
                 if _can_precede(probe_action, then):
-                    order(probe_action, then, flags)
+                    order_actions(probe_action, then, flags)
 
 
 def _can_precede(probe_action: Action, then: Action) -> bool:
@@ -228,7 +228,7 @@ def _order_probes_before_restarts(ws: WorkingSet, rsc: Resource) -> None:
         return
     # A cache, because the probes on all nodes lead to the same stops.
     stops_by_starts: dict[tuple[int, ...], list[Action]] = {}
-    promotions = _promotions(ws, rsc)
+    promotions = _promote_actions(ws, rsc)
     for probe_action in find_actions(rsc, op_key(rsc.id, "monitor")):
         starts = [relation.action for relation in probe_action.after] + promotions
         key = tuple([start.id for start in starts])
@@ -241,7 +241,7 @@ def _order_probes_before_restarts(ws: WorkingSet, rsc: Resource) -> None:
         _order_before_stops(ws, probe_action, stops)
 
 
-def _promotions(ws: WorkingSet, rsc: Resource) -> list[Action]:
+def _promote_actions(ws: WorkingSet, rsc: Resource) -> list[Action]:
     """Return the promote actions of the resource and its parents. A probe may find the resource promoted already, which
     makes them unnecessary.
 

@@ -9,21 +9,25 @@ from quorate.model.values import is_true
 
 from ..constraints.new_actions import new_action
 from ..constraints.orders import add_ordering, order_tasks
-from ..facts.activity import is_sought
+from ..facts.activity import needs_removed_resource_probe
 from ..facts.fencing import fence_node
 from ..facts.nodes import is_guest_being_probed, is_quorate_cib
 from ..working_set import Discovery, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, op_key
-from ..working_set.parts import METHODS, assigned_nodes, guest_connection_in
+from ..working_set.parts import VARIANT_METHODS, assigned_nodes, guest_connection_in
 from ..working_set.terms import IF_ON_SAME_NODE, NESTED_REMOTE_PROBE, OPTIONAL, ORDERED, UNRUNNABLE_FIRST_BLOCKS
 from . import fencing
-from .remote import RemoteState, connection_state
+from .remote import RemoteConnectionState, connection_state
 
 
 def schedule_probes(ws: WorkingSet) -> None:
     for node in ws.ordered_nodes:
         if not node.online:
-            if node.is_remote and node.remote_resource is not None and connection_state(node) is RemoteState.FAILED:
+            if (
+                node.is_remote
+                and node.remote_resource is not None
+                and connection_state(node) is RemoteConnectionState.FAILED
+            ):
                 fence_node(ws, node, say("reasons.connection-lost"))
             continue
         if node.unclean or not node.discovery_enabled:
@@ -34,7 +38,7 @@ def schedule_probes(ws: WorkingSet) -> None:
             action.meta["op_no_wait"] = "true"
             continue
         for rsc in ws.resources:
-            probe(ws, rsc, node)
+            schedule_resource_probes(ws, rsc, node)
 
 
 def is_known_on(rsc: Resource, node: Node) -> bool:
@@ -43,13 +47,13 @@ def is_known_on(rsc: Resource, node: Node) -> bool:
     return node.index in rsc.known_on
 
 
-def probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
+def schedule_resource_probes(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     """Schedule the probes needed to learn the resource's state on the node. Return whether any was scheduled."""
-    return METHODS[rsc.kind].probe(ws, rsc, node)
+    return VARIANT_METHODS[rsc.kind].probe(ws, rsc, node)
 
 
 def probe_group(ws: WorkingSet, group: Resource, node: Node) -> bool:
-    return any([probe(ws, member, node) for member in group.children])
+    return any([schedule_resource_probes(ws, member, node) for member in group.children])
 
 
 def probe_clone(ws: WorkingSet, clone: Resource, node: Node) -> bool:
@@ -57,34 +61,34 @@ def probe_clone(ws: WorkingSet, clone: Resource, node: Node) -> bool:
     scheduled.
     """
     if clone.exclusive_discovery:
-        if node.index not in clone.allowed or clone.discovery.get(node.index) is not Discovery.EXCLUSIVE:
-            clone.allowed.pop(node.index, None)
+        if node.index not in clone.allowed_node_scores or clone.discovery.get(node.index) is not Discovery.EXCLUSIVE:
+            clone.allowed_node_scores.pop(node.index, None)
             return False
-    clone.children.sort(key=lambda child: child.number)
+    clone.children.sort(key=lambda child: child.instance_number)
     if clone.unique:
-        return any([probe(ws, child, node) for child in clone.children])
+        return any([schedule_resource_probes(ws, child, node) for child in clone.children])
     instance: Resource | None = None
     for child in clone.children:
         if is_known_on(child, node):
             instance = child
             break
     if instance is None:
-        by_node = ws.extra.setdefault("assigned_by_clone", {}).get(clone.index)
-        if by_node is None:
-            by_node = {}
+        instance_by_node = ws.stage_cache.setdefault("assigned_by_clone", {}).get(clone.index)
+        if instance_by_node is None:
+            instance_by_node = {}
             for child in clone.children:
                 nodes = assigned_nodes(child)
                 if nodes:
-                    by_node.setdefault(nodes[0].index, child)
-            ws.extra["assigned_by_clone"][clone.index] = by_node
-        instance = by_node.get(node.index)
+                    instance_by_node.setdefault(nodes[0].index, child)
+            ws.stage_cache["assigned_by_clone"][clone.index] = instance_by_node
+        instance = instance_by_node.get(node.index)
     if instance is None:
         instance = clone.children[0]
-    return probe(ws, instance, node)
+    return schedule_resource_probes(ws, instance, node)
 
 
 def _should_probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
-    if is_sought(ws, rsc, node):  # a removed resource that may still run on the node
+    if needs_removed_resource_probe(ws, rsc, node):  # a removed resource that may still run on the node
         return True
     if rsc.removed or node.index in rsc.known_on or not ws.enable_startup_probes:
         return False
@@ -102,7 +106,7 @@ def _should_probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     # A bundle's own node is only probed for the bundle's resource, whatever else a rule may allow there.
     discovery = rsc.discovery.get(node.index, Discovery.NEVER if node.exclusive else Discovery.ALWAYS)
     if rsc.exclusive_discovery or rsc.top.exclusive_discovery:
-        if node.index not in rsc.allowed or discovery is not Discovery.EXCLUSIVE:
+        if node.index not in rsc.allowed_node_scores or discovery is not Discovery.EXCLUSIVE:
             return False
     if discovery is Discovery.NEVER:
         return False
@@ -122,12 +126,14 @@ def _check_guest_probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     assert guest is not None
     top = rsc.top
     if guest.role is Role.STOPPED:
-        if guest.assigned is not None and guest.assigned.index not in guest.known_on:
+        if guest.assigned_node is not None and guest.assigned_node.index not in guest.known_on:
             order_tasks(ws, guest, "monitor", top, "start", ORDERED)
         if top.promotable and is_guest_being_probed(ws, node):  # The resource may be promoted there.
             order_tasks(ws, guest, "monitor", top, "promote", ORDERED)
         return False
-    is_moving = guest.role > Role.STOPPED and guest.assigned is not None and guest.assigned not in guest.running_on
+    is_moving = (
+        guest.role > Role.STOPPED and guest.assigned_node is not None and guest.assigned_node not in guest.running_on
+    )
     if node.remote_requires_reset or node.unclean or guest.failed or guest.next_role is Role.STOPPED or is_moving:
         order_tasks(ws, guest, "stop", top, "start", ORDERED)
         return False
@@ -183,11 +189,11 @@ def probe_bundle(ws: WorkingSet, bundle: Resource, node: Node) -> bool:
     assert bundle_info is not None
     any_scheduled = False
     for replica in bundle_info.replicas:
-        if replica.ip is not None and probe(ws, replica.ip, node):
+        if replica.ip is not None and schedule_resource_probes(ws, replica.ip, node):
             any_scheduled = True
-        if replica.child is not None and node is replica.node and probe(ws, replica.child, node):
+        if replica.child is not None and node is replica.node and schedule_resource_probes(ws, replica.child, node):
             any_scheduled = True
-        if probe(ws, replica.container, node):
+        if schedule_resource_probes(ws, replica.container, node):
             any_scheduled = True
             if bundle_info.replicas_per_host == 1:
                 for other_replica in bundle_info.replicas:
@@ -202,7 +208,7 @@ def probe_bundle(ws: WorkingSet, bundle: Resource, node: Node) -> bool:
                             None,
                             ORDERED | IF_ON_SAME_NODE,
                         )
-        if replica.remote is not None and probe(ws, replica.remote, node):
+        if replica.remote is not None and schedule_resource_probes(ws, replica.remote, node):
             any_scheduled = True
             remote_probe = find_action(replica.remote, op_key(replica.remote.id, "monitor"), None, node)
             if (

@@ -9,10 +9,10 @@ from quorate.model.sentences import say
 from ..constraints.new_actions import new_action, start_action
 from ..constraints.orders import add_ordering
 from ..working_set import Action, Node, Resource, Role, WorkingSet
-from ..working_set.actions import change_task, op_key, order
+from ..working_set.actions import change_task, op_key, order_actions
 from ..working_set.terms import FIRST_IMPLIES_THEN, OPTIONAL, ORDERED, RESCHEDULE, RUNNABLE, UNRUNNABLE_FIRST_BLOCKS
 
-_NOT_RECURRING = (
+_NON_RECURRING_TASKS = (
     "start",
     "stop",
     "promote",
@@ -41,8 +41,8 @@ class _RecurringOperation:
 def _recurring_operations(ws: WorkingSet, rsc: Resource) -> list[_RecurringOperation]:
     """Return the resource's enabled recurring operations. Warn about invalid ones and skip them."""
     operations: list[_RecurringOperation] = []
-    signatures = [(op.name, op.interval_ms) for op in rsc.configured]
-    for op in rsc.configured:
+    signatures = [(op.name, op.interval_ms) for op in rsc.configured_operations]
+    for op in rsc.configured_operations:
         interval, name = op.interval_ms, op.name
         if interval == 0 or name is None:
             continue
@@ -54,7 +54,7 @@ def _recurring_operations(ws: WorkingSet, rsc: Resource) -> list[_RecurringOpera
                 "error",
             )
             continue
-        if name in _NOT_RECURRING:
+        if name in _NON_RECURRING_TASKS:
             ws.warn("op-recurring", say("warnings.op-recurring", operation=name, resource=rsc.id), rsc.id)
             continue
         if not op.enabled:
@@ -68,11 +68,11 @@ def _recurring_operations(ws: WorkingSet, rsc: Resource) -> list[_RecurringOpera
     return operations
 
 
-def create_recurring(ws: WorkingSet, rsc: Resource) -> None:
-    if rsc.blocked or rsc.maintenance or not rsc.configured and rsc.role <= rsc.next_role:
+def create_recurring_actions(ws: WorkingSet, rsc: Resource) -> None:
+    if rsc.blocked or rsc.maintenance or not rsc.configured_operations and rsc.role <= rsc.next_role:
         return  # A resource that loses its role while it moves gets a new start, even if it has no operations.
     start: Action | None = None
-    node = rsc.assigned
+    node = rsc.assigned_node
     if node is not None and not node.maintenance and (rsc.next_role is not Role.STOPPED or not rsc.managed):
         start = start_action(ws, rsc, node, True)
     for op in _recurring_operations(ws, rsc):
@@ -86,7 +86,7 @@ def _actions_on_node(rsc: Resource, key: str, node: Node | None) -> list[Action]
     return [action for action in rsc.action_by_key.get(key, ()) if action.node is node and node is not None]
 
 
-def make_cancel(ws: WorkingSet, rsc: Resource, task: str, interval_ms: int, node: Node) -> Action:
+def create_cancel_action(ws: WorkingSet, rsc: Resource, task: str, interval_ms: int, node: Node) -> Action:
     """Create the cancellation of a recurring operation. It replaces the operation's own action, if the history created
     one.
     """
@@ -113,7 +113,7 @@ def _schedule_active_monitor(
         is_other_role = op.role is not rsc.next_role
     if is_other_role:
         if optional:  # Otherwise a restart cancels it anyway.
-            _cancel_running(ws, rsc, node, op)
+            _cancel_old_role_monitor(ws, rsc, node, op)
         return
     action = new_action(ws, rsc, op.key, op.name, node, optional)
     if not start.runnable or not node.online or node.unclean:
@@ -132,9 +132,9 @@ def _schedule_active_monitor(
             add_ordering(ws, rsc, op_key(rsc.id, "demote"), None, rsc, None, action, role_change_flags)
 
 
-def _cancel_running(ws: WorkingSet, rsc: Resource, node: Node, op: _RecurringOperation) -> None:
+def _cancel_old_role_monitor(ws: WorkingSet, rsc: Resource, node: Node, op: _RecurringOperation) -> None:
     """Cancel the monitor of a role that the resource leaves, before the role changes."""
-    action = make_cancel(ws, rsc, op.name, op.interval_ms, node)
+    action = create_cancel_action(ws, rsc, op.name, op.interval_ms, node)
     next_task = None
     if rsc.role is Role.PROMOTED:
         next_task = "demote"
@@ -153,7 +153,7 @@ def _schedule_stopped_monitors(ws: WorkingSet, rsc: Resource, node: Node | None,
         if candidate is not node:
             _schedule_stopped_monitor(ws, rsc, candidate, op, bool(existing_actions))
         elif existing_actions:
-            cancel = make_cancel(ws, rsc, op.name, op.interval_ms, candidate)
+            cancel = create_cancel_action(ws, rsc, op.name, op.interval_ms, candidate)
             if rsc.next_role in (Role.STARTED, Role.UNPROMOTED):
                 add_ordering(ws, rsc, None, cancel, rsc, op_key(rsc.id, "start"), None, UNRUNNABLE_FIRST_BLOCKS)
 
@@ -165,13 +165,13 @@ def _schedule_stopped_monitor(
     action.meta["op_target_rc"] = "7"  # OCF_NOT_RUNNING
     if rsc.managed:
         for probe_action in _actions_on_node(rsc, op_key(rsc.id, "monitor"), node):
-            order(probe_action, action, UNRUNNABLE_FIRST_BLOCKS)
+            order_actions(probe_action, action, UNRUNNABLE_FIRST_BLOCKS)
     for stop in _actions_on_node(rsc, op_key(rsc.id, "stop"), node):
         if not stop.optional and not rsc.managed:
             action.flags |= OPTIONAL
         if not stop.runnable:
             action.flags &= ~RUNNABLE
         if rsc.managed:
-            order(stop, action, FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS)
+            order_actions(stop, action, FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS)
     if not node.online or node.unclean:
         action.flags &= ~RUNNABLE

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from ..constraints.new_actions import new_action
 from ..working_set import Action, Ordering, Resource, Role, WorkingSet
-from ..working_set.actions import find_actions, is_own_key, op_key, order, split_own_key
+from ..working_set.actions import find_actions, is_simple_key_of, op_key, order_actions, split_resource_key
 from ..working_set.parts import current_role
-from ..working_set.terms import FIRST_IMPLIES_THEN, MIGRATION_ABORT, RUNNABLE
+from ..working_set.terms import DANGLING_MIGRATION_STOP, FIRST_IMPLIES_THEN, RUNNABLE
 from .probe_orders import order_probes
 from .updating import RelationUpdater, block_colocation_dependents
 
@@ -29,8 +29,8 @@ def apply_orderings(ws: WorkingSet) -> None:
 def _actions_by_task(rsc: Resource, key: str) -> list[Action]:
     """Return the resource's actions with this key, or else those with the same task and interval under its own id."""
     actions = find_actions(rsc, key)
-    if not actions and not is_own_key(key, rsc.id):
-        task, interval = split_own_key(key, rsc.id)
+    if not actions and not is_simple_key_of(key, rsc.id):
+        task, interval = split_resource_key(key, rsc.id)
         own_key = op_key(rsc.id, task, interval)
         if own_key != key:
             actions = find_actions(rsc, own_key)
@@ -43,7 +43,7 @@ def _expand_ordering(ws: WorkingSet, ordering: Ordering) -> None:
         if ordering.then_rsc is not None:
             _order_then_actions(ws, ordering.first, ordering.then_rsc, ordering)
         else:
-            order(ordering.first, ordering.then, ordering.flags)
+            order_actions(ordering.first, ordering.then, ordering.flags)
         return
     if ordering.first is not None:
         first_actions = [ordering.first]
@@ -54,7 +54,7 @@ def _expand_ordering(ws: WorkingSet, ordering: Ordering) -> None:
         if first_rsc is ordering.then_rsc:
             return
         assert ordering.first_key is not None
-        task, interval = split_own_key(ordering.first_key, first_rsc.id)
+        task, interval = split_resource_key(ordering.first_key, first_rsc.id)
         role = current_role(first_rsc)
         if role is Role.STOPPED and task == "stop" or role is Role.UNPROMOTED and task == "demote":
             return
@@ -66,7 +66,7 @@ def _expand_ordering(ws: WorkingSet, ordering: Ordering) -> None:
         if then_rsc is not None:
             _order_then_actions(ws, first, then_rsc, ordering)
         elif ordering.then is not None:
-            order(first, ordering.then, ordering.flags)
+            order_actions(first, ordering.then, ordering.flags)
 
 
 def _order_then_actions(ws: WorkingSet, first: Action | None, rsc: Resource, ordering: Ordering) -> None:
@@ -77,10 +77,10 @@ def _order_then_actions(ws: WorkingSet, first: Action | None, rsc: Resource, ord
     else:
         assert ordering.then_key is not None
         then_actions = _actions_by_task(rsc, ordering.then_key)
-    if first is not None and first.rsc is rsc and first.flags & MIGRATION_ABORT:
+    if first is not None and first.rsc is rsc and first.flags & DANGLING_MIGRATION_STOP:
         flags &= ~FIRST_IMPLIES_THEN
     for then in then_actions:
         if first is not None:
-            order(first, then, flags)
+            order_actions(first, then, flags)
         else:
             then.flags &= ~RUNNABLE

@@ -27,45 +27,49 @@ from ..working_set.terms import (
 _STOP_LIKE_TASKS = ("stop", "migrate_to", "migrate_from")
 
 
-class RemoteState(enum.Enum):
+class RemoteConnectionState(enum.Enum):
     """The state of a remote node's connection in this transition."""
 
     ALIVE = 0
-    RESTING = 1  # Its host is lost or it is migrating: actions wait until it is up again.
+    RECOVERING = 1  # Its host is lost or it is migrating: actions wait until it is up again.
     UNKNOWN = 2
     FAILED = 3
     STOPPED = 4
 
 
-def connection_state(node: Node) -> RemoteState:
+def connection_state(node: Node) -> RemoteConnectionState:
     rsc = node.remote_resource
     assert rsc is not None
     host = current_node(rsc)
-    if rsc.next_role is Role.STOPPED or rsc.assigned is None:
+    if rsc.next_role is Role.STOPPED or rsc.assigned_node is None:
         if host is not None and host.unclean:
-            return RemoteState.FAILED
+            return RemoteConnectionState.FAILED
         if not rsc.failed:
-            return RemoteState.STOPPED
+            return RemoteConnectionState.STOPPED
         if (
             rsc.next_role is Role.STOPPED
             and rsc.remote_reconnect_ms
             and node.remote_was_fenced
             and (node.attributes.get("shutdown", "0") in ("", "0"))
         ):
-            return RemoteState.UNKNOWN
-        return RemoteState.FAILED
+            return RemoteConnectionState.UNKNOWN
+        return RemoteConnectionState.FAILED
     if host is None:
-        return RemoteState.UNKNOWN
+        return RemoteConnectionState.UNKNOWN
     if host.unclean or not host.online:
-        return RemoteState.RESTING
-    if len(rsc.running_on) > 1 and rsc.partial_source is not None and rsc.partial_target is not None:
-        return RemoteState.RESTING
-    return RemoteState.ALIVE
+        return RemoteConnectionState.RECOVERING
+    if (
+        len(rsc.running_on) > 1
+        and rsc.partial_migration_source is not None
+        and rsc.partial_migration_target is not None
+    ):
+        return RemoteConnectionState.RECOVERING
+    return RemoteConnectionState.ALIVE
 
 
 def _order_start_then_action(ws: WorkingSet, first: Resource, then: Action, extra_flags: int) -> None:
     # An unmanaged connection that is up has no start to wait for, even if this partition may start nothing.
-    stays_up = not first.managed and first.assigned in first.running_on and is_quorate_cib(ws)
+    stays_up = not first.managed and first.assigned_node in first.running_on and is_quorate_cib(ws)
     add_ordering(
         ws,
         first,
@@ -131,27 +135,29 @@ def _order_remote_action(ws: WorkingSet, action: Action, node: Node, connection:
     state = connection_state(node)
     task = action.task
     if task in ("start", "promote"):
-        _order_start_then_action(ws, connection, action, FIRST_IMPLIES_THEN if state is RemoteState.FAILED else 0)
+        _order_start_then_action(
+            ws, connection, action, FIRST_IMPLIES_THEN if state is RemoteConnectionState.FAILED else 0
+        )
     elif task in _STOP_LIKE_TASKS:
-        if state is RemoteState.ALIVE:
+        if state is RemoteConnectionState.ALIVE:
             _order_action_then_stop(ws, action, connection, THEN_IMPLIES_FIRST)
-        elif state is RemoteState.FAILED:
+        elif state is RemoteConnectionState.FAILED:
             fence_node(ws, node, say("reasons.remote-active"))
         elif connection.next_role is Role.STOPPED:
             _order_action_then_stop(ws, action, connection, THEN_IMPLIES_FIRST)
         else:
             _order_start_then_action(ws, connection, action, 0)
     elif task == "demote":
-        if state in (RemoteState.RESTING, RemoteState.UNKNOWN):
+        if state in (RemoteConnectionState.RECOVERING, RemoteConnectionState.UNKNOWN):
             _order_start_then_action(ws, connection, action, 0)
     elif _is_recurring(action):
         start = find_action(connection, op_key(connection.id, "start"), None, None)
         is_migrating = start is not None and start.flags & (PSEUDO | MIGRATABLE) == PSEUDO | MIGRATABLE
         _order_start_then_action(ws, connection, action, 0 if is_migrating else FIRST_IMPLIES_THEN)
     else:
-        if task == "monitor" and state is RemoteState.FAILED:
+        if task == "monitor" and state is RemoteConnectionState.FAILED:
             fence_node(ws, node, say("reasons.remote-unknown"))
-        if state is RemoteState.STOPPED and current_node(connection) is not None:
+        if state is RemoteConnectionState.STOPPED and current_node(connection) is not None:
             _order_action_then_stop(ws, action, connection, UNRUNNABLE_FIRST_BLOCKS)
         else:
             _order_start_then_action(ws, connection, action, 0)
@@ -168,7 +174,7 @@ def router_node(ws: WorkingSet, action: Action) -> Node | None:
         return None
     rsc = node.remote_resource
     source = current_node(rsc)
-    target = rsc.assigned
+    target = rsc.assigned_node
     if source is None:
         return target
     if target is None or source is target:
@@ -177,7 +183,7 @@ def router_node(ws: WorkingSet, action: Action) -> Node | None:
     if task == "notify":
         task = action.meta.get("notify_operation", task)
     is_arriving = (
-        rsc.container is None and rsc.partial_target is not None
+        rsc.container is None and rsc.partial_migration_target is not None
     )  # A partially migrated connection is used at its target.
     if task in _TASKS_BEFORE_MOVE and not is_arriving:
         return source
@@ -190,14 +196,14 @@ def downed_node_ids(ws: WorkingSet, action: Action) -> tuple[str, ...]:
     if node is None or action.meta.get("stonith_action") not in ("off", "reboot"):
         return ()
     node_ids = [node.id]
-    for other in ws.ordered_nodes:
+    for other_node in ws.ordered_nodes:
         if (
-            other.is_guest
-            and other.remote_resource is not None
-            and other.remote_resource.container is not None
-            and (node in other.remote_resource.container.running_on)
+            other_node.is_guest
+            and other_node.remote_resource is not None
+            and other_node.remote_resource.container is not None
+            and (node in other_node.remote_resource.container.running_on)
         ):
-            node_ids.append(other.id)
+            node_ids.append(other_node.id)
     return tuple(node_ids)
 
 
@@ -208,11 +214,11 @@ def schedule_maintenance_update(ws: WorkingSet) -> None:
         action.flags |= PSEUDO | RUNNABLE
 
 
-def substitute_address(rsc: Resource, attributes: dict[str, str]) -> None:
+def substitute_container_host_address(rsc: Resource, attributes: dict[str, str]) -> None:
     """Replace `addr=#uname` in a connection's attributes with the name of its container's host. This is for containers
     that have no address of their own.
     """
     if rsc.is_remote_connection and attributes.get("addr") == "#uname" and rsc.container is not None:
-        host = rsc.container.assigned or current_node(rsc.container)
+        host = rsc.container.assigned_node or current_node(rsc.container)
         if host is not None:
             attributes["addr"] = host.name

@@ -5,17 +5,17 @@ Nobody knows whether such a resource is running on that node, so it is stopped t
 probed again periodically, because whatever the agent depends on may have come up since.
 
 These actions are not ordered with any others, and instances elsewhere are not notified of them. They carry the meta
-attribute `RESOLVES_NEVER_SEEN`, so that whatever they unblock is scheduled when they have completed.
+attribute `RESOLVES_NEVER_SEEN_META`, so that whatever they unblock is scheduled when they have completed.
 """
 
 from __future__ import annotations
 
-from quorate.model.cib.status_marks import RESOLVES_NEVER_SEEN, RETRIED_AT
+from quorate.model.cib.status_marks import RESOLVES_NEVER_SEEN_META, RETRIED_AT_ATTRIBUTE
 
 from ..constraints.new_actions import new_action, stop_action
 from ..facts.failcounts import parse_score_integer
-from ..facts.unseen import UnseenResource, all_unseen
-from ..placement.doubts import is_shutdown_blocked_by_doubt
+from ..facts.unseen import UnseenResource, unseen_resources_of
+from ..placement.doubts import has_unstoppable_resource_in_doubt
 from ..working_set import Node, WorkingSet
 from ..working_set.actions import find_actions, op_key
 from ..working_set.terms import OPTIONAL
@@ -32,14 +32,14 @@ def stop_or_reprobe_unseen(ws: WorkingSet) -> None:
     """Stop unseen resources, or probe them again if the stop has failed. This runs after all other orderings and
     notifications are created.
     """
-    for unseen in all_unseen(ws):
+    for unseen in unseen_resources_of(ws):
         if unseen.has_pending_operation or unseen.is_suspended or not _can_act(unseen.node):
             continue
         if unseen.has_failed_stop:
-            if not unseen.node.shutdown or is_shutdown_blocked_by_doubt(ws, unseen.node):
+            if not unseen.node.shutdown or has_unstoppable_resource_in_doubt(ws, unseen.node):
                 _schedule_reprobe(ws, unseen)
         elif unseen.is_active_elsewhere and unseen.rsc.managed:
-            stop_action(ws, unseen.rsc, unseen.node).meta[RESOLVES_NEVER_SEEN] = "true"
+            stop_action(ws, unseen.rsc, unseen.node).meta[RESOLVES_NEVER_SEEN_META] = "true"
 
 
 def _can_act(node: Node) -> bool:
@@ -51,7 +51,7 @@ def _last_probe_time(unseen: UnseenResource) -> int:
 
     The node's clock may be wrong, especially after a boot, so it is used only until the first repeated probe.
     """
-    dc_time = max((parse_score_integer(op.xml.get(RETRIED_AT) or "0") for op in unseen.operations), default=0)
+    dc_time = max((parse_score_integer(op.xml.get(RETRIED_AT_ATTRIBUTE) or "0") for op in unseen.operations), default=0)
     return dc_time or unseen.operations[-1].last_change or 0
 
 
@@ -71,4 +71,4 @@ def _schedule_reprobe(ws: WorkingSet, unseen: UnseenResource) -> None:
         probe.flags &= ~OPTIONAL
         probe.meta["op_target_rc"] = "7"  # OCF_NOT_RUNNING
         probe.meta[REPROBE_META] = str(ws.now)
-        probe.meta[RESOLVES_NEVER_SEEN] = "true"
+        probe.meta[RESOLVES_NEVER_SEEN_META] = "true"

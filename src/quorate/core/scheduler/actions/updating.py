@@ -14,14 +14,14 @@ from collections.abc import Iterator
 
 from quorate.model.values import INFINITY
 
-from ..constraints.colocations import with_this
+from ..constraints.colocations import with_this_colocations
 from ..working_set import Action, Node, Relation, Resource, ResourceVariant, Role, WorkingSet
-from ..working_set.actions import find_action, op_key, order, split_key
-from ..working_set.parts import METHODS, assigned_nodes, current_role, instances_of, is_within
+from ..working_set.actions import find_action, op_key, order_actions, split_key
+from ..working_set.parts import VARIANT_METHODS, assigned_nodes, current_role, instances_of, is_descendant_of
 from ..working_set.terms import (
     ALWAYS_IN_GRAPH,
     ASYMMETRIC,
-    DONE_TASK,
+    COMPLETION_PSEUDO_ACTIONS,
     FIRST_IMPLIES_SAME_NODE_THEN,
     FIRST_IMPLIES_THEN,
     FIRST_IMPLIES_THEN_GRAPHED,
@@ -59,8 +59,8 @@ def completion_key(key: str, rsc: Resource) -> str:
     _, task, interval = split_key(key)
     if interval:
         return key
-    completion_task = DONE_TASK.get(task, task)
-    if completion_task not in DONE_TASK.values():
+    completion_task = COMPLETION_PSEUDO_ACTIONS.get(task, task)
+    if completion_task not in COMPLETION_PSEUDO_ACTIONS.values():
         return key
     if rsc.notify and (rsc.kind is ResourceVariant.CLONE or rsc.top_with_bundle.kind is ResourceVariant.BUNDLE):
         return f"{rsc.id}_confirmed-post_notify_{completion_task}_0"
@@ -81,7 +81,7 @@ def block_colocation_dependents(ws: WorkingSet, action: Action, updater: Relatio
         child_action = find_action(child, None, action.task, None)
         if child_action is None or child_action.flags & RUNNABLE:
             return
-    for constraint in with_this(top_rsc):
+    for constraint in with_this_colocations(top_rsc):
         if constraint.score < INFINITY or action.task == "promote" and constraint.primary_role is not Role.PROMOTED:
             continue
         task = "promote" if constraint.dependent_role is Role.PROMOTED else "start"
@@ -94,7 +94,7 @@ def _block_actions(ws: WorkingSet, rsc: Resource, task: str, cause: Resource, up
             action.block(f"colocation with {cause.id}")
             block_colocation_dependents(ws, action, updater)
             updater.propagate_member_change(action)
-            updater.blocked.append(action)
+            updater.blocked_actions.append(action)
     for child in rsc.children:
         _block_actions(ws, child, task, cause, updater)
 
@@ -114,12 +114,12 @@ class RelationUpdater:
         # Member actions to recheck, after a relation was applied to their collective.
         self.changed_members: list[Action] = []
         # Actions that a colocation has blocked; their successors may have been checked already.
-        self.blocked: list[Action] = []
+        self.blocked_actions: list[Action] = []
         self.depth = 0
         # The number of further updates that may be made, which bounds the run time.
-        self.budget = 200 * (len(ws.actions) + 100)
+        self.remaining_updates = 200 * (len(ws.actions) + 100)
 
-    def push(self, action: Action) -> None:
+    def queue_member_change(self, action: Action) -> None:
         """Queue a changed member action and its successors for rechecking."""
         self.changed_members.append(action)
         for relation in reversed(action.after):
@@ -130,7 +130,7 @@ class RelationUpdater:
             if action.before or action.flags & MIN_RUNNABLE:
                 self._propagate(action)
         # The list grows during the loop. Successors of these actions are blocked too.
-        for action in self.blocked:
+        for action in self.blocked_actions:
             for relation in action.after[::-1]:
                 self._propagate(relation.action)
 
@@ -141,8 +141,8 @@ class RelationUpdater:
             next_update = next(stack[-1], None)
             if next_update is None:
                 stack.pop()
-            elif self.budget:
-                self.budget -= 1
+            elif self.remaining_updates:
+                self.remaining_updates -= 1
                 stack.append(self._update(*next_update))
 
     def propagate_member_change(self, action: Action) -> None:
@@ -154,12 +154,12 @@ class RelationUpdater:
         self._propagate(action)
         self.depth -= 1
 
-    def _update(self, then: Action, origin: Action | None) -> Iterator[tuple[Action, Action | None]]:
+    def _update(self, then: Action, changed_predecessor: Action | None) -> Iterator[tuple[Action, Action | None]]:
         """Apply the relations that lead to `then`, and yield the (action, changed predecessor) pairs to update next.
 
-        If `origin` is given and there are very many relations, the other primitive predecessors are skipped.
+        If `changed_predecessor` is given and there are very many relations, the other primitive predecessors are skipped.
         """
-        changed = 0
+        change_bits = 0
         previous_flags = then.flags
         needs_min_runnable = bool(then.flags & MIN_RUNNABLE)
         if needs_min_runnable:
@@ -168,7 +168,9 @@ class RelationUpdater:
                 then.required_runnable_before = 1
             then.flags &= ~RUNNABLE
         incoming_relations = then.before[::-1]
-        checks_origin_only = origin is not None and len(incoming_relations) > _MANY_RELATIONS and not needs_min_runnable
+        checks_origin_only = (
+            changed_predecessor is not None and len(incoming_relations) > _MANY_RELATIONS and not needs_min_runnable
+        )
         is_primitive = then.rsc is None or then.rsc.kind is ResourceVariant.PRIMITIVE
         for relation in incoming_relations:
             first = relation.action
@@ -181,26 +183,26 @@ class RelationUpdater:
                 continue  # A plain ordering changes neither action.
             if (
                 checks_origin_only
-                and first is not origin
+                and first is not changed_predecessor
                 and (first.rsc is None or first.rsc.kind is ResourceVariant.PRIMITIVE)
             ):
                 continue
-            result, first = self._apply_relation(then, relation)
-            changed |= result
+            relation_change_bits, first = self._apply_relation(then, relation)
+            change_bits |= relation_change_bits
             if self.changed_members:
                 changed_members, self.changed_members = self.changed_members, []
                 for action in changed_members:
                     yield action, None
-            if result & FIRST_CHANGED:
+            if relation_change_bits & FIRST_CHANGED:
                 for outgoing in first.after[::-1]:
                     yield outgoing.action, first
                 yield first, None
         if needs_min_runnable:
             if previous_flags == then.flags:
-                changed &= ~THEN_CHANGED
+                change_bits &= ~THEN_CHANGED
             else:
-                changed |= THEN_CHANGED
-        if changed & THEN_CHANGED:
+                change_bits |= THEN_CHANGED
+        if change_bits & THEN_CHANGED:
             if previous_flags & RUNNABLE and not then.flags & RUNNABLE:
                 block_colocation_dependents(self.ws, then, self)
             yield then, None
@@ -231,33 +233,33 @@ class RelationUpdater:
         if first.rsc is not None and relation.flags & THEN_CANCELS_FIRST and not then.flags & OPTIONAL:
             first.flags |= OPTIONAL
             if first.task in ("reload", "reload-agent"):
-                first.rsc.reload = False
+                first.rsc.is_reload_scheduled = False
         original_first = first
         if (
             first.rsc is not None
             and then.rsc is not None
             and first.rsc is not then.rsc
-            and (not is_within(then.rsc, first.rsc))
+            and (not is_descendant_of(then.rsc, first.rsc))
             and first.rsc.kind is not ResourceVariant.PRIMITIVE
         ):
             completion_action = find_action(first.rsc, completion_key(first.key, first.rsc), None, None)
             if completion_action is not None:
                 first = completion_action
-        first_flags = self.flags_for(first, then_node)
-        then_flags = self.flags_for(then, first_node)
+        first_flags = self.effective_flags(first, then_node)
+        then_flags = self.effective_flags(then, first_node)
         if first is not original_first:
-            if not order(first, then, relation.flags):
+            if not order_actions(first, then, relation.flags):
                 return 0, first
             relation.flags = 0  # The relation from the collective's completion action replaces this one.
             return THEN_CHANGED, first
         return self._apply_relation_flags(first, then, first_flags, then_flags, relation), first
 
-    def flags_for(self, action: Action, node: Node | None) -> int:
+    def effective_flags(self, action: Action, node: Node | None) -> int:
         """Return an action's effective flags for a relation with an action on `node`."""
         rsc = action.rsc
         if rsc is None or rsc.kind is ResourceVariant.PRIMITIVE:
             return action.flags
-        flags_of = METHODS[rsc.kind].action_flags
+        flags_of = VARIANT_METHODS[rsc.kind].action_flags
         flags = flags_of(rsc, action, None)
         if node is None or rsc.kind not in (ResourceVariant.CLONE, ResourceVariant.BUNDLE):
             return flags
@@ -271,7 +273,7 @@ class RelationUpdater:
         self, first: Action, then: Action, first_flags: int, then_flags: int, relation: Relation
     ) -> int:
         """Apply each rule that the relation's flags select, and return the change bits."""
-        changed = 0
+        change_bits = 0
         node = then.node
         flags = relation.flags
         rsc = then.rsc
@@ -282,45 +284,47 @@ class RelationUpdater:
             node = first.node
         if flags & FIRST_IMPLIES_THEN:
             if rsc is not None:
-                changed |= self.apply(rsc, first, then, node, first_flags & OPTIONAL, OPTIONAL, FIRST_IMPLIES_THEN)
+                change_bits |= self.apply(rsc, first, then, node, first_flags & OPTIONAL, OPTIONAL, FIRST_IMPLIES_THEN)
             elif not first_flags & OPTIONAL and then.flags & OPTIONAL:
                 then.flags &= ~OPTIONAL
-                changed |= THEN_CHANGED
+                change_bits |= THEN_CHANGED
         if flags & INTERMEDIATE_STOP and rsc is not None:
-            changed |= self.apply(rsc, first, then, node, first_flags, OPTIONAL | RUNNABLE, INTERMEDIATE_STOP)
+            change_bits |= self.apply(rsc, first, then, node, first_flags, OPTIONAL | RUNNABLE, INTERMEDIATE_STOP)
         if flags & THEN_IMPLIES_FIRST:
             if first.rsc is not None:
-                changed |= self.apply(first.rsc, first, then, node, first_flags, OPTIONAL, THEN_IMPLIES_FIRST)
+                change_bits |= self.apply(first.rsc, first, then, node, first_flags, OPTIONAL, THEN_IMPLIES_FIRST)
             elif not first_flags & OPTIONAL and first.flags & RUNNABLE and not then.flags & RUNNABLE:
                 first.flags &= ~RUNNABLE
-                changed |= FIRST_CHANGED
+                change_bits |= FIRST_CHANGED
         if flags & PROMOTED_THEN_IMPLIES_FIRST and rsc is not None:
-            changed |= self.apply(rsc, first, then, node, first_flags & OPTIONAL, OPTIONAL, PROMOTED_THEN_IMPLIES_FIRST)
+            change_bits |= self.apply(
+                rsc, first, then, node, first_flags & OPTIONAL, OPTIONAL, PROMOTED_THEN_IMPLIES_FIRST
+            )
         if flags & MIN_RUNNABLE_FIRST:
             if rsc is not None:
-                changed |= self.apply(rsc, first, then, node, first_flags, RUNNABLE, MIN_RUNNABLE_FIRST)
+                change_bits |= self.apply(rsc, first, then, node, first_flags, RUNNABLE, MIN_RUNNABLE_FIRST)
             elif first_flags & RUNNABLE:
                 then.runnable_before += 1
                 if then.runnable_before >= then.required_runnable_before and not then.flags & RUNNABLE:
                     then.flags |= RUNNABLE
-                    changed |= THEN_CHANGED
+                    change_bits |= THEN_CHANGED
         if flags & NESTED_REMOTE_PROBE and rsc is not None:
             if not first_flags & RUNNABLE and first.rsc is not None and first.rsc.running_on:
                 relation.flags = ORDERED
             else:
-                changed |= self.apply(rsc, first, then, node, first_flags, RUNNABLE, UNRUNNABLE_FIRST_BLOCKS)
+                change_bits |= self.apply(rsc, first, then, node, first_flags, RUNNABLE, UNRUNNABLE_FIRST_BLOCKS)
         if flags & UNRUNNABLE_FIRST_BLOCKS:
             if rsc is not None:
-                changed |= self.apply(rsc, first, then, node, first_flags, RUNNABLE, UNRUNNABLE_FIRST_BLOCKS)
+                change_bits |= self.apply(rsc, first, then, node, first_flags, RUNNABLE, UNRUNNABLE_FIRST_BLOCKS)
             elif not first_flags & RUNNABLE and then.flags & RUNNABLE:
                 then.flags &= ~RUNNABLE
-                changed |= THEN_CHANGED
+                change_bits |= THEN_CHANGED
         if flags & UNMIGRATABLE_THEN_BLOCKS and rsc is not None:
-            changed |= self.apply(rsc, first, then, node, first_flags, OPTIONAL, UNMIGRATABLE_THEN_BLOCKS)
+            change_bits |= self.apply(rsc, first, then, node, first_flags, OPTIONAL, UNMIGRATABLE_THEN_BLOCKS)
         if flags & IF_FIRST_UNMIGRATABLE and rsc is not None:
-            changed |= self.apply(rsc, first, then, node, first_flags, OPTIONAL, IF_FIRST_UNMIGRATABLE)
+            change_bits |= self.apply(rsc, first, then, node, first_flags, OPTIONAL, IF_FIRST_UNMIGRATABLE)
         if flags & ASYMMETRIC and rsc is not None:
-            changed |= self.apply(rsc, first, then, node, first_flags, RUNNABLE, ASYMMETRIC)
+            change_bits |= self.apply(rsc, first, then, node, first_flags, RUNNABLE, ASYMMETRIC)
         if first.flags & RUNNABLE and flags & FIRST_IMPLIES_THEN_GRAPHED and not first_flags & OPTIONAL:
             then.flags |= ALWAYS_IN_GRAPH
         if flags & THEN_IMPLIES_FIRST_GRAPHED and not then_flags & OPTIONAL:
@@ -335,65 +339,72 @@ class RelationUpdater:
             and then.flags & RUNNABLE
         ):
             then.flags &= ~RUNNABLE
-            changed |= THEN_CHANGED
-        return changed
+            change_bits |= THEN_CHANGED
+        return change_bits
 
     # Applying a relation, by resource variant.
 
     def apply(
-        self, rsc: Resource, first: Action, then: Action, node: Node | None, flags: int, mask: int, kind: int
+        self,
+        rsc: Resource,
+        first: Action,
+        then: Action,
+        node: Node | None,
+        first_flags: int,
+        mask: int,
+        relation_type: int,
     ) -> int:
         """Apply the relation type to `first` and `then` on behalf of `rsc` and its members, and return the change bits.
 
         The caller passes the effective flags of `first`. `mask` selects the action flags that may be affected.
         """
         if rsc.kind is ResourceVariant.PRIMITIVE:
-            return self.apply_to_pair(first, then, flags, mask, kind)
+            return self.apply_to_pair(first, then, first_flags, mask, relation_type)
         if rsc.kind is ResourceVariant.GROUP:
-            changed = self.apply_to_pair(first, then, flags, mask, kind)
+            changed = self.apply_to_pair(first, then, first_flags, mask, relation_type)
             if then.rsc is not None:
                 for member in then.rsc.children:
                     action = find_action(member, None, then.task, node)
                     if action is not None:
-                        result = self.apply(member, first, action, node, flags, mask, kind)
+                        result = self.apply(member, first, action, node, first_flags, mask, relation_type)
                         if result & THEN_CHANGED:
-                            self.push(action)
+                            self.queue_member_change(action)
                         changed |= result
             return changed
-        return self._apply_to_collective(first, then, node, flags, mask, kind)
+        return self._apply_to_collective(first, then, node, first_flags, mask, relation_type)
 
     def _apply_to_collective(
-        self, first: Action, then: Action, node: Node | None, flags: int, mask: int, kind: int
+        self, first: Action, then: Action, node: Node | None, first_flags: int, mask: int, relation_type: int
     ) -> int:
         if then.rsc is None or first.rsc is then.rsc:
             return 0
         if can_interleave(first, then):
-            return update_interleaved(self, first, then, node, mask, kind)
-        changed = self.apply_to_pair(first, then, flags, mask, kind)
+            return update_interleaved(self, first, then, node, mask, relation_type)
+        changed = self.apply_to_pair(first, then, first_flags, mask, relation_type)
         for instance in instances_of(then.rsc):
             action = find_action(instance, None, then.task, node)
             if action is None:
                 continue
             if not action_flags(instance, action, node) & RUNNABLE:
                 continue
-            result = self.apply(instance, first, action, node, flags, mask, kind)
+            result = self.apply(instance, first, action, node, first_flags, mask, relation_type)
             changed |= result
             if result & THEN_CHANGED:
-                self.push(action)
+                self.queue_member_change(action)
         return changed
 
-    def apply_to_pair(self, first: Action, then: Action, flags: int, mask: int, kind: int) -> int:
+    def apply_to_pair(self, first: Action, then: Action, first_flags: int, mask: int, relation_type: int) -> int:
         """Apply one relation to the two actions themselves, ignoring any members."""
         old_first_flags, old_then_flags = first.flags, then.flags
-        if kind & ASYMMETRIC:
+        if relation_type & ASYMMETRIC:
             _apply_asymmetric_ordering(first, then)
-        if kind & THEN_IMPLIES_FIRST and mask & OPTIONAL and not then.flags & OPTIONAL:
-            if not flags & OPTIONAL:
+        if relation_type & THEN_IMPLIES_FIRST and mask & OPTIONAL and not then.flags & OPTIONAL:
+            if not first_flags & OPTIONAL:
                 _clear_flag(first, OPTIONAL, then)
-            if flags & MIGRATABLE and not then.flags & MIGRATABLE:
+            if first_flags & MIGRATABLE and not then.flags & MIGRATABLE:
                 _clear_flag(first, MIGRATABLE, then)
         if (
-            kind & PROMOTED_THEN_IMPLIES_FIRST
+            relation_type & PROMOTED_THEN_IMPLIES_FIRST
             and mask & OPTIONAL
             and not then.flags & OPTIONAL
             and (then.rsc is not None and then.rsc.role is Role.PROMOTED)
@@ -401,26 +412,31 @@ class RelationUpdater:
             _clear_flag(first, OPTIONAL, then)
             if not then.flags & MIGRATABLE:
                 _clear_flag(first, MIGRATABLE, then)
-        if kind & UNMIGRATABLE_THEN_BLOCKS and mask & OPTIONAL:
+        if relation_type & UNMIGRATABLE_THEN_BLOCKS and mask & OPTIONAL:
             if not (then.flags & MIGRATABLE and then.flags & RUNNABLE):
                 _clear_flag(first, RUNNABLE, then)
             if not then.flags & OPTIONAL:
                 _clear_flag(first, OPTIONAL, then)
-        if kind & IF_FIRST_UNMIGRATABLE and mask & OPTIONAL and not first.flags & RUNNABLE:
+        if relation_type & IF_FIRST_UNMIGRATABLE and mask & OPTIONAL and not first.flags & RUNNABLE:
             _clear_flag(then, MIGRATABLE, first)
             then.flags &= ~PSEUDO
-        if kind & UNRUNNABLE_FIRST_BLOCKS and mask & RUNNABLE and then.flags & RUNNABLE and not flags & RUNNABLE:
+        if (
+            relation_type & UNRUNNABLE_FIRST_BLOCKS
+            and mask & RUNNABLE
+            and then.flags & RUNNABLE
+            and not first_flags & RUNNABLE
+        ):
             _clear_flag(then, RUNNABLE, first)
             then.flags &= ~MIGRATABLE
         if (
-            kind & FIRST_IMPLIES_THEN
+            relation_type & FIRST_IMPLIES_THEN
             and mask & OPTIONAL
-            and not flags & OPTIONAL
+            and not first_flags & OPTIONAL
             and then.flags & OPTIONAL
             and not first.flags & MIGRATABLE
         ):
             _clear_flag(then, OPTIONAL, first)
-        if kind & INTERMEDIATE_STOP:
+        if relation_type & INTERMEDIATE_STOP:
             _apply_restart_ordering(first, then, mask)
         changed = 0
         if first.flags != old_first_flags:
@@ -478,8 +494,8 @@ def _apply_asymmetric_ordering(first: Action, then: Action) -> None:
         if (
             role >= Role.STARTED
             and then.task == "start"
-            and rsc.assigned is not None
-            and (len(rsc.running_on) == 1 and rsc.running_on[0] is rsc.assigned)
+            and rsc.assigned_node is not None
+            and (len(rsc.running_on) == 1 and rsc.running_on[0] is rsc.assigned_node)
         ):
             return
     _clear_flag(then, OPTIONAL, first)

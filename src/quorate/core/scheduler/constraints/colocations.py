@@ -15,7 +15,7 @@ from ..working_set import Colocation, Resource, ResourceVariant, Role, WorkingSe
 from ..working_set.parts import replica_with_container
 from ..working_set.terms import IF_REQUIRED_ON_SAME_NODE
 from .orders import order_tasks
-from .references import constraint_role, find_resource, names_of_side, resource_sets, set_resources
+from .references import constraint_role, constraint_side_resource_ids, find_resource, resource_sets, resources_in_set
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -26,11 +26,11 @@ def _colocation_sort_key(rsc: Resource) -> tuple[int, int, int, str]:
     return (-rsc.priority, -int(rsc.kind), 0 if rsc.kind is ResourceVariant.CLONE and rsc.promotable else 1, rsc.id)
 
 
-def sort_this_with(colocations: list[Colocation]) -> list[Colocation]:
+def sort_by_primary(colocations: list[Colocation]) -> list[Colocation]:
     return sorted(colocations, key=lambda c: _colocation_sort_key(c.primary))
 
 
-def sort_with_this(colocations: list[Colocation]) -> list[Colocation]:
+def sort_by_dependent(colocations: list[Colocation]) -> list[Colocation]:
     return sorted(colocations, key=lambda c: _colocation_sort_key(c.dependent))
 
 
@@ -113,8 +113,8 @@ def unpack_colocation(ws: WorkingSet, element: etree._Element) -> None:
                 _colocate_sets(ws, previous_set, resource_set, element, score)
             previous_set = resource_set
         return
-    dependents = names_of_side(ws, element, "colocation", "rsc")
-    primaries = names_of_side(ws, element, "colocation", "with-rsc")
+    dependents = constraint_side_resource_ids(ws, element, "colocation", "rsc")
+    primaries = constraint_side_resource_ids(ws, element, "colocation", "with-rsc")
     if dependents is None or primaries is None:
         return
     if _is_tag_or_template(ws, element.get("rsc")) and _is_tag_or_template(ws, element.get("with-rsc")):
@@ -154,17 +154,17 @@ def _unpack_pair(ws: WorkingSet, element: etree._Element, dependent_name: str, p
     )
 
 
-def _set_score(resource_set: etree._Element, score: int) -> int:
+def _resource_set_score(resource_set: etree._Element, score: int) -> int:
     own_score = parse_score(resource_set.get("score"), score)
     return score if own_score is None else own_score
 
 
 def _colocate_within_set(ws: WorkingSet, resource_set: etree._Element, element: etree._Element, score: int) -> None:
     set_id = resource_set.get("id") or ""
-    resources = set_resources(ws, resource_set, element)
+    resources = resources_in_set(ws, resource_set, element)
     if resources is None:
         return
-    set_score = _set_score(resource_set, score)
+    set_score = _resource_set_score(resource_set, score)
     role = constraint_role(ws, resource_set.get("role"), set_id)
     ordering = resource_set.get("ordering", "group")
     if set_score == 0 or not is_true(resource_set.get("sequential"), True):
@@ -176,8 +176,10 @@ def _colocate_within_set(ws: WorkingSet, resource_set: etree._Element, element: 
     else:
         # Each member is anti-colocated with every earlier one.
         for position, rsc in enumerate(resources):
-            for other in resources[:position]:
-                add_colocation(ws, set_id, rsc, other, set_score, role, role, None, _influence(element, rsc), True)
+            for earlier_rsc in resources[:position]:
+                add_colocation(
+                    ws, set_id, rsc, earlier_rsc, set_score, role, role, None, _influence(element, rsc), True
+                )
 
 
 def _colocate_sets(
@@ -189,8 +191,8 @@ def _colocate_sets(
 ) -> None:
     """Colocate two adjacent resource sets. The first one is the dependent."""
     constraint_id = element.get("id") or ""
-    dependents = set_resources(ws, first, element)
-    primaries = set_resources(ws, second, element)
+    dependents = resources_in_set(ws, first, element)
+    primaries = resources_in_set(ws, second, element)
     if not dependents or not primaries or score == 0:
         return
     dependent_role = constraint_role(ws, first.get("role"), constraint_id)
@@ -215,21 +217,21 @@ def _colocate_sets(
             )
 
 
-def this_with(rsc: Resource) -> list[Colocation]:
+def this_with_colocations(rsc: Resource) -> list[Colocation]:
     """Return the colocations in which `rsc` is the dependent, including those of its collectives, most important first."""
     if rsc.this_with_cache is None or _changes_with_roles(rsc):
         colocations: list[Colocation] = []
         _gather_this_with(rsc, rsc, colocations)
-        rsc.this_with_cache = sort_this_with(colocations)
+        rsc.this_with_cache = sort_by_primary(colocations)
     return rsc.this_with_cache
 
 
-def with_this(rsc: Resource) -> list[Colocation]:
+def with_this_colocations(rsc: Resource) -> list[Colocation]:
     """Return the colocations in which `rsc` is the primary, including those of its collectives, most important first."""
     if rsc.with_this_cache is None or _changes_with_roles(rsc):
         colocations: list[Colocation] = []
         _gather_with_this(rsc, rsc, colocations)
-        rsc.with_this_cache = sort_with_this(colocations)
+        rsc.with_this_cache = sort_by_dependent(colocations)
     return rsc.with_this_cache
 
 

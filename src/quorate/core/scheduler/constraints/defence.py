@@ -20,17 +20,17 @@ from ..working_set.actions import split_key
 from ..working_set.parts import is_colocated, is_ordered
 from ..working_set.terms import FIRST_IMPLIES_THEN, UNRUNNABLE_FIRST_BLOCKS
 
-OPTION = "two-nodes-without-defence"
+TWO_NODE_DEFENCE_OPTION = "two-nodes-without-defence"
 REFUSED, ACCEPTED = "refused", "accepted"
-LOCK = "ocf:quorate:lock"
-_MANDATORY = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
+LOCK_AGENT = "ocf:quorate:lock"
+_MANDATORY_ORDER_FLAGS = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
 
 
-def mark_refused(ws: WorkingSet) -> None:
+def mark_refused_resources(ws: WorkingSet) -> None:
     """Fill `ws.refused`. The constraints must have been unpacked."""
-    if ws.undefended:
-        protected_indexes = _lock_protected(ws)
-        ws.refused = {
+    if ws.lacks_split_brain_protection:
+        protected_indexes = _lock_protected_indexes(ws)
+        ws.refused_resource_indexes = {
             rsc.index
             for rsc in ws.all_resources
             if rsc.kind is ResourceVariant.PRIMITIVE and rsc.index not in protected_indexes and _is_exclusive(rsc)
@@ -43,14 +43,14 @@ def _is_exclusive(rsc: Resource) -> bool:
     return not rsc.is_fencing_device and (clone is None or clone.unique or clone.promotable)
 
 
-def _lock_protected(ws: WorkingSet) -> set[int]:
+def _lock_protected_indexes(ws: WorkingSet) -> set[int]:
     """Return the indexes of the resources that a lock resource protects."""
     ordered_pairs = {
         (ordering.first_rsc.index, ordering.then_rsc.index)
         for ordering in ws.orderings
         if ordering.first_rsc is not None
         and ordering.then_rsc is not None
-        and ordering.flags & _MANDATORY == _MANDATORY
+        and ordering.flags & _MANDATORY_ORDER_FLAGS == _MANDATORY_ORDER_FLAGS
         and split_key(ordering.then_key or "__0")[1] in ("start", "promote")
     }
     dependents: dict[int, list[Resource]] = {}
@@ -59,7 +59,7 @@ def _lock_protected(ws: WorkingSet) -> set[int]:
         if colocation.score >= INFINITY and (primary.index, dependent.index) in ordered_pairs:
             dependents.setdefault(primary.index, []).append(dependent)
     protected_indexes: set[int] = set()
-    stack = [rsc for rsc in ws.all_resources if rsc.agent == LOCK and rsc.enclosing_clone is None]
+    stack = [rsc for rsc in ws.all_resources if rsc.agent == LOCK_AGENT and rsc.enclosing_clone is None]
     while stack:
         rsc = stack.pop()
         if rsc.index in protected_indexes:

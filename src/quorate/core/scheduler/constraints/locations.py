@@ -10,10 +10,10 @@ from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
-from ..facts.options import resolve, update_node_health
+from ..facts.options import resolve_id_ref, update_node_health
 from ..facts.resource_options import parameters
 from ..working_set import Discovery, Location, Resource, Role, WorkingSet
-from .references import constraint_role, expand_reference, find_resource, required_resource
+from .references import constraint_role, expand_reference, find_resource, find_resource_or_warn
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -26,7 +26,7 @@ def unpack_location(ws: WorkingSet, element: etree._Element) -> None:
     sets = [child for child in element if child.tag == "resource_set"]
     if sets:
         for child in sets:
-            resource_set = resolve(ws, child)
+            resource_set = resolve_id_ref(ws, child)
             if resource_set is not None:
                 _unpack_location_set(ws, element, resource_set)
         return
@@ -53,7 +53,7 @@ def unpack_location(ws: WorkingSet, element: etree._Element) -> None:
         return
     names = expand_reference(ws, name)
     for member in [name] if names is None else names:
-        if (resource := required_resource(ws, member, "location", constraint_id)) is not None:
+        if (resource := find_resource_or_warn(ws, member, "location", constraint_id)) is not None:
             unpack_resource_location(ws, element, resource, None, None)
 
 
@@ -77,7 +77,7 @@ def _unpack_location_set(ws: WorkingSet, element: etree._Element, resource_set: 
         if reference.tag != "resource_ref":
             continue
         for name in expand_reference(ws, reference.get("id") or "") or [reference.get("id") or ""]:
-            if (rsc := required_resource(ws, name, "location", element.get("id"))) is not None:
+            if (rsc := find_resource_or_warn(ws, name, "location", element.get("id"))) is not None:
                 unpack_resource_location(ws, element, rsc, role, None, score)
 
 
@@ -126,7 +126,7 @@ def unpack_resource_location(
     for child in element:
         if child.tag != "rule":
             continue
-        rule = resolve(ws, child)
+        rule = resolve_id_ref(ws, child)
         if rule is not None:
             _add_rule_location(ws, constraint_id, rsc, rule, discovery, match)
 
@@ -153,8 +153,8 @@ def _add_rule_location(
         rule_input = RuleInput(
             now=ws.now,
             node_attributes=node.attributes,
-            match=match,
-            meta=rsc.meta,
+            pattern_match=match,
+            meta_attributes=rsc.meta,
             parameters=parameters(ws, rsc, node),
             resource_class=rsc.agent_class or None,
             resource_provider=rsc.agent_provider,
@@ -195,7 +195,7 @@ def add_location(
     return location
 
 
-def apply_health(ws: WorkingSet) -> None:
+def apply_node_health(ws: WorkingSet) -> None:
     """Add each node's health score as a location constraint of every resource."""
     strategy = ws.options.node_health_strategy
     if strategy == "none":

@@ -18,7 +18,7 @@ _ACTIVATION_SUFFIXES = ("_start_0", "_promote_0")
 Edge = tuple[str, str, str]  # (from, to, constraint id)
 
 
-def check_loops(ws: WorkingSet) -> None:
+def warn_about_constraint_loops(ws: WorkingSet) -> None:
     mandatory_flags = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
     order_edges = [
         (ordering.first_key, ordering.then_key, ordering.constraint)

@@ -34,13 +34,13 @@ def new_action(ws: WorkingSet, rsc: Resource, key: str, task: str, node: Node | 
         rsc.actions_by_task.setdefault(task, []).append(action)
         action.settings = operation_settings(ws, rsc, node, task, int(key.rpartition("_")[2]))
         action.meta = dict(action.settings.meta)
-        if action.settings.extra:
-            action.extra = dict(action.settings.extra)
+        if action.settings.parameters:
+            action.extra_parameters = dict(action.settings.parameters)
     if (
         node is not None
         and not rsc.managed
         and not action.flags & PSEUDO
-        and ("interval" not in action.meta and (rsc.id, task) not in ws.extra.get("awaited", ()))
+        and ("interval" not in action.meta and (rsc.id, task) not in ws.stage_cache.get("awaited", ()))
     ):
         # An unmanaged resource gets only monitors, and the actions that are already in flight ("awaited").
         action.flags |= OPTIONAL
@@ -77,7 +77,7 @@ def relaxed_start_requirement(ws: WorkingSet, rsc: Resource, task: str) -> str:
     )
     return (
         configured_requirement
-        if configured_requirement in (start_requirements.QUORUM, start_requirements.NOTHING)
+        if configured_requirement in (start_requirements.REQUIRES_QUORUM, start_requirements.REQUIRES_NOTHING)
         and not rsc.is_remote_connection
         and is_quorate_cib(ws)
         else ""
@@ -89,7 +89,7 @@ def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:
     if action.flags & PSEUDO:
         return
     # `refused`: exclusive resources in a cluster without split-brain protection (see `defence`)
-    if rsc.index in ws.refused and _is_exclusive_activation(action, rsc):
+    if rsc.index in ws.refused_resource_indexes and _is_exclusive_activation(action, rsc):
         action.flags &= ~RUNNABLE
         action.reason = "two-nodes-without-defence=refused"
         return

@@ -11,7 +11,7 @@ from quorate.model.values import is_true, parse_score
 
 from ..working_set import Action, Ordering, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import cluster_action, op_key, split_key
-from ..working_set.parts import is_within
+from ..working_set.parts import is_descendant_of
 from ..working_set.terms import (
     ASYMMETRIC,
     FIRST_IMPLIES_THEN,
@@ -26,7 +26,7 @@ from ..working_set.terms import (
     UNLESS_FIRST_MIGRATES,
     UNRUNNABLE_FIRST_BLOCKS,
 )
-from .references import find_resource, names_of_side, resource_sets, set_resources
+from .references import constraint_side_resource_ids, find_resource, resource_sets, resources_in_set
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -83,7 +83,7 @@ def _order_migrations(ws: WorkingSet, ordering: Ordering) -> None:
     """Apply an ordering of starts or stops to the live migration that replaces them."""
     first, then = ordering.first_rsc, ordering.then_rsc
     assert first is not None and then is not None
-    if first is then or is_within(first, then) or is_within(then, first):
+    if first is then or is_descendant_of(first, then) or is_descendant_of(then, first):
         return
     if ordering.first_key is None or ordering.then_key is None:
         return
@@ -96,11 +96,11 @@ def _order_migrations(ws: WorkingSet, ordering: Ordering) -> None:
             order_tasks(ws, first, "start", then, "migrate_to", flags)
     elif (first_task, then_task) == ("stop", "stop") and then.migratable:
         order_tasks(ws, first, "stop", then, "migrate_to", flags)
-        if then.partial_target is not None:
+        if then.partial_migration_target is not None:
             order_tasks(ws, first, "stop", then, "migrate_from", flags)
     elif (first_task, then_task) in (("promote", "start"), ("demote", "stop")) and then.migratable:
         order_tasks(ws, first, first_task, then, "migrate_to", ORDERED)
-        if first_task == "demote" and then.partial_target is not None:
+        if first_task == "demote" and then.partial_migration_target is not None:
             order_tasks(ws, first, "demote", then, "migrate_from", ORDERED)
 
 
@@ -126,7 +126,11 @@ def order_stops(ws: WorkingSet, first: Resource, then: Resource, flags: int) -> 
     order_tasks(ws, first, "stop", then, "stop", flags)
 
 
-OPTIONAL, MANDATORY, SERIAL = "optional", "mandatory", "serialize"  # The values of an ordering's `kind`.
+KIND_OPTIONAL, KIND_MANDATORY, KIND_SERIALIZE = (
+    "optional",
+    "mandatory",
+    "serialize",
+)  # The values of an ordering's `kind`.
 
 
 def _ordering_kind(ws: WorkingSet, element: etree._Element) -> str:
@@ -134,32 +138,32 @@ def _ordering_kind(ws: WorkingSet, element: etree._Element) -> str:
     if text is None:
         score_text = element.get("score")
         if score_text is None:
-            return MANDATORY
+            return KIND_MANDATORY
         score = parse_score(score_text, 0)
-        return MANDATORY if score else OPTIONAL
+        return KIND_MANDATORY if score else KIND_OPTIONAL
     lowercase_kind = text.lower()
-    if lowercase_kind in (OPTIONAL, MANDATORY, SERIAL):
+    if lowercase_kind in (KIND_OPTIONAL, KIND_MANDATORY, KIND_SERIALIZE):
         return lowercase_kind
     ws.warn(
         "order-kind", say("warnings.order-kind", name=str(element.get("id")), kind=text), element.get("id"), "error"
     )
-    return MANDATORY
+    return KIND_MANDATORY
 
 
 def _is_symmetrical(ws: WorkingSet, element: etree._Element, parent_kind: str, set_symmetry: str | None = None) -> bool:
     text = set_symmetry if set_symmetry is not None else element.get("symmetrical")
     if text is not None and not is_true(text):
         return False
-    if text is not None and parent_kind == SERIAL:
+    if text is not None and parent_kind == KIND_SERIALIZE:
         ws.warn("order-symmetrical", say("warnings.order-symmetrical", name=str(element.get("id"))), element.get("id"))
-    return parent_kind != SERIAL
+    return parent_kind != KIND_SERIALIZE
 
 
 def _relation_flags(kind: str, first_task: str, symmetry: str) -> int:
     """Return the relation flags for an ordering of this kind. `symmetry` is "asymmetric", "symmetric" or "inverse"."""
-    if kind == OPTIONAL:
+    if kind == KIND_OPTIONAL:
         return ORDERED
-    if kind == SERIAL:
+    if kind == KIND_SERIALIZE:
         return ORDERED | SERIALIZE
     if symmetry == "asymmetric":
         return ORDERED | ASYMMETRIC
@@ -176,8 +180,8 @@ def unpack_order(ws: WorkingSet, element: etree._Element) -> None:
     if sets:
         _unpack_sets(ws, element, sets)
         return
-    first_names = names_of_side(ws, element, "order", "first")
-    then_names = names_of_side(ws, element, "order", "then")
+    first_names = constraint_side_resource_ids(ws, element, "order", "first")
+    then_names = constraint_side_resource_ids(ws, element, "order", "then")
     if first_names is None or then_names is None:
         return
     for first in first_names:
@@ -200,7 +204,7 @@ def _select_instance(ws: WorkingSet, element: etree._Element, side: str, rsc: Re
         )
         return None
     for child in rsc.children:
-        if str(child.number) == number:
+        if str(child.instance_number) == number:
             return child
     return None
 
@@ -252,13 +256,13 @@ def _order_after_minimum(
     minimum: int,
 ) -> None:
     """Make `then` wait until at least `minimum` instances of the clone are up."""
-    gate = _create_gate(ws, f"clone-one-or-more:{constraint_id}", first.children, first_task)
+    gate = _create_min_runnable_action(ws, f"clone-one-or-more:{constraint_id}", first.children, first_task)
     gate.required_runnable_before = minimum
-    flags = ORDERED if kind == OPTIONAL else ORDERED | UNRUNNABLE_FIRST_BLOCKS
+    flags = ORDERED if kind == KIND_OPTIONAL else ORDERED | UNRUNNABLE_FIRST_BLOCKS
     add_ordering(ws, None, None, gate, then, op_key(then.id, then_task), None, flags, constraint_id)
 
 
-def _create_gate(ws: WorkingSet, name: str, resources: list[Resource], task: str) -> Action:
+def _create_min_runnable_action(ws: WorkingSet, name: str, resources: list[Resource], task: str) -> Action:
     """Create a pseudo-action that is runnable when enough of the resources can perform the task.
 
     It is included in the graph when one of their actions is.
@@ -288,7 +292,7 @@ def _unpack_sets(ws: WorkingSet, element: etree._Element, set_elements: list[etr
     kind = _ordering_kind(ws, element)
     sets: list[_ResourceSet] = []
     for set_element in set_elements:
-        resources = set_resources(ws, set_element, element)
+        resources = resources_in_set(ws, set_element, element)
         if resources is None:
             return
         set_kind = _ordering_kind(ws, set_element) if set_element.get("kind") is not None else kind
@@ -315,7 +319,7 @@ def _order_within_set(ws: WorkingSet, element: etree._Element, resource_set: _Re
     flags = _relation_flags(
         resource_set.kind, resource_set.action, "symmetric" if resource_set.symmetrical else "asymmetric"
     )
-    if resource_set.kind == SERIAL and not resource_set.sequential:
+    if resource_set.kind == KIND_SERIALIZE and not resource_set.sequential:
         for position, first in enumerate(resource_set.resources):
             for then in resource_set.resources[position + 1 :]:
                 order_tasks(ws, first, resource_set.action, then, resource_set.action, flags, element.get("id"))
@@ -323,7 +327,7 @@ def _order_within_set(ws: WorkingSet, element: etree._Element, resource_set: _Re
     if resource_set.sequential:
         for first, then in zip(resource_set.resources, resource_set.resources[1:], strict=False):
             order_tasks(ws, first, resource_set.action, then, resource_set.action, flags, element.get("id"))
-        if resource_set.kind == SERIAL:
+        if resource_set.kind == KIND_SERIALIZE:
             for position, first in enumerate(resource_set.resources):
                 for then in resource_set.resources[position + 2 :]:
                     order_tasks(ws, first, resource_set.action, then, resource_set.action, flags, element.get("id"))
@@ -376,7 +380,7 @@ def _order_sets_one_way(
     flags = _relation_flags(kind, first_task, symmetry)
     constraint_id = element.get("id")
     if symmetry != "inverse" and not first.require_all:
-        gate = _create_gate(ws, f"one-or-more:{first.element.get('id')}", first.resources, first_task)
+        gate = _create_min_runnable_action(ws, f"one-or-more:{first.element.get('id')}", first.resources, first_task)
         for rsc in then.resources:
             add_ordering(
                 ws,

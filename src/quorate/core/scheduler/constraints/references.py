@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from quorate.model.sentences import say
 
-from ..facts.options import resolve
+from ..facts.options import resolve_id_ref
 from ..facts.resource_options import parse_role
 from ..working_set import Resource, ResourceVariant, Role, WorkingSet
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 def expand_reference(ws: WorkingSet, name: str) -> list[str] | None:
     """Return the resource ids that the name of a resource, tag or template refers to, or None if the name is unknown."""
-    if name in ws.resource_by_id and ws.resource_by_id[name].number < 0:
+    if name in ws.resource_by_id and ws.resource_by_id[name].instance_number < 0:
         return [name]
     if name in ws.templates:
         return list(ws.templates[name])
@@ -39,7 +39,7 @@ def find_resource(ws: WorkingSet, name: str | None) -> Resource | None:
     """
     if name is None:
         return None
-    rsc = ws.resource_by_id.get(name) or _known_instance(ws, name)
+    rsc = ws.resource_by_id.get(name) or _instance_by_history_name(ws, name)
     if rsc is None:
         return None
     while rsc.parent is not None:
@@ -52,7 +52,7 @@ def find_resource(ws: WorkingSet, name: str | None) -> Resource | None:
     return rsc
 
 
-def _known_instance(ws: WorkingSet, name: str) -> Resource | None:
+def _instance_by_history_name(ws: WorkingSet, name: str) -> Resource | None:
     """Return the instance of an anonymous clone that some node's history records under this name."""
     first_instance = ws.resource_by_id.get(f"{name}:0")
     clone = first_instance.enclosing_clone if first_instance is not None else None
@@ -68,7 +68,7 @@ def _known_instance(ws: WorkingSet, name: str) -> Resource | None:
     return None
 
 
-def required_resource(ws: WorkingSet, name: str, kind: str, constraint_id: str | None) -> Resource | None:
+def find_resource_or_warn(ws: WorkingSet, name: str, kind: str, constraint_id: str | None) -> Resource | None:
     """Return `find_resource(name)`, and warn if there is no such resource. `kind` and `constraint_id` identify the
     constraint.
     """
@@ -82,7 +82,7 @@ def required_resource(ws: WorkingSet, name: str, kind: str, constraint_id: str |
     return rsc
 
 
-def names_of_side(ws: WorkingSet, element: etree._Element, kind: str, side: str) -> list[str] | None:
+def constraint_side_resource_ids(ws: WorkingSet, element: etree._Element, kind: str, side: str) -> list[str] | None:
     """Return the ids of the resources on one side of an ordering or colocation. Warn and return None if that side names
     nothing.
     """
@@ -96,7 +96,7 @@ def names_of_side(ws: WorkingSet, element: etree._Element, kind: str, side: str)
         )
         return None
     names = expand_reference(ws, name)
-    return [name] if names is None and required_resource(ws, name, kind, constraint_id) is not None else names
+    return [name] if names is None and find_resource_or_warn(ws, name, kind, constraint_id) is not None else names
 
 
 def constraint_role(ws: WorkingSet, text: str | None, constraint_id: str) -> Role:
@@ -110,11 +110,11 @@ def resource_sets(ws: WorkingSet, element: etree._Element) -> list[etree._Elemen
     return [
         resource_set
         for child in element
-        if child.tag == "resource_set" and (resource_set := resolve(ws, child)) is not None
+        if child.tag == "resource_set" and (resource_set := resolve_id_ref(ws, child)) is not None
     ]
 
 
-def set_resources(ws: WorkingSet, resource_set: etree._Element, element: etree._Element) -> list[Resource] | None:
+def resources_in_set(ws: WorkingSet, resource_set: etree._Element, element: etree._Element) -> list[Resource] | None:
     """Return the resources of a `resource_set`, with tags and templates expanded. Warn and return None if one is
     unknown.
     """

@@ -9,7 +9,7 @@ from quorate.model.values import INFINITY
 from ..facts.fencing import fence_action
 from ..working_set import Action, Node, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import cluster_action, op_key
-from ..working_set.parts import METHODS, guest_connection_in, is_colocated, is_ordered
+from ..working_set.parts import VARIANT_METHODS, guest_connection_in, is_colocated, is_ordered
 from ..working_set.terms import (
     FIRST_IMPLIES_SAME_NODE_THEN,
     FIRST_IMPLIES_THEN,
@@ -32,12 +32,12 @@ from .colocations import add_colocation
 from .orders import add_ordering, order_starts, order_stops, order_tasks
 
 
-def internal_constraints(ws: WorkingSet, rsc: Resource) -> None:
+def add_internal_constraints(ws: WorkingSet, rsc: Resource) -> None:
     """Add the orderings and colocations that the resource's own structure implies."""
-    METHODS[rsc.kind].internal_constraints(ws, rsc)
+    VARIANT_METHODS[rsc.kind].internal_constraints(ws, rsc)
 
 
-def primitive_constraints(ws: WorkingSet, rsc: Resource) -> None:
+def add_primitive_constraints(ws: WorkingSet, rsc: Resource) -> None:
     if not rsc.managed:
         return
     order_tasks(ws, rsc, "stop", rsc, "start", ORDERED | FIRST_IMPLIES_THEN | INTERMEDIATE_STOP)
@@ -47,12 +47,12 @@ def primitive_constraints(ws: WorkingSet, rsc: Resource) -> None:
     order_tasks(ws, rsc, "lrm_delete", rsc, "monitor", IF_ON_SAME_NODE | THEN_CANCELS_FIRST)
     needs_unfencing = not rsc.is_fencing_device and ws.enable_unfencing and rsc.requires is Requires.UNFENCING
     if needs_unfencing:
-        for index in sorted(rsc.allowed):
+        for index in sorted(rsc.allowed_node_scores):
             order_restart_vs_unfence(ws, rsc, ws.nodes[index])
     if rsc.utilization and ws.placement_strategy != "default":
         create_utilization_constraints(ws, rsc)
     if rsc.container is not None:
-        _container_constraints(ws, rsc, rsc.container)
+        _add_container_constraints(ws, rsc, rsc.container)
     if rsc.is_remote_connection or rsc.is_fencing_device:
         avoid_remote_nodes(ws, rsc)
 
@@ -63,12 +63,12 @@ def can_run_on_remote_node(container: Resource) -> bool:
 
 
 def avoid_remote_nodes(ws: WorkingSet, rsc: Resource) -> None:
-    for index in rsc.allowed:
+    for index in rsc.allowed_node_scores:
         if ws.nodes[index].remote_resource is not None:
-            rsc.allowed[index] = -INFINITY
+            rsc.allowed_node_scores[index] = -INFINITY
 
 
-def _container_constraints(ws: WorkingSet, rsc: Resource, container: Resource) -> None:
+def _add_container_constraints(ws: WorkingSet, rsc: Resource, container: Resource) -> None:
     connection: Resource | None = None
     if rsc.is_remote_connection:
         if not can_run_on_remote_node(container):
@@ -79,9 +79,9 @@ def _container_constraints(ws: WorkingSet, rsc: Resource, container: Resource) -
     else:
         connection = guest_connection_in(container)
     if connection is not None:
-        for index in rsc.allowed:
+        for index in rsc.allowed_node_scores:
             if ws.nodes[index].remote_resource is not connection:
-                rsc.allowed[index] = -INFINITY
+                rsc.allowed_node_scores[index] = -INFINITY
         return
     order_tasks(ws, container, "start", rsc, "start", FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS)
     order_tasks(ws, rsc, "stop", container, "stop", THEN_IMPLIES_FIRST)
@@ -115,14 +115,14 @@ def create_utilization_constraints(ws: WorkingSet, rsc: Resource) -> None:
             ws, rsc, op_key(rsc.id, "stop"), None, None, None, _load_stopped_action(ws, node), IF_ON_SAME_NODE_OR_TARGET
         )
     for node in ws.ordered_nodes:
-        if node.index not in rsc.allowed:
+        if node.index not in rsc.allowed_node_scores:
             continue
         gate = _load_stopped_action(ws, node)
         for task in ("start", "migrate_to"):
             add_ordering(ws, None, None, gate, rsc, op_key(rsc.id, task), None, IF_ON_SAME_NODE_OR_TARGET)
 
 
-def group_constraints(ws: WorkingSet, group: Resource) -> None:
+def add_group_constraints(ws: WorkingSet, group: Resource) -> None:
     order_tasks(ws, group, "stopped", group, "start", ORDERED)
     order_tasks(ws, group, "start", group, "running", UNRUNNABLE_FIRST_BLOCKS)
     order_tasks(ws, group, "stop", group, "stopped", UNRUNNABLE_FIRST_BLOCKS)
@@ -131,7 +131,7 @@ def group_constraints(ws: WorkingSet, group: Resource) -> None:
     previous: Resource | None = None
     last_active: Resource | None = None
     for member in group.children:
-        internal_constraints(ws, member)
+        add_internal_constraints(ws, member)
         stop_flags = THEN_IMPLIES_FIRST_GRAPHED
         stopped_flags = FIRST_IMPLIES_THEN_GRAPHED
         if previous is None:
@@ -180,7 +180,7 @@ def group_constraints(ws: WorkingSet, group: Resource) -> None:
         previous = member
 
 
-def clone_constraints(ws: WorkingSet, clone: Resource) -> None:
+def add_clone_constraints(ws: WorkingSet, clone: Resource) -> None:
     order_tasks(ws, clone, "stopped", clone, "start", ORDERED)
     order_tasks(ws, clone, "start", clone, "running", UNRUNNABLE_FIRST_BLOCKS)
     order_tasks(ws, clone, "stop", clone, "stopped", UNRUNNABLE_FIRST_BLOCKS)
@@ -190,11 +190,11 @@ def clone_constraints(ws: WorkingSet, clone: Resource) -> None:
     assert clone.clone is not None
     instances = clone.children
     if clone.clone.ordered:
-        instances = sorted(instances, key=lambda child: child.number)
+        instances = sorted(instances, key=lambda child: child.instance_number)
         clone.children = instances
     earlier_instances: list[Resource] = []
     for instance in instances:
-        internal_constraints(ws, instance)
+        add_internal_constraints(ws, instance)
         order_starts(ws, clone, instance, UNRUNNABLE_FIRST_BLOCKS | THEN_IMPLIES_FIRST_GRAPHED)
         order_tasks(ws, instance, "start", clone, "running", FIRST_IMPLIES_THEN_GRAPHED)
         order_stops(ws, clone, instance, THEN_IMPLIES_FIRST_GRAPHED)
@@ -238,7 +238,7 @@ def order_promotions(ws: WorkingSet, clone: Resource) -> None:
         previous = instance
 
 
-def bundle_constraints(ws: WorkingSet, bundle: Resource) -> None:
+def add_bundle_constraints(ws: WorkingSet, bundle: Resource) -> None:
     bundle_info = bundle.bundle
     assert bundle_info is not None
     clone = bundle_info.child
@@ -249,7 +249,7 @@ def bundle_constraints(ws: WorkingSet, bundle: Resource) -> None:
         for task, completion in task_pairs[:2]:
             order_tasks(ws, bundle, task, clone, task, THEN_IMPLIES_FIRST_GRAPHED)
             order_tasks(ws, clone, completion, bundle, completion, FIRST_IMPLIES_THEN_GRAPHED)
-        internal_constraints(ws, clone)
+        add_internal_constraints(ws, clone)
         if clone.promotable:
             for first, then in (
                 ("stopped", "start"),
@@ -266,7 +266,7 @@ def bundle_constraints(ws: WorkingSet, bundle: Resource) -> None:
             order_tasks(ws, clone, completion, bundle, completion, FIRST_IMPLIES_THEN_GRAPHED)
     for replica in bundle_info.replicas:
         container = replica.container
-        internal_constraints(ws, container)
+        add_internal_constraints(ws, container)
         order_starts(ws, bundle, container, UNRUNNABLE_FIRST_BLOCKS | THEN_IMPLIES_FIRST_GRAPHED)
         if replica.child is not None:
             order_stops(ws, bundle, replica.child, THEN_IMPLIES_FIRST_GRAPHED)
@@ -274,9 +274,9 @@ def bundle_constraints(ws: WorkingSet, bundle: Resource) -> None:
         order_tasks(ws, container, "start", bundle, "running", FIRST_IMPLIES_THEN_GRAPHED)
         order_tasks(ws, container, "stop", bundle, "stopped", FIRST_IMPLIES_THEN_GRAPHED)
         if replica.ip is not None:
-            internal_constraints(ws, replica.ip)
+            add_internal_constraints(ws, replica.ip)
             order_starts(ws, replica.ip, container, UNRUNNABLE_FIRST_BLOCKS | GUEST_ALLOWED)
             order_stops(ws, container, replica.ip, THEN_IMPLIES_FIRST | GUEST_ALLOWED)
             add_colocation(ws, "#ip-with-container", replica.ip, container, INFINITY)
         if replica.remote is not None:
-            internal_constraints(ws, replica.remote)
+            add_internal_constraints(ws, replica.remote)

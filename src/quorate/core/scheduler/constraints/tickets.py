@@ -11,7 +11,7 @@ from ..facts.activity import add_node_score
 from ..facts.fencing import fence_node
 from ..facts.resource_options import parse_role
 from ..working_set import Resource, Role, Ticket, TicketConstraint, WorkingSet
-from .references import expand_reference, required_resource, resource_sets, set_resources
+from .references import expand_reference, find_resource_or_warn, resource_sets, resources_in_set
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -30,12 +30,12 @@ def unpack_ticket(ws: WorkingSet, element: etree._Element) -> None:
     sets = resource_sets(ws, element)
     if sets:
         for resource_set in sets:
-            for rsc in set_resources(ws, resource_set, element) or []:
+            for rsc in resources_in_set(ws, resource_set, element) or []:
                 _add_ticket_constraint(ws, constraint_id, ticket, rsc, parse_role(resource_set.get("role")), policy)
         return
     reference = element.get("rsc") or ""
     for resource_id in expand_reference(ws, reference) or [reference]:
-        if (resource := required_resource(ws, resource_id, "ticket", constraint_id)) is not None:
+        if (resource := find_resource_or_warn(ws, resource_id, "ticket", constraint_id)) is not None:
             _add_ticket_constraint(ws, constraint_id, ticket, resource, parse_role(element.get("rsc-role")), policy)
 
 

@@ -26,7 +26,7 @@ def set_next_role(rsc: Resource, role: Role, reason: str) -> None:
     rsc.next_role_reason = reason
 
 
-def set_active(rsc: Resource) -> None:
+def set_active_role(rsc: Resource) -> None:
     rsc.role = Role.UNPROMOTED if rsc.top.promotable else Role.STARTED
 
 
@@ -49,18 +49,18 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
         elif node.is_guest:
             rsc.mark_failed()
             fence_node(ws, node, reason)
-        elif node.index in ws.extra.get("awaited", ()):
+        elif node.index in ws.stage_cache.get("awaited", ()):
             # Fence devices are blocked too, because any node can use a device wherever its resource runs.
             rsc.mark_blocked()
         elif ws.fencing_enabled:
             connection = node.remote_resource
             if node.is_remote and connection is not None and not connection.failed:
-                node.unseen = True
+                node.lacks_status_entry = True
                 reason = say("reasons.active-revocable", resource=rsc.id)
             fence_node(ws, node, reason)
-        elif node.index in ws.extra.get("holding", ()):
-            _hold_on_departed_node(ws, rsc, node)
-    elif is_active and rsc.managed and node.index in ws.extra.get("joining", ()):
+        elif node.index in ws.stage_cache.get("holding", ()):
+            _block_on_departed_node(ws, rsc, node)
+    elif is_active and rsc.managed and node.index in ws.stage_cache.get("joining", ()):
         # The node is about to rejoin, so the resources that keep running there are not moved.
         rsc.mark_blocked()
     original_on_fail = on_fail
@@ -70,44 +70,43 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
     if rsc.failed and rsc.is_remote_connection:
         remote_node = ws.node_by_name.get(rsc.id)
         if remote_node is not None and remote_node.unclean:
-            remote_node.unseen = False
+            remote_node.lacks_status_entry = False
     if rsc.role not in (Role.STOPPED, Role.UNKNOWN):
-        add_running(ws, rsc, node, failed=original_on_fail is not OnFail.IGNORE)
+        record_running_on(ws, rsc, node, failed=original_on_fail is not OnFail.IGNORE)
         if on_fail in (OnFail.DEMOTE, OnFail.BLOCK):
             rsc.failed = True
         elif on_fail is not OnFail.IGNORE:
             rsc.mark_failed()
     elif ":" in rsc.history_id and not rsc.unique and rsc.parent is not None:
         rsc.history_id = rsc.id  # An older version numbered the anonymous instances.
-    elif (rsc.index, node.index) in ws.extra.get("stops_asked", ()):
+    elif (rsc.index, node.index) in ws.stage_cache.get("stops_asked", ()):
         # It is not running here, so the stop is only needed before a start.
         for position, entry in enumerate(ws.early_actions):
             if entry[0] == "stop" and entry[1] is rsc and entry[2] is node:
                 ws.early_actions[position] = ("may_stop", rsc, node, entry[3])
-    if rsc.role is Role.STOPPED and rsc.partial_source is node and rsc.partial_target is not None:
+    if rsc.role is Role.STOPPED and rsc.partial_migration_source is node and rsc.partial_migration_target is not None:
         rsc.role = Role.STARTED
 
 
-def _hold_on_departed_node(ws: WorkingSet, rsc: Resource, node: Node) -> None:
+def _block_on_departed_node(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     """Leave the resource where it is, because its node left the cluster while running it and cannot be fenced."""
     rsc.mark_blocked()
     ws.warn("held", say("warnings.held", resource=rsc.id, node=node.name), rsc.id)
 
 
-def holding_node(ws: WorkingSet, rsc: Resource) -> Node | None:
+def departed_node_running(ws: WorkingSet, rsc: Resource) -> Node | None:
     """Return the node that left the cluster while running this resource, or that was lost and may return with it."""
-    return next((node for node in rsc.running_on if node.index in ws.extra.get("holding", ())), None)
+    return next((node for node in rsc.running_on if node.index in ws.stage_cache.get("holding", ())), None)
 
 
 def is_left_running(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     """Return whether the node is offline and this transition assumes that the resource keeps running there."""
-    is_not_fenced = node.index in ws.extra.get("awaited", ()) or not node.unclean
-    return is_not_fenced and node in rsc.running_on and node.index in ws.extra.get("holding", ())
+    is_not_fenced = node.index in ws.stage_cache.get("awaited", ()) or not node.unclean
+    return is_not_fenced and node in rsc.running_on and node.index in ws.stage_cache.get("holding", ())
 
 
-def format_release_advice(node: Node) -> str:
-    """Return a message that explains how to unblock the resources that were running on a node when it left the cluster.
-    """
+def format_departed_node_advice(node: Node) -> str:
+    """Return a message that explains how to unblock the resources that were running on a node when it left the cluster."""
     advice = (
         f"start the cluster software there, or confirm that the machine is off (stonith_admin --confirm {node.name})"
     )
@@ -129,7 +128,7 @@ def _apply_on_fail(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, i
     elif on_fail is OnFail.BLOCK:
         rsc.mark_blocked()
     elif on_fail is OnFail.BAN:
-        ban(ws, rsc, node, "__action_migration_auto__")
+        ban_from_node(ws, rsc, node, "__action_migration_auto__")
     elif on_fail is OnFail.STOP:
         set_next_role(rsc, Role.STOPPED, "on-fail=stop")
     elif on_fail is OnFail.RESTART:
@@ -139,7 +138,7 @@ def _apply_on_fail(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, i
     elif on_fail is OnFail.RESTART_CONTAINER:
         rsc.mark_failed()
         if rsc.container is not None and rsc.is_bundled:
-            ws.extra.setdefault("containers_to_stop", []).append(rsc.container)
+            ws.stage_cache.setdefault("containers_to_stop", []).append(rsc.container)
         elif rsc.container is not None:
             require_stop_of(ws, rsc.container, node)
         elif is_active:
@@ -158,14 +157,14 @@ def _apply_on_fail(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, i
 
 def require_stop_of(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     ws.early_actions.append(("stop", rsc, node, ""))
-    ws.extra.setdefault("stops_asked", set()).add((rsc.index, node.index))
+    ws.stage_cache.setdefault("stops_asked", set()).add((rsc.index, node.index))
 
 
 def add_node_score(rsc: Resource, node: Node, score: int) -> None:
     """Add `score` to the node's score for the resource and all its members."""
     for child in rsc.children:
         add_node_score(child, node, score)
-    rsc.allowed[node.index] = add_scores(rsc.allowed.get(node.index, 0), score)
+    rsc.allowed_node_scores[node.index] = add_scores(rsc.allowed_node_scores.get(node.index, 0), score)
 
 
 def hard_error_scope(rsc: Resource) -> Resource:
@@ -175,7 +174,7 @@ def hard_error_scope(rsc: Resource) -> Resource:
     return rsc if rsc.unique else rsc.top
 
 
-def ban(ws: WorkingSet, rsc: Resource, node: Node, reason: str) -> None:
+def ban_from_node(ws: WorkingSet, rsc: Resource, node: Node, reason: str) -> None:
     """Ban the resource from the node because of its history."""
     add_node_score(rsc, node, -INFINITY)
     rsc.reasons.append(Reason(Cause.FAILURE, reason, node.index, -INFINITY))
@@ -183,17 +182,17 @@ def ban(ws: WorkingSet, rsc: Resource, node: Node, reason: str) -> None:
 
 def ban_everywhere(ws: WorkingSet, rsc: Resource) -> None:
     """Ban a resource from all nodes, so that it is not started again anywhere."""
-    rsc.allowed = {node.index: -INFINITY for node in ws.nodes}
+    rsc.allowed_node_scores = {node.index: -INFINITY for node in ws.nodes}
 
 
-def add_running(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = False) -> None:
+def record_running_on(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = False) -> None:
     """Record that a primitive is active on a node, and update its parents, the node's priority and multiple-active
     recovery.
     """
     if node in rsc.running_on:
         return
     rsc.running_on.append(node)
-    node.running.append(rsc)
+    node.running_resources.append(rsc)
     if rsc.kind is ResourceVariant.PRIMITIVE and not failed:
         _add_node_priority(ws, rsc, node)
     if node.maintenance:
@@ -204,7 +203,7 @@ def add_running(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = False)
         instance = rsc
         while instance.parent is not clone and instance.parent is not None:
             instance = instance.parent
-        ws.extra.setdefault("instance_on", {}).setdefault((clone.index, node.index), instance)
+        ws.stage_cache.setdefault("instance_on", {}).setdefault((clone.index, node.index), instance)
     ancestor: Resource | None = rsc.parent
     if not rsc.managed:
         add_node_score(rsc, node, INFINITY)
@@ -232,8 +231,8 @@ def _is_multiply_active(rsc: Resource) -> bool:
 
 def _recover_multiply_active(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.multiple_active is MultipleActive.STOP_ONLY:
-        for index in rsc.allowed:
-            rsc.allowed[index] = -INFINITY
+        for index in rsc.allowed_node_scores:
+            rsc.allowed_node_scores[index] = -INFINITY
     elif rsc.multiple_active is MultipleActive.BLOCK:
         rsc.mark_blocked()
         if (
@@ -258,13 +257,13 @@ def _add_node_priority(ws: WorkingSet, rsc: Resource, node: Node) -> None:
             host.priority += priority
 
 
-def mark_sought(ws: WorkingSet, rsc: Resource, node: Node) -> None:
+def require_removed_resource_probe(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     """Record that a resource that was removed from the configuration must be probed on the node."""
-    ws.extra.setdefault("sought", set()).add((rsc.index, node.index))
+    ws.stage_cache.setdefault("sought", set()).add((rsc.index, node.index))
 
 
-def is_sought(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
+def needs_removed_resource_probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     """Return whether the resource is no longer configured and must be probed on the node, because it may still run
     there.
     """
-    return (rsc.index, node.index) in ws.extra.get("sought", ())
+    return (rsc.index, node.index) in ws.stage_cache.get("sought", ())

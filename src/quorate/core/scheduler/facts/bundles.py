@@ -16,12 +16,12 @@ from quorate.model.values import is_true, parse_score
 from ..working_set import BundleInfo, BundleReplica, Discovery, NodeKind, Resource, Role, WorkingSet
 from .activity import set_next_role
 from .nodes import add_node, is_quorate_cib, runs_quorate_daemon
-from .resources import limit_instances, remote_connection_xml, unpack_resource
+from .resources import limited_instance_count, remote_connection_xml, unpack_resource
 
 REMOTE_PORT = "3121"
 PACEMAKER_REMOTE_DAEMON = "/usr/sbin/pacemaker-remoted"
 BUNDLE_NODE_SCORE = 500
-UNAME = "#uname"  # A placeholder for the name of the node that hosts the container.
+HOST_NAME_PLACEHOLDER = "#uname"  # A placeholder for the name of the node that hosts the container.
 
 
 def unpack_bundle(ws: WorkingSet, bundle: Resource, element: etree._Element) -> bool:
@@ -35,7 +35,7 @@ def unpack_bundle(ws: WorkingSet, bundle: Resource, element: etree._Element) -> 
     promoted_text = container.get("promoted-max") or container.get("masters")
     info.promoted_max = max(0, parse_score(promoted_text, 0) or 0)
     default_replicas = info.promoted_max if info.promoted_max > 0 else 1
-    info.replicas_max = limit_instances(
+    info.replicas_max = limited_instance_count(
         ws, bundle, parse_score(container.get("replicas"), default_replicas) or default_replicas
     )
     info.replicas_per_host = max(1, parse_score(container.get("replicas-per-host"), 1) or 1)
@@ -116,7 +116,7 @@ def _add_replicas(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: s
             host_options = "".join(
                 f" --add-host={bundle.id}-{offset}:{ip}" for offset, ip in enumerate(addresses) if ip is not None
             )
-    children = sorted(info.child.children, key=lambda child: child.number) if info.child is not None else []
+    children = sorted(info.child.children, key=lambda child: child.instance_number) if info.child is not None else []
     for offset in range(info.replicas_max):
         replica_address = addresses[offset]
         ip = _create_ip_resource(ws, bundle, info, replica_address) if replica_address is not None else None
@@ -136,8 +136,8 @@ def _add_replicas(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: s
         if replica.remote is not None:
             replica.remote.container = replica.container
             # a container's "fillers" are the resources that run inside it
-            if replica.remote not in replica.container.fillers:
-                replica.container.fillers.append(replica.remote)
+            if replica.remote not in replica.container.contained_resources:
+                replica.container.contained_resources.append(replica.remote)
 
 
 def _add_monitor_op(parent: etree._Element, name: str) -> None:
@@ -185,7 +185,7 @@ def _create_container_resource(
         options += f" -v {source}:{mount.get('target-dir', '')}"
         if mount.get("options"):
             options += f":{mount['options']}"
-    node_name = _node_name(ws, bundle, offset)
+    node_name = _guest_node_name(ws, bundle, offset)
     if info.has_quorate_daemon:  # With SELinux, `Z` lets only this container read the key.
         options += (
             f" -v {bundles.HOST_KEY_DIRECTORY}/{node_name}.key:{bundles.CONTAINER_KEY_PATH}:ro,Z -e "
@@ -238,40 +238,46 @@ def _daemon_command(command: str | None) -> str:
     return command if command and not is_pacemaker_daemon else bundles.CONTAINER_COMMAND
 
 
-def _node_name(ws: WorkingSet, bundle: Resource, offset: int) -> str:
+def _guest_node_name(ws: WorkingSet, bundle: Resource, offset: int) -> str:
     name = f"{bundle.id}-{offset}"
     return f"{bundle.id}-remote-{offset}" if name in ws.resource_by_id else name
 
 
 def _create_connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, replica: BundleReplica) -> None:
     """Create the guest node of a replica and the remote connection to it."""
-    name = _node_name(ws, bundle, replica.offset)
+    name = _guest_node_name(ws, bundle, replica.offset)
     xml = remote_connection_xml(
-        name, replica.container.id, None, None, None, replica.ip_address or UNAME, info.control_port or REMOTE_PORT
+        name,
+        replica.container.id,
+        None,
+        None,
+        None,
+        replica.ip_address or HOST_NAME_PLACEHOLDER,
+        info.control_port or REMOTE_PORT,
     )
     node = ws.node_by_name.get(name)
     if node is None:
         node = add_node(ws, name, name, NodeKind.REMOTE)
     node.exclusive = True
     for rsc in ws.all_resources:  # The bundle's own parts are kept off the node by the bundle's allowed nodes.
-        if node.index in rsc.allowed and rsc.top_with_bundle is not bundle:
-            rsc.allowed[node.index] = -1_000_000
+        if node.index in rsc.allowed_node_scores and rsc.top_with_bundle is not bundle:
+            rsc.allowed_node_scores[node.index] = -1_000_000
             rsc.discovery[node.index] = Discovery.NEVER
     replica.node = node
     child = replica.child
     assert child is not None
-    child.allowed = {node.index: BUNDLE_NODE_SCORE}
+    child.allowed_node_scores = {node.index: BUNDLE_NODE_SCORE}
     child.discovery = {node.index: Discovery.EXCLUSIVE}
     if child.parent is not None:
-        child.parent.allowed[node.index] = -1_000_000
+        child.parent.allowed_node_scores[node.index] = -1_000_000
     connection = unpack_resource(ws, xml, bundle)
     if connection is None:
         return
     if ws.symmetric:
-        connection.allowed.pop(node.index, None)
-    for index in list(connection.allowed):
+        connection.allowed_node_scores.pop(node.index, None)
+    for index in list(connection.allowed_node_scores):
         if ws.nodes[index].is_remote_or_guest:
-            connection.allowed[index] = -1_000_000
+            connection.allowed_node_scores[index] = -1_000_000
     node.remote_resource = connection
     node.attributes["#kind"] = "container"
     if info.has_quorate_daemon:
@@ -309,12 +315,12 @@ def disable_unsupported_bundles(ws: WorkingSet) -> None:
     }
     for node in ws.nodes:
         if node.index in node_indexes:
-            node.online = node.unclean = node.unseen = node.remote_requires_reset = False
+            node.online = node.unclean = node.lacks_status_entry = node.remote_requires_reset = False
     for rsc in ws.all_resources:
         if rsc.index in connection_indexes:
             rsc.managed = rsc.failed = rsc.blocked = False
             rsc.discovery = {node.index: Discovery.NEVER for node in ws.nodes}
-            rsc.allowed = {node.index: -1_000_000 for node in ws.nodes}
+            rsc.allowed_node_scores = {node.index: -1_000_000 for node in ws.nodes}
             set_next_role(rsc, Role.STOPPED, UNSUPPORTED_REASON)
     ws.early_actions = [
         early_action

@@ -16,7 +16,7 @@ from ..working_set import NodeKind, QuorumPolicy, Resource, ResourceVariant, Wor
 from . import options
 from .bundles import unpack_bundle
 from .nodes import add_node, unpack_nodes
-from .resources import KIND_OF_TAG, discard_resource, guest_name, unpack_resource
+from .resources import KIND_OF_TAG, discard_resource, guest_node_name, unpack_resource
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -69,7 +69,7 @@ def _create_remote_nodes(ws: WorkingSet, resources: etree._Element) -> None:
             else (list(element.iter("primitive")) if element.tag == "group" else [])
         )
         for primitive in primitives:
-            name = primitive.get("id") if _is_connection(primitive) else guest_name(primitive)
+            name = primitive.get("id") if _is_connection(primitive) else guest_node_name(primitive)
             if name and name not in ws.node_by_name:
                 add_node(ws, name, name, NodeKind.REMOTE)
                 ws.have_remote_nodes = True
@@ -89,9 +89,9 @@ def _unpack_resources(ws: WorkingSet, resources: etree._Element) -> None:
     templates = {str(element.get("id")): element for element in resources if element.tag == "template"}
     for name in templates:
         ws.templates.setdefault(name, [])
-    ws.extra["templates"] = templates
+    ws.stage_cache["templates"] = templates
     guest_connections: list[etree._Element] = []
-    ws.extra["implied"] = guest_connections
+    ws.stage_cache["implied"] = guest_connections
     for element in resources:
         if element.tag not in KIND_OF_TAG:
             continue
@@ -121,7 +121,7 @@ def _add_bundle_parts(ws: WorkingSet, bundle: Resource) -> None:
     if not unpack_bundle(ws, bundle, bundle.xml):
         discard_resource(ws, bundle)
     elif ws.symmetric:  # The bundle's own nodes are only known now.
-        bundle.allowed = {node.index: node.base_score for node in ws.nodes if not node.exclusive}
+        bundle.allowed_node_scores = {node.index: node.base_score for node in ws.nodes if not node.exclusive}
         bundle.discovery.clear()
 
 
@@ -132,7 +132,7 @@ def _link_container(ws: WorkingSet, rsc: Resource) -> None:
         container = ws.resource_by_id.get(name)
         if container is not None and container is not rsc:
             rsc.container = container
-            container.fillers.append(rsc)  # a container's "fillers" are the resources that run inside it
+            container.contained_resources.append(rsc)  # a container's "fillers" are the resources that run inside it
 
 
 def _add_guest_connection(ws: WorkingSet, connection: etree._Element) -> None:
@@ -148,19 +148,19 @@ def _add_guest_connection(ws: WorkingSet, connection: etree._Element) -> None:
 # Warnings about times and amounts that the schema accepts but that are invalid. The fallback values are applied
 # elsewhere. Cluster options, scores, dates, roles and the like are not checked here, but where they are read.
 
-_OPERATION_TIMES = {
+_FALLBACK_MESSAGE_BY_TIME_ATTRIBUTE = {
     "interval": "warnings.interval-counts",
     "timeout": "warnings.timeout-counts",
     "start-delay": "warnings.delay-counts",
 }
-_META_TIMES = ("failure-timeout",)
+_TIME_META_ATTRIBUTES = ("failure-timeout",)
 _CHECKED_ELSEWHERE = ("target-role", "requires")
 
 
-def check_values(ws: WorkingSet) -> None:
+def warn_about_invalid_values(ws: WorkingSet) -> None:
     """Warn about invalid times, meta attributes, utilization amounts and numbers in rules."""
     for op in ws.cib.iterfind("configuration/resources//op"):
-        for name, effect in _OPERATION_TIMES.items():
+        for name, effect in _FALLBACK_MESSAGE_BY_TIME_ATTRIBUTE.items():
             text = op.get(name)
             if text is not None and not _is_time(text):
                 owner = _owner_id(op)
@@ -180,7 +180,7 @@ def check_values(ws: WorkingSet) -> None:
     for pair in ws.cib.iterfind("configuration/resources//meta_attributes/nvpair"):
         text = pair.get("value")
         _check_meta(ws, pair)
-        if pair.get("name") in _META_TIMES and text is not None and not _is_time(text):
+        if pair.get("name") in _TIME_META_ATTRIBUTES and text is not None and not _is_time(text):
             owner = _owner_id(pair)
             ws.warn("time", say("warnings.span", name=str(pair.get("name")), owner=owner, value=text), owner, "error")
     for pair in ws.cib.iterfind("configuration//utilization/nvpair"):
@@ -212,7 +212,7 @@ def _check_meta(ws: WorkingSet, pair: etree._Element) -> None:
     name, text, owner = pair.get("name") or "", pair.get("value"), _owner_id(pair)
     report = None if text is None or name in _CHECKED_ELSEWHERE else check_resource_option(name, text, owner)
     if report is not None:
-        ws.warn(report.code, report.what, owner)
+        ws.warn(report.code, report.problem, owner)
 
 
 def _is_time(text: str) -> bool:

@@ -13,12 +13,12 @@ from quorate.model.values import add_scores, parse_integer, parse_score
 from ..working_set import ConfiguredOperation, Node, Operation, Resource, WorkingSet
 
 
-class Count(enum.Flag):
+class FailCountFlags(enum.Flag):
     """Options for `fail_count`."""
 
     DEFAULT = 0
     EFFECTIVE = enum.auto()  # An expired count is zero.
-    FILLERS = enum.auto()  # Include the resources that run inside this one.
+    INCLUDE_CONTAINED = enum.auto()  # Include the resources that run inside this one.
 
 
 class FailCount(NamedTuple):
@@ -29,22 +29,22 @@ class FailCount(NamedTuple):
 _INSTANCE_SUFFIX = lazy_pattern(r":\d+$")
 
 
-def strip_instance(name: str) -> str:
+def strip_instance_number(name: str) -> str:
     return _INSTANCE_SUFFIX.sub("", name)
 
 
-def fail_name(rsc: Resource) -> str:
+def fail_count_name(rsc: Resource) -> str:
     """Return the name under which the resource's failure attributes are stored."""
     name = rsc.history_id
-    return name if rsc.unique else strip_instance(name)
+    return name if rsc.unique else strip_instance_number(name)
 
 
-class FailTable:
+class FailCountCache:
     """A cache of each node's parsed fail counts and last failures, as {resource name: [(operation or "", value)]}."""
 
     def __init__(self) -> None:
         self.counts: dict[int, dict[str, list[tuple[str, str]]]] = {}
-        self.times: dict[int, dict[str, list[tuple[str, str]]]] = {}
+        self.last_failure_times: dict[int, dict[str, list[tuple[str, str]]]] = {}
 
     def for_node(self, node: Node) -> tuple[dict[str, list[tuple[str, str]]], dict[str, list[tuple[str, str]]]]:
         """Return the node's (fail counts, last failures)."""
@@ -60,15 +60,15 @@ class FailTable:
                     resource_name, _, operation = name[13:].partition("#")
                     times.setdefault(resource_name, []).append((operation, value))
             self.counts[node.index] = counts
-            self.times[node.index] = times
-        return counts, self.times[node.index]
+            self.last_failure_times[node.index] = times
+        return counts, self.last_failure_times[node.index]
 
 
-def fail_table(ws: WorkingSet) -> FailTable:
-    table = ws.extra.get("failtable")
+def fail_count_cache(ws: WorkingSet) -> FailCountCache:
+    table = ws.stage_cache.get("failtable")
     if table is None:
-        table = ws.extra["failtable"] = FailTable()
-    typed_table: FailTable = table
+        table = ws.stage_cache["failtable"] = FailCountCache()
+    typed_table: FailCountCache = table
     return typed_table
 
 
@@ -76,37 +76,39 @@ def fail_count(
     ws: WorkingSet,
     node: Node,
     rsc: Resource,
-    flags: Count = Count.EFFECTIVE | Count.FILLERS,
+    flags: FailCountFlags = FailCountFlags.EFFECTIVE | FailCountFlags.INCLUDE_CONTAINED,
     operation: Operation | None = None,
 ) -> FailCount:
     """Return how often `rsc` failed on `node`, and when it last did."""
-    counts, times = fail_table(ws).for_node(node)
+    counts, times = fail_count_cache(ws).for_node(node)
     # A resource in a bundle's container may be reached through a node other than the container's host.
-    fillers = rsc.fillers if Count.FILLERS in flags and not rsc.is_bundled else ()
-    if not counts and not times and not fillers:
+    contained_resources = (
+        rsc.contained_resources if FailCountFlags.INCLUDE_CONTAINED in flags and not rsc.is_bundled else ()
+    )
+    if not counts and not times and not contained_resources:
         return FailCount(0, 0)
-    name = fail_name(rsc)
+    name = fail_count_name(rsc)
     count = last_failure = 0
     for candidate, entries in counts.items():
-        if candidate == name or (not rsc.unique and strip_instance(candidate) == name):
+        if candidate == name or (not rsc.unique and strip_instance_number(candidate) == name):
             for _, value in entries:
                 count = add_scores(count, parse_score(value, 0) or 0)
     for candidate, entries in times.items():
-        if candidate == name or (not rsc.unique and strip_instance(candidate) == name):
+        if candidate == name or (not rsc.unique and strip_instance_number(candidate) == name):
             for _, value in entries:
                 last_failure = max(last_failure, parse_score_integer(value))
     if count and rsc.failure_timeout_ms and blocks_on_failure(ws, rsc, node, operation):
         rsc.failure_timeout_ms = 0  # From now on, none of its failures expires.
-    if count and last_failure and Count.EFFECTIVE in flags and rsc.failure_timeout_ms:
+    if count and last_failure and FailCountFlags.EFFECTIVE in flags and rsc.failure_timeout_ms:
         expires_at = last_failure + rsc.failure_timeout_ms // 1000 + 1
         if ws.now >= expires_at:
             count = 0
         else:
             ws.request_recheck(expires_at)
-    for filler in fillers:
-        filler_count = fail_count(ws, node, filler, flags & ~Count.FILLERS)
-        count = add_scores(count, filler_count.count)
-        last_failure = max(last_failure, filler_count.last_failure)
+    for contained_rsc in contained_resources:
+        contained_count = fail_count(ws, node, contained_rsc, flags & ~FailCountFlags.INCLUDE_CONTAINED)
+        count = add_scores(count, contained_count.count)
+        last_failure = max(last_failure, contained_count.last_failure)
     return FailCount(count, last_failure)
 
 
@@ -121,14 +123,14 @@ def blocks_on_failure(ws: WorkingSet, rsc: Resource, node: Node, operation: Oper
 
     With `operation`, only that entry is checked; otherwise the resource's whole history on the node.
     """
-    blocking_operations = [op for op in rsc.configured if op.xml.get("on-fail") == "block"]
+    blocking_operations = [op for op in rsc.configured_operations if op.xml.get("on-fail") == "block"]
     if not blocking_operations:
         return False
     if operation is not None:
         entries = [operation]
     else:
-        histories = ws.extra.get("histories", {})
-        entries = histories.get((node.name, rsc.history_id)) or histories.get((node.name, fail_name(rsc))) or []
+        histories = ws.stage_cache.get("histories", {})
+        entries = histories.get((node.name, rsc.history_id)) or histories.get((node.name, fail_count_name(rsc))) or []
     return any(_is_failure_of(op, entry) for op in blocking_operations for entry in entries)
 
 

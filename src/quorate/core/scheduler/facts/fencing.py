@@ -4,13 +4,13 @@ once actions can be created.
 
 from __future__ import annotations
 
-from quorate.model.sentences import Said
+from quorate.model.sentences import LocalizedText
 
 from ..working_set import Action, Node, WorkingSet
 from ..working_set.actions import cluster_action
 from ..working_set.terms import OPTIONAL
 from .operations import add_fencing_digests
-from .options import seconds
+from .options import ms_to_seconds
 
 
 def can_fence(ws: WorkingSet, node: Node | None) -> bool:
@@ -30,7 +30,7 @@ def can_fence(ws: WorkingSet, node: Node | None) -> bool:
     return node is not None and node.online and not node.is_remote
 
 
-def fence_node(ws: WorkingSet, node: Node, reason: Said, priority_delay: bool = False) -> None:
+def fence_node(ws: WorkingSet, node: Node, reason: LocalizedText, priority_delay: bool = False) -> None:
     """Mark a node for fencing; for a guest, mark its container for recovery. The first reason is kept."""
     if node.is_guest:
         assert node.remote_resource is not None
@@ -65,7 +65,7 @@ def _is_dangling_guest(node: Node) -> bool:
     )
 
 
-def _record_fencing(ws: WorkingSet, node: Node, reason: Said, priority_delay: bool) -> None:
+def _record_fencing(ws: WorkingSet, node: Node, reason: LocalizedText, priority_delay: bool) -> None:
     if node.fence_reason is None:
         node.fence_reason = reason
     if ws.can_create_actions:
@@ -73,7 +73,7 @@ def _record_fencing(ws: WorkingSet, node: Node, reason: Said, priority_delay: bo
     else:
         ws.early_actions.append(("fence", None, node, ""))  # queued until actions can be created
     if priority_delay:
-        ws.extra.setdefault("priority_delay", set()).add(node.index)
+        ws.stage_cache.setdefault("priority_delay", set()).add(node.index)
 
 
 def fence_action(
@@ -81,7 +81,7 @@ def fence_action(
     node: Node,
     operation: str | None,
     optional: bool,
-    reason: Said | None,
+    reason: LocalizedText | None,
     priority_delay: bool = False,
 ) -> Action:
     """Return the action that fences the node, or unfences it if `operation` is "on". Each such action is created only
@@ -99,7 +99,7 @@ def fence_action(
         if ws.enable_unfencing:
             add_fencing_digests(ws, action, node)
     if ws.priority_fencing_delay_ms and (
-        priority_delay or node.index in ws.extra.get("priority_delay", ()) and operation != "on"
+        priority_delay or node.index in ws.stage_cache.get("priority_delay", ()) and operation != "on"
     ):
         action.meta.setdefault("priority-fencing-delay", str(_priority_delay(ws, node)))
     if not optional and can_fence(ws, node):
@@ -113,12 +113,12 @@ def _priority_delay(ws: WorkingSet, node: Node) -> int:
     """Return the delay in seconds for fencing this node. It protects the node that runs the highest-priority resources."""
     if node.is_remote_or_guest or node.online:  # An online node is in our partition.
         return 0
-    cluster_nodes = [other for other in ws.nodes if not other.is_remote_or_guest]
-    online_nodes = [other for other in cluster_nodes if other.online]
+    cluster_nodes = [cluster_node for cluster_node in ws.nodes if not cluster_node.is_remote_or_guest]
+    online_nodes = [cluster_node for cluster_node in cluster_nodes if cluster_node.online]
     if len(online_nodes) > len(cluster_nodes) / 2:
         return 0
-    highest_priority = max(other.priority for other in cluster_nodes)
-    lowest_priority = min(other.priority for other in cluster_nodes)
+    highest_priority = max(cluster_node.priority for cluster_node in cluster_nodes)
+    lowest_priority = min(cluster_node.priority for cluster_node in cluster_nodes)
     if highest_priority == lowest_priority or node.priority < highest_priority:
         return 0
-    return seconds(ws.priority_fencing_delay_ms)
+    return ms_to_seconds(ws.priority_fencing_delay_ms)

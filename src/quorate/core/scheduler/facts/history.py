@@ -25,15 +25,15 @@ from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, Ro
 from . import in_flight, resource_options, unseen
 from .activity import (
     apply_history,
-    ban,
     ban_everywhere,
+    ban_from_node,
     hard_error_scope,
-    mark_sought,
+    require_removed_resource_probe,
     require_stop_of,
-    set_active,
+    set_active_role,
     set_next_role,
 )
-from .failcounts import Count, fail_count, parse_score_integer
+from .failcounts import FailCountFlags, fail_count, parse_score_integer
 from .fencing import can_fence
 from .history_entries import (
     CANCELLED,
@@ -59,18 +59,18 @@ from .history_entries import (
     RC_MAX,
     RUNNING_PROMOTED,
     UNIMPLEMENTED,
-    active_span,
     apply_shutdown_lock,
     create_removed_resource,
-    find_resource,
+    find_resource_for_history,
     is_masked_probe,
     is_probe,
+    last_start_and_stop_positions,
     parse_operation,
     request_removed_probe,
     sorted_by_time,
 )
 from .history_migration import MigrationReader
-from .operations import DigestMatch, compare_digests, needs_host_name, operation_settings
+from .operations import DigestMatch, compare_digests, needs_container_host_address, operation_settings
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -97,7 +97,7 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
     resources = lrm.find("lrm_resources") if lrm is not None else None
     if resources is None:
         return
-    histories = ws.extra.setdefault("histories", {})
+    histories = ws.stage_cache.setdefault("histories", {})
     parsed_histories: list[tuple[etree._Element, str, list[Operation]]] = []
     for element in resources.iterchildren("lrm_resource"):
         identifier = element.get("id")
@@ -113,10 +113,10 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
             operations if earlier_operations is None else earlier_operations + operations
         )
         parsed_histories.append((element, identifier, operations))
-    ws.extra.setdefault("history_elements", {}).setdefault(node.name, []).extend(parsed_histories)
+    ws.stage_cache.setdefault("history_elements", {}).setdefault(node.name, []).extend(parsed_histories)
     for element, identifier, operations in parsed_histories:
         if unseen.is_unseen(operations):
-            ws.extra.setdefault("doubts", []).append((node, element, identifier, operations))
+            ws.stage_cache.setdefault("doubts", []).append((node, element, identifier, operations))
             continue
         _unpack_lrm_resource(ws, node, element, identifier, operations)
     _link_removed_fillers(ws)
@@ -124,7 +124,7 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
 
 def unpack_unseen_histories(ws: WorkingSet) -> None:
     """Unpack the deferred histories of unseen resources. All other histories must have been unpacked."""
-    deferred_histories = ws.extra.pop("doubts", [])
+    deferred_histories = ws.stage_cache.pop("doubts", [])
     unseen_resources = [unseen.record_unseen(ws, *history) for history in deferred_histories]
     for history, unseen_rsc in zip(deferred_histories, unseen_resources, strict=True):
         if unseen_rsc is not None and unseen_rsc.is_active_elsewhere:
@@ -144,17 +144,17 @@ def _unpack_lrm_resource(
         if container is not None:
             rsc.meta["container"] = container
             rsc.removed_filler = True
-            ws.extra.setdefault("removed_fillers", []).append(rsc)
+            ws.stage_cache.setdefault("removed_fillers", []).append(rsc)
 
 
 def _link_removed_fillers(ws: WorkingSet) -> None:
     """Link each removed resource that ran inside a container to that container."""
-    for rsc in ws.extra.get("removed_fillers", ()):
+    for rsc in ws.stage_cache.get("removed_fillers", ()):
         if rsc.container is None:
             container = ws.resource_by_id.get(rsc.meta["container"])
             if container is not None:
                 rsc.container = container
-                container.fillers.append(rsc)
+                container.contained_resources.append(rsc)
 
 
 def _unpack_resource_history(
@@ -163,12 +163,12 @@ def _unpack_resource_history(
     lock_time = parse_score_integer(element.get("shutdown-lock") or "0") if ws.shutdown_lock else 0
     if not operations and lock_time <= 0:
         if status_marks.is_sought(element):  # the resource is marked to be probed on this node
-            ws.extra.setdefault("doubted", set()).add((node.index, identifier))
+            ws.stage_cache.setdefault("doubted", set()).add((node.index, identifier))
             request_removed_probe(ws, node, element)
-            if node.index in ws.extra.get("holding", ()):
+            if node.index in ws.stage_cache.get("holding", ()):
                 return _assume_active(ws, node, identifier)
         return None
-    rsc = find_resource(ws, node, identifier)
+    rsc = find_resource_for_history(ws, node, identifier)
     if rsc is None and operations:
         rsc = create_removed_resource(ws, element)
     if rsc is None:
@@ -178,9 +178,9 @@ def _unpack_resource_history(
     if operations and all(
         is_probe(op) and op.status == PENDING and in_flight.is_written_by_quorate(op) for op in operations
     ):
-        ws.extra.setdefault("doubted", set()).add((node.index, identifier))
+        ws.stage_cache.setdefault("doubted", set()).add((node.index, identifier))
         if rsc.removed:
-            mark_sought(ws, rsc, node)
+            require_removed_resource_probe(ws, rsc, node)
     previous_role = rsc.role
     rsc.role = Role.UNKNOWN
     sorted_operations = sorted_by_time(operations)
@@ -196,10 +196,10 @@ def _unpack_resource_history(
         _record_recurring(ws, rsc, node, sorted_operations)
         if (
             rsc.role is Role.UNKNOWN
-            and node.index in ws.extra.get("holding", ())
+            and node.index in ws.stage_cache.get("holding", ())
             and all(FIRST_PROBE_ATTRIBUTE not in op.xml.attrib for op in sorted_operations)
         ):
-            set_active(rsc)  # It was being probed when the node left.
+            set_active_role(rsc)  # It was being probed when the node left.
         apply_history(ws, rsc, node, reader.on_fail)
     target_role = resource_options.target_role(rsc)
     if target_role is not None and (rsc.next_role is Role.UNKNOWN or target_role < rsc.next_role):
@@ -211,9 +211,9 @@ def _unpack_resource_history(
 
 def _assume_active(ws: WorkingSet, node: Node, identifier: str) -> Resource | None:
     """Treat the resource as active, because the node has left and can no longer be probed."""
-    rsc = find_resource(ws, node, identifier)
+    rsc = find_resource_for_history(ws, node, identifier)
     if rsc is not None:
-        set_active(rsc)
+        set_active_role(rsc)
         apply_history(ws, rsc, node, OnFail.IGNORE)
     return rsc
 
@@ -239,7 +239,7 @@ def _record_recurring(ws: WorkingSet, rsc: Resource, node: Node, sorted_operatio
     """Record the recurring operations that are still running on the node, so that actions are created for them."""
     if not node.online:
         return
-    start, stop = active_span(op.xml for op in sorted_operations)
+    start, stop = last_start_and_stop_positions(op.xml for op in sorted_operations)
     for position, op in enumerate(sorted_operations):
         if start < stop and position <= stop or position < start or op.interval_ms == 0:
             continue
@@ -287,12 +287,12 @@ class _HistoryReader:
             if op.interval_ms == 0:
                 return
             if node.online and not node.unclean:
-                ws.extra.setdefault("expired_recurring_ops", []).append(op)
+                ws.stage_cache.setdefault("expired_recurring_ops", []).append(op)
                 return
         if is_masked:
             self._on_success(op, op.expected_rc)
             self._record_failure(op)
-            ban(ws, hard_error_scope(rsc), node, "masked-probe-failure")
+            ban_from_node(ws, hard_error_scope(rsc), node, "masked-probe-failure")
             return
         if op.status == PENDING:
             self._on_pending(op)
@@ -307,7 +307,7 @@ class _HistoryReader:
             if rsc.removed or original_rc == NOT_INSTALLED or op.status == EXEC_NOT_INSTALLED:
                 self._on_success(op, op.expected_rc)
                 self._record_failure(op)
-                ban(ws, hard_error_scope(rsc), node, "hard-error")
+                ban_from_node(ws, hard_error_scope(rsc), node, "hard-error")
                 return
             recovery = min(recovery, OnFail.BLOCK)
         elif is_probe(op) and op.xml.get(NEVER_STARTED_ATTRIBUTE) == "true":
@@ -315,7 +315,7 @@ class _HistoryReader:
         if op.status == EXEC_NOT_INSTALLED:
             if recovery is OnFail.IGNORE:
                 self.on_fail = OnFail.BAN
-            ban(ws, hard_error_scope(rsc), node, "hard-error")
+            ban_from_node(ws, hard_error_scope(rsc), node, "hard-error")
             self._on_failure(op, recovery, settings.role_after_failure)
             return
         if op.status == NOT_CONNECTED and node.is_remote_or_guest:
@@ -331,10 +331,10 @@ class _HistoryReader:
             return
         self._on_failure(op, recovery, settings.role_after_failure)
         if op.status == ERROR_HARD:
-            ban(ws, hard_error_scope(rsc), node, "hard-error")
+            ban_from_node(ws, hard_error_scope(rsc), node, "hard-error")
         elif op.status == ERROR_FATAL:
             for target in ws.nodes:
-                ban(ws, hard_error_scope(rsc), target, "fatal-error")
+                ban_from_node(ws, hard_error_scope(rsc), target, "fatal-error")
 
     def _on_in_flight(self, op: Operation) -> None:
         """Handle a pending operation that quorate itself has requested."""
@@ -342,7 +342,7 @@ class _HistoryReader:
             self.on_fail = OnFail.IGNORE
             set_next_role(self.rsc, Role.UNKNOWN, "clear past failures")
         self._stop_on_migration_target(op)
-        self._record_pending(op)
+        self._record_pending_for_display(op)
 
     def _record_failure(self, op: Operation) -> None:
         if op.failed:
@@ -425,9 +425,9 @@ class _HistoryReader:
                 is_expired = True
             elif op.rc != op.target_rc:
                 ws.request_recheck(op.last_change + timeout)
-            unexpired_count = fail_count(ws, node, rsc, Count.EFFECTIVE, op).count
+            unexpired_count = fail_count(ws, node, rsc, FailCountFlags.EFFECTIVE, op).count
         if is_expired:
-            if fail_count(ws, node, rsc, Count.DEFAULT, op).count:
+            if fail_count(ws, node, rsc, FailCountFlags.DEFAULT, op).count:
                 if unexpired_count == 0:
                     clear_reason = "it expired"
                 else:
@@ -435,11 +435,11 @@ class _HistoryReader:
             elif is_last_failure_entry and rsc.remote_reconnect_ms:
                 clear_reason = "reconnect interval is set"
         if not is_expired and is_last_failure_entry and op.task in ("start", "monitor"):
-            if needs_host_name(ws, rsc):
+            if needs_container_host_address(ws, rsc):
                 ws.deferred_checks.append((rsc, node, op))
             elif compare_digests(ws, rsc, node, op.xml, op.task, op.interval_ms) in (
-                DigestMatch.RESTART,
-                DigestMatch.ALL,
+                DigestMatch.RESTART_PARAMETER_CHANGED,
+                DigestMatch.ANY_PARAMETER_CHANGED,
             ):
                 clear_reason = "resource parameters have changed"
         if clear_reason is not None:
@@ -480,11 +480,11 @@ class _HistoryReader:
             return  # The recorded failure is this operation's result.
         if op.task == "start":
             rsc.start_pending = True
-            set_active(rsc)
+            set_active_role(rsc)
         elif op.task == "promote":
             rsc.role = Role.PROMOTED
         self._stop_on_migration_target(op)
-        self._record_pending(op)
+        self._record_pending_for_display(op)
 
     def _stop_on_migration_target(self, op: Operation) -> None:
         """Require a stop on the target of a pending migration whose source is unclean, because the resource may have
@@ -494,7 +494,7 @@ class _HistoryReader:
         if op.task == "migrate_to" and self.node.unclean and target is not None:
             require_stop_of(self.ws, self.rsc, target)
 
-    def _record_pending(self, op: Operation) -> None:
+    def _record_pending_for_display(self, op: Operation) -> None:
         """Record a pending operation for the status display."""
         rsc = self.rsc
         if is_probe(op):
@@ -516,14 +516,14 @@ class _HistoryReader:
             if self.last_failure is not None and self.last_failure.key == op.key:
                 clears_failures = True
             if rsc.role < Role.STARTED:
-                set_active(rsc)
+                set_active_role(rsc)
         elif op.task in ("start", "migrate_from"):
             rsc.role = Role.STARTED
             clears_failures = True
         elif op.task == "stop":
             rsc.role = Role.STOPPED
-            if self.node in rsc.dangling:
-                rsc.dangling.remove(self.node)
+            if self.node in rsc.dangling_migration_nodes:
+                rsc.dangling_migration_nodes.remove(self.node)
             clears_failures = True
         elif op.task == "promote":
             rsc.role = Role.PROMOTED
@@ -534,7 +534,7 @@ class _HistoryReader:
         elif op.task == "migrate_to":
             self.migrations.on_migrate_to_succeeded(op)
         elif rsc.role < Role.STARTED:
-            set_active(rsc)
+            set_active_role(rsc)
         if not clears_failures:
             return
         if self.on_fail in (OnFail.BLOCK, OnFail.IGNORE, OnFail.DEMOTE, OnFail.RESTART, OnFail.RESTART_CONTAINER) or (
@@ -552,7 +552,7 @@ class _HistoryReader:
         if self.on_fail < recovery:
             self.on_fail = recovery
         if op.task == "stop":
-            ban(ws, rsc, node, "__stop_fail__")
+            ban_from_node(ws, rsc, node, "__stop_fail__")
         elif op.task == "migrate_to":
             self.migrations.on_migrate_to_failed(op)
         elif op.task == "migrate_from":
@@ -570,7 +570,7 @@ class _HistoryReader:
         if is_probe(op) and op.rc == NOT_INSTALLED:
             rsc.role = Role.STOPPED
         elif rsc.role < Role.STARTED:
-            set_active(rsc)
+            set_active_role(rsc)
         if role_after is not Role.STARTED and rsc.next_role < role_after:
             set_next_role(rsc, role_after, "failure")
         if role_after is Role.STOPPED:

@@ -14,10 +14,10 @@ from quorate.model.values import INFINITY
 
 from ..working_set import Node, NodeKind, Operation, Requires, Resource, ResourceVariant, WorkingSet
 from . import nodes
-from .activity import mark_sought
-from .failcounts import parse_score_integer, strip_instance
-from .options import seconds
-from .resources import create_instance, unpack_resource
+from .activity import require_removed_resource_probe
+from .failcounts import parse_score_integer, strip_instance_number
+from .options import ms_to_seconds
+from .resources import create_clone_instance, unpack_resource
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -151,26 +151,26 @@ def sorted_by_time(operations: list[Operation]) -> list[Operation]:
     return operations if len(operations) < 2 else sorted(reversed(operations), key=_operation_sort_key)
 
 
-def active_span(entries: Iterable[etree._Element]) -> tuple[int, int]:
+def last_start_and_stop_positions(entries: Iterable[etree._Element]) -> tuple[int, int]:
     """Return the positions, in the sorted entries, of the resource's last start and last stop, or -1 where there is
     none.
 
     If no start is recorded, a promotion, a demotion or a monitor that found the resource running stands in for it.
     """
-    start = stop = implied_monitor = implied_clone = -1
+    start = stop = start_implied_by_monitor = start_implied_by_role_change = -1
     for position, op in enumerate(entries):
         task = op.get("operation")
         if task == "stop" and op.get("op-status") == "0":
             stop = position
         elif task in ("start", "migrate_from"):
             start = position
-        elif implied_monitor <= stop and task == "monitor":
+        elif start_implied_by_monitor <= stop and task == "monitor":
             if op.get("rc-code") in ("0", "8"):
-                implied_monitor = position
+                start_implied_by_monitor = position
         elif task in ("promote", "demote"):
-            implied_clone = position
+            start_implied_by_role_change = position
     if start == -1:
-        start = implied_clone if implied_clone != -1 else implied_monitor
+        start = start_implied_by_role_change if start_implied_by_role_change != -1 else start_implied_by_monitor
     return start, stop
 
 
@@ -191,7 +191,7 @@ def primitive_by_name(ws: WorkingSet, identifier: str) -> Resource | None:
     rsc = ws.resource_by_id.get(identifier)
     if rsc is not None:
         return rsc if rsc.kind is ResourceVariant.PRIMITIVE else None
-    for base in dict.fromkeys((identifier, strip_instance(identifier))):
+    for base in dict.fromkeys((identifier, strip_instance_number(identifier))):
         first_instance = ws.resource_by_id.get(f"{base}:0")
         if (
             first_instance is not None
@@ -202,7 +202,7 @@ def primitive_by_name(ws: WorkingSet, identifier: str) -> Resource | None:
     return None
 
 
-def find_resource(ws: WorkingSet, node: Node, identifier: str) -> Resource | None:
+def find_resource_for_history(ws: WorkingSet, node: Node, identifier: str) -> Resource | None:
     """Return the configured resource that a node's history of this name belongs to, and set its `history_id`."""
     rsc = primitive_by_name(ws, identifier)
     top_rsc = rsc.top if rsc is not None else None
@@ -216,18 +216,18 @@ def find_resource(ws: WorkingSet, node: Node, identifier: str) -> Resource | Non
                 if replica.node is node:
                     rsc = replica.child
         else:
-            rsc = _anonymous_instance(ws, node, top_rsc, strip_instance(identifier))
+            rsc = _anonymous_instance(ws, node, top_rsc, strip_instance_number(identifier))
     if rsc is not None and identifier != rsc.id and identifier != rsc.history_id:
         rsc.history_id = identifier
     return rsc
 
 
-def find_member(instance: Resource, base: str) -> Resource | None:
-    """Return the primitive in `instance` whose configured id is `base`."""
+def find_member(instance: Resource, base_id: str) -> Resource | None:
+    """Return the primitive in `instance` whose configured id is `base_id`."""
     if instance.kind is ResourceVariant.PRIMITIVE:
-        return instance if strip_instance(instance.id) == base else None
+        return instance if strip_instance_number(instance.id) == base_id else None
     for child in instance.children:
-        member = find_member(child, base)
+        member = find_member(child, base_id)
         if member is not None:
             return member
     return None
@@ -248,11 +248,11 @@ def _locations(rsc: Resource) -> list[Node]:
     return locations
 
 
-def _anonymous_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) -> Resource | None:
+def _anonymous_instance(ws: WorkingSet, node: Node, clone: Resource, base_id: str) -> Resource | None:
     """Return the member of the anonymous clone instance to which the node's history is assigned. Create an instance if
     none is free.
     """
-    member = _free_instance(ws, node, clone, base)
+    member = _free_instance(ws, node, clone, base_id)
     if (
         member is not None
         and member.requires < Requires.FENCING
@@ -262,30 +262,30 @@ def _anonymous_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) 
     ):
         member = None
     if member is None:
-        instance = create_instance(ws, clone)
+        instance = create_clone_instance(ws, clone)
         if instance is not None:
-            member = find_member(instance, base)
+            member = find_member(instance, base_id)
     return member
 
 
-def _free_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) -> Resource | None:
+def _free_instance(ws: WorkingSet, node: Node, clone: Resource, base_id: str) -> Resource | None:
     """Return the primitive with the given configured id from a clone instance that is free to take the node's history,
     or None.
 
     If an instance is already on the node, only that one is considered, and it is free unless the primitive is active.
     Otherwise the first inactive instance is used.
     """
-    instance_on_node = ws.extra.setdefault("instance_on", {}).get((clone.index, node.index))
+    instance_on_node = ws.stage_cache.setdefault("instance_on", {}).get((clone.index, node.index))
     if instance_on_node is not None:
-        member = find_member(instance_on_node, base)
+        member = find_member(instance_on_node, base_id)
         return None if member is None or member.running_on else member
     inactive_member: Resource | None = None
     for child in clone.children:
         locations = _locations(child)
-        if locations and locations[0] is node and (member := find_member(child, base)) is not None:
+        if locations and locations[0] is node and (member := find_member(child, base_id)) is not None:
             return None if member.running_on else member
         if not locations and inactive_member is None and not child.blocked:
-            inactive_member = find_member(child, base)
+            inactive_member = find_member(child, base_id)
     return inactive_member
 
 
@@ -322,7 +322,7 @@ def create_removed_resource(ws: WorkingSet, element: etree._Element) -> Resource
         rsc.managed = False
     else:
         for target in ws.nodes:
-            rsc.allowed[target.index] = -INFINITY
+            rsc.allowed_node_scores[target.index] = -INFINITY
     return rsc
 
 
@@ -333,14 +333,14 @@ def request_removed_probe(ws: WorkingSet, node: Node, element: etree._Element) -
     """
     rsc = primitive_by_name(ws, str(element.get("id"))) or create_removed_resource(ws, element)
     if rsc is not None and rsc.removed:
-        mark_sought(ws, rsc, node)
+        require_removed_resource_probe(ws, rsc, node)
 
 
 def apply_shutdown_lock(ws: WorkingSet, rsc: Resource, node: Node, lock_time: int) -> None:
     """Lock the resource to the node that was shut down, or record that the lock has expired."""
-    expires_at = lock_time + seconds(ws.shutdown_lock_ms) + 1
+    expires_at = lock_time + ms_to_seconds(ws.shutdown_lock_ms) + 1
     if ws.shutdown_lock_ms > 0 and ws.now >= expires_at:
-        ws.extra.setdefault("expired_locks", []).append((rsc, node))
+        ws.stage_cache.setdefault("expired_locks", []).append((rsc, node))
         return
     if ws.shutdown_lock_ms > 0:
         ws.request_recheck(expires_at)

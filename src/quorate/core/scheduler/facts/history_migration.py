@@ -6,10 +6,10 @@ migration is "dangling" if the resource still has to be stopped on the source.
 
 from __future__ import annotations
 
-from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE, may_run
+from quorate.model.cib.holdings import ARRIVING_FROM_ATTRIBUTE, may_be_running
 
 from ..working_set import Node, Operation, Resource, Role, WorkingSet
-from .activity import add_running
+from .activity import record_running_on
 from .failcounts import parse_score_integer
 from .history_entries import DONE, NOT_RUNNING, OK, PENDING, RC_UNKNOWN, compare_operations, parse_operation
 
@@ -23,11 +23,11 @@ class MigrationReader:
         self.ws, self.rsc, self.node = ws, rsc, node
 
     def _history(self, node_name: str) -> list[Operation]:
-        histories: dict[tuple[str, str], list[Operation]] = self.ws.extra.get("histories", {})
+        histories: dict[tuple[str, str], list[Operation]] = self.ws.stage_cache.get("histories", {})
         name = self.rsc.history_id
         operations = histories.get((node_name, name))
         if operations is None:
-            operations = _read_ahead(self.ws, node_name, name)
+            operations = _parse_history_early(self.ws, node_name, name)
         return operations
 
     def _has_newer_state(self, node_name: str, departure: Operation | None, arrival: Operation | None) -> bool:
@@ -37,7 +37,7 @@ class MigrationReader:
         """
         op = arrival or departure
         assert op is not None
-        if node_name == op.xml.get("migrate_target") and _is_arriving(self.ws, self.rsc.history_id, op):
+        if node_name == op.xml.get("migrate_target") and _is_awaiting_target_report(self.ws, self.rsc.history_id, op):
             return False
         if departure is not None and node_name == op.xml.get("migrate_source"):
             op = departure
@@ -78,7 +78,7 @@ class MigrationReader:
         While the target has not reported on this migration, any such entry in its history is left over from an earlier
         migration, and is ignored.
         """
-        if _is_arriving(self.ws, self.rsc.history_id, departure):
+        if _is_awaiting_target_report(self.ws, self.rsc.history_id, departure):
             return None
         return self._find_entry(target, "migrate_from", "migrate_source", source)
 
@@ -108,7 +108,7 @@ class MigrationReader:
             rsc.role = Role.STOPPED
             node = ws.node_by_name.get(source)
             if node is not None:
-                rsc.dangling.append(node)
+                rsc.dangling_migration_nodes.append(node)
             return
         rsc.role = Role.STARTED
         online_target = self._online_node(target)
@@ -116,11 +116,11 @@ class MigrationReader:
         if is_pending and online_target is not None and self._is_unknown_on(target):
             return  # The history was cleaned up there, so the target will be probed.
         if online_target is not None and not is_target_newer:
-            add_running(ws, rsc, online_target)
+            record_running_on(ws, rsc, online_target)
             source_node = self._online_node(source)
             if is_pending and source_node is not None:
-                rsc.partial_target = online_target
-                rsc.partial_source = source_node
+                rsc.partial_migration_target = online_target
+                rsc.partial_migration_source = source_node
         elif not is_pending or not is_source_newer:
             rsc.mark_failed()
             rsc.migratable = False
@@ -136,7 +136,7 @@ class MigrationReader:
         elif not self._has_acted_after(source, op):
             # The target has newer history, or none and will be probed. So only the stop on the source is left to
             # schedule.
-            self.rsc.dangling.append(self.node)
+            self.rsc.dangling_migration_nodes.append(self.node)
 
     def on_migrate_from_failed(self, op: Operation) -> None:
         endpoints = self._record_failed_migration(op)
@@ -158,35 +158,35 @@ class MigrationReader:
 
     def _online_node(self, node_name: str) -> Node | None:
         node = self.ws.node_by_name.get(node_name)
-        return node if node is not None and (node.online or self._is_connected(node)) else None
+        return node if node is not None and (node.online or self._is_remote_connected(node)) else None
 
-    def _is_connected(self, node: Node) -> bool:
+    def _is_remote_connected(self, node: Node) -> bool:
         """Return whether a remote or guest node whose status has not been unpacked yet is connected.
 
         Its `online` flag is not set until then. So this looks for its connection resource in the histories of the
         online cluster nodes.
         """
         connection = node.remote_resource
-        if connection is None or node.unpacked:
+        if connection is None or node.is_history_unpacked:
             return False
         hosts = {host.name for host in self.ws.nodes if host.online and not host.is_remote_or_guest}
         states = (
             node_state for node_state in self.ws.cib.iterfind("status/node_state") if node_state.get("uname") in hosts
         )
         histories = (history for state in states for history in state.iterfind("lrm/lrm_resources/lrm_resource"))
-        return any(history.get("id") == connection.history_id and may_run(history) for history in histories)
+        return any(history.get("id") == connection.history_id and may_be_running(history) for history in histories)
 
     def _mark_running_on(self, node_name: str) -> None:
         node = self._online_node(node_name)
         if node is not None:
-            add_running(self.ws, self.rsc, node)
+            record_running_on(self.ws, self.rsc, node)
 
 
 def _if_succeeded(entry: Operation | None) -> Operation | None:
     return entry if entry is not None and entry.rc == OK and entry.status == DONE else None
 
 
-def _is_arriving(ws: WorkingSet, identifier: str, op: Operation) -> bool:
+def _is_awaiting_target_report(ws: WorkingSet, identifier: str, op: Operation) -> bool:
     """Return whether the migration has left the source, and the target has not reported since. quorate records this in
     an attribute of the target's `lrm_resource` element.
 
@@ -204,9 +204,9 @@ def _is_arriving(ws: WorkingSet, identifier: str, op: Operation) -> bool:
     return False
 
 
-def _read_ahead(ws: WorkingSet, node_name: str, identifier: str) -> list[Operation]:
+def _parse_history_early(ws: WorkingSet, node_name: str, identifier: str) -> list[Operation]:
     """Return the resource's entries on a node whose history has not been unpacked yet."""
-    cache: dict[tuple[str, str], list[Operation]] = ws.extra.setdefault("read_ahead", {})
+    cache: dict[tuple[str, str], list[Operation]] = ws.stage_cache.setdefault("read_ahead", {})
     operations = cache.get((node_name, identifier))
     if operations is not None:
         return operations

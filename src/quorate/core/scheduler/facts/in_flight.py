@@ -24,7 +24,7 @@ import msgspec
 from quorate.model.cib.status_marks import PENDING_ORIGIN
 
 from ..working_set import Node, Operation, Resource, Role, WorkingSet
-from .activity import set_active
+from .activity import set_active_role
 
 # The tasks that undo a start or a promotion.
 UNDOING_TASKS = {"start": ("stop", "migrate_to"), "promote": ("demote", "stop")}
@@ -50,7 +50,7 @@ def is_written_by_quorate(op: Operation) -> bool:
 
 
 def pending_operations(ws: WorkingSet) -> list[PendingOperation]:
-    operations: list[PendingOperation] = ws.extra.setdefault("under_way", [])  # "under_way" means in flight
+    operations: list[PendingOperation] = ws.stage_cache.setdefault("under_way", [])  # "under_way" means in flight
     return operations
 
 
@@ -66,7 +66,7 @@ def record_pending(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> 
     if op.task in ("promote", "demote"):
         rsc.role = Role.PROMOTED
     elif op.task == "stop" or rsc.role < Role.STARTED:
-        set_active(rsc)  # A resource that is stopping was demoted first, whatever an older monitor reported.
+        set_active_role(rsc)  # A resource that is stopping was demoted first, whatever an older monitor reported.
     if op.task == "start":
         rsc.start_pending = True
     if op.task == "stop":

@@ -15,13 +15,13 @@ from quorate.model.sentences import say
 from quorate.model.values import parse_digits, parse_score
 
 from ..working_set import BundleInfo, Node, NodeKind, Role, WorkingSet
-from .options import sets_of
+from .options import attribute_sets_of
 
 if TYPE_CHECKING:
     from lxml import etree
 
 
-def _node_order(node: Node) -> list[tuple[int, int, str]]:
+def _node_sort_key(node: Node) -> list[tuple[int, int, str]]:
     """Return a key for natural sorting, in which digits in a node name compare as numbers."""
     return [
         (0, parse_digits(part), "") if part.isdecimal() else (1, 0, part)
@@ -32,7 +32,7 @@ def _node_order(node: Node) -> list[tuple[int, int, str]]:
 def add_node(ws: WorkingSet, node_id: str, name: str, kind: NodeKind, score: int = 0) -> Node:
     node = Node(index=len(ws.nodes), id=node_id, name=name, kind=kind, base_score=score)
     ws.nodes.append(node)
-    bisect.insort(ws.ordered_nodes, node, key=_node_order)
+    bisect.insort(ws.ordered_nodes, node, key=_node_sort_key)
     ws.node_by_name[name] = node
     ws.node_by_id.setdefault(node_id, node)
     node.unclean = ws.startup_fencing and ws.fencing_enabled if kind is NodeKind.CLUSTER else False
@@ -59,7 +59,7 @@ def _set_site_name(ws: WorkingSet, node: Node) -> None:
 
 def read_node_attributes(ws: WorkingSet, node: Node, element: etree._Element, overwrite: bool) -> None:
     rule_input = RuleInput(now=ws.now, node_attributes=node.attributes)
-    sets_of(ws, element, "instance_attributes").merge(node.attributes, rule_input, ws, overwrite)
+    attribute_sets_of(ws, element, "instance_attributes").merge(node.attributes, rule_input, ws, overwrite)
     _set_site_name(ws, node)
 
 
@@ -80,7 +80,7 @@ def unpack_nodes(ws: WorkingSet, nodes: etree._Element | None) -> None:
         node = add_node(ws, node_id, name, kind, parse_score(element.get("score"), 0) or 0)
         read_node_attributes(ws, node, element, False)
         rule_input = RuleInput(now=ws.now, node_attributes=node.attributes)
-        sets_of(ws, element, "utilization").merge(node.utilization, rule_input, ws)
+        attribute_sets_of(ws, element, "utilization").merge(node.utilization, rule_input, ws)
 
 
 # Some scheduling, such as that of guest connections, differs between quorate and Pacemaker. A CIB from Pacemaker is
@@ -94,11 +94,11 @@ def is_quorate_cib(ws: WorkingSet) -> bool:
 
     A replaced configuration may lack dc-version, so the node states are checked too: only the cluster writes those.
     """
-    is_quorate = ws.extra.get("is_ours")
+    is_quorate = ws.stage_cache.get("is_ours")
     if is_quorate is None:
         states = ws.cib.iterfind("status/node_state")
         has_quorate_version = (ws.options.dc_version or "").startswith(DC_VERSION_PREFIX)
-        is_quorate = ws.extra["is_ours"] = has_quorate_version or any(
+        is_quorate = ws.stage_cache["is_ours"] = has_quorate_version or any(
             state.get("crm-debug-origin") == PENDING_ORIGIN for state in states
         )
     return bool(is_quorate)
@@ -113,11 +113,11 @@ def is_guest_being_probed(ws: WorkingSet, node: Node) -> bool:
     """
     connection = node.remote_resource
     # "doubted" lists the (node index, resource) pairs whose history was cleared and that await a probe
-    if connection is None or connection.container is None or "doubted" not in ws.extra or not is_quorate_cib(ws):
+    if connection is None or connection.container is None or "doubted" not in ws.stage_cache or not is_quorate_cib(ws):
         return False
     parts = (connection, connection.container)
     probed_names = {
-        name for index, name in ws.extra["doubted"] if ws.nodes[index].online and not ws.nodes[index].unclean
+        name for index, name in ws.stage_cache["doubted"] if ws.nodes[index].online and not ws.nodes[index].unclean
     }
     if any(part.failed or any(host.unclean for host in part.running_on) for part in parts):
         return False

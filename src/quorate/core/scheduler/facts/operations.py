@@ -27,7 +27,7 @@ from ..working_set import (
     WorkingSet,
 )
 from ..working_set.parts import current_node
-from .options import AttributeSets, sets_of
+from .options import AttributeSets, attribute_sets_of
 from .resource_options import parameters, parse_role
 
 if TYPE_CHECKING:
@@ -63,25 +63,25 @@ def _is_enabled(op: etree._Element) -> bool:
     return is_true(text, True)
 
 
-def find_config(
+def find_configured_operation(
     rsc: Resource, task: str, interval_ms: int, include_disabled: bool = False
 ) -> ConfiguredOperation | None:
     """Return the configured operation with this task and interval, or None."""
-    for op in rsc.configured:
+    for op in rsc.configured_operations:
         if op.name == task and op.interval_ms == interval_ms and (include_disabled or op.enabled):
             return op
     return None
 
 
 def _config_for(rsc: Resource, task: str, interval_ms: int) -> ConfiguredOperation | None:
-    config = find_config(rsc, task, interval_ms, True)
+    config = find_configured_operation(rsc, task, interval_ms, True)
     if config is None and interval_ms == 0 and task in ("migrate_to", "migrate_from"):
-        config = find_config(rsc, "migrate", 0)
+        config = find_configured_operation(rsc, "migrate", 0)
     return config
 
 
 def _shortest_monitor(rsc: Resource) -> ConfiguredOperation | None:
-    monitors = (op for op in rsc.configured if op.name == "monitor" and op.enabled and op.interval_ms > 0)
+    monitors = (op for op in rsc.configured_operations if op.name == "monitor" and op.enabled and op.interval_ms > 0)
     return min(monitors, key=lambda op: op.interval_ms, default=None)
 
 
@@ -91,7 +91,7 @@ def operation_settings(
     """Return the settings of an operation of `rsc`, on `node` if rules depend on it. The result is cached and shared,
     so do not modify it.
     """
-    cache: dict[object, OperationSettings] = ws.extra.setdefault("op_settings", {})
+    cache: dict[object, OperationSettings] = ws.stage_cache.setdefault("op_settings", {})
     key = (rsc.index, task, interval_ms)
     settings = cache.get(key)
     if settings is None:
@@ -113,7 +113,7 @@ def _has_default_settings(ws: WorkingSet, rsc: Resource, task: str, interval_ms:
         task in ("start", "stop", "promote")
         and interval_ms == 0
         and not ws.op_defaults
-        and find_config(rsc, task, 0, True) is None
+        and find_configured_operation(rsc, task, 0, True) is None
         and rsc.container is None
         and not rsc.is_fencing_device
         and not rsc.is_remote_connection
@@ -135,7 +135,7 @@ def _read_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, 
     )
     if config is not None:
         if len(config):
-            sets_of(ws, config, "meta_attributes").merge(meta, rule_input, ws)
+            attribute_sets_of(ws, config, "meta_attributes").merge(meta, rule_input, ws)
         for name, value in config.attrib.items():
             if name != "id":
                 meta[str(name)] = str(value)
@@ -144,9 +144,9 @@ def _read_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, 
         if monitor is not None and monitor.xml.get("timeout") is not None:
             meta["timeout"] = str(monitor.xml.get("timeout"))
     if ws.op_defaults:
-        defaults = ws.extra.get("op_defaults")
+        defaults = ws.stage_cache.get("op_defaults")
         if defaults is None:
-            defaults = ws.extra["op_defaults"] = AttributeSets(ws, ws.op_defaults)
+            defaults = ws.stage_cache["op_defaults"] = AttributeSets(ws, ws.op_defaults)
         defaults.merge(meta, rule_input, ws)
     meta.pop("id", None)
     if interval_ms > 0:
@@ -155,7 +155,7 @@ def _read_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, 
         meta.pop("interval", None)
     settings = OperationSettings(meta=meta)
     if config is not None and len(config):
-        sets_of(ws, config, "instance_attributes").merge(settings.extra, rule_input, ws)
+        attribute_sets_of(ws, config, "instance_attributes").merge(settings.parameters, rule_input, ws)
     timeout = parse_interval_ms(meta.get("timeout"), None)
     if rsc.is_fencing_device and (task in ("start",) or is_probe):
         device_timeout = parameters(ws, rsc, node).get("pcmk_monitor_timeout")
@@ -207,7 +207,7 @@ def _set_on_fail(
         value = OnFail.STOP
     elif value is OnFail.RESTART_CONTAINER and rsc.container is None:
         value = None  # The resource has no container.
-    settings.on_fail_set = value is not None
+    settings.has_explicit_on_fail = value is not None
     # Losing the connection to a remote node is more serious than a resource failure.
     loses_node = (
         rsc.is_remote_connection
@@ -257,7 +257,7 @@ def _check_on_fail(
     elif task == "demote" and text is None:
         # A demote inherits on-fail from the recurring monitor of the promoted role; from the last one if there are
         # several.
-        for op in rsc.configured:
+        for op in rsc.configured_operations:
             policy = op.xml.get("on-fail")
             if policy is not None and policy.lower() != "demote" and _is_promoted_monitor(op) and op.enabled:
                 meta["on-fail"] = policy
@@ -287,8 +287,8 @@ class DigestMatch(enum.Enum):
     """The result of comparing a history entry's digests with the configuration."""
 
     MATCH = 0
-    RESTART = 1  # A parameter that requires a restart has changed.
-    ALL = 2
+    RESTART_PARAMETER_CHANGED = 1  # A parameter that requires a restart has changed.
+    ANY_PARAMETER_CHANGED = 2
     UNKNOWN = 3  # The entry has no digest.
 
 
@@ -305,10 +305,10 @@ def operation_parameters(
         if name not in _EXCLUDED_FROM_DIGEST and not name.startswith("CRM_meta_")
     }
     if rsc.is_remote_connection and pairs.get("addr") == "#uname" and rsc.container is not None:
-        host = rsc.container.assigned or current_node(rsc.container)
+        host = rsc.container.assigned_node or current_node(rsc.container)
         if host is not None:
             pairs["addr"] = host.name
-    for name, value in settings.extra.items():
+    for name, value in settings.parameters.items():
         pairs.setdefault(name, value)
     if interval_ms:
         pairs["CRM_meta_timeout"] = str(settings.timeout_ms)
@@ -322,7 +322,7 @@ def compare_digests(
     secure_digest = entry.get("op-secure-digest")
     if (
         secure_digest is not None
-        and _is_masked(ws, rsc, node, entry)
+        and _has_masked_secrets(ws, rsc, node, entry)
         and _is_secure_digest_equal(ws, rsc, node, entry, task, interval_ms)
     ):
         return DigestMatch.MATCH
@@ -336,13 +336,13 @@ def compare_digests(
             pairs if names is None else {name: value for name, value in pairs.items() if f" {name} " in names}
         )
         if parameters_digest(restart_pairs) != restart_digest:
-            return DigestMatch.RESTART
+            return DigestMatch.RESTART_PARAMETER_CHANGED
     if recorded_digest is None:
         return DigestMatch.UNKNOWN
     parameters(ws, rsc, node)  # Called for its side effect of setting `rsc.parameters_vary`.
     # The instances of a clone share one definition.
     key = (rsc.parameters_vary, rsc.xml, node.index if rsc.parameters_vary else -1, task, interval_ms)
-    cache: dict[object, str] = ws.extra.setdefault("digests", {})
+    cache: dict[object, str] = ws.stage_cache.setdefault("digests", {})
     current_digest = cache.get(key)
     if current_digest is None:
         current_digest = parameters_digest(
@@ -357,12 +357,12 @@ def compare_digests(
         and _is_secure_digest_equal(ws, rsc, node, entry, task, interval_ms)
     ):
         return DigestMatch.MATCH
-    if interval_ms == 0 and operation_settings(ws, rsc, node, task, interval_ms).extra:
-        return DigestMatch.RESTART
-    return DigestMatch.ALL
+    if interval_ms == 0 and operation_settings(ws, rsc, node, task, interval_ms).parameters:
+        return DigestMatch.RESTART_PARAMETER_CHANGED
+    return DigestMatch.ANY_PARAMETER_CHANGED
 
 
-def _is_masked(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element) -> bool:
+def _has_masked_secrets(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element) -> bool:
     """Return whether this is a saved CIB whose secrets were masked, so that only the other parameters can be compared."""
     pairs = parameters(ws, rsc, node)
     return any(pairs.get(name) in ("****", MASKED) for name in (entry.get("op-secure-params") or "").split())
@@ -411,6 +411,6 @@ def add_fencing_digests(ws: WorkingSet, action: Action, node: Node) -> None:
     action.meta["digests_secure"] = secure_digests
 
 
-def needs_host_name(ws: WorkingSet, rsc: Resource) -> bool:
+def needs_container_host_address(ws: WorkingSet, rsc: Resource) -> bool:
     """Return whether the address of a remote connection is that of the container's host, which is not assigned yet."""
     return rsc.is_remote_connection and rsc.container is not None and parameters(ws, rsc, None).get("addr") == "#uname"

@@ -10,9 +10,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.model.options import read_options
-from quorate.model.rules import IdIndex, PairSets, RuleInput
-from quorate.model.sentences import Said, say
-from quorate.model.values import INFINITY, clamp, parse_score
+from quorate.model.rules import IdIndex, NvpairSets, RuleInput
+from quorate.model.sentences import LocalizedText, say
+from quorate.model.values import INFINITY, clamp_score, parse_score
 
 from ..working_set import QuorumPolicy, WorkingSet
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from lxml import etree
 
 
-def seconds(span_ms: int) -> int:
+def ms_to_seconds(span_ms: int) -> int:
     """Convert milliseconds to the whole seconds that the status section uses. A nonzero duration never rounds to zero."""
     return max(1, (span_ms + 500) // 1000) if span_ms else 0
 
@@ -28,7 +28,7 @@ def seconds(span_ms: int) -> int:
 def unpack_options(ws: WorkingSet) -> None:
     """Fill the working set's options from the configuration, as of `ws.now`."""
     reading = read_options(ws.cib, ws.now)
-    ws.request_recheck(reading.next_change)
+    ws.request_recheck(reading.next_change_at)
     _report_rule_problems(ws, reading.problems)
     for invalid_option in reading.invalid_options:
         if invalid_option.default is None:
@@ -37,8 +37,8 @@ def unpack_options(ws: WorkingSet) -> None:
             message = say("warnings.option-default", problem=invalid_option.message, default=invalid_option.default)
         ws.warn("option-value", message, invalid_option.name, "error")
     options = ws.options = reading.options
-    ws.options_set = reading.configured_texts
-    ws.undefended = options.lacks_split_brain_protection
+    ws.configured_options = reading.configured_texts
+    ws.lacks_split_brain_protection = options.lacks_split_brain_protection
     ws.fencing_enabled = options.stonith_enabled
     ws.fencing_action = options.stonith_action
     ws.fencing_timeout_ms = options.stonith_timeout_ms
@@ -59,7 +59,9 @@ def unpack_options(ws: WorkingSet) -> None:
     ws.cluster_delay_ms = options.cluster_delay_ms
     ws.placement_strategy = options.placement_strategy
     ws.have_fencing_device = options.have_watchdog
-    ws.quorum_policy = QuorumPolicy("fence" if options.policy == "suicide" else options.policy)
+    ws.quorum_policy = QuorumPolicy(
+        "fence" if options.effective_no_quorum_policy == "suicide" else options.effective_no_quorum_policy
+    )
 
 
 def _health_score(ws: WorkingSet, text: str) -> int:
@@ -90,7 +92,7 @@ def update_node_health(ws: WorkingSet) -> None:
                 if score <= -INFINITY or total <= -INFINITY:
                     total = -INFINITY
                 else:
-                    total = clamp(total + score)
+                    total = clamp_score(total + score)
         node.health = total
 
 
@@ -98,27 +100,27 @@ def update_node_health(ws: WorkingSet) -> None:
 # set.
 
 
-def resolve(ws: WorkingSet, element: etree._Element) -> etree._Element | None:
+def resolve_id_ref(ws: WorkingSet, element: etree._Element) -> etree._Element | None:
     """Return the element that an id-ref refers to, or the element itself if it has no id-ref."""
     reference = element.get("id-ref")
     if reference is None:
         return element
-    index: IdIndex | None = ws.extra.get("ids")
+    index: IdIndex | None = ws.stage_cache.get("ids")
     if index is None:
-        index = ws.extra["ids"] = IdIndex(ws.cib)
+        index = ws.stage_cache["ids"] = IdIndex(ws.cib)
     target = index.find(reference, str(element.tag))
     if target is None:
         ws.warn("id-ref", say("warnings.id-ref", reference=reference, element=str(element.tag)), element.get("id"))
     return target
 
 
-class AttributeSets(PairSets):
+class AttributeSets(NvpairSets):
     """Sets of nvpairs whose id-refs are resolved in a working set."""
 
     __slots__ = ()
 
     def __init__(self, ws: WorkingSet, blocks: Iterable[etree._Element], first_id: str | None = None) -> None:
-        super().__init__(blocks, partial(resolve, ws), first_id)
+        super().__init__(blocks, partial(resolve_id_ref, ws), first_id)
 
     def merge(
         self, values: dict[str, str], rule_input: RuleInput | None, ws: WorkingSet, overwrite: bool = False
@@ -132,15 +134,15 @@ class AttributeSets(PairSets):
             _report_rule_problems(ws, rule_input.problems)
 
 
-def _report_rule_problems(ws: WorkingSet, problems: Iterable[Said]) -> None:
+def _report_rule_problems(ws: WorkingSet, problems: Iterable[LocalizedText]) -> None:
     """Report each invalid rule condition once, however often it is evaluated. Such a condition counts as false."""
-    reported_problems: set[Said] = ws.extra.setdefault("rule_problems", set())
+    reported_problems: set[LocalizedText] = ws.stage_cache.setdefault("rule_problems", set())
     for problem in problems:
         if problem not in reported_problems:
             reported_problems.add(problem)
             ws.warn("rule", say("warnings.rule", problem=problem), level="error")
 
 
-def sets_of(ws: WorkingSet, element: etree._Element, tag: str, first_id: str | None = None) -> AttributeSets:
+def attribute_sets_of(ws: WorkingSet, element: etree._Element, tag: str, first_id: str | None = None) -> AttributeSets:
     """Return the attribute sets among the children of `element` that have this tag."""
     return AttributeSets(ws, (child for child in element if child.tag == tag), first_id)

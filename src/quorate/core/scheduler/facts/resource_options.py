@@ -6,16 +6,16 @@ It also evaluates the resource's instance attributes.
 
 from __future__ import annotations
 
-from quorate.model.options import resource_value
+from quorate.model.options import resource_option_value
 from quorate.model.rules import RuleInput
 from quorate.model.sentences import say
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import INFINITY, is_true, parse_score
 
 from ..working_set import MultipleActive, Node, QuorumPolicy, Requires, Resource, ResourceVariant, Role, WorkingSet
-from .options import AttributeSets, sets_of
+from .options import AttributeSets, attribute_sets_of
 
-META_RENAMED = {
+NEW_META_NAME_BY_OLD = {
     "master-max": "promoted-max",
     "master-node-max": "promoted-node-max",
 }
@@ -45,16 +45,16 @@ def read_meta(ws: WorkingSet, rsc: Resource) -> None:
         resource_provider=rsc.agent_provider,
         resource_type=rsc.agent_type or None,
     )
-    sets_of(ws, rsc.xml, "meta_attributes").merge(meta, rule_input, ws)
+    attribute_sets_of(ws, rsc.xml, "meta_attributes").merge(meta, rule_input, ws)
     if rsc.parent is not None:
         for name, value in rsc.parent.meta.items():
             meta.setdefault(name, value)
     if ws.resource_defaults:
-        defaults = ws.extra.get("rsc_defaults")
+        defaults = ws.stage_cache.get("rsc_defaults")
         if defaults is None:
-            defaults = ws.extra["rsc_defaults"] = AttributeSets(ws, ws.resource_defaults)
+            defaults = ws.stage_cache["rsc_defaults"] = AttributeSets(ws, ws.resource_defaults)
         defaults.merge(meta, rule_input, ws)
-    for old_name, new_name in META_RENAMED.items():
+    for old_name, new_name in NEW_META_NAME_BY_OLD.items():
         if old_name in meta and new_name not in meta:
             meta[new_name] = meta[old_name]
     rsc.meta = meta
@@ -75,7 +75,7 @@ def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
         return value
 
     rsc.priority = meta_score("priority", 0)
-    rsc.critical = resource_value("critical", meta.get("critical")) is True
+    rsc.critical = resource_option_value("critical", meta.get("critical")) is True
     rsc.notify = is_true(meta.get("notify"))
     rsc.is_remote_connection = (
         rsc.kind is ResourceVariant.PRIMITIVE
@@ -87,7 +87,7 @@ def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
         rsc.migratable = is_true(meta.get("allow-migrate", "true"))
     else:
         rsc.migratable = is_true(meta.get("allow-migrate"))
-    rsc.managed = resource_value("is-managed", meta.get("is-managed")) is True
+    rsc.managed = resource_option_value("is-managed", meta.get("is-managed")) is True
     rsc.maintenance = is_true(meta.get("maintenance"))
     if rsc.maintenance or ws.maintenance_mode:
         rsc.managed = False
@@ -97,7 +97,7 @@ def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
         rsc.unique = is_true(top.meta.get("globally-unique"))
     else:
         rsc.unique = True
-    rsc.multiple_active = MultipleActive(resource_value("multiple-active", meta.get("multiple-active")))
+    rsc.multiple_active = MultipleActive(resource_option_value("multiple-active", meta.get("multiple-active")))
     rsc.stickiness = meta_score("resource-stickiness", 0)
     threshold = meta_score("migration-threshold", INFINITY)
     if threshold < 0:
@@ -131,7 +131,7 @@ def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
     if requested_role is not None:
         rsc.next_role = requested_role
         rsc.next_role_reason = "target-role"
-    sets = sets_of(ws, rsc.xml, "utilization")
+    sets = attribute_sets_of(ws, rsc.xml, "utilization")
     if sets.sets:
         pairs: dict[str, str] = {}
         sets.merge(pairs, RuleInput(now=ws.now), ws)
@@ -204,7 +204,7 @@ def parameters(ws: WorkingSet, rsc: Resource, node: Node | None) -> dict[str, st
     )
     ancestor: Resource | None = rsc
     while ancestor is not None:
-        sets = sets_of(ws, ancestor.xml, "instance_attributes")
+        sets = attribute_sets_of(ws, ancestor.xml, "instance_attributes")
         depends_on_node = depends_on_node or sets.has_rules
         sets.merge(values, rule_input, ws)
         ancestor = ancestor.parent

@@ -13,7 +13,7 @@ from quorate.model.values import is_true, parse_score
 
 from ..working_set import CloneInfo, Resource, ResourceVariant, Role, WorkingSet
 from .operations import read_operation
-from .options import resolve, sets_of
+from .options import attribute_sets_of, resolve_id_ref
 from .resource_options import apply_meta, parse_role, read_meta
 
 KIND_OF_TAG = {
@@ -25,7 +25,7 @@ KIND_OF_TAG = {
 }
 
 
-def guest_name(primitive: etree._Element) -> str | None:
+def guest_node_name(primitive: etree._Element) -> str | None:
     """Return the name of the guest node that a primitive provides (its `remote-node` meta attribute), or None."""
     for attribute_set in primitive:
         if attribute_set.tag == "meta_attributes":
@@ -37,13 +37,13 @@ def guest_name(primitive: etree._Element) -> str | None:
 
 def _guest_connection_xml(ws: WorkingSet, element: etree._Element) -> etree._Element | None:
     """Return the element for the implicit connection to the guest node that `element` provides, or None."""
-    name = guest_name(element)
+    name = guest_node_name(element)
     if not name or element.tag != "primitive":
         return None
     if ws.resource_by_id.get(name) is not None:
         return None
     meta: dict[str, str] = {}
-    sets_of(ws, element, "meta_attributes").merge(meta, RuleInput(now=ws.now), ws)
+    attribute_sets_of(ws, element, "meta_attributes").merge(meta, RuleInput(now=ws.now), ws)
     return remote_connection_xml(
         name,
         element.get("id") or "",
@@ -107,7 +107,7 @@ def _expand_template(ws: WorkingSet, element: etree._Element) -> etree._Element 
     name = element.get("template")
     if name is None:
         return element
-    template = ws.extra["templates"].get(name)
+    template = ws.stage_cache["templates"].get(name)
     if template is None:
         ws.warn(
             "no-template", say("warnings.no-template", resource=str(element.get("id")), template=name), level="error"
@@ -159,7 +159,7 @@ def unpack_resource(
     identifier = base_id if number is None else f"{base_id}:{number}"
     rsc = Resource(len(ws.all_resources), kind, identifier, identifier, expanded_element)
     rsc.parent = parent
-    rsc.number = -1 if number is None else number
+    rsc.instance_number = -1 if number is None else number
     rsc.removed = removed
     if kind is ResourceVariant.PRIMITIVE:
         rsc.agent_class = expanded_element.get("class") or ""
@@ -173,7 +173,7 @@ def unpack_resource(
     if identifier in ws.resource_by_id and not is_name_reused:
         ws.warn("resource-twice", say("warnings.resource-twice", resource=identifier), level="error")
         return None
-    rsc.configured = [read_operation(op) for op in _operations(ws, expanded_element)]
+    rsc.configured_operations = [read_operation(op) for op in _operations(ws, expanded_element)]
     if kind is ResourceVariant.CLONE and element.tag == "master":
         rsc.meta["promotable"] = "true"
     rsc.promotable = kind is ResourceVariant.CLONE and is_true(rsc.meta.get("promotable"))
@@ -186,10 +186,10 @@ def unpack_resource(
     if ws.symmetric:
         for node in ws.nodes:
             if not node.exclusive:
-                rsc.allowed[node.index] = node.base_score
+                rsc.allowed_node_scores[node.index] = node.base_score
     elif rsc.is_remote_connection and "container" in rsc.meta:
         # A guest's connection may run wherever its container does.
-        rsc.allowed = {node.index: 0 for node in ws.nodes}
+        rsc.allowed_node_scores = {node.index: 0 for node in ws.nodes}
     if parent is None:
         ws.resources.append(rsc)
     if kind is ResourceVariant.GROUP:
@@ -202,7 +202,7 @@ def unpack_resource(
         connection = _guest_connection_xml(ws, expanded_element)
         if connection is not None:
             # connections to guest nodes, which are unpacked after the configured resources
-            ws.extra.setdefault("implied", []).append(connection)
+            ws.stage_cache.setdefault("implied", []).append(connection)
     return rsc
 
 
@@ -219,12 +219,12 @@ def _operations(ws: WorkingSet, element: etree._Element) -> list[etree._Element]
     ops: list[etree._Element] = []
     for child in element:
         if child.tag == "operations":
-            operations = resolve(ws, child)
+            operations = resolve_id_ref(ws, child)
             if operations is None:
                 continue
             for op in operations:
                 if op.tag == "op":
-                    target = resolve(ws, op)
+                    target = resolve_id_ref(ws, op)
                     if target is not None:
                         ops.append(target)
     return ops
@@ -239,7 +239,7 @@ def _unpack_group(ws: WorkingSet, rsc: Resource, element: etree._Element, number
             connection = _guest_connection_xml(ws, member.xml)
             if connection is not None:
                 # The connection is a top-level resource, not a member of the group.
-                ws.extra["implied"].append(connection)
+                ws.stage_cache["implied"].append(connection)
 
 
 def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> bool:
@@ -271,7 +271,7 @@ def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> boo
         meta.setdefault("promoted-max", "1")
         meta.setdefault("promoted-node-max", "1")
     clone_info.clone_node_max = meta_number("clone-node-max", 1)
-    clone_info.clone_max = limit_instances(ws, rsc, meta_number("clone-max", max(1, len(ws.nodes))))
+    clone_info.clone_max = limited_instance_count(ws, rsc, meta_number("clone-max", max(1, len(ws.nodes))))
     clone_info.clone_min = meta_number("clone-min", 0)
     clone_info.ordered = is_true(meta.get("ordered"))
     clone_info.interleave = is_true(meta.get("interleave"))
@@ -294,7 +294,7 @@ def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> boo
         meta["resource-stickiness"] = "1"
         rsc.stickiness = 1
     for _ in range(max(1, clone_info.clone_max)):
-        if create_instance(ws, rsc) is None:
+        if create_clone_instance(ws, rsc) is None:
             return False
     if clone_info.clone_max == 0:
         for child in rsc.children:
@@ -302,7 +302,7 @@ def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> boo
     return True
 
 
-def limit_instances(ws: WorkingSet, rsc: Resource, requested_count: int) -> int:
+def limited_instance_count(ws: WorkingSet, rsc: Resource, requested_count: int) -> int:
     """Return the requested number of instances of a clone or bundle, up to a limit.
 
     Each instance costs time in every scheduler run, whether or not it can ever run.
@@ -321,7 +321,7 @@ def _mark_removed(rsc: Resource) -> None:
         _mark_removed(child)
 
 
-def create_instance(ws: WorkingSet, clone: Resource) -> Resource | None:
+def create_clone_instance(ws: WorkingSet, clone: Resource) -> Resource | None:
     """Create the clone's next instance. An instance beyond clone-max counts as removed (an orphan)."""
     clone_info = clone.clone
     assert clone_info is not None

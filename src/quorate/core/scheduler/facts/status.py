@@ -22,7 +22,7 @@ from .activity import require_stop_of, set_next_role
 from .failcounts import parse_score_integer
 from .fencing import fence_node
 from .nodes import is_guest_being_probed, is_quorate_cib, read_node_attributes
-from .options import seconds
+from .options import ms_to_seconds
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -37,9 +37,9 @@ def unpack_status(ws: WorkingSet) -> None:
                 _unpack_tickets(ws, element)
         for element in status:
             if element.tag == "node_state":
-                states.append((_unpack_state(ws, element), element))
+                states.append((_unpack_node_state(ws, element), element))
     _unpack_histories(ws, states)
-    for rsc in list(ws.extra.get("containers_to_stop", ())):
+    for rsc in list(ws.stage_cache.get("containers_to_stop", ())):
         for node in rsc.running_on:
             require_stop_of(ws, rsc, node)
     for node in ws.nodes:
@@ -47,7 +47,7 @@ def unpack_status(ws: WorkingSet) -> None:
             continue
         if node.shutdown and node.remote_resource is not None:
             set_next_role(node.remote_resource, Role.STOPPED, "remote shutdown")
-        if not node.unpacked:
+        if not node.is_history_unpacked:
             determine_remote_online(ws, node)
     if (drained_node := ws.node_by_name.get(update_marks.drained_node(ws.cib))) is not None:
         drained_node.standby = drained_node.is_drained_for_update = True
@@ -75,7 +75,7 @@ def _find_node(ws: WorkingSet, node_id: str | None, name: str | None) -> Node | 
     return ws.node_by_name.get(name) if name is not None else None
 
 
-def _unpack_state(ws: WorkingSet, element: etree._Element) -> Node | None:
+def _unpack_node_state(ws: WorkingSet, element: etree._Element) -> Node | None:
     node_id, name = element.get("id"), element.get("uname")
     if node_id is None:
         ws.warn("node-state", say("warnings.state-without-id"))
@@ -88,8 +88,8 @@ def _unpack_state(ws: WorkingSet, element: etree._Element) -> Node | None:
         node.remote_was_fenced = parse_score_integer(element.get("node_fenced") or "0") > 0
         return node  # Its attributes are read once the state of its connection is known.
     node.unclean = False
-    node.unseen = False  # whether the node was never seen; not the "unseen" resources of `facts/unseen`
-    _read_transient(ws, node, element)
+    node.lacks_status_entry = False  # whether the node was never seen; not the "unseen" resources of `facts/unseen`
+    _read_transient_attributes(ws, node, element)
     _apply_standard_attributes(ws, node)
     _determine_online(ws, node, element)
     if not ws.has_quorum and node.online and ws.quorum_policy.value == "fence":
@@ -97,7 +97,7 @@ def _unpack_state(ws: WorkingSet, element: etree._Element) -> Node | None:
     return node
 
 
-def _read_transient(ws: WorkingSet, node: Node, element: etree._Element) -> None:
+def _read_transient_attributes(ws: WorkingSet, node: Node, element: etree._Element) -> None:
     transient = element.find("transient_attributes")
     if transient is not None:
         read_node_attributes(ws, node, transient, True)
@@ -219,7 +219,7 @@ def _is_to_be_terminated(node: Node) -> bool:
 def _has_join_timed_out(ws: WorkingSet, member_since: int) -> bool:
     if not ws.node_pending_timeout_ms:
         return False
-    deadline = member_since + seconds(ws.node_pending_timeout_ms)
+    deadline = member_since + ms_to_seconds(ws.node_pending_timeout_ms)
     if ws.now < deadline:
         ws.request_recheck(deadline)
     return ws.now >= deadline
@@ -240,22 +240,22 @@ def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Ele
         deferred_states: list[tuple[Node | None, etree._Element]] = []
         for node, element in pending_states:
             if node is None and ws.node_by_name.get(element.get("uname") or "") is not None:
-                node = _unpack_state(ws, element)
+                node = _unpack_node_state(ws, element)
             if node is None:
                 deferred_states.append((node, element))
                 continue
-            if node.unpacked:
+            if node.is_history_unpacked:
                 continue
             if node.pending and is_quorate_cib(ws):
-                ws.extra.setdefault("joining", set()).add(node.index)
+                ws.stage_cache.setdefault("joining", set()).add(node.index)
             if node.is_remote_or_guest:
                 if not _is_connection_known(ws, node):
                     deferred_states.append((node, element))
                     continue
             elif element.get(HOLDING_ATTRIBUTE) is not None or element.get(RETURN_AWAITED_ATTRIBUTE) is not None:
-                ws.extra.setdefault("holding", set()).add(node.index)
+                ws.stage_cache.setdefault("holding", set()).add(node.index)
                 if element.get(RETURN_AWAITED_ATTRIBUTE) is not None:
-                    ws.extra.setdefault("awaited", set()).add(node.index)
+                    ws.stage_cache.setdefault("awaited", set()).add(node.index)
             elif not node.online and not ws.fencing_enabled and not ws.shutdown_lock:
                 continue  # Without fencing, the resources on a lost node count as stopped.
             _unpack_history(ws, node, element)
@@ -271,11 +271,11 @@ def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Ele
 def _unpack_history(ws: WorkingSet, node: Node, element: etree._Element) -> None:
     if node.is_remote_or_guest:
         determine_remote_online(ws, node)
-        _read_transient(ws, node, element)
+        _read_transient_attributes(ws, node, element)
         _handle_remote_attributes(ws, node)
         node.remote_maintenance = parse_score_integer(element.get("node_in_maintenance") or "0") > 0
     history.unpack_node_history(ws, node, element)
-    node.unpacked = True
+    node.is_history_unpacked = True
 
 
 def _is_connection_known(ws: WorkingSet, node: Node) -> bool:
@@ -322,7 +322,7 @@ def _handle_remote_attributes(ws: WorkingSet, node: Node) -> None:
     attributes = node.attributes
     if not node.remote_requires_reset:
         node.unclean = False
-        node.unseen = False
+        node.lacks_status_entry = False
     if is_true(attributes.get("standby")):
         node.standby = True
     rsc = node.remote_resource

@@ -20,12 +20,17 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from quorate.model.cib.holdings import NEVER_STARTED_ATTRIBUTE
-from quorate.model.cib.status_marks import NEVER_SEEN_SUSPENDED, RETRY_COUNT, SERVED_ELSEWHERE, never_seen_mark
+from quorate.model.cib.status_marks import (
+    NEVER_SEEN_SUSPENDED_ATTRIBUTE,
+    RETRY_COUNT_ATTRIBUTE,
+    RUNNING_ELSEWHERE,
+    never_seen_mark,
+)
 from quorate.model.sentences import say
 
 from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, WorkingSet
-from .activity import ban, hard_error_scope
-from .failcounts import parse_score_integer, strip_instance
+from .activity import ban_from_node, hard_error_scope
+from .failcounts import parse_score_integer, strip_instance_number
 from .fencing import fence_node
 from .history_entries import PENDING, find_member, is_probe, primitive_by_name, sorted_by_time
 from .operations import operation_settings
@@ -45,7 +50,7 @@ class UnseenResource(msgspec.Struct, frozen=True, eq=False):
     node: Node
     operations: list[Operation]  # The failed operations on the node, oldest first, and any that are in flight.
     is_active_elsewhere: bool = msgspec.field(name="is_served")
-    managed: bool  # Before this history was unpacked.
+    was_managed: bool = msgspec.field(name="managed")  # Before this history was unpacked.
 
     @property
     def has_failed_stop(self) -> bool:
@@ -60,7 +65,7 @@ class UnseenResource(msgspec.Struct, frozen=True, eq=False):
     @property
     def reprobe_count(self) -> int:
         """The number of times that the resource was probed again since its stop failed."""
-        return max((parse_score_integer(op.xml.get(RETRY_COUNT) or "0") for op in self.operations), default=0)
+        return max((parse_score_integer(op.xml.get(RETRY_COUNT_ATTRIBUTE) or "0") for op in self.operations), default=0)
 
     @property
     def is_suspended(self) -> bool:
@@ -68,7 +73,7 @@ class UnseenResource(msgspec.Struct, frozen=True, eq=False):
 
         That member would take the agent's result as a sign that the resource is running.
         """
-        return any(NEVER_SEEN_SUSPENDED in op.xml.attrib for op in self.operations)
+        return any(NEVER_SEEN_SUSPENDED_ATTRIBUTE in op.xml.attrib for op in self.operations)
 
     @property
     def has_failed_reprobe(self) -> bool:
@@ -80,8 +85,8 @@ class UnseenResource(msgspec.Struct, frozen=True, eq=False):
         return any(op.status == PENDING for op in self.operations)
 
 
-def all_unseen(ws: WorkingSet) -> list[UnseenResource]:
-    entries: list[UnseenResource] = ws.extra.setdefault("unseen", [])
+def unseen_resources_of(ws: WorkingSet) -> list[UnseenResource]:
+    entries: list[UnseenResource] = ws.stage_cache.setdefault("unseen", [])
     return entries
 
 
@@ -104,11 +109,11 @@ def record_unseen(
     rsc = primitive_by_name(ws, identifier)
     if rsc is None or rsc.removed:
         return None
-    is_active_elsewhere = any(never_seen_mark(op.xml) == SERVED_ELSEWHERE for op in operations) or any(
+    is_active_elsewhere = any(never_seen_mark(op.xml) == RUNNING_ELSEWHERE for op in operations) or any(
         active_node is not node for active_node in active_nodes_of(rsc)
     )
     unseen = UnseenResource(rsc, node, sorted_by_time(operations), is_active_elsewhere, rsc.managed)
-    all_unseen(ws).append(unseen)
+    unseen_resources_of(ws).append(unseen)
     return unseen
 
 
@@ -119,7 +124,7 @@ def active_nodes_of(rsc: Resource) -> Iterator[Node]:
         yield from rsc.running_on
         return
     for instance in clone.children:
-        member = find_member(instance, strip_instance(rsc.id))
+        member = find_member(instance, strip_instance_number(rsc.id))
         yield from member.running_on if member is not None else ()
 
 
@@ -129,7 +134,7 @@ def ban_unseen(ws: WorkingSet, unseen: UnseenResource) -> None:
     The node is fenced or put in standby only if `on-fail` is set explicitly for the probe or the stop.
     """
     rsc, node = unseen.rsc, unseen.node
-    ban(ws, hard_error_scope(rsc), node, NEVER_SEEN_REASON)
+    ban_from_node(ws, hard_error_scope(rsc), node, NEVER_SEEN_REASON)
     if node.online and not node.unclean:
         ancestor: Resource | None = rsc
         while ancestor is not None:
@@ -141,7 +146,7 @@ def ban_unseen(ws: WorkingSet, unseen: UnseenResource) -> None:
             rsc.failures.append(op)
             ws.failures.append(op)
     settings = operation_settings(ws, rsc, node, "stop" if unseen.has_failed_stop else "monitor", 0)
-    if not settings.on_fail_set or unseen.has_pending_operation or not node.online or not unseen.managed:
+    if not settings.has_explicit_on_fail or unseen.has_pending_operation or not node.online or not unseen.was_managed:
         return
     if settings.on_fail is OnFail.FENCE:
         fence_node(ws, node, say("reasons.resource-failed", resource=rsc.id))

@@ -9,23 +9,23 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.scheduler.actions import remote
-from quorate.core.scheduler.actions.in_flight import is_awaited
+from quorate.core.scheduler.actions.in_flight import is_unmanaged_action_in_flight
 from quorate.model import graph as model
 from quorate.model.cib import bundles
-from quorate.model.cib.start_requirements import START_REQUIRES
+from quorate.model.cib.start_requirements import START_REQUIRES_META
 from quorate.model.sentences import say
 
 from ..actions.collectives import action_flags
 from ..actions.notifications import create_notifications
 from ..actions.unseen import stop_or_reprobe_unseen
 from ..constraints.new_actions import relaxed_start_requirement
-from ..facts.failcounts import strip_instance
+from ..facts.failcounts import strip_instance_number
 from ..facts.resource_options import parameters
 from ..working_set import Action, Node, Relation, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import notify_key, op_key
 from ..working_set.parts import current_node
 from ..working_set.terms import (
-    ADDED,
+    ADDED_TO_GRAPH,
     ALWAYS_IN_GRAPH,
     GUEST_ALLOWED,
     IF_ON_SAME_NODE_OR_TARGET,
@@ -51,7 +51,7 @@ class _ResourceFields(msgspec.Struct, frozen=True, kw_only=True):
 
     is_primitive: bool = False
     # The history is stored under the resource's own ID, so its action keys need no rewriting.
-    keeps_key: bool = True
+    keeps_action_keys: bool = True
     resource: str | None = None
     resource_long: str | None = None
     agent_class: str | None = None
@@ -107,7 +107,7 @@ class _GraphBuilder:
         self.ws = ws
         self.synapses: list[model.Synapse] = []
         # A cache of the agents' parameters, by (resource index, node index or -1).
-        self.parameters: dict[tuple[int, int], dict[str, str]] = {}
+        self.parameter_cache: dict[tuple[int, int], dict[str, str]] = {}
         self.fields_by_resource: dict[int, _ResourceFields] = {}
 
     def add_resource(self, rsc: Resource) -> None:
@@ -138,14 +138,19 @@ class _GraphBuilder:
         """
         for action in reversed(self.ws.actions):
             for relation in action.before:
-                if self._is_invalid(action, relation):
+                if self._is_invalid_ordering(action, relation):
                     relation.flags = 0
 
-    def _is_invalid(self, action: Action, relation: Relation) -> bool:
+    def _is_invalid_ordering(self, action: Action, relation: Relation) -> bool:
         first = relation.action
         host = action.rsc
         # `fillers` are the resources that run inside this one
-        if host is not None and host.fillers and first.rsc is not None and not relation.flags & GUEST_ALLOWED:
+        if (
+            host is not None
+            and host.contained_resources
+            and first.rsc is not None
+            and not relation.flags & GUEST_ALLOWED
+        ):
             node = first.node
             connection = node.remote_resource if node is not None else None
             if relation.flags and connection is not None and connection.container is host:
@@ -177,9 +182,9 @@ class _GraphBuilder:
 
     def add_action(self, action: Action) -> None:
         """Add a synapse for the action, unless it has one already or does not belong in the graph."""
-        if action.flags & ADDED or not self.should_add_action(action):
+        if action.flags & ADDED_TO_GRAPH or not self.should_add_action(action):
             return
-        action.flags |= ADDED
+        action.flags |= ADDED_TO_GRAPH
         inputs: list[int] = []
         input_ids: set[int] = set()
         for relation in action.before:
@@ -207,7 +212,7 @@ class _GraphBuilder:
             rsc is not None
             and not rsc.managed
             and action.task != "monitor"
-            and not is_awaited(self.ws, rsc, action.task)
+            and not is_unmanaged_action_in_flight(self.ws, rsc, action.task)
         ):
             if action.meta.get("interval", "0") in ("", "0"):
                 return False
@@ -236,7 +241,7 @@ class _GraphBuilder:
         if flags & IF_ON_SAME_NODE_OR_TARGET:
             first_node = first.load_node or first.node
             if action.rsc is not None and action.task == "migrate_to":
-                target = action.rsc.assigned
+                target = action.rsc.assigned_node
                 if first_node is not target or target is None:
                     return False
             elif first_node is not (action.load_node or action.node) or first.flags & OPTIONAL:
@@ -266,7 +271,7 @@ class _GraphBuilder:
             and (first.rsc is not action.rsc)
         ):
             return False  # An optional ordering does not make a stop wait for a resource that live-migrates.
-        return bool(first.flags & ADDED) or self.should_add_action(first)
+        return bool(first.flags & ADDED_TO_GRAPH) or self.should_add_action(first)
 
     # -- attributes
 
@@ -289,7 +294,7 @@ class _GraphBuilder:
                 attributes = self._parameters(action, rsc)
                 add_host_meta(self.ws, rsc, meta, node, task)
                 if start_requires := relaxed_start_requirement(self.ws, rsc, task):
-                    meta[START_REQUIRES] = start_requires
+                    meta[START_REQUIRES_META] = start_requires
         needs_node_attributes = (
             kind is model.ActionKind.CLUSTER or fields.is_primitive and kind is model.ActionKind.RESOURCE
         )
@@ -298,7 +303,7 @@ class _GraphBuilder:
             attributes["CRM_meta_on_node_uuid"] = node.id
         for name in sorted(meta):
             attributes[_meta_name(name)] = meta[name]
-        for name, value in action.extra.items():
+        for name, value in action.extra_parameters.items():
             attributes.setdefault(name, value)
         router: str | None = None
         if node is not None and node.is_remote_or_guest and not flags & PSEUDO:
@@ -314,12 +319,12 @@ class _GraphBuilder:
             id=action.id,
             kind=kind,
             operation=task,
-            key=action.key if rsc is None or fields.keeps_key else self._history_key(action, rsc),
+            key=action.key if rsc is None or fields.keeps_action_keys else self._history_key(action, rsc),
             node=target_node.name if target_node is not None else None,
             node_uuid=target_node.id if target_node is not None else None,
-            router=router,
+            router_node=router,
             resource=fields.resource,
-            resource_long=fields.resource_long,
+            resource_long_id=fields.resource_long,
             resource_class=fields.agent_class,
             resource_provider=fields.agent_provider,
             resource_type=fields.agent_type,
@@ -334,10 +339,10 @@ class _GraphBuilder:
         is_primitive = rsc.kind is ResourceVariant.PRIMITIVE
         short_id = rsc.id
         if is_primitive and not rsc.unique:
-            short_id = rsc.history_id if rsc.removed else strip_instance(rsc.id)
+            short_id = rsc.history_id if rsc.removed else strip_instance_number(rsc.id)
         fields = self.fields_by_resource[rsc.index] = _ResourceFields(
             is_primitive=is_primitive,
-            keeps_key=not is_primitive or rsc.history_id == rsc.id,
+            keeps_action_keys=not is_primitive or rsc.history_id == rsc.id,
             resource=short_id,
             resource_long=rsc.id if short_id != rsc.id else None,
             agent_class=rsc.agent_class if is_primitive else None,
@@ -361,11 +366,11 @@ class _GraphBuilder:
     def _parameters(self, action: Action, rsc: Resource) -> dict[str, str]:
         """Return the agent's parameters as evaluated for the action's node."""
         cache_key = (rsc.index, action.node.index if action.node is not None and rsc.parameters_vary else -1)
-        cached = self.parameters.get(cache_key)
+        cached = self.parameter_cache.get(cache_key)
         if cached is None:
-            cached = self.parameters[cache_key] = dict(parameters(self.ws, rsc, action.node))
+            cached = self.parameter_cache[cache_key] = dict(parameters(self.ws, rsc, action.node))
         attributes = cached.copy()
-        remote.substitute_address(rsc, attributes)
+        remote.substitute_container_host_address(rsc, attributes)
         external_ip = rsc.meta.get("external-ip")
         if external_ip is not None:
             attributes["pcmk_external_ip"] = external_ip
@@ -376,11 +381,11 @@ class _GraphBuilder:
         meta: dict[str, str] = {}
         if rsc.kind is ResourceVariant.PRIMITIVE:
             if (
-                rsc.number >= 0
+                rsc.instance_number >= 0
                 and rsc.parent is not None
                 and rsc.parent.kind in (ResourceVariant.CLONE, ResourceVariant.GROUP)
             ):
-                meta["clone"] = str(rsc.number)
+                meta["clone"] = str(rsc.instance_number)
             guest = rsc.meta.get("remote-node")
             if guest is not None:
                 meta["remote_node"] = guest
@@ -441,7 +446,7 @@ def add_host_meta(ws: WorkingSet, rsc: Resource, meta: dict[str, str], node: Nod
     if task in ("stop", "stopped", "demote", "demoted"):
         host = current_node(container)
     elif task in ("start", "running", "monitor", "promote", "promoted"):
-        host = container.assigned
+        host = container.assigned_node
     else:
         return
     if host is not None:

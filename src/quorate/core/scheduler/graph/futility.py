@@ -13,15 +13,15 @@ from __future__ import annotations
 from quorate.model.graph import ActionKind, Graph
 from quorate.model.values import INFINITY
 
-from ..constraints.colocations import with_this
+from ..constraints.colocations import with_this_colocations
 from ..working_set import Action, Resource, ResourceVariant, WorkingSet
 from ..working_set.parts import is_active_now
 from ..working_set.terms import OPTIONAL, RUNNABLE
 
-Bans = tuple[tuple[str, str], ...]  # (clone ID, node name) pairs
+CloneBans = tuple[tuple[str, str], ...]  # (clone ID, node name) pairs
 
 
-def futile_placements(ws: WorkingSet, graph: Graph) -> Bans:
+def futile_placements(ws: WorkingSet, graph: Graph) -> CloneBans:
     """Return the (clone, node) pairs to ban in a second pass, or none if the stuck instances harm no other resource.
 
     An instance that waits for quorum, for fencing or for its own recovery is not stuck, because these may still happen.
@@ -44,7 +44,8 @@ def futile_placements(ws: WorkingSet, graph: Graph) -> Bans:
         nodes = [action.node for action in starts if action.node is not None]
         bans += sorted({(rsc.id, node.name) for node in nodes})
         harms_dependent = harms_dependent or any(
-            colocation.score >= INFINITY and colocation.dependent.assigned in nodes for colocation in with_this(rsc)
+            colocation.score >= INFINITY and colocation.dependent.assigned_node in nodes
+            for colocation in with_this_colocations(rsc)
         )
     return tuple(bans) if harms_dependent or (bans and count_restarts(graph)) else ()
 
@@ -57,7 +58,7 @@ def count_restarts(graph: Graph) -> int:
         for action in synapse.actions:
             if action.kind is ActionKind.RESOURCE and action.operation in ("stop", "start"):
                 (stops if action.operation == "stop" else starts).add(
-                    (action.resource_long or action.resource, action.node)
+                    (action.resource_long_id or action.resource, action.node)
                 )
     return len(stops & starts)
 

@@ -1,6 +1,6 @@
 """Assigns resources to nodes.
 
-`assign` dispatches on the resource's variant. This module implements it for primitives, which go to the node with the
+`assign_resource` dispatches on the resource's variant. This module implements it for primitives, which go to the node with the
 best score; `collectives` implements it for groups, clones and bundles. As in Pacemaker, a resource is "provisional"
 until it has been assigned.
 """
@@ -11,20 +11,20 @@ import functools
 
 from quorate.model.values import INFINITY, format_score
 
-from ..constraints.colocations import this_with, with_this
+from ..constraints.colocations import this_with_colocations, with_this_colocations
 from ..facts.activity import set_next_role
 from ..working_set import Colocation, Node, QuorumPolicy, Resource, ResourceVariant, Role, WorkingSet
-from ..working_set.parts import METHODS, current_node
+from ..working_set.parts import VARIANT_METHODS, current_node
 from ..working_set.reasons import Cause, Reason
 from ..working_set.terms import OPTIONAL, RUNNABLE
 from .colocations import (
     ColocationEffect,
     add_dependent_scores,
-    any_available,
-    apply_to_priority,
-    apply_to_scores,
-    effect_of,
-    node_available,
+    apply_colocation_to_priority,
+    apply_colocation_to_scores,
+    colocation_effect,
+    has_available_node,
+    is_node_available,
 )
 from .utilization import ban_insufficient_capacity, compare_capacity, consume_capacity, release_capacity
 
@@ -33,21 +33,23 @@ def record_score_lines(ws: WorkingSet, rsc: Resource, label: str) -> None:
     """Append the resource's lines for `crm_simulate --show-scores`, if scores were requested."""
     if ws.score_lines is None or rsc.removed:
         return
-    for index in sorted(rsc.allowed, key=lambda i: ws.nodes[i].name):
+    for index in sorted(rsc.allowed_node_scores, key=lambda i: ws.nodes[i].name):
         ws.score_lines.append(
-            f"{label}: {rsc.id} allocation score on {ws.nodes[index].name}: {format_score(rsc.allowed[index])}"
+            f"{label}: {rsc.id} allocation score on {ws.nodes[index].name}: {format_score(rsc.allowed_node_scores[index])}"
         )
     for child in rsc.children:
         record_score_lines(ws, child, label)
 
 
-def assign(ws: WorkingSet, rsc: Resource, prefer: Node | None = None, stop_if_fail: bool = True) -> Node | None:
+def assign_resource(
+    ws: WorkingSet, rsc: Resource, preferred_node: Node | None = None, stop_if_fail: bool = True
+) -> Node | None:
     """Assign a resource of any variant and return its node. A colocated group returns the node of its first member.
 
     The preferred node wins if no other node has a higher score. With `stop_if_fail`, a resource that gets no node is
     stopped.
     """
-    return METHODS[rsc.kind].assign(ws, rsc, prefer, stop_if_fail)
+    return VARIANT_METHODS[rsc.kind].assign(ws, rsc, preferred_node, stop_if_fail)
 
 
 def apply_colocation(
@@ -62,9 +64,9 @@ def apply_colocation(
     With `for_dependent`, dispatch on the dependent's variant first; otherwise dispatch on the primary's variant.
     """
     if for_dependent:
-        METHODS[dependent.kind].follow(ws, dependent, primary, constraint)
+        VARIANT_METHODS[dependent.kind].apply_colocation_as_dependent(ws, dependent, primary, constraint)
     else:
-        METHODS[primary.kind].attract(ws, dependent, primary, constraint)
+        VARIANT_METHODS[primary.kind].apply_colocation_as_primary(ws, dependent, primary, constraint)
 
 
 def ignore_colocation(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
@@ -81,7 +83,7 @@ def sort_nodes(
     def sort_key(index: int) -> tuple[int, int, int, str]:
         node = nodes[index]
         score = scores[index] if scores is not None else node.base_score
-        if not node_available(node):
+        if not is_node_available(node):
             score = -INFINITY
         load = 0 if strategy == "minimal" else node.num_resources
         return (-score, load, 0 if node is active_node and strategy != "minimal" else 1, node.name)
@@ -106,13 +108,13 @@ def unassign(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.children:
         for child in rsc.children:
             unassign(ws, child)
-    previous_node = rsc.assigned
+    previous_node = rsc.assigned_node
     rsc.provisional = True
-    rsc.assigned = None
+    rsc.assigned_node = None
     if previous_node is None:
         return
-    if rsc in previous_node.assigned:
-        previous_node.assigned.remove(rsc)
+    if rsc in previous_node.assigned_resources:
+        previous_node.assigned_resources.remove(rsc)
     previous_node.num_resources -= 1
     release_capacity(ws, previous_node, rsc)
 
@@ -131,7 +133,7 @@ def set_assignment(
     if (
         not force
         and node is not None
-        and (score < 0 or not node_available(node))
+        and (score < 0 or not is_node_available(node))
         and not (node.is_guest and score >= 0 and can_guest_come_up(node))
     ):
         node = None
@@ -151,9 +153,9 @@ def set_assignment(
             elif action.meta.get("interval", "0") != "0" and action.meta.get("op_target_rc") != "7":
                 action.flags &= ~RUNNABLE
         return
-    rsc.assigned = node
+    rsc.assigned_node = node
     rsc.assigned_score = score
-    node.assigned.append(rsc)
+    node.assigned_resources.append(rsc)
     node.num_resources += 1
     consume_capacity(ws, node, rsc)
 
@@ -163,17 +165,17 @@ def can_guest_come_up(node: Node) -> bool:
     return not node.standby and not node.maintenance
 
 
-def assign_primitive(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bool) -> Node | None:
-    if rsc.parent is not None and not rsc.parent.assigning and rsc.provisional and rsc.parent.provisional:
-        assign(ws, rsc.parent, prefer, stop_if_fail)
+def assign_primitive(ws: WorkingSet, rsc: Resource, preferred_node: Node | None, stop_if_fail: bool) -> Node | None:
+    if rsc.parent is not None and not rsc.parent.is_being_assigned and rsc.provisional and rsc.parent.provisional:
+        assign_resource(ws, rsc.parent, preferred_node, stop_if_fail)
     if not rsc.provisional:
-        return rsc.assigned
-    if rsc.assigning:
+        return rsc.assigned_node
+    if rsc.is_being_assigned:
         return None
-    rsc.assigning = True
+    rsc.is_being_assigned = True
     _apply_colocations(ws, rsc)
     if rsc.next_role is Role.STOPPED:
-        rsc.allowed = {node.index: -INFINITY for node in ws.nodes}
+        rsc.allowed_node_scores = {node.index: -INFINITY for node in ws.nodes}
         rsc.reasons.append(Reason(Cause.TARGET_ROLE, rsc.next_role_reason, -1, -INFINITY))
     elif rsc.next_role > rsc.role and not ws.has_quorum and ws.quorum_policy is QuorumPolicy.FREEZE:
         set_next_role(rsc, rsc.role, "no-quorum-policy=freeze")
@@ -188,18 +190,18 @@ def assign_primitive(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if
         rsc.reasons.append(Reason(Cause.OPTION, "stop-all-resources"))
         set_assignment(ws, rsc, None, True, stop_if_fail)
     else:
-        _assign_best_node(ws, rsc, prefer, stop_if_fail)
-    rsc.assigning = False
+        _assign_best_node(ws, rsc, preferred_node, stop_if_fail)
+    rsc.is_being_assigned = False
     if rsc.is_remote_connection:
         _on_connection_assigned(ws, rsc)
-    return rsc.assigned
+    return rsc.assigned_node
 
 
 def _apply_colocations(ws: WorkingSet, rsc: Resource) -> None:
     """Apply the resource's colocations to its scores. Mandatory ones go first, so that as many as possible are
     satisfied.
     """
-    as_dependent, as_primary = this_with(rsc), with_this(rsc)
+    as_dependent, as_primary = this_with_colocations(rsc), with_this_colocations(rsc)
     for mandatory in (True, False):
         for constraint in as_dependent:
             if constraint.mandatory is mandatory:
@@ -223,12 +225,12 @@ def _ban_from_dependent_node(rsc: Resource, constraint: Colocation) -> None:
     if (
         dependent.kind is ResourceVariant.PRIMITIVE
         and not dependent.provisional
-        and dependent.assigned is not None
+        and dependent.assigned_node is not None
         and constraint.dependent_role is constraint.primary_role is Role.UNKNOWN
         and constraint.node_attribute == "#uname"
-        and dependent.assigned.index in rsc.allowed
+        and dependent.assigned_node.index in rsc.allowed_node_scores
     ):
-        rsc.allowed[dependent.assigned.index] = -INFINITY
+        rsc.allowed_node_scores[dependent.assigned_node.index] = -INFINITY
 
 
 def _apply_this_with(ws: WorkingSet, constraint: Colocation, rsc: Resource) -> None:
@@ -238,60 +240,62 @@ def _apply_this_with(ws: WorkingSet, constraint: Colocation, rsc: Resource) -> N
     """
     saved_scores: dict[int, int] | None = None
     if constraint.dependent_role >= Role.PROMOTED or -INFINITY < constraint.score < 0:
-        saved_scores = dict(rsc.allowed)
+        saved_scores = dict(rsc.allowed_node_scores)
     primary = constraint.primary
     if primary.provisional:
-        assign(ws, primary)
+        assign_resource(ws, primary)
     # `ws.ledger` records the cause of each score change, if that was requested
-    previous_scores = None if ws.ledger is None else dict(rsc.allowed)
+    previous_scores = None if ws.score_ledger is None else dict(rsc.allowed_node_scores)
     apply_colocation(ws, rsc, primary, constraint, True)
-    if saved_scores is not None and not any_available(ws, rsc.allowed):
-        rsc.allowed = saved_scores
-    if ws.ledger is not None and previous_scores is not None:
-        ws.ledger.record_changes(rsc, Cause.COLOCATION, constraint, previous_scores)
+    if saved_scores is not None and not has_available_node(ws, rsc.allowed_node_scores):
+        rsc.allowed_node_scores = saved_scores
+    if ws.score_ledger is not None and previous_scores is not None:
+        ws.score_ledger.record_changes(rsc, Cause.COLOCATION, constraint, previous_scores)
 
 
-def follow_primary(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
+def colocate_dependent_primitive(
+    ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation
+) -> None:
     """Apply a colocation whose dependent is a primitive, by dispatching on the primary's variant."""
-    METHODS[primary.kind].attract(ws, dependent, primary, constraint)
+    VARIANT_METHODS[primary.kind].apply_colocation_as_primary(ws, dependent, primary, constraint)
 
 
-def attract_to_primitive(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
+def colocate_with_primitive(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
     """Apply a colocation whose primary is a primitive, to the dependent's node scores or to its promotion priority."""
-    effect = effect_of(dependent, primary, constraint)
+    effect = colocation_effect(dependent, primary, constraint)
     if effect == ColocationEffect.LOCATION:
-        apply_to_scores(ws, dependent, primary, constraint)
+        apply_colocation_to_scores(ws, dependent, primary, constraint)
     elif effect == ColocationEffect.ROLE:
-        apply_to_priority(dependent, primary, constraint)
+        apply_colocation_to_priority(dependent, primary, constraint)
 
 
-def _assign_best_node(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bool) -> None:
+def _assign_best_node(ws: WorkingSet, rsc: Resource, preferred_node: Node | None, stop_if_fail: bool) -> None:
     """Assign the primitive to the best allowed node that has enough capacity."""
-    previous_scores = None if ws.ledger is None else dict(rsc.allowed)
+    previous_scores = None if ws.score_ledger is None else dict(rsc.allowed_node_scores)
     emptiest_node = ban_insufficient_capacity(ws, rsc)
-    if ws.ledger is not None and previous_scores is not None:
-        ws.ledger.record_changes(rsc, Cause.UTILIZATION, None, previous_scores)
-    if prefer is None and emptiest_node is not None:
-        prefer = emptiest_node
-    allowed = rsc.allowed
+    if ws.score_ledger is not None and previous_scores is not None:
+        ws.score_ledger.record_changes(rsc, Cause.UTILIZATION, None, previous_scores)
+    if preferred_node is None and emptiest_node is not None:
+        preferred_node = emptiest_node
+    allowed = rsc.allowed_node_scores
     nodes = ws.nodes
     sorted_indexes = sort_nodes(ws, list(allowed), allowed, current_node(rsc)) if allowed else []
     best_node: Node | None = None
     score = 0
-    if prefer is not None:
-        preferred_score = allowed.get(prefer.index)
+    if preferred_node is not None:
+        preferred_score = allowed.get(preferred_node.index)
         if preferred_score is not None and sorted_indexes and preferred_score >= 0:
             best_score = allowed[sorted_indexes[0]]
-            if preferred_score >= best_score and node_available(prefer):
-                best_node, score = prefer, preferred_score
+            if preferred_score >= best_score and is_node_available(preferred_node):
+                best_node, score = preferred_node, preferred_score
     if best_node is None and sorted_indexes:
         index = sorted_indexes[0]
         best_node, score = nodes[index], allowed[index]
         clone = rsc.parent
         is_unique_instance = clone is not None and clone.kind is ResourceVariant.CLONE and clone.unique
-        if not is_unique_instance and score > 0 and node_available(best_node):
+        if not is_unique_instance and score > 0 and is_node_available(best_node):
             running_node = current_node(rsc)
-            if running_node is not None and node_available(running_node):
+            if running_node is not None and is_node_available(running_node):
                 for other_index in sorted_indexes[1:]:
                     if allowed[other_index] != score:
                         break
@@ -300,9 +304,9 @@ def _assign_best_node(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_i
     set_assignment(ws, rsc, best_node, False, stop_if_fail, score)
     rsc.reasons.append(
         Reason(
-            Cause.BEST if rsc.assigned is not None else Cause.NO_NODE,
+            Cause.BEST if rsc.assigned_node is not None else Cause.NO_NODE,
             None,
-            rsc.assigned.index if rsc.assigned is not None else -1,
+            rsc.assigned_node.index if rsc.assigned_node is not None else -1,
             score,
         )
     )
@@ -313,9 +317,9 @@ def _on_connection_assigned(ws: WorkingSet, rsc: Resource) -> None:
     remote_node = ws.node_by_name.get(rsc.id)
     if remote_node is None:
         return
-    if rsc.assigned is not None and rsc.next_role is not Role.STOPPED:
+    if rsc.assigned_node is not None and rsc.next_role is not Role.STOPPED:
         remote_node.online = True
-        if remote_node.unseen:  # the node was never seen
+        if remote_node.lacks_status_entry:  # the node was never seen
             remote_node.unclean = False
     else:
         remote_node.shutdown = True

@@ -9,13 +9,13 @@ import functools
 
 from quorate.model.values import INFINITY
 
-from ..constraints.colocations import add_colocation, this_with, with_this
+from ..constraints.colocations import add_colocation, this_with_colocations, with_this_colocations
 from ..facts.activity import set_next_role
 from ..working_set import BundleReplica, Colocation, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.parts import containers_of, is_blocked, is_colocated, is_interleaved, replicas_of, sole_node
 from . import assignment
 from .colocations import add_dependent_scores, colocation_attribute
-from .criteria import threshold_reached
+from .criteria import check_migration_threshold
 from .instances import (
     assign_all_to_no_node,
     assign_instances,
@@ -31,31 +31,31 @@ from .promotable import (
 )
 
 
-def assign_group(ws: WorkingSet, group: Resource, prefer: Node | None, stop_if_fail: bool) -> Node | None:
+def assign_group(ws: WorkingSet, group: Resource, preferred_node: Node | None, stop_if_fail: bool) -> Node | None:
     """Assign the members in order. Return the first assigned member's node if the group is colocated, otherwise None."""
     if not group.provisional:
-        return group.assigned
-    if group.assigning:
+        return group.assigned_node
+    if group.is_being_assigned:
         return None
     if not group.children:
         group.provisional = False
         return None
-    group.assigning = True
+    group.is_being_assigned = True
     group.role = group.children[0].role
     assignment.record_score_lines(ws, group, "pcmk__group_assign")
     first_node: Node | None = None
     for member in group.children:
-        node = assignment.assign(ws, member, prefer, stop_if_fail)
+        node = assignment.assign_resource(ws, member, preferred_node, stop_if_fail)
         if first_node is None:
             first_node = node
     set_next_role(group, group.children[0].next_role, "first group member")
-    group.assigning = False
+    group.is_being_assigned = False
     group.provisional = False
-    group.assigned = None
+    group.assigned_node = None
     return first_node if is_colocated(group) else None
 
 
-def follow_with_group(
+def colocate_dependent_group(
     ws: WorkingSet,
     dependent: Resource,
     primary: Resource,
@@ -77,7 +77,7 @@ def follow_with_group(
         assignment.apply_colocation(ws, member, primary, constraint, False)
 
 
-def attract_to_group(
+def colocate_with_group(
     ws: WorkingSet,
     dependent: Resource,
     primary: Resource,
@@ -101,16 +101,16 @@ def attract_to_group(
         assignment.apply_colocation(ws, dependent, member, constraint, False)
 
 
-def assign_clone(ws: WorkingSet, clone: Resource, prefer: Node | None, stop_if_fail: bool) -> None:
+def assign_clone(ws: WorkingSet, clone: Resource, preferred_node: Node | None, stop_if_fail: bool) -> None:
     """Assign the clone's instances to nodes and, if it is promotable, choose the ones to promote."""
-    if not clone.provisional or clone.assigning:
+    if not clone.provisional or clone.is_being_assigned:
         return
-    clone.assigning = True
+    clone.is_being_assigned = True
     if clone.promotable:
         add_promotion_scores(ws, clone)
-    for constraint in this_with(clone):
-        assignment.assign(ws, constraint.primary, prefer, stop_if_fail)
-    for constraint in with_this(clone):
+    for constraint in this_with_colocations(clone):
+        assignment.assign_resource(ws, constraint.primary, preferred_node, stop_if_fail)
+    for constraint in with_this_colocations(clone):
         add_dependent_scores(ws, constraint, clone)
     assignment.record_score_lines(ws, clone, "pcmk__clone_assign")
     clone_info = clone.clone
@@ -121,10 +121,10 @@ def assign_clone(ws: WorkingSet, clone: Resource, prefer: Node | None, stop_if_f
     if clone.promotable:
         choose_promoted_instances(ws, clone)
     clone.provisional = False
-    clone.assigning = False
+    clone.is_being_assigned = False
 
 
-def attract_to_clone(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
+def colocate_with_clone(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
     """Apply a colocation whose primary is a clone."""
     if primary.provisional:
         return
@@ -147,12 +147,12 @@ def attract_to_clone(ws: WorkingSet, dependent: Resource, primary: Resource, con
             ) if dependent.kind is ResourceVariant.PRIMITIVE else (assign_all_to_no_node(ws, dependent))
         return
     if constraint.score >= INFINITY:
-        values: dict[str | None, int] = {}
+        scores_by_attribute_value: dict[str | None, int] = {}
         for instance in primary.children:
             node = sole_node(instance, False)
             if node is not None and not is_blocked(instance):
-                values.setdefault(colocation_attribute(node, constraint.node_attribute, primary), 0)
-        restrict_to_matching_nodes(ws, dependent, constraint, values)
+                scores_by_attribute_value.setdefault(colocation_attribute(node, constraint.node_attribute, primary), 0)
+        restrict_to_matching_nodes(ws, dependent, constraint, scores_by_attribute_value)
         return
     for instance in primary.children:
         assignment.apply_colocation(ws, dependent, instance, constraint, False)
@@ -188,56 +188,56 @@ def _instances_per_node(rsc: Resource) -> int:
     return 1
 
 
-def assign_bundle(ws: WorkingSet, bundle: Resource, prefer: Node | None, stop_if_fail: bool) -> None:
+def assign_bundle(ws: WorkingSet, bundle: Resource, preferred_node: Node | None, stop_if_fail: bool) -> None:
     """Assign the bundle's containers, then the other parts of each replica, then the bundled clone."""
     bundle_info = bundle.bundle
     assert bundle_info is not None
-    if bundle.assigning:
+    if bundle.is_being_assigned:
         return
     assignment.record_score_lines(ws, bundle, "pcmk__bundle_assign")
     if not bundle.provisional:
         return
-    bundle.assigning = True
+    bundle.is_being_assigned = True
     containers = sorted(containers_of(bundle), key=functools.cmp_to_key(functools.partial(compare_instances, ws)))
     assign_instances(ws, bundle, containers, bundle_info.replicas_max, bundle_info.replicas_per_host)
     for replica in bundle_info.replicas:
-        _assign_replica(ws, replica, prefer, stop_if_fail)
+        _assign_replica(ws, replica, preferred_node, stop_if_fail)
     clone = bundle_info.child
     if clone is not None:
         bundle_nodes = {replica.node.index for replica in bundle_info.replicas if replica.node is not None}
-        for index in clone.allowed:
-            clone.allowed[index] = 0 if index in bundle_nodes else -INFINITY
-        assignment.assign(ws, clone, prefer, stop_if_fail)
-    bundle.assigning = False
+        for index in clone.allowed_node_scores:
+            clone.allowed_node_scores[index] = 0 if index in bundle_nodes else -INFINITY
+        assignment.assign_resource(ws, clone, preferred_node, stop_if_fail)
+    bundle.is_being_assigned = False
     bundle.provisional = False
 
 
-def _assign_replica(ws: WorkingSet, replica: BundleReplica, prefer: Node | None, stop_if_fail: bool) -> None:
+def _assign_replica(ws: WorkingSet, replica: BundleReplica, preferred_node: Node | None, stop_if_fail: bool) -> None:
     if replica.ip is not None:
-        assignment.assign(ws, replica.ip, prefer, stop_if_fail)
-    host = replica.container.assigned
+        assignment.assign_resource(ws, replica.ip, preferred_node, stop_if_fail)
+    host = replica.container.assigned_node
     if replica.remote is not None:
         if host is not None and host.is_remote_or_guest and host.remote_resource is not None:
             add_colocation(ws, "#replica-remote-with-host-remote", replica.remote, host.remote_resource, INFINITY)
             replica.remote.this_with_cache = None
             host.remote_resource.with_this_cache = None
-        assignment.assign(ws, replica.remote, prefer, stop_if_fail)
+        assignment.assign_resource(ws, replica.remote, preferred_node, stop_if_fail)
     child = replica.child
     if child is None:
         return
-    for index in child.allowed:
+    for index in child.allowed_node_scores:
         node = ws.nodes[index]
         if node is not replica.node:
-            child.allowed[index] = -INFINITY
-        elif threshold_reached(ws, child, node) is None:
-            child.allowed[index] = INFINITY
+            child.allowed_node_scores[index] = -INFINITY
+        elif check_migration_threshold(ws, child, node) is None:
+            child.allowed_node_scores[index] = INFINITY
     assert child.parent is not None
-    child.parent.assigning = True
-    assignment.assign(ws, child, replica.node, stop_if_fail)
-    child.parent.assigning = False
+    child.parent.is_being_assigned = True
+    assignment.assign_resource(ws, child, replica.node, stop_if_fail)
+    child.parent.is_being_assigned = False
 
 
-def attract_to_bundle(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
+def colocate_with_bundle(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
     """Apply a colocation whose primary is a bundle."""
     if primary.provisional:
         return
@@ -248,18 +248,18 @@ def attract_to_bundle(ws: WorkingSet, dependent: Resource, primary: Resource, co
         elif constraint.score >= INFINITY and dependent.kind is ResourceVariant.PRIMITIVE:
             assignment.set_assignment(ws, dependent, None, True, True)
         return
-    values: dict[str | None, int] = {}
+    scores_by_attribute_value: dict[str | None, int] = {}
     for replica in replicas_of(primary):
         if constraint.score < INFINITY:
             assignment.apply_colocation(ws, dependent, replica.container, constraint, False)
             continue
-        host = replica.container.assigned
+        host = replica.container.assigned_node
         if host is None or replica.container.blocked:
             continue
         if constraint.primary_role >= Role.PROMOTED and (
             replica.child is None or replica.child.next_role < Role.PROMOTED
         ):
             continue
-        values.setdefault(colocation_attribute(host, constraint.node_attribute, primary), 0)
+        scores_by_attribute_value.setdefault(colocation_attribute(host, constraint.node_attribute, primary), 0)
     if constraint.score >= INFINITY:
-        restrict_to_matching_nodes(ws, dependent, constraint, values)
+        restrict_to_matching_nodes(ws, dependent, constraint, scores_by_attribute_value)

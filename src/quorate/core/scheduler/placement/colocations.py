@@ -1,7 +1,7 @@
 """Applies colocation constraints to node scores and to promotion priorities.
 
 A colocation places its dependent relative to its primary. It works in both directions: the primary's node changes the
-dependent's scores (`apply_to_scores`), and the dependent's preferences influence where the primary goes
+dependent's scores (`apply_colocation_to_scores`), and the dependent's preferences influence where the primary goes
 (`add_dependent_scores`). Score tables map node indexes to scores.
 """
 
@@ -9,35 +9,35 @@ from __future__ import annotations
 
 from quorate.model.values import INFINITY, add_scores
 
-from ..constraints.colocations import has_influence, this_with, with_this
+from ..constraints.colocations import has_influence, this_with_colocations, with_this_colocations
 from ..working_set import Colocation, Node, Resource, ResourceVariant, Role, WorkingSet
-from ..working_set.parts import role_resource
+from ..working_set.parts import role_bearing_resource
 from ..working_set.reasons import Cause, Reason
 
 # Flags for `add_colocated_scores`.
 SELECT_ACTIVE = 1  # Ignore a resource whose scores would leave no node available.
 SELECT_NONNEGATIVE = 2  # Do not let a merge make a score negative.
 SELECT_THIS_WITH = 4  # Follow colocations to primaries instead of to dependents.
-FILTERED = -100 * INFINITY  # Marks a node whose positive score a non-negative merge would have made negative.
+FILTERED_SCORE = -100 * INFINITY  # Marks a node whose positive score a non-negative merge would have made negative.
 
 
-def node_available(node: Node, score: int | None = None) -> bool:
+def is_node_available(node: Node, score: int | None = None) -> bool:
     """Return whether the node can run resources and, if `score` is given, whether the score is not negative."""
     if not node.online or node.shutdown or node.unclean or node.standby or node.maintenance:
         return False
     return score is None or score >= 0
 
 
-def any_available(ws: WorkingSet, allowed: dict[int, int]) -> bool:
+def has_available_node(ws: WorkingSet, allowed: dict[int, int]) -> bool:
     """Return whether any node in the score table is available and has a non-negative score."""
     nodes = ws.nodes
     for index, score in allowed.items():
-        if score >= 0 and node_available(nodes[index]):
+        if score >= 0 and is_node_available(nodes[index]):
             return True
     return False
 
 
-def attribute_of(node: Node, name: str, rsc: Resource | None = None) -> str | None:
+def node_attribute_for(node: Node, name: str, rsc: Resource | None = None) -> str | None:
     """Return a node attribute. On a guest node, read it from the host if `rsc` has `container-attribute-target=host`."""
     if name == "#uname":
         return node.name
@@ -46,7 +46,7 @@ def attribute_of(node: Node, name: str, rsc: Resource | None = None) -> str | No
         if connection is not None and connection.container is not None:
             container = connection.container
             host = (
-                container.assigned
+                container.assigned_node
                 if not rsc.provisional
                 else (container.running_on[0] if container.running_on else None)
             )
@@ -61,11 +61,11 @@ def colocation_attribute(node: Node, name: str, rsc: Resource) -> str | None:
     if node.is_bundle_node and _is_colocated_by_host(rsc):
         connection = node.remote_resource
         assert connection is not None and connection.container is not None
-        host = connection.container.assigned
+        host = connection.container.assigned_node
         if host is None:
             return None
         return host.name if name == "#uname" else host.attributes.get(name)
-    return attribute_of(node, name, rsc)
+    return node_attribute_for(node, name, rsc)
 
 
 def _is_colocated_by_host(rsc: Resource) -> bool:
@@ -83,13 +83,13 @@ class ColocationEffect:
     NOTHING, LOCATION, ROLE = range(3)
 
 
-def effect_of(dependent: Resource, primary: Resource, constraint: Colocation, preview: bool = False) -> int:
+def colocation_effect(dependent: Resource, primary: Resource, constraint: Colocation, preview: bool = False) -> int:
     """Return the colocation's current `ColocationEffect`. With `preview`, ignore whether the two resources have been
     assigned yet.
     """
     if not preview and primary.provisional:
         return ColocationEffect.NOTHING
-    role_dependent, role_primary = role_resource(dependent), role_resource(primary)
+    role_dependent, role_primary = role_bearing_resource(dependent), role_bearing_resource(primary)
     if (
         constraint.dependent_role >= Role.UNPROMOTED
         and role_dependent.parent is not None
@@ -106,17 +106,17 @@ def effect_of(dependent: Resource, primary: Resource, constraint: Colocation, pr
     return ColocationEffect.LOCATION
 
 
-def apply_to_scores(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
+def apply_colocation_to_scores(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
     """Move the dependent's scores towards (or away from) where the primary was assigned."""
     name = constraint.node_attribute
     score = constraint.score
-    target = primary.assigned
+    target = primary.assigned_node
     value: str | None = None
     if target is not None:
         value = colocation_attribute(target, name, primary)
     elif score < 0:
         return
-    scores = dict(dependent.allowed)
+    scores = dict(dependent.allowed_node_scores)
     for index in scores:
         if target is None:
             scores[index] = add_scores(scores[index], -score)
@@ -126,32 +126,35 @@ def apply_to_scores(ws: WorkingSet, dependent: Resource, primary: Resource, cons
                 scores[index] = add_scores(scores[index], score)
         elif score >= INFINITY:
             scores[index] = add_scores(scores[index], -INFINITY)
-    if score >= INFINITY or score <= -INFINITY or any_available(ws, scores):
-        dependent.allowed = scores
+    if score >= INFINITY or score <= -INFINITY or has_available_node(ws, scores):
+        dependent.allowed_node_scores = scores
         dependent.reasons.append(Reason(Cause.COLOCATION, constraint, -1, score))
 
 
-def apply_to_priority(dependent: Resource, primary: Resource, constraint: Colocation) -> None:
+def apply_colocation_to_priority(dependent: Resource, primary: Resource, constraint: Colocation) -> None:
     """Apply a role-specific colocation to the dependent's promotion priority."""
-    if dependent.assigned is None:
+    if dependent.assigned_node is None:
         return
-    if primary.assigned is None:
+    if primary.assigned_node is None:
         if constraint.score >= INFINITY and constraint.dependent_role is Role.PROMOTED:
-            add_promotion_priority(role_resource(dependent), -INFINITY)
+            add_promotion_priority(role_bearing_resource(dependent), -INFINITY)
         return
-    if constraint.primary_role is not Role.UNKNOWN and constraint.primary_role is not role_resource(primary).next_role:
+    if (
+        constraint.primary_role is not Role.UNKNOWN
+        and constraint.primary_role is not role_bearing_resource(primary).next_role
+    ):
         return
     name = constraint.node_attribute
     score = constraint.score
-    if colocation_attribute(dependent.assigned, name, dependent) != colocation_attribute(
-        primary.assigned, name, primary
+    if colocation_attribute(dependent.assigned_node, name, dependent) != colocation_attribute(
+        primary.assigned_node, name, primary
     ):
         if score < INFINITY or constraint.dependent_role is not Role.PROMOTED:
             return
         score = -score  # It must be promoted on another node.
     elif constraint.dependent_role is Role.UNPROMOTED:
         score = -score
-    add_promotion_priority(role_resource(dependent), score)
+    add_promotion_priority(role_bearing_resource(dependent), score)
 
 
 def add_promotion_priority(instance: Resource, score: int) -> None:
@@ -172,14 +175,14 @@ def _best_matching_score(
 ) -> int:
     """Return the resource's best score among the available nodes whose attribute `name` equals `value`."""
     best_score = -INFINITY
-    for index, score in allowed_for(ws, rsc, constraint).items():
+    for index, score in node_scores_for_colocation(ws, rsc, constraint).items():
         node = ws.nodes[index]
-        if score > best_score and node_available(node) and colocation_attribute(node, name, rsc) == value:
+        if score > best_score and is_node_available(node) and colocation_attribute(node, name, rsc) == value:
             best_score = score
     return best_score
 
 
-def allowed_for(ws: WorkingSet, rsc: Resource, constraint: Colocation | None) -> dict[int, int]:
+def node_scores_for_colocation(ws: WorkingSet, rsc: Resource, constraint: Colocation | None) -> dict[int, int]:
     """Return the resource's node scores as they count for the constraint.
 
     A group's location constraints are applied only to its first member, which the others follow. So if the dependent is
@@ -194,11 +197,11 @@ def allowed_for(ws: WorkingSet, rsc: Resource, constraint: Colocation | None) ->
         or group.kind is not ResourceVariant.GROUP
         or group.children[0] is rsc
     ):
-        return rsc.allowed
+        return rsc.allowed_node_scores
     group_locations = [location for location in group.locations if location.role in (Role.UNKNOWN, rsc.next_role)]
     if not group_locations:
-        return rsc.allowed
-    scores = dict(rsc.allowed)
+        return rsc.allowed_node_scores
+    scores = dict(rsc.allowed_node_scores)
     for location in group_locations:
         for index, score in location.scores.items():
             if index in scores:
@@ -213,7 +216,7 @@ def _can_displace_primary(constraint: Colocation, score: int) -> bool:
     """
     if constraint.primary.stickiness >= -score or not has_influence(constraint):
         return False
-    return sum(allowed >= 0 for allowed in constraint.dependent.allowed.values()) == 1
+    return sum(allowed >= 0 for allowed in constraint.dependent.allowed_node_scores.values()) == 1
 
 
 def merge_scores(
@@ -229,13 +232,13 @@ def merge_scores(
     name = constraint.node_attribute if constraint is not None else "#uname"
     matches_by_name = name == "#uname" and not _is_colocated_by_host(target)
     nodes = ws.nodes
-    allowed = allowed_for(ws, source, constraint)
+    allowed = node_scores_for_colocation(ws, source, constraint)
     cache: dict[str | None, int] = {}
     for index, current_score in scores.items():
         node = nodes[index]
         if matches_by_name:
             score = allowed.get(index, -INFINITY)
-            if score > -INFINITY and not node_available(node):
+            if score > -INFINITY and not is_node_available(node):
                 score = -INFINITY
         else:
             value = colocation_attribute(node, name, target)
@@ -244,7 +247,7 @@ def merge_scores(
             score = cache[value]
         if factor < 0 and score < 0 and (constraint is None or not _can_displace_primary(constraint, score)):
             continue
-        if current_score == FILTERED:
+        if current_score == FILTERED_SCORE:
             continue
         scaled_score = factor * score
         delta = _round(scaled_score)
@@ -255,7 +258,7 @@ def merge_scores(
                 delta = -1
         total = add_scores(max(-INFINITY, min(INFINITY, delta)), current_score)
         if nonnegative and total < 0 and current_score > 0:
-            scores[index] = FILTERED
+            scores[index] = FILTERED_SCORE
             continue
         if nonnegative and total < 0 and current_score == 0:
             continue
@@ -266,7 +269,7 @@ def add_colocated_scores(
     ws: WorkingSet,
     source: Resource,
     target: Resource | None,
-    nodes: dict[int, int] | None,
+    base_scores: dict[int, int] | None,
     constraint: Colocation | None,
     factor: float,
     flags: int,
@@ -276,21 +279,23 @@ def add_colocated_scores(
     If no scores are given, start from the source's own. A result of None means that there is nothing to change.
     """
     if source.kind is ResourceVariant.GROUP:
-        return _add_group_scores(ws, source, target, nodes, constraint, factor, flags)
-    if source.merging:
-        return nodes
-    source.merging = True
+        return _add_group_scores(ws, source, target, base_scores, constraint, factor, flags)
+    if source.is_merging_scores:
+        return base_scores
+    source.is_merging_scores = True
     try:
-        if nodes is None:
-            scores = dict(source.allowed)
+        if base_scores is None:
+            scores = dict(source.allowed_node_scores)
             if target is None:
                 target = source
         else:
             assert target is not None
-            scores = dict(nodes)
+            scores = dict(base_scores)
             merge_scores(ws, scores, source, target, constraint, factor, bool(flags & SELECT_NONNEGATIVE))
-        if any_available(ws, scores):
-            for other_constraint in this_with(source) if flags & SELECT_THIS_WITH else with_this(source):
+        if has_available_node(ws, scores):
+            for other_constraint in (
+                this_with_colocations(source) if flags & SELECT_THIS_WITH else with_this_colocations(source)
+            ):
                 other_rsc = other_constraint.primary if flags & SELECT_THIS_WITH else other_constraint.dependent
                 if not flags & SELECT_THIS_WITH and not has_influence(other_constraint):
                     continue
@@ -301,33 +306,33 @@ def add_colocated_scores(
                 if merged_scores is not None:
                     scores = merged_scores
         elif flags & SELECT_ACTIVE:
-            return nodes
+            return base_scores
         if flags & SELECT_NONNEGATIVE:
             for index, score in scores.items():
-                if score == FILTERED:
+                if score == FILTERED_SCORE:
                     scores[index] = 1
         return scores
     finally:
-        source.merging = False
+        source.is_merging_scores = False
 
 
 def _add_group_scores(
     ws: WorkingSet,
     source: Resource,
     target: Resource | None,
-    nodes: dict[int, int] | None,
+    base_scores: dict[int, int] | None,
     constraint: Colocation | None,
     factor: float,
     flags: int,
 ) -> dict[int, int] | None:
-    if source.merging or not source.children:
-        return nodes
-    source.merging = True
+    if source.is_merging_scores or not source.children:
+        return base_scores
+    source.is_merging_scores = True
     try:
-        member = source.children[-1] if nodes is None else source.children[0]
-        return add_colocated_scores(ws, member, target, nodes, constraint, factor, flags)
+        member = source.children[-1] if base_scores is None else source.children[0]
+        return add_colocated_scores(ws, member, target, base_scores, constraint, factor, flags)
     finally:
-        source.merging = False
+        source.is_merging_scores = False
 
 
 def add_dependent_scores(ws: WorkingSet, constraint: Colocation, target: Resource) -> None:
@@ -336,10 +341,12 @@ def add_dependent_scores(ws: WorkingSet, constraint: Colocation, target: Resourc
         return
     factor = constraint.score / INFINITY
     flags = SELECT_ACTIVE | (SELECT_NONNEGATIVE if target.kind is ResourceVariant.CLONE else 0)
-    merged_scores = add_colocated_scores(ws, constraint.dependent, target, target.allowed, constraint, factor, flags)
+    merged_scores = add_colocated_scores(
+        ws, constraint.dependent, target, target.allowed_node_scores, constraint, factor, flags
+    )
     if merged_scores is not None:
-        previous_scores = target.allowed
-        target.allowed = merged_scores
+        previous_scores = target.allowed_node_scores
+        target.allowed_node_scores = merged_scores
         # the ledger records the cause of each score change, if that was requested
-        if ws.ledger is not None:
-            ws.ledger.record_changes(target, Cause.COLOCATION, constraint, previous_scores)
+        if ws.score_ledger is not None:
+            ws.score_ledger.record_changes(target, Cause.COLOCATION, constraint, previous_scores)

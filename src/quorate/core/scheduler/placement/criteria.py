@@ -11,11 +11,11 @@ from quorate.model.values import INFINITY, add_scores
 
 from ..constraints.new_actions import new_action
 from ..facts.activity import add_node_score
-from ..facts.failcounts import Count, fail_count, fail_name, fail_table, strip_instance
+from ..facts.failcounts import FailCountFlags, fail_count, fail_count_cache, fail_count_name, strip_instance_number
 from ..facts.fencing import can_fence, fence_node
 from ..facts.nodes import is_quorate_cib
 from ..facts.operations import operation_settings
-from ..facts.unseen import REPROBES_BEFORE_FENCING, UnseenResource, all_unseen
+from ..facts.unseen import REPROBES_BEFORE_FENCING, UnseenResource, unseen_resources_of
 from ..working_set import (
     Action,
     Discovery,
@@ -32,7 +32,7 @@ from ..working_set.actions import op_key
 from ..working_set.parts import is_colocated, replicas_of
 from ..working_set.reasons import Cause, Reason
 from ..working_set.terms import ON_DC, RUNNABLE
-from .colocations import node_available
+from .colocations import is_node_available
 
 
 def apply_locations(ws: WorkingSet) -> None:
@@ -60,7 +60,7 @@ def _apply_to_resource(rsc: Resource, location: Location, scores: dict[int, int]
         return
     if location.role is Role.STOPPED and rsc.next_role is not Role.STOPPED:
         return
-    allowed = rsc.allowed
+    allowed = rsc.allowed_node_scores
     for index, score in scores.items():
         old_score = allowed.get(index)
         allowed[index] = score if old_score is None else add_scores(old_score, score)
@@ -82,7 +82,7 @@ def apply_stickiness(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.kind is not ResourceVariant.PRIMITIVE or not rsc.managed or rsc.stickiness < 1 or len(rsc.running_on) != 1:
         return
     node = rsc.running_on[0]
-    if not ws.symmetric and node.index not in rsc.allowed:
+    if not ws.symmetric and node.index not in rsc.allowed_node_scores:
         return
     add_node_score(rsc, node, rsc.stickiness)
     rsc.reasons.append(Reason(Cause.STICKINESS, None, node.index, rsc.stickiness))
@@ -94,9 +94,9 @@ def apply_exclusive_discovery(ws: WorkingSet, rsc: Resource) -> None:
         return
     for child in rsc.children:
         apply_exclusive_discovery(ws, child)
-    for index in rsc.allowed:
+    for index in rsc.allowed_node_scores:
         if rsc.discovery.get(index, Discovery.ALWAYS) is not Discovery.EXCLUSIVE:
-            rsc.allowed[index] = -INFINITY
+            rsc.allowed_node_scores[index] = -INFINITY
 
 
 def _apply_location_to_bundle(bundle: Resource, location: Location, scores: dict[int, int]) -> None:
@@ -110,7 +110,7 @@ def _apply_location_to_bundle(bundle: Resource, location: Location, scores: dict
         child.locations.insert(0, location)
 
 
-def apply_bans(ws: WorkingSet) -> None:
+def apply_futile_clone_bans(ws: WorkingSet) -> None:
     """Ban clones from the nodes on which an earlier pass found that they could never start (`graph/futility`)."""
     for name, node_name in ws.futile_bans:
         clone, banned_node = ws.resource_by_id[name], ws.node_by_name[node_name]
@@ -129,14 +129,14 @@ def ban_remotes_while_frozen(ws: WorkingSet) -> None:
     remotes = [node for node in ws.nodes if node.is_remote]
     for rsc in ws.all_resources:
         for node in remotes:
-            if rsc.running_on and node not in rsc.running_on and node.index in rsc.allowed:
-                rsc.allowed[node.index] = -INFINITY
+            if rsc.running_on and node not in rsc.running_on and node.index in rsc.allowed_node_scores:
+                rsc.allowed_node_scores[node.index] = -INFINITY
                 rsc.reasons.append(Reason(Cause.OPTION, "no-quorum-policy", node.index, -INFINITY))
 
 
 def apply_shutdown_locks(ws: WorkingSet) -> None:
     """Lock the resources of a cleanly shut down node to that node, and clear expired locks."""
-    for rsc, node in ws.extra.get("expired_locks", ()):
+    for rsc, node in ws.stage_cache.get("expired_locks", ()):
         _clear_history(ws, rsc, node)
     if not ws.shutdown_lock:
         return
@@ -172,9 +172,9 @@ def _apply_shutdown_lock(ws: WorkingSet, rsc: Resource) -> None:
     if ws.shutdown_lock_ms > 0:
         # `apply_shutdown_lock` will find the lock expired by then.
         ws.request_recheck(rsc.lock_time + ws.shutdown_lock_ms // 1000 + 1)
-    for index in rsc.allowed:
+    for index in rsc.allowed_node_scores:
         if index != rsc.lock_node.index:
-            rsc.allowed[index] = -INFINITY
+            rsc.allowed_node_scores[index] = -INFINITY
     rsc.reasons.append(Reason(Cause.SHUTDOWN_LOCK, None, rsc.lock_node.index, -INFINITY))
 
 
@@ -182,9 +182,9 @@ def _apply_shutdown_lock(ws: WorkingSet, rsc: Resource) -> None:
 # Normally a failed start bans a resource from the node until an operator cleans it up. That is wrong for a resource
 # that depends on something outside the cluster, which is often not back yet after a power outage: a lock service, a
 # fence device, a network interface, a disk shelf. Fence devices and the agents shipped with quorate are therefore
-# retried after `RETRY_MS`, unless they have a `failure-timeout`.
+# retried after `START_RETRY_DELAY_MS`, unless they have a `failure-timeout`.
 
-RETRY_MS = 30_000
+START_RETRY_DELAY_MS = 30_000
 SHIPPED_PROVIDER, OTHER_SHIPPED_AGENTS = (
     "quorate",
     (("heartbeat", "makeRAID"),),
@@ -197,28 +197,28 @@ def _has_shipped_agent(rsc: Resource) -> bool:
     return rsc.agent_class == "ocf" and is_shipped
 
 
-def _retry_at(ws: WorkingSet, rsc: Resource, node: Node) -> int:
+def _start_retry_time(ws: WorkingSet, rsc: Resource, node: Node) -> int:
     """Return the wall-clock time in seconds at which a failed start on `node` is retried automatically, or 0 for never.
 
     The retry also clears the resource's other failures on that node. There is no retry if a stop has failed too.
     """
     if not _has_shipped_agent(rsc) and not (rsc.is_fencing_device and is_quorate_cib(ws)):
         return 0  # A CIB from another cluster manager keeps that manager's rules.
-    if "failure-timeout" in rsc.meta or any(op.xml.get("on-fail") == "block" for op in rsc.configured):
+    if "failure-timeout" in rsc.meta or any(op.xml.get("on-fail") == "block" for op in rsc.configured_operations):
         return 0
-    name = fail_name(rsc)
+    name = fail_count_name(rsc)
     failed_operations = {
         operation
-        for candidate, entries in fail_table(ws).for_node(node)[0].items()
-        if candidate == name or (not rsc.unique and strip_instance(candidate) == name)
+        for candidate, entries in fail_count_cache(ws).for_node(node)[0].items()
+        if candidate == name or (not rsc.unique and strip_instance_number(candidate) == name)
         for operation, _ in entries
     }
     if "start_0" not in failed_operations or "stop_0" in failed_operations:
         return 0
-    return fail_count(ws, node, rsc, Count.DEFAULT).last_failure + RETRY_MS // 1000
+    return fail_count(ws, node, rsc, FailCountFlags.DEFAULT).last_failure + START_RETRY_DELAY_MS // 1000
 
 
-def threshold_reached(ws: WorkingSet, rsc: Resource, node: Node) -> Resource | None:
+def check_migration_threshold(ws: WorkingSet, rsc: Resource, node: Node) -> Resource | None:
     """Return the resource to ban if `rsc` has reached its migration threshold on `node`, otherwise None.
 
     For an anonymous clone, the resource to ban is the outermost parent. If a failed start is due for a retry, schedule
@@ -226,9 +226,9 @@ def threshold_reached(ws: WorkingSet, rsc: Resource, node: Node) -> Resource | N
     """
     if rsc.migration_threshold == 0 or rsc.failure_ignored:
         return None
-    retry_at = _retry_at(ws, rsc, node)
+    retry_at = _start_retry_time(ws, rsc, node)
     if retry_at and ws.now >= retry_at:
-        clear_fail_count(ws, rsc, node, "it is tried again")
+        schedule_clear_fail_count(ws, rsc, node, "it is tried again")
         return None
     ws.request_recheck(retry_at or None)
     count = fail_count(ws, node, rsc).count
@@ -237,7 +237,7 @@ def threshold_reached(ws: WorkingSet, rsc: Resource, node: Node) -> Resource | N
     return None
 
 
-def clear_fail_count(ws: WorkingSet, rsc: Resource, node: Node, reason: str) -> Action:
+def schedule_clear_fail_count(ws: WorkingSet, rsc: Resource, node: Node, reason: str) -> Action:
     key = op_key(rsc.id, "clear_failcount")
     action = new_action(ws, rsc, key, "clear_failcount", node, False)
     action.meta["op_no_wait"] = "true"
@@ -246,7 +246,7 @@ def clear_fail_count(ws: WorkingSet, rsc: Resource, node: Node, reason: str) -> 
     return action
 
 
-def apply_fail_limits(ws: WorkingSet) -> None:
+def apply_migration_thresholds(ws: WorkingSet) -> None:
     """Ban each resource from the nodes on which it has reached its migration threshold."""
     nodes_with_failures: list[Node] = [
         node for node in ws.nodes if any(name.startswith("fail-count-") for name in node.attributes)
@@ -260,7 +260,7 @@ def apply_fail_limits(ws: WorkingSet) -> None:
         for node in nodes_with_failures:
             if node in clearing_nodes:
                 continue  # A fail count that is about to be cleared causes no ban.
-            banned_rsc = threshold_reached(ws, rsc, node)
+            banned_rsc = check_migration_threshold(ws, rsc, node)
             if banned_rsc is not None:
                 add_node_score(banned_rsc, node, -INFINITY)
                 banned_rsc.reasons.append(Reason(Cause.FAIL_COUNT, rsc.id, node.index, -INFINITY))
@@ -279,11 +279,11 @@ def fence_for_unseen_resources(ws: WorkingSet) -> None:
 
     Call this after the allowed nodes are known and before resources are assigned.
     """
-    for unseen in all_unseen(ws):
+    for unseen in unseen_resources_of(ws):
         rsc, node = unseen.rsc, unseen.node
         if (
             unseen.is_active_elsewhere
-            or not unseen.managed
+            or not unseen.was_managed
             or unseen.has_pending_operation
             or unseen.reprobe_count < REPROBES_BEFORE_FENCING
             or not node.online
@@ -307,4 +307,4 @@ def _has_alternative_node(ws: WorkingSet, unseen: UnseenResource) -> bool:
     """
     rsc = unseen.rsc
     other_nodes = [node for node in ws.nodes if node is not unseen.node and node.index in rsc.known_on]
-    return any(node_available(node, rsc.allowed.get(node.index, -1)) for node in other_nodes)
+    return any(is_node_available(node, rsc.allowed_node_scores.get(node.index, -1)) for node in other_nodes)

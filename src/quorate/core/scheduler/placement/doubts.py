@@ -21,32 +21,36 @@ from collections.abc import Iterator, Mapping
 from quorate.model.graph import ActionKind, Graph
 from quorate.model.sentences import say
 
-from ..facts.activity import ban, hard_error_scope
-from ..facts.failcounts import strip_instance
+from ..facts.activity import ban_from_node, hard_error_scope
+from ..facts.failcounts import strip_instance_number
 from ..facts.fencing import can_fence, fence_node
 from ..facts.operations import operation_settings
-from ..facts.unseen import REPROBES_BEFORE_FENCING, UnseenResource, active_nodes_of, all_unseen
+from ..facts.unseen import REPROBES_BEFORE_FENCING, UnseenResource, active_nodes_of, unseen_resources_of
 from ..working_set import Node, OnFail, QuorumPolicy, Resource, WorkingSet
-from ..working_set.terms import Hold
+from ..working_set.terms import HoldLevel
 
-IN_DOUBT = "in-doubt-elsewhere"
+IN_DOUBT_BAN_REASON = "in-doubt-elsewhere"
 # Maps an operation to the kind of hold that blocks it.
-_HOLD_KINDS = {"start": "start", "migrate_to": "start", "promote": "promote"}
-Holds = Mapping[tuple[str, str], Hold]  # The key is (resource ID, "start" or "promote").
+_HOLD_KIND_BY_OPERATION = {"start": "start", "migrate_to": "start", "promote": "promote"}
+HoldsByOperation = Mapping[tuple[str, str], HoldLevel]  # The key is (resource ID, "start" or "promote").
 
 
-def tightened_holds(ws: WorkingSet, graph: Graph) -> Holds:
+def tightened_holds(ws: WorkingSet, graph: Graph) -> HoldsByOperation:
     """Return the current holds, each one level tighter if the graph still starts or promotes a resource that is in
     doubt.
     """
     doubts = list(_doubts(ws))
     new_holds = dict(ws.holds)
     for action in (action for synapse in graph.synapses for action in synapse.actions) if doubts else ():
-        hold_kind = _HOLD_KINDS.get(action.operation)
+        hold_kind = _HOLD_KIND_BY_OPERATION.get(action.operation)
         if hold_kind is None or action.kind is not ActionKind.RESOURCE or action.in_flight_key:
             continue
-        for rsc in (doubt.rsc for doubt in doubts if _conflicts(ws, doubt.rsc, hold_kind, action.resource or "")):
-            new_holds[rsc.id, hold_kind] = Hold(min(ws.holds.get((rsc.id, hold_kind), Hold.NONE) + 1, Hold.EVERYWHERE))
+        for rsc in (
+            doubt.rsc for doubt in doubts if _conflicts_with_doubt(ws, doubt.rsc, hold_kind, action.resource or "")
+        ):
+            new_holds[rsc.id, hold_kind] = HoldLevel(
+                min(ws.holds.get((rsc.id, hold_kind), HoldLevel.NONE) + 1, HoldLevel.BLOCKED_EVERYWHERE)
+            )
     return new_holds
 
 
@@ -66,15 +70,17 @@ def is_promotion_held(ws: WorkingSet, clone: Resource, *, is_promoted: bool) -> 
         for (name, hold_kind), hold in ws.holds.items()
         if hold_kind == "promote" and ws.resource_by_id[name].enclosing_clone is clone
     )
-    return max(holds, default=Hold.NONE) >= (Hold.EVERYWHERE if is_promoted else Hold.IN_PLACE)
+    return max(holds, default=HoldLevel.NONE) >= (
+        HoldLevel.BLOCKED_EVERYWHERE if is_promoted else HoldLevel.CURRENT_NODE_ONLY
+    )
 
 
-def is_shutdown_blocked_by_doubt(ws: WorkingSet, node: Node) -> bool:
+def has_unstoppable_resource_in_doubt(ws: WorkingSet, node: Node) -> bool:
     """Return whether the node has failed to stop a service that may be running on it. Such a node may not leave the
     cluster.
     """
     return any(
-        doubt.node is node and doubt.managed and doubt.cannot_stop and not node.maintenance for doubt in _doubts(ws)
+        doubt.node is node and doubt.was_managed and doubt.cannot_stop and not node.maintenance for doubt in _doubts(ws)
     )
 
 
@@ -83,7 +89,7 @@ def _doubts(ws: WorkingSet) -> Iterator[UnseenResource]:
 
     Lost nodes are skipped, because they are fenced before any start anyway.
     """
-    for unseen in all_unseen(ws):
+    for unseen in unseen_resources_of(ws):
         rsc = unseen.rsc
         if (
             unseen.is_active_elsewhere
@@ -116,12 +122,12 @@ def _has_instance_limit(ws: WorkingSet, rsc: Resource) -> bool:
     )
 
 
-def _conflicts(ws: WorkingSet, rsc: Resource, hold_kind: str, name: str) -> bool:
+def _conflicts_with_doubt(ws: WorkingSet, rsc: Resource, hold_kind: str, instance_name: str) -> bool:
     """Return whether a start or a promotion of the instance with this name conflicts with a doubt about `rsc`."""
-    has_same_base_name = strip_instance(name) == strip_instance(rsc.id)
+    has_same_base_name = strip_instance_number(instance_name) == strip_instance_number(rsc.id)
     if hold_kind == "promote":
         return has_same_base_name
-    return _has_instance_limit(ws, rsc) and (name == rsc.id if rsc.unique else has_same_base_name)
+    return _has_instance_limit(ws, rsc) and (instance_name == rsc.id if rsc.unique else has_same_base_name)
 
 
 def _hold_starts(ws: WorkingSet, rsc: Resource) -> None:
@@ -129,13 +135,13 @@ def _hold_starts(ws: WorkingSet, rsc: Resource) -> None:
 
     An instance of an anonymous clone may always restart in place, because that adds no instance.
     """
-    hold = ws.holds.get((rsc.id, "start"), Hold.NONE)
-    if hold is Hold.NONE:
+    hold = ws.holds.get((rsc.id, "start"), HoldLevel.NONE)
+    if hold is HoldLevel.NONE:
         return
-    allowed_nodes = list(active_nodes_of(rsc)) if hold is Hold.IN_PLACE or not rsc.unique else []
+    allowed_nodes = list(active_nodes_of(rsc)) if hold is HoldLevel.CURRENT_NODE_ONLY or not rsc.unique else []
     for node in ws.nodes:
         if node not in allowed_nodes:
-            ban(ws, hard_error_scope(rsc), node, IN_DOUBT)
+            ban_from_node(ws, hard_error_scope(rsc), node, IN_DOUBT_BAN_REASON)
 
 
 def _may_fence(ws: WorkingSet, doubt: UnseenResource) -> bool:
@@ -145,7 +151,11 @@ def _may_fence(ws: WorkingSet, doubt: UnseenResource) -> bool:
         on_fail is OnFail.FENCE or on_fail is OnFail.RESTART_CONTAINER and node.is_guest
     )  # Restarting its container is how a guest node is fenced.
     return (
-        is_fencing_configured and doubt.cannot_stop and doubt.managed and not node.maintenance and can_fence(ws, node)
+        is_fencing_configured
+        and doubt.cannot_stop
+        and doubt.was_managed
+        and not node.maintenance
+        and can_fence(ws, node)
     )
 
 
@@ -159,7 +169,9 @@ def _must_fence(ws: WorkingSet, doubt: UnseenResource, doubts: list[UnseenResour
     if doubt.node.shutdown:
         return True
     node_indexes = {
-        other.node.index for other in doubts if strip_instance(other.rsc.id) == strip_instance(doubt.rsc.id)
+        other_doubt.node.index
+        for other_doubt in doubts
+        if strip_instance_number(other_doubt.rsc.id) == strip_instance_number(doubt.rsc.id)
     }
     is_held = any((doubt.rsc.id, hold_kind) in ws.holds for hold_kind in ("start", "promote"))
     is_persistent = doubt.reprobe_count >= REPROBES_BEFORE_FENCING and not doubt.has_pending_operation

@@ -1,7 +1,7 @@
 """Chooses which instances of a promotable clone are promoted.
 
 An instance's promotion priority starts as the promotion score that its agent set on the node (summed over the members
-of a group). Location and colocation constraints for the promoted role then adjust it. Its rank (`sort_index`) adds the
+of a group). Location and colocation constraints for the promoted role then adjust it. Its rank (`promotion_rank`) adds the
 node preferences of the resources that are colocated with the promoted role. Instances are promoted in order of rank, up
 to `promoted-max` for the clone and `promoted-node-max` for each node.
 """
@@ -15,9 +15,9 @@ import msgspec
 
 from quorate.model.values import INFINITY, add_scores, format_score, parse_score
 
-from ..constraints.colocations import has_influence, this_with, with_this
+from ..constraints.colocations import has_influence, this_with_colocations, with_this_colocations
 from ..facts.activity import set_next_role
-from ..facts.failcounts import strip_instance
+from ..facts.failcounts import strip_instance_number
 from ..working_set import CloneInfo, Colocation, Node, QuorumPolicy, Resource, Role, WorkingSet
 from ..working_set.parts import is_blocked, sole_node
 from ..working_set.reasons import Cause, Reason
@@ -27,9 +27,9 @@ from .colocations import (
     SELECT_NONNEGATIVE,
     add_colocated_scores,
     add_promotion_priority,
-    attribute_of,
     colocation_attribute,
-    node_available,
+    is_node_available,
+    node_attribute_for,
 )
 from .doubts import is_promotion_held
 from .instances import compare_instances, restrict_to_matching_nodes
@@ -48,11 +48,11 @@ def add_promotion_scores(ws: WorkingSet, clone: Resource) -> None:
         return
     clone_info.added_promotion_scores = True
     for instance in clone.children:
-        available_nodes = [index for index in instance.allowed if node_available(ws.nodes[index])]
+        available_nodes = [index for index in instance.allowed_node_scores if is_node_available(ws.nodes[index])]
         promotion_scores = {index: promotion_score_on(ws, instance, ws.nodes[index]) or 0 for index in available_nodes}
         for index, promotion_score in promotion_scores.items():
             if promotion_score > 0:
-                instance.allowed[index] = add_scores(instance.allowed[index], promotion_score)
+                instance.allowed_node_scores[index] = add_scores(instance.allowed_node_scores[index], promotion_score)
         instance.priority = (
             max(instance.priority, *promotion_scores.values()) if promotion_scores else instance.priority
         )
@@ -65,13 +65,13 @@ def promotion_score_on(ws: WorkingSet, rsc: Resource, node: Node) -> int | None:
             score for member in rsc.children if (score := promotion_score_on(ws, member, node)) is not None
         ]
         return sum(member_scores) if member_scores else None
-    if rsc.allowed.get(node.index, -1) < 0 or not _is_score_trusted(ws, rsc, node):
+    if rsc.allowed_node_scores.get(node.index, -1) < 0 or not _is_score_trusted(ws, rsc, node):
         return None
     names = [rsc.history_id]
     if not rsc.unique:
-        names.append(strip_instance(rsc.id))  # The name that agents use while the instance has no history yet.
+        names.append(strip_instance_number(rsc.id))  # The name that agents use while the instance has no history yet.
     for name in names:
-        text = attribute_of(node, f"master-{name}", rsc)
+        text = node_attribute_for(node, f"master-{name}", rsc)
         if text is not None:
             return parse_score(text, 0) or 0
     return None
@@ -94,15 +94,15 @@ def _anonymous_siblings(ws: WorkingSet, rsc: Resource) -> tuple[dict[int, Resour
     """Return two facts about the anonymous instances that are equivalent to `rsc`: the active instance on each node, by
     node index, and the indexes of the nodes where their state is known.
     """
-    clone, name = rsc.top, strip_instance(rsc.id)
-    cache: dict[tuple[int, str], tuple[dict[int, Resource], set[int]]] = ws.extra.setdefault("anonymous", {})
+    clone, name = rsc.top, strip_instance_number(rsc.id)
+    cache: dict[tuple[int, str], tuple[dict[int, Resource], set[int]]] = ws.stage_cache.setdefault("anonymous", {})
     cached = cache.get((clone.index, name))
     if cached is not None:
         return cached
     active_by_node: dict[int, Resource] = {}
     known_node_indexes: set[int] = set()
     for member in _primitives(clone):
-        if strip_instance(member.id) == name:
+        if strip_instance_number(member.id) == name:
             known_node_indexes.update(member.known_on)
             for node in member.running_on:
                 active_by_node.setdefault(node.index, member)
@@ -122,11 +122,11 @@ def _clone_info(clone: Resource) -> CloneInfo:
     return clone.clone
 
 
-def _highest_role(rsc: Resource, current: bool) -> Role:
+def _highest_role(rsc: Resource, use_current_role: bool) -> Role:
     """Return the highest role among the resource's primitives, comparing either their current roles or their next
     roles.
     """
-    return max((part.role if current else part.next_role for part in _primitives(rsc)), default=Role.UNKNOWN)
+    return max((part.role if use_current_role else part.next_role for part in _primitives(rsc)), default=Role.UNKNOWN)
 
 
 class _PromotionSlots(msgspec.Struct):
@@ -134,20 +134,20 @@ class _PromotionSlots(msgspec.Struct):
 
     free_count: int
     per_node_max: int
-    taken: dict[int, int] = msgspec.field(default_factory=dict)  # Promoted instances by node index.
+    promoted_count_by_node: dict[int, int] = msgspec.field(default_factory=dict)  # Promoted instances by node index.
 
     def has_free_slot(self, node: Node) -> bool:
-        return self.taken.get(node.index, 0) < self.per_node_max
+        return self.promoted_count_by_node.get(node.index, 0) < self.per_node_max
 
-    def take(self, node: Node) -> None:
+    def take_slot(self, node: Node) -> None:
         self.free_count -= 1
-        self.taken[node.index] = self.taken.get(node.index, 0) + 1
+        self.promoted_count_by_node[node.index] = self.promoted_count_by_node.get(node.index, 0) + 1
 
 
 def choose_promoted_instances(ws: WorkingSet, clone: Resource) -> None:
     """Decide which of the assigned instances are promoted."""
     clone_info = _clone_info(clone)
-    clone.counts = dict.fromkeys(clone.allowed, 0)
+    clone.instance_count_by_node = dict.fromkeys(clone.allowed_node_scores, 0)
     for instance in clone.children:
         _set_promotion_priority(ws, clone, instance)
     if not clone_info.added_promoted_constraints:
@@ -158,18 +158,20 @@ def choose_promoted_instances(ws: WorkingSet, clone: Resource) -> None:
         node = sole_node(instance, False)
         if ws.score_lines is not None:
             location_text = f"on {node.name}" if node is not None else "(inactive)"
-            ws.score_lines.append(f"{instance.id} promotion score {location_text}: {format_score(instance.sort_index)}")
-        is_eligible = node is not None and instance.sort_index >= 0 and (slots.free_count > 0 or not clone.managed)
+            ws.score_lines.append(
+                f"{instance.id} promotion score {location_text}: {format_score(instance.promotion_rank)}"
+            )
+        is_eligible = node is not None and instance.promotion_rank >= 0 and (slots.free_count > 0 or not clone.managed)
         is_eligible = is_eligible and not is_promotion_held(
             ws, clone, is_promoted=_highest_role(instance, True) is Role.PROMOTED
         )
         if node is None or not is_eligible or not _can_promote(instance, clone, slots) or _is_frozen(ws, instance):
             _set_instance_role(instance, Role.UNPROMOTED, "not chosen for promotion")
             continue
-        slots.take(node)
+        slots.take_slot(node)
         _set_instance_role(instance, Role.PROMOTED, "chosen for promotion")
-        instance.reasons.append(Reason(Cause.PROMOTION, None, node.index, instance.sort_index))
-    clone.counts.update(slots.taken)
+        instance.reasons.append(Reason(Cause.PROMOTION, None, node.index, instance.promotion_rank))
+    clone.instance_count_by_node.update(slots.promoted_count_by_node)
     clone_info.promoted_count = clone_info.promoted_max - slots.free_count
 
 
@@ -182,7 +184,7 @@ def _set_promotion_priority(ws: WorkingSet, clone: Resource, instance: Resource)
             part.role = Role.UNPROMOTED if part.role is Role.STARTED else part.role
     node = sole_node(instance, False)
     if node is None:
-        instance.sort_index = -INFINITY
+        instance.promotion_rank = -INFINITY
         return
     next_role = _highest_role(instance, False)
     if next_role in (Role.UNPROMOTED, Role.STOPPED):
@@ -193,9 +195,9 @@ def _set_promotion_priority(ws: WorkingSet, clone: Resource, instance: Resource)
     for location in (*instance.locations, *clone.locations):
         if location.role is Role.PROMOTED:
             instance.priority = add_scores(instance.priority, location.scores.get(node.index, 0))
-    for constraint in this_with(instance):
+    for constraint in this_with_colocations(instance):
         assignment.apply_colocation(ws, instance, constraint.primary, constraint, True)
-    instance.sort_index = INFINITY if next_role is Role.PROMOTED else instance.priority
+    instance.promotion_rank = INFINITY if next_role is Role.PROMOTED else instance.priority
 
 
 def _rank_instances(ws: WorkingSet, clone: Resource) -> None:
@@ -204,43 +206,47 @@ def _rank_instances(ws: WorkingSet, clone: Resource) -> None:
     An instance's rank is the clone's score on its node, after adding the promotion priorities and the preferences of
     the resources colocated with the promoted role.
     """
-    clone.merging = True
+    clone.is_merging_scores = True
     candidates = [
         (instance, node)
         for instance in clone.children
-        if instance.sort_index >= 0 and (node := sole_node(instance, False)) is not None
+        if instance.promotion_rank >= 0 and (node := sole_node(instance, False)) is not None
     ]
     for instance, node in candidates:
-        clone.allowed[node.index] = add_scores(instance.sort_index, clone.allowed.get(node.index, 0))
-    for constraint in with_this(clone):
+        clone.allowed_node_scores[node.index] = add_scores(
+            instance.promotion_rank, clone.allowed_node_scores.get(node.index, 0)
+        )
+    for constraint in with_this_colocations(clone):
         if constraint.primary_role is Role.PROMOTED and has_influence(constraint):
             merged_scores = add_colocated_scores(
                 ws,
                 constraint.dependent,
                 clone,
-                clone.allowed,
+                clone.allowed_node_scores,
                 constraint,
                 constraint.score / INFINITY,
                 SELECT_ACTIVE | SELECT_NONNEGATIVE,
             )
-            clone.allowed = clone.allowed if merged_scores is None else merged_scores
+            clone.allowed_node_scores = clone.allowed_node_scores if merged_scores is None else merged_scores
     if any(
         constraint.role is Role.PROMOTED and (not constraint.ticket.granted or constraint.ticket.standby)
         for constraint in clone.tickets
     ):
-        clone.allowed = dict.fromkeys(clone.allowed, -INFINITY)  # Nothing is promoted without the ticket.
+        clone.allowed_node_scores = dict.fromkeys(
+            clone.allowed_node_scores, -INFINITY
+        )  # Nothing is promoted without the ticket.
     for instance, node in candidates:
-        instance.sort_index = clone.allowed.get(node.index, 0)
+        instance.promotion_rank = clone.allowed_node_scores.get(node.index, 0)
     for instance in clone.children:
         if not instance.managed and instance.next_role is Role.PROMOTED:
-            instance.sort_index = INFINITY
+            instance.promotion_rank = INFINITY
 
     def compare(a: Resource, b: Resource) -> int:
-        key_a, key_b = (-a.sort_index, -_highest_role(a, True)), (-b.sort_index, -_highest_role(b, True))
+        key_a, key_b = (-a.promotion_rank, -_highest_role(a, True)), (-b.promotion_rank, -_highest_role(b, True))
         return (key_a > key_b) - (key_a < key_b) or compare_instances(ws, a, b)
 
     clone.children = sorted(clone.children, key=functools.cmp_to_key(compare))
-    clone.merging = False
+    clone.is_merging_scores = False
 
 
 def _can_promote(rsc: Resource, clone: Resource, slots: _PromotionSlots) -> bool:
@@ -251,7 +257,7 @@ def _can_promote(rsc: Resource, clone: Resource, slots: _PromotionSlots) -> bool
     node = sole_node(rsc, False)
     if (
         node is None
-        or node.index not in clone.allowed
+        or node.index not in clone.allowed_node_scores
         or not all(_can_promote(part, clone, slots) for part in rsc.children)
     ):
         return False
@@ -262,10 +268,10 @@ def _can_promote(rsc: Resource, clone: Resource, slots: _PromotionSlots) -> bool
 
 def _can_host(node: Node) -> bool:
     """Return whether the node is available. A guest node is not if its container is going to stop."""
-    if not node_available(node):
+    if not is_node_available(node):
         return False
     container = node.remote_resource.container if node.is_guest and node.remote_resource is not None else None
-    return container is None or container.provisional or container.assigned is not None
+    return container is None or container.provisional or container.assigned_node is not None
 
 
 def _is_frozen(ws: WorkingSet, instance: Resource) -> bool:
@@ -305,18 +311,22 @@ def apply_role_colocation_to_scores(
     nodes are banned. The exception is a colocation of one promoted role with another: the dependent may run anywhere,
     because it must start before it can be promoted.
     """
-    values: dict[str | None, int] = {}
+    score_by_attribute_value: dict[str | None, int] = {}
     for instance, value in _instances_in_role(clone, constraint):
-        values.setdefault(value, next((part.assigned_score for part in _primitives(instance) if part.assigned), 0))
+        score_by_attribute_value.setdefault(
+            value, next((part.assigned_score for part in _primitives(instance) if part.assigned_node), 0)
+        )
     if constraint.score < INFINITY:
-        matches = [value for _, value in _instances_in_role(clone, constraint)]
-        for index, score in dependent.allowed.items():
-            match_count = matches.count(colocation_attribute(ws.nodes[index], constraint.node_attribute, dependent))
+        primary_attribute_values = [value for _, value in _instances_in_role(clone, constraint)]
+        for index, score in dependent.allowed_node_scores.items():
+            match_count = primary_attribute_values.count(
+                colocation_attribute(ws.nodes[index], constraint.node_attribute, dependent)
+            )
             for _ in range(match_count):
                 score = add_scores(score, constraint.score)
-            dependent.allowed[index] = score
+            dependent.allowed_node_scores[index] = score
     elif constraint.dependent_role is not Role.PROMOTED or constraint.primary_role is not Role.PROMOTED:
-        restrict_to_matching_nodes(ws, dependent, constraint, values)
+        restrict_to_matching_nodes(ws, dependent, constraint, score_by_attribute_value)
 
 
 def apply_role_colocation_to_priority(clone: Resource, dependent: Resource, constraint: Colocation) -> None:

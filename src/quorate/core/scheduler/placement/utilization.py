@@ -6,10 +6,10 @@ from __future__ import annotations
 
 from quorate.model.values import INFINITY, parse_score
 
-from ..constraints.colocations import this_with, with_this
+from ..constraints.colocations import this_with_colocations, with_this_colocations
 from ..working_set import Node, Resource, ResourceVariant, UtilizationRecord, WorkingSet
 from ..working_set.parts import is_colocated
-from .colocations import ColocationEffect, effect_of, node_available
+from .colocations import ColocationEffect, colocation_effect, is_node_available
 
 
 def _record_utilization(
@@ -69,68 +69,68 @@ def release_capacity(ws: WorkingSet, node: Node, rsc: Resource) -> None:
             node.capacity[name] += amount
 
 
-def _fits(node: Node, needs: dict[str, int]) -> bool:
-    return all(amount <= node.capacity.get(name, 0) for name, amount in needs.items())
+def _has_capacity_for(node: Node, required_capacity: dict[str, int]) -> bool:
+    return all(amount <= node.capacity.get(name, 0) for name, amount in required_capacity.items())
 
 
 def colocated_resources(
-    rsc: Resource, origin: Resource | None = None, collected: list[Resource] | None = None
+    rsc: Resource, origin: Resource | None = None, colocated_so_far: list[Resource] | None = None
 ) -> list[Resource]:
     """Return `rsc` and all resources that mandatory colocations would put on its node."""
     origin = rsc if origin is None else origin
-    collected = [] if collected is None else collected
-    if rsc in collected:
-        return collected
+    colocated_so_far = [] if colocated_so_far is None else colocated_so_far
+    if rsc in colocated_so_far:
+        return colocated_so_far
     if rsc.kind is ResourceVariant.GROUP and (is_colocated(rsc) or rsc.parent is not None):
-        collected.append(rsc)
+        colocated_so_far.append(rsc)
         for member in rsc.children:
-            colocated_resources(member, origin, collected)
-        return collected
-    collected.append(rsc)
-    for constraint in this_with(rsc):
+            colocated_resources(member, origin, colocated_so_far)
+        return colocated_so_far
+    colocated_so_far.append(rsc)
+    for constraint in this_with_colocations(rsc):
         primary = constraint.primary
         if (
             primary is not origin
             and constraint.score >= INFINITY
-            and (effect_of(rsc, primary, constraint, True) == ColocationEffect.LOCATION)
+            and (colocation_effect(rsc, primary, constraint, True) == ColocationEffect.LOCATION)
         ):
-            colocated_resources(primary, origin, collected)
-    for constraint in with_this(rsc):
+            colocated_resources(primary, origin, colocated_so_far)
+    for constraint in with_this_colocations(rsc):
         dependent = constraint.dependent
         if dependent is origin or constraint.score < INFINITY:
             continue
         if rsc.kind is ResourceVariant.CLONE and dependent.kind is not ResourceVariant.CLONE:
             continue  # It is not known which instance the dependent would join.
-        if effect_of(dependent, rsc, constraint, True) == ColocationEffect.LOCATION:
-            colocated_resources(dependent, origin, collected)
-    return collected
+        if colocation_effect(dependent, rsc, constraint, True) == ColocationEffect.LOCATION:
+            colocated_resources(dependent, origin, colocated_so_far)
+    return colocated_so_far
 
 
-def _add_needs(rsc: Resource, colocated: list[Resource], needs: dict[str, int]) -> None:
-    """Add the capacity that `rsc` will use on one node to `needs`. Skip members that are listed in `colocated`
+def _add_required_capacity(rsc: Resource, colocated: list[Resource], required_capacity: dict[str, int]) -> None:
+    """Add the capacity that `rsc` will use on one node to `required_capacity`. Skip members that are listed in `colocated`
     themselves.
     """
     if not rsc.provisional:
         return
     if rsc.kind is ResourceVariant.PRIMITIVE:
         for name, amount in rsc.utilization.items():
-            needs[name] = needs.get(name, 0) + amount
+            required_capacity[name] = required_capacity.get(name, 0) + amount
     elif rsc.kind is ResourceVariant.GROUP:
         is_on_one_node = is_colocated(rsc) or rsc.parent is not None
         for member in rsc.children if is_on_one_node else rsc.children[:1]:
             if member not in colocated:
-                _add_needs(member, colocated, needs)
+                _add_required_capacity(member, colocated, required_capacity)
     elif rsc.kind is ResourceVariant.CLONE:
         for child in rsc.children:
             if child in colocated:
                 return
             if any(member in colocated for member in child.children):
-                _add_needs(child, colocated, needs)
+                _add_required_capacity(child, colocated, required_capacity)
                 return
         if rsc.children:
-            _add_needs(rsc.children[0], colocated, needs)
+            _add_required_capacity(rsc.children[0], colocated, required_capacity)
     elif rsc.bundle is not None and rsc.bundle.replicas:
-        _add_needs(rsc.bundle.replicas[0].container, colocated, needs)
+        _add_required_capacity(rsc.bundle.replicas[0].container, colocated, required_capacity)
 
 
 def ban_insufficient_capacity(ws: WorkingSet, rsc: Resource) -> Node | None:
@@ -142,16 +142,18 @@ def ban_insufficient_capacity(ws: WorkingSet, rsc: Resource) -> Node | None:
     if ws.placement_strategy == "default":
         return None
     colocated = colocated_resources(rsc)
-    needs: dict[str, int] = {}
-    for other in colocated:
-        _add_needs(other, colocated, needs)
-    candidates = [ws.nodes[index] for index, score in rsc.allowed.items() if node_available(ws.nodes[index], score)]
+    required_capacity: dict[str, int] = {}
+    for colocated_rsc in colocated:
+        _add_required_capacity(colocated_rsc, colocated, required_capacity)
+    candidates = [
+        ws.nodes[index] for index, score in rsc.allowed_node_scores.items() if is_node_available(ws.nodes[index], score)
+    ]
     emptiest_node: Node | None = None
     for node in candidates:
         if emptiest_node is None or compare_capacity(node, emptiest_node) < 0:
             emptiest_node = node
-    fits_together = any(_fits(node, needs) for node in candidates)
+    fits_together = any(_has_capacity_for(node, required_capacity) for node in candidates)
     for node in candidates:
-        if not _fits(node, needs if fits_together else rsc.utilization):
-            rsc.allowed[node.index] = -INFINITY
+        if not _has_capacity_for(node, required_capacity if fits_together else rsc.utilization):
+            rsc.allowed_node_scores[node.index] = -INFINITY
     return None if fits_together else emptiest_node

@@ -8,7 +8,7 @@ Nodes are referred to by `Node.index`, their position in `WorkingSet.nodes`. Pla
 `dict[node index, score]`. A node that is missing from such a table was never allowed, as happens in asymmetric
 clusters.
 
-A `Said` is a message for the user: either a message code with its fields, which is translated when it is shown, or
+A `LocalizedText` is a message for the user: either a message code with its fields, which is translated when it is shown, or
 plain text. `msgspec.field(name=...)` gives a field's serialized name; the code uses only the attribute name.
 """
 
@@ -20,13 +20,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import msgspec
 
 from quorate.model.node_names import ByNodeName
-from quorate.model.options import DEFAULTS, ClusterOptions
-from quorate.model.sentences import Said
+from quorate.model.options import DEFAULT_CLUSTER_OPTIONS, ClusterOptions
+from quorate.model.sentences import LocalizedText
 from quorate.model.values import INFINITY
 from quorate.model.words import in_words
 
-from .reasons import Ledger, Reason
-from .terms import OPTIONAL, PSEUDO, RUNNABLE, Hold
+from .reasons import Reason, ScoreLedger
+from .terms import OPTIONAL, PSEUDO, RUNNABLE, HoldLevel
 from .terms import ROLE_TEXT as ROLE_TEXT
 from .terms import Discovery as Discovery
 from .terms import MultipleActive as MultipleActive
@@ -50,9 +50,9 @@ class OperationSettings(msgspec.Struct, kw_only=True):
     meta: dict[str, str] = msgspec.field(default_factory=dict)
     timeout_ms: int = DEFAULT_TIMEOUT_MS
     on_fail: OnFail = OnFail.RESTART
-    on_fail_set: bool = False
+    has_explicit_on_fail: bool = msgspec.field(default=False, name="on_fail_set")
     role_after_failure: Role = Role.STARTED
-    extra: dict[str, str] = msgspec.field(default_factory=dict)  # parameters for this operation only
+    parameters: dict[str, str] = msgspec.field(name="extra", default_factory=dict)  # parameters for this operation only
 
 
 class Node(msgspec.Struct, eq=False, kw_only=True):
@@ -67,7 +67,7 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
     online: bool = False
     unclean: bool = False  # Must be fenced before any resource that it may be running can move.
     exclusive: bool = False  # A bundle node, which runs only the bundled resource.
-    unseen: bool = True
+    lacks_status_entry: bool = msgspec.field(default=True, name="unseen")
     pending: bool = False  # The node is joining the cluster.
     shutdown: bool = False  # The node has requested a shutdown.
     expected_up: bool = False  # The status section expects the node to be a member.
@@ -77,7 +77,7 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
         default=False, name="is_updated"
     )  # A rolling update has put the node in standby.
     maintenance: bool = False
-    unpacked: bool = False
+    is_history_unpacked: bool = msgspec.field(default=False, name="unpacked")
     is_dc: bool = False
     discovery_enabled: bool = True  # resource-discovery-enabled attribute of remote nodes
     remote_was_fenced: bool = False
@@ -89,11 +89,13 @@ class Node(msgspec.Struct, eq=False, kw_only=True):
 
     attributes: dict[str, str] = msgspec.field(default_factory=dict)
     utilization: dict[str, str] = msgspec.field(default_factory=dict)
-    fence_reason: Said | None = None  # why it must be fenced
+    fence_reason: LocalizedText | None = None  # why it must be fenced
     remote_resource: Resource | None = None  # the connection, for remote and guest nodes
-    running: list[Resource] = msgspec.field(default_factory=list)  # primitives active here
+    running_resources: list[Resource] = msgspec.field(name="running", default_factory=list)  # primitives active here
     num_resources: int = 0  # The number of resources assigned here.
-    assigned: list[Resource] = msgspec.field(default_factory=list)  # The primitives assigned here.
+    assigned_resources: list[Resource] = msgspec.field(
+        name="assigned", default_factory=list
+    )  # The primitives assigned here.
     fail_counts: dict[str, int] = msgspec.field(default_factory=dict)  # attribute name -> raw value, for tools
     capacity: dict[str, int] = msgspec.field(default_factory=dict)  # utilization left during assignment
     priority: int = 0  # The sum of the priorities of the resources running here, for `priority-fencing-delay`.
@@ -245,10 +247,10 @@ class Resource(msgspec.Struct, eq=False):
     meta: dict[str, str] = msgspec.field(default_factory=dict)
     config_xml: etree._Element | None = None
     # The resource's `<op>` elements.
-    configured: list[ConfiguredOperation] = msgspec.field(default_factory=list)
+    configured_operations: list[ConfiguredOperation] = msgspec.field(name="configured", default_factory=list)
     clone: CloneInfo | None = None
     bundle: BundleInfo | None = None
-    number: int = -1  # Set for a clone's child.
+    instance_number: int = msgspec.field(default=-1, name="number")  # Set for a clone's child.
 
     # options
     priority: int = 0
@@ -284,7 +286,7 @@ class Resource(msgspec.Struct, eq=False):
     # With `multiple-active=stop_unexpected`, only the instances on other nodes than the assigned one are stopped.
     stop_unexpected: bool = False
     use_container_ip: bool = False  # Set for the container resource of a bundle's replica.
-    reload: bool = False
+    is_reload_scheduled: bool = msgspec.field(default=False, name="reload")
 
     # status
     role: Role = Role.STOPPED
@@ -301,14 +303,16 @@ class Resource(msgspec.Struct, eq=False):
     pending_action: str | None = None  # task name
     lock_node: Node | None = None  # The node to which a shutdown lock ties it.
     lock_time: int = 0
-    partial_source: Node | None = None  # Set while a live migration is in progress.
-    partial_target: Node | None = None
+    partial_migration_source: Node | None = msgspec.field(
+        default=None, name="partial_source"
+    )  # Set while a live migration is in progress.
+    partial_migration_target: Node | None = msgspec.field(default=None, name="partial_target")
     # Nodes that still need a stop, because the resource migrated away or failed there.
-    dangling: list[Node] = msgspec.field(default_factory=list)
+    dangling_migration_nodes: list[Node] = msgspec.field(name="dangling", default_factory=list)
     # The resource that contains this one, as a VM contains its guest connection.
     container: Resource | None = None
     # The resources whose `container` is this one.
-    fillers: list[Resource] = msgspec.field(default_factory=list)
+    contained_resources: list[Resource] = msgspec.field(name="fillers", default_factory=list)
     operations: list[Operation] = msgspec.field(default_factory=list)
     # The failed history entries, for tools.
     failures: list[Operation] = msgspec.field(default_factory=list)
@@ -319,7 +323,7 @@ class Resource(msgspec.Struct, eq=False):
     parameters_vary: bool = True  # Rules may make the parameters depend on the node.
 
     # placement
-    allowed: dict[int, int] = msgspec.field(default_factory=dict)  # node index -> score
+    allowed_node_scores: dict[int, int] = msgspec.field(name="allowed", default_factory=dict)  # node index -> score
     discovery: dict[int, Discovery] = msgspec.field(default_factory=dict)
     locations: list[Location] = msgspec.field(default_factory=list)
     # Colocations in which this resource is the dependent.
@@ -332,18 +336,24 @@ class Resource(msgspec.Struct, eq=False):
 
     # decisions
     provisional: bool = True  # not yet assigned
-    assigning: bool = False  # Guards against recursion during assignment.
-    merging: bool = False  # Guards against recursion while colocated scores are merged.
-    assigned: Node | None = None
+    is_being_assigned: bool = msgspec.field(
+        default=False, name="assigning"
+    )  # Guards against recursion during assignment.
+    is_merging_scores: bool = msgspec.field(
+        default=False, name="merging"
+    )  # Guards against recursion while colocated scores are merged.
+    assigned_node: Node | None = msgspec.field(default=None, name="assigned")
     assigned_score: int = 0
-    sort_index: int = 0  # Set for an instance of a promotable clone.
+    promotion_rank: int = msgspec.field(default=0, name="sort_index")  # Set for an instance of a promotable clone.
     # Kept for a clone while its instances are assigned.
-    counts: dict[int, int] = msgspec.field(default_factory=dict)
+    instance_count_by_node: dict[int, int] = msgspec.field(name="counts", default_factory=dict)
     actions: list[Action] = msgspec.field(default_factory=list)
     action_by_key: dict[str, list[Action]] = msgspec.field(default_factory=dict)
     actions_by_task: dict[str, list[Action]] = msgspec.field(default_factory=dict)
     reasons: list[Reason] = msgspec.field(default_factory=list)
-    restarting: bool = False  # Set while the actions of its restart are being created.
+    is_scheduling_restart: bool = msgspec.field(
+        default=False, name="restarting"
+    )  # Set while the actions of its restart are being created.
 
     @property
     def top(self) -> Resource:
@@ -399,7 +409,7 @@ class Message(msgspec.Struct, kw_only=True):
 
     level: str  # "error", "warning", "info"
     code: str  # A stable identifier.
-    said: Said  # The message itself: translatable, or plain text if it comes from the `model` package.
+    said: LocalizedText  # The message itself: translatable, or plain text if it comes from the `model` package.
     object_id: str | None = msgspec.field(default=None, name="place")  # The ID of the object that the message is about.
 
     @property
@@ -413,9 +423,9 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
 
     now: int  # The time of the run, in wall-clock seconds.
     cib: etree._Element
-    options: ClusterOptions = DEFAULTS
+    options: ClusterOptions = DEFAULT_CLUSTER_OPTIONS
     # The raw values of the options that the configuration sets.
-    options_set: dict[str, str] = msgspec.field(default_factory=dict)
+    configured_options: dict[str, str] = msgspec.field(name="options_set", default_factory=dict)
     nodes: list[Node] = msgspec.field(default_factory=list)
     # Sorted by name, with embedded numbers compared numerically.
     ordered_nodes: list[Node] = msgspec.field(default_factory=list)
@@ -473,7 +483,7 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     action_by_key: dict[str, list[Action]] = msgspec.field(default_factory=dict)
     score_lines: list[str] | None = None  # None unless scores were requested.
     # Records the cause of each score change. None unless explanations were requested.
-    ledger: Ledger | None = None
+    score_ledger: ScoreLedger | None = msgspec.field(default=None, name="ledger")
     utilization_records: list[UtilizationRecord] | None = msgspec.field(
         default=None, name="rooms"
     )  # None unless utilization output was requested.
@@ -488,25 +498,29 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     deferred_checks: list[tuple[Resource, Node, Operation]] = msgspec.field(default_factory=list)
     fence_actions: dict[str, Action] = msgspec.field(default_factory=dict)
     # Caches and intermediate results of individual stages, by name.
-    extra: dict[str, Any] = msgspec.field(default_factory=dict)
+    stage_cache: dict[str, Any] = msgspec.field(name="extra", default_factory=dict)
     # The cluster has two nodes and neither fencing nor an arbiter (an external tie-breaker). Resources that must run on
     # only one node are therefore not started. See `constraints/defence`.
-    undefended: bool = False
+    lacks_split_brain_protection: bool = msgspec.field(default=False, name="undefended")
     # Indexes of the resources that are not started for that reason.
-    refused: set[int] = msgspec.field(default_factory=set)
+    refused_resource_indexes: set[int] = msgspec.field(name="refused", default_factory=set)
     # (clone, node) pairs. The clone is banned from the node, because an instance there would wait forever for its
     # start. See `graph/futility`.
     futile_bans: tuple[tuple[str, str], ...] = ()
     # The starts and promotions that are withheld because the resource's state on another node is in doubt. The key is
     # (resource ID, "start" or "promote"). See `placement/doubts`.
-    holds: Mapping[tuple[str, str], Hold] = msgspec.field(default_factory=dict)
+    holds: Mapping[tuple[str, str], HoldLevel] = msgspec.field(default_factory=dict)
 
-    def request_recheck(self, at: int | None) -> None:
+    def request_recheck(self, recheck_time: int | None) -> None:
         """Request another scheduler run at the given wall-clock second, when the result may change. The earliest future
         time wins.
         """
-        if at is not None and at > self.now and (self.recheck_at is None or at < self.recheck_at):
-            self.recheck_at = at
+        if (
+            recheck_time is not None
+            and recheck_time > self.now
+            and (self.recheck_at is None or recheck_time < self.recheck_at)
+        ):
+            self.recheck_at = recheck_time
 
     def ticket(self, identifier: str) -> Ticket:
         """Return the ticket with this ID. Create it if it is new, as when only a constraint mentions it."""
@@ -515,7 +529,7 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
             ticket = self.tickets[identifier] = Ticket(id=identifier)
         return ticket
 
-    def warn(self, code: str, message: Said, object_id: str | None = None, level: str = "warning") -> None:
+    def warn(self, code: str, message: LocalizedText, object_id: str | None = None, level: str = "warning") -> None:
         self.messages.append(Message(level=level, code=code, said=message, object_id=object_id))
 
 
@@ -538,15 +552,17 @@ class Action(msgspec.Struct, eq=False):
     flags: int = RUNNABLE
     settings: OperationSettings | None = None
     meta: dict[str, str] = msgspec.field(default_factory=dict)
-    extra: dict[str, str] = msgspec.field(default_factory=dict)  # Parameters that the cluster adds itself.
+    extra_parameters: dict[str, str] = msgspec.field(
+        name="extra", default_factory=dict
+    )  # Parameters that the cluster adds itself.
     # The relations to the actions that come before this one.
     before: list[Relation] = msgspec.field(default_factory=list)
     # The relations to the actions that come after this one.
     after: list[Relation] = msgspec.field(default_factory=list)
-    related: dict[int, tuple[Relation, ...]] = msgspec.field(
-        default_factory=dict
+    relations_by_successor_id: dict[int, tuple[Relation, ...]] = msgspec.field(
+        name="related", default_factory=dict
     )  # Maps the ID of a later action to its `before` entries for this action.
-    reason: Said | None = None
+    reason: LocalizedText | None = None
     # For a cancellation, the task of the recurring operation that it cancels.
     cancel_task: str | None = None
     # The number of runnable predecessors, which must reach `required_runnable_before`.

@@ -16,8 +16,8 @@ def op_key(rsc_id: str, task: str, interval_ms: int = 0) -> str:
     return f"{rsc_id}_{task}_{interval_ms}"
 
 
-def notify_key(rsc_id: str, kind: str, task: str) -> str:
-    return f"{rsc_id}_{kind}_notify_{task}_0"
+def notify_key(rsc_id: str, notify_type: str, task: str) -> str:
+    return f"{rsc_id}_{notify_type}_notify_{task}_0"
 
 
 def split_key(key: str) -> tuple[str, str, int]:
@@ -35,15 +35,15 @@ def split_key(key: str) -> tuple[str, str, int]:
     return rsc, task, interval
 
 
-def is_own_key(key: str, rsc_id: str) -> bool:
+def is_simple_key_of(key: str, rsc_id: str) -> bool:
     """Return whether the key has the simple form `<rsc_id>_<task>_<interval>`, with no underscore in the task."""
     length = len(rsc_id)
     return key.startswith(rsc_id) and key[length : length + 1] == "_" and key.count("_", length + 1) == 1
 
 
-def split_own_key(key: str, rsc_id: str) -> tuple[str, int]:
+def split_resource_key(key: str, rsc_id: str) -> tuple[str, int]:
     """Return (task, interval) of a key. This is faster than `split_key` if the key belongs to the resource `rsc_id`."""
-    if is_own_key(key, rsc_id):
+    if is_simple_key_of(key, rsc_id):
         task, _, interval = key[len(rsc_id) + 1 :].partition("_")
         if interval.isdecimal():
             return task, parse_digits(interval)
@@ -80,14 +80,14 @@ def find_actions(rsc: Resource, key: str, node: Node | None = None) -> list[Acti
         return []
     if node is None:
         return candidates[::-1]
-    result = []
+    matching_actions = []
     for action in reversed(candidates):
         if action.node is None:
             action.node = node
-            result.append(action)
+            matching_actions.append(action)
         elif action.node is node:
-            result.append(action)
-    return result
+            matching_actions.append(action)
+    return matching_actions
 
 
 def find_existing_action(candidates: list[Action], node: Node | None) -> Action | None:
@@ -127,19 +127,19 @@ def change_task(action: Action, task: str) -> None:
     by_task = action.rsc.actions_by_task
     by_task[action.task].remove(action)
     action.task = task
-    by_task[task] = sorted([*by_task.get(task, ()), action], key=lambda other: other.id)
+    by_task[task] = sorted([*by_task.get(task, ()), action], key=lambda sibling: sibling.id)
 
 
-def order(first: Action | None, then: Action | None, flags: int) -> bool:
+def order_actions(first: Action | None, then: Action | None, flags: int) -> bool:
     """Order `first` before `then`. Return whether this added a new relation."""
     if first is None or then is None or flags == 0 or first is then:
         return False
-    existing_relations = first.related.get(then.id, ())
+    existing_relations = first.relations_by_successor_id.get(then.id, ())
     for relation in existing_relations:
         if relation.original_flags == flags or relation.flags & flags == flags:
             return False
     relation_to_first = Relation(first, flags, flags)
-    first.related[then.id] = (*existing_relations, relation_to_first)
+    first.relations_by_successor_id[then.id] = (*existing_relations, relation_to_first)
     first.after.append(Relation(then, flags, flags))
     then.before.append(relation_to_first)
     return True

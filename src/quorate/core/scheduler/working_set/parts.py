@@ -1,4 +1,4 @@
-"""The scheduler's queries about a resource's members and nodes, and `METHODS`, the dispatch table for the resource
+"""The scheduler's queries about a resource's members and nodes, and `VARIANT_METHODS`, the dispatch table for the resource
 variants (primitive, group, clone and bundle).
 """
 
@@ -15,11 +15,11 @@ from .terms import Requires, ResourceVariant, Role
 
 
 def current_node(rsc: Resource) -> Node | None:
-    """Return the node on which the resource counts as running, or None. See `active_node`."""
-    return active_node(rsc)[0]
+    """Return the node on which the resource counts as running, or None. See `current_node_and_counts`."""
+    return current_node_and_counts(rsc)[0]
 
 
-def active_node(rsc: Resource) -> tuple[Node | None, int, int]:
+def current_node_and_counts(rsc: Resource) -> tuple[Node | None, int, int]:
     """Return (current node, number of nodes where the resource is active, number of those that are online and clean).
 
     During a partial migration the current node is the source. A resource that does not require fencing prefers a clean
@@ -38,8 +38,8 @@ def active_node(rsc: Resource) -> tuple[Node | None, int, int]:
         is_clean = node.online and not node.unclean
         if is_clean:
             clean_count += 1
-        if rsc.partial_source is not None:
-            if node is rsc.partial_source:
+        if rsc.partial_migration_source is not None:
+            if node is rsc.partial_migration_source:
                 current_host = node
         elif rsc.requires < Requires.FENCING:
             if is_clean and (current_host is None or not (current_host.online and not current_host.unclean)):
@@ -61,36 +61,36 @@ def is_active_now(rsc: Resource) -> bool:
 
 
 def assigned_nodes(rsc: Resource) -> list[Node]:
-    return _nodes_of(rsc, False, [])
+    return _collect_nodes(rsc, False, [])
 
 
 def is_interleaved(rsc: Resource) -> bool:
     return is_true(rsc.meta.get("interleave"))
 
 
-def _nodes_of(rsc: Resource, current: bool, nodes: list[Node]) -> list[Node]:
-    """Add to `nodes` each node on which `rsc` or a member is active (if `current`) or assigned, without duplicates."""
+def _collect_nodes(rsc: Resource, use_current_nodes: bool, nodes: list[Node]) -> list[Node]:
+    """Add to `nodes` each node on which `rsc` or a member is active (if `use_current_nodes`) or assigned, without duplicates."""
     if rsc.children:
         for child in rsc.children:
-            _nodes_of(child, current, nodes)
-    elif current:
+            _collect_nodes(child, use_current_nodes, nodes)
+    elif use_current_nodes:
         nodes += [node for node in rsc.running_on if node not in nodes]
-    elif rsc.assigned is not None and rsc.assigned not in nodes:
-        nodes.append(rsc.assigned)
+    elif rsc.assigned_node is not None and rsc.assigned_node not in nodes:
+        nodes.append(rsc.assigned_node)
     return nodes
 
 
-def sole_node(rsc: Resource, current: bool) -> Node | None:
+def sole_node(rsc: Resource, use_current_node: bool) -> Node | None:
     """Return the resource's current or assigned node if all its members are on the same one, otherwise None."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
-        if not current:
-            return rsc.assigned
+        if not use_current_node:
+            return rsc.assigned_node
         return rsc.running_on[0] if len(rsc.running_on) == 1 else None
-    nodes = _nodes_of(rsc, current, [])
+    nodes = _collect_nodes(rsc, use_current_node, [])
     return nodes[0] if len(nodes) == 1 else None
 
 
-def is_within(rsc: Resource, ancestor: Resource) -> bool:
+def is_descendant_of(rsc: Resource, ancestor: Resource) -> bool:
     parent = rsc.parent
     while parent is not None and parent is not ancestor:
         parent = parent.parent
@@ -158,7 +158,7 @@ def resource_in_container(container: Resource) -> Resource | None:
     return replica.child if replica is not None else None
 
 
-def role_resource(rsc: Resource) -> Resource:
+def role_bearing_resource(rsc: Resource) -> Resource:
     """Return the resource whose role counts for `rsc`: the bundled resource for a bundle's container, otherwise `rsc`
     itself.
     """
@@ -167,7 +167,7 @@ def role_resource(rsc: Resource) -> Resource:
 
 def guest_connection_in(rsc: Resource) -> Resource | None:
     """Return the connection resource of the guest node that `rsc` hosts, or None."""
-    for filler in rsc.fillers:
+    for filler in rsc.contained_resources:
         if filler.is_remote_connection:
             return filler
     return None
@@ -181,11 +181,11 @@ class VariantMethods(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
     internal_constraints: Callable[[WorkingSet, Resource], None]
     assign: Callable[[WorkingSet, Resource, Node | None, bool], Node | None]
-    follow: Callable[[WorkingSet, Resource, Resource, Colocation], None]
-    attract: Callable[[WorkingSet, Resource, Resource, Colocation], None]
+    apply_colocation_as_dependent: Callable[[WorkingSet, Resource, Resource, Colocation], None]
+    apply_colocation_as_primary: Callable[[WorkingSet, Resource, Resource, Colocation], None]
     create_actions: Callable[[WorkingSet, Resource], None]
     action_flags: Callable[[Resource, Action, Node | None], int]
     probe: Callable[[WorkingSet, Resource, Node], bool]
 
 
-METHODS: list[VariantMethods] = []  # Indexed by `ResourceVariant`.
+VARIANT_METHODS: list[VariantMethods] = []  # Indexed by `ResourceVariant`.

@@ -52,10 +52,10 @@ class _ScoredResource(Protocol):
     @property
     def index(self) -> int: ...
     @property
-    def allowed(self) -> dict[int, int]: ...
+    def allowed_node_scores(self) -> dict[int, int]: ...
 
 
-class Ledger:
+class ScoreLedger:
     """Records every change of a resource's node scores with its cause. It exists only if explanations were requested."""
 
     def __init__(self) -> None:
@@ -66,7 +66,7 @@ class Ledger:
         retried, the last record wins.
         """
         entries = self._entries.setdefault(rsc.index, {})
-        for index, score in rsc.allowed.items():
+        for index, score in rsc.allowed_node_scores.items():
             old_score = previous_scores.get(index, 0)
             if score != old_score:
                 change = score if abs(score) >= INFINITY else score - old_score

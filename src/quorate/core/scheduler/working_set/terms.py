@@ -31,7 +31,7 @@ class Role(enum.IntEnum):
 
 ROLE_TEXT = ("Unknown", "Stopped", "Started", "Unpromoted", "Promoted")
 # Maps a task to the pseudo-action that follows when all members of a collective have completed it.
-DONE_TASK = {
+COMPLETION_PSEUDO_ACTIONS = {
     "start": "running",
     "stop": "stopped",
     "promote": "promoted",
@@ -100,11 +100,11 @@ OPTIONAL: Final = 4
 ALWAYS_IN_GRAPH: Final = 8  # It goes into the graph even if it is optional.
 MIGRATABLE: Final = 0x10
 # Stops what a completed live migration has left on its source node. No start follows.
-MIGRATION_ABORT: Final = 0x20
+DANGLING_MIGRATION_STOP: Final = 0x20
 MIN_RUNNABLE: Final = 0x40  # It is runnable only if enough of its predecessors are.
 ON_DC: Final = 0x100  # The DC executes it, so its node need not be online.
 RESCHEDULE: Final = 0x200  # A recurring operation that must be scheduled again.
-ADDED: Final = 0x1000
+ADDED_TO_GRAPH: Final = 0x1000
 
 # Flags of an ordering between a `first` and a `then` action. X_IMPLIES_Y means that if action X is required, so is
 # action Y. With the suffix _GRAPHED, Y is added to the graph but does not become required.
@@ -139,7 +139,7 @@ IF_FIRST_UNMIGRATABLE: Final = 0x80000
 UNLESS_FIRST_MIGRATES: Final = 0x100000
 
 
-class Hold(enum.IntEnum):
+class HoldLevel(enum.IntEnum):
     """How strictly a service's start or promotion is blocked while another node may be running it unnoticed.
 
     A node is suspected of that if every call of the service's agent there has failed since boot. See
@@ -147,5 +147,5 @@ class Hold(enum.IntEnum):
     """
 
     NONE = 0
-    IN_PLACE = 1  # Allowed only where the service already has that role.
-    EVERYWHERE = 2
+    CURRENT_NODE_ONLY = 1  # Allowed only where the service already has that role.
+    BLOCKED_EVERYWHERE = 2

@@ -13,7 +13,14 @@ import sys
 from ctypes import CFUNCTYPE, POINTER, byref, c_char, c_char_p, c_int, c_size_t, c_uint, c_uint32, c_uint64, c_void_p
 from typing import Any
 
-from quorate.core.corosync.interface import Event, MembersChanged, QuorumChanged, Received, Ring, TotemChanged
+from quorate.core.corosync.interface import (
+    Event,
+    GroupMessageReceived,
+    MembersChanged,
+    QuorumChanged,
+    RingId,
+    TotemChanged,
+)
 
 PACKAGES = "corosync libcpg4 libquorum5 libcmap4"
 _CPG, _QUORUM, _CMAP = "libcpg.so.4", "libquorum.so.5", "libcmap.so.4"
@@ -58,7 +65,7 @@ class _RingId(ctypes.Structure):
     _fields_ = [("node", c_uint32), ("sequence", c_uint64)]
 
 
-class _Vector(ctypes.Structure):
+class _IoVector(ctypes.Structure):
     _fields_ = [("base", c_char_p), ("length", c_size_t)]
 
 
@@ -105,7 +112,7 @@ def is_installed() -> bool:
     return True
 
 
-def _check(call: str, code: int) -> None:
+def _check_return_code(call: str, code: int) -> None:
     if code != OK:
         raise CorosyncError(call, code)
 
@@ -125,7 +132,7 @@ class _Handle:
 
     def fileno(self) -> int:
         descriptor = c_int(-1)
-        _check(
+        _check_return_code(
             f"{self._service}_fd_get",
             getattr(self._library, f"{self._service}_fd_get")(self._handle, byref(descriptor)),
         )
@@ -142,7 +149,7 @@ class _Handle:
             if code == TRY_AGAIN:
                 is_drained = True
                 break
-            _check(f"{self._service}_dispatch", code)
+            _check_return_code(f"{self._service}_dispatch", code)
         events, self._events = self._events, []
         return events, is_drained
 
@@ -173,11 +180,11 @@ class GroupHandle(_Handle):
         self._library.cpg_finalize.argtypes = [c_uint64]
         self._library.cpg_join.argtypes = [c_uint64, POINTER(_Name)]
         self._library.cpg_leave.argtypes = [c_uint64, POINTER(_Name)]
-        self._library.cpg_mcast_joined.argtypes = [c_uint64, c_int, POINTER(_Vector), c_uint]
+        self._library.cpg_mcast_joined.argtypes = [c_uint64, c_int, POINTER(_IoVector), c_uint]
         self._library.cpg_model_initialize.argtypes = [POINTER(c_uint64), c_int, c_void_p, c_void_p]
 
     def open(self) -> None:
-        _check(
+        _check_return_code(
             "cpg_model_initialize",
             self._library.cpg_model_initialize(byref(self._handle), _MODEL_V1, byref(self._model), None),
         )
@@ -187,7 +194,7 @@ class GroupHandle(_Handle):
         """Join the process group. Raises CorosyncError. The codes TRY_AGAIN and EXIST are transient: the previous
         process is still leaving.
         """
-        _check("cpg_join", self._library.cpg_join(self._handle, byref(self._name)))
+        _check_return_code("cpg_join", self._library.cpg_join(self._handle, byref(self._name)))
 
     def leave(self) -> None:
         """Leave the group; the other members see this in the agreed order. Errors are ignored, because the handle is
@@ -200,15 +207,15 @@ class GroupHandle(_Handle):
         """Send a message to the group, and return whether Corosync queued it. Raises CorosyncError for any error but
         "try again".
         """
-        vector = _Vector(data, len(data))
+        vector = _IoVector(data, len(data))
         code = self._library.cpg_mcast_joined(self._handle, _CPG_TYPE_AGREED, byref(vector), 1)
         if code == TRY_AGAIN:
             return False
-        _check("cpg_mcast_joined", code)
+        _check_return_code("cpg_mcast_joined", code)
         return True
 
     def _on_deliver(self, _handle: int, _name: Any, node: int, _pid: int, data: int, size: int) -> None:
-        self._events.append(Received(node=node, data=ctypes.string_at(data, size) if size else b""))
+        self._events.append(GroupMessageReceived(node=node, data=ctypes.string_at(data, size) if size else b""))
 
     def _on_confchg(
         self,
@@ -255,14 +262,16 @@ class QuorumHandle(_Handle):
 
     def open(self) -> None:
         quorum_type = c_uint32(0)
-        _check(
+        _check_return_code(
             "quorum_model_initialize",
             self._library.quorum_model_initialize(
                 byref(self._handle), _MODEL_V1, byref(self._model), byref(quorum_type), None
             ),
         )
         self._mark_open()
-        _check("quorum_trackstart", self._library.quorum_trackstart(self._handle, _TRACK_CURRENT_AND_CHANGES))
+        _check_return_code(
+            "quorum_trackstart", self._library.quorum_trackstart(self._handle, _TRACK_CURRENT_AND_CHANGES)
+        )
 
     def _on_quorum(self, _handle: int, quorate: int, ring: _RingId, count: int, nodes: Any) -> None:
         members = _sorted_node_ids(nodes[index] for index in range(count))
@@ -285,14 +294,14 @@ class MapHandle:
         library.cmap_get.argtypes = [c_uint64, c_char_p, c_void_p, POINTER(c_size_t), POINTER(c_int)]
         self._library = library
         self._handle = c_uint64(0)
-        _check("cmap_initialize", library.cmap_initialize_map(byref(self._handle), int(statistics)))
+        _check_return_code("cmap_initialize", library.cmap_initialize_map(byref(self._handle), int(statistics)))
 
     def read(self, prefix: str) -> dict[str, int | float | str]:
         """Return all values whose keys start with `prefix`. Raises CorosyncError."""
         values: dict[str, int | float | str] = {}
         iterator = c_uint64(0)
         library = self._library
-        _check("cmap_iter_init", library.cmap_iter_init(self._handle, prefix.encode(), byref(iterator)))
+        _check_return_code("cmap_iter_init", library.cmap_iter_init(self._handle, prefix.encode(), byref(iterator)))
         try:
             name = ctypes.create_string_buffer(256)
             size, kind = c_size_t(0), c_int(0)
@@ -324,8 +333,8 @@ class MapHandle:
         self._library.cmap_finalize(self._handle)
 
 
-def _to_ring(ring: _RingId) -> Ring:
-    return Ring(sequence=int(ring.sequence), node=int(ring.node))
+def _to_ring(ring: _RingId) -> RingId:
+    return RingId(sequence=int(ring.sequence), node=int(ring.node))
 
 
 def _sorted_node_ids(nodes: Any) -> tuple[int, ...]:

@@ -16,7 +16,7 @@ from quorate.model.ids import NodeId
 
 from .corosync import MapHandle
 
-_PREFIX = "stats.knet."
+_KNET_STATS_PREFIX = "stats.knet."
 
 
 class _LocalEnd(msgspec.Struct):
@@ -39,9 +39,11 @@ class LinkMonitor:
         self._peers = [node for node in node_settings.nodes if node.name != node_settings.node]
         self._cmap: MapHandle | None = None
         # whether a link was up at the last poll, by (peer ID, link number)
-        self._up: dict[tuple[int, int], bool] = {}
-        self._carriers = Carriers(_LocalEnd(link.name, link.addresses[node_settings.node]) for _, link in self._links)
-        self._reported_at: dict[str, int] = {}  # when a NIC fault was last reported, by link
+        self._was_link_up: dict[tuple[int, int], bool] = {}
+        self._carrier_monitor = Carriers(
+            _LocalEnd(link.name, link.addresses[node_settings.node]) for _, link in self._links
+        )
+        self._fault_reported_at: dict[str, int] = {}  # when a NIC fault was last reported, by link
 
     def faults(self, now: int) -> list[group.Diagnosis]:
         """Return the faults of this node's NICs. A lasting fault is reported again periodically.
@@ -49,11 +51,14 @@ class LinkMonitor:
         When two nodes lose contact, they use these reports to decide which of them fences first.
         """
         diagnoses = []
-        for link, cause in self._carriers.faults(now):
-            if link not in self._reported_at or now - self._reported_at[link] >= group.DIAGNOSIS_INTERVAL_NS:
-                self._reported_at[link] = now
+        for link, cause in self._carrier_monitor.faults(now):
+            if (
+                link not in self._fault_reported_at
+                or now - self._fault_reported_at[link] >= group.DIAGNOSIS_INTERVAL_NS
+            ):
+                self._fault_reported_at[link] = now
                 diagnoses.append(group.Diagnosis(code="send-error", peer=None, link=link, fields={"cause": cause}))
-        self._carriers.turns()  # discard the carrier changes: only quorate's own engine uses them
+        self._carrier_monitor.turns()  # discard the carrier changes: only quorate's own engine uses them
         return diagnoses
 
     def poll(self) -> list[group.LinkChanged]:
@@ -61,11 +66,11 @@ class LinkMonitor:
         changes: list[group.LinkChanged] = []
         for status, number in self._read_statuses():
             key = (int(status.peer), number)
-            was_up = self._up.get(key)
-            self._up[key] = status.up
+            was_up = self._was_link_up.get(key)
+            self._was_link_up[key] = status.up
             if was_up is not None and was_up != status.up:
                 if status.up:  # the manager now considers the NIC repaired, so report the next fault at once
-                    self._reported_at.pop(status.link, None)
+                    self._fault_reported_at.pop(status.link, None)
                 cause = "heard again" if status.up else "not heard any more"
                 changes.append(
                     group.LinkChanged(peer=status.peer, link=status.link, up=status.up, cause=f"{cause} by Corosync")
@@ -80,17 +85,17 @@ class LinkMonitor:
         if self._cmap is not None:
             self._cmap.close()
             self._cmap = None
-        self._up.clear()
+        self._was_link_up.clear()
 
     def _read_statuses(self) -> list[tuple[group.LinkStatus, int]]:
         """Return (status, link number) for every peer and link."""
         if self._cmap is None:
             self._cmap = MapHandle(statistics=True)
         statuses: list[tuple[group.LinkStatus, int]] = []
-        statistics = self._cmap.read(_PREFIX)
+        statistics = self._cmap.read(_KNET_STATS_PREFIX)
         for peer in self._peers:
             for number, link in self._links:
-                prefix = f"{_PREFIX}node{peer.id}.link{number}."
+                prefix = f"{_KNET_STATS_PREFIX}node{peer.id}.link{number}."
                 latency = int(statistics.get(prefix + "latency_ave", 0))
                 statuses.append(
                     (

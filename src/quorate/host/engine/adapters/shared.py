@@ -46,7 +46,7 @@ class SharedLink(UdpLink):
         self._ttl = ttl
         self._group_socket: socket.socket | None = None
         self._epoll: select.epoll | None = None
-        self._is_stale = False  # set after a failed send
+        self._needs_socket_setup = False  # set after a failed send
 
     def open(self) -> None:
         """Open the sockets. Raises LinkError with a message for the operator."""
@@ -147,13 +147,13 @@ class SharedLink(UdpLink):
         if self._socket is None or self._ways.keys() != frozenset(peers):
             return super().send(peers, datagrams, priority)
         try:
-            if self._is_stale:
+            if self._needs_socket_setup:
                 self._configure_sockets()
             for data, size in self._parts_of(datagrams):
                 self._send_part(self._socket, data, size, (self._target, self._port))
-            self._is_stale = False
+            self._needs_socket_setup = False
         except OSError as error:
-            self._is_stale = True
+            self._needs_socket_setup = True
             return f"sending to {self._target} port {self._port} from {self._own} failed: {error.strerror}"
         return None
 

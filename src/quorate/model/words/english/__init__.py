@@ -5,25 +5,30 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-NAMED_MAX = 6
+LISTED_NAMES_MAX = 6
 
 
-def listed(names: Sequence[str]) -> str:
+def format_list(names: Sequence[str]) -> str:
     """Join names into a list: `a`, `a and b`, `a, b and c`."""
     return names[0] if len(names) == 1 else f"{', '.join(names[:-1])} and {names[-1]}" if names else "nobody"
 
 
-def several(names: Sequence[str]) -> str:
+def format_short_list(names: Sequence[str]) -> str:
     """Join names like `listed`, but name at most `NAMED_MAX` and count the rest."""
-    return listed([*names[:NAMED_MAX], *([f"{len(names) - NAMED_MAX} more"] if len(names) > NAMED_MAX else [])])
+    return format_list(
+        [
+            *names[:LISTED_NAMES_MAX],
+            *([f"{len(names) - LISTED_NAMES_MAX} more"] if len(names) > LISTED_NAMES_MAX else []),
+        ]
+    )
 
 
-def any_of(names: Sequence[str]) -> str:
+def format_alternatives(names: Sequence[str]) -> str:
     """Join names as alternatives: `a`, `a or b`, or `one of them` if there are too many."""
-    return " or ".join(names) if len(names) <= NAMED_MAX else "one of them"
+    return " or ".join(names) if len(names) <= LISTED_NAMES_MAX else "one of them"
 
 
-def seconds(milliseconds: int) -> str:
+def format_seconds(milliseconds: int) -> str:
     return f"{milliseconds / 1000:g} s"
 
 
@@ -32,23 +37,23 @@ def with_article(word: str) -> str:
     return f"{'an' if word[:1].lower() in 'aeio' else 'a'} {word}"
 
 
-def begun(text: str) -> str:
+def capitalize_first(text: str) -> str:
     """Capitalize the first letter, unless the text begins with a name."""
     return text[:1].upper() + text[1:] if text.split(" ", 1)[0].isalpha() else text
 
 
 # The format specs that templates can use, as in `{names:listed}`.
 FORMATS: Mapping[str, Callable[[Any], str]] = {
-    "listed": listed,
-    "several": several,
+    "listed": format_list,
+    "several": format_short_list,
     "and": " and ".join,
     "or": " or ".join,
-    "any": any_of,
+    "any": format_alternatives,
     "spaced": " ".join,
     "clauses": "; ".join,
     "lines": "\n".join,
     "row": ", ".join,
-    "seconds": seconds,
+    "seconds": format_seconds,
     "an": with_article,
-    "begun": begun,
+    "begun": capitalize_first,
 }

@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-_NETWORK = "check the interface, its address and the route"
+_NETWORK_REMEDY = "check the interface, its address and the route"
 
 SENTENCES: Mapping[str, tuple[str, ...]] = {
     "started": ("{process} started (version {version})", "The engine started with token {token_ms} ms"),
@@ -299,7 +299,7 @@ SENTENCES: Mapping[str, tuple[str, ...]] = {
         "Nothing answers at {address} on link {link}: {peer} is off, or the switch or cable in between is dead, or "
         "it has a different address",
     ),
-    "wire-send-error": ("Link {link}: {cause}; " + _NETWORK,),
+    "wire-send-error": ("Link {link}: {cause}; " + _NETWORK_REMEDY,),
     "dc": ("{node} is the DC",),
     "dc-active": ("This node is the DC of {members}",),
     "update-begun": ("{text}",),

@@ -1,6 +1,6 @@
 """Daily-campaign scenarios that restore a complete saved CIB, including its old status, while the cluster is working.
 
-A `Day` is one simulated run with its cluster and helpers. Each scenario returns a description of what it did, or "" if
+A `SimulatedDay` is one simulated run with its cluster and helpers. Each scenario returns a description of what it did, or "" if
 it could not run.
 """
 
@@ -13,14 +13,14 @@ from quorate.model.messages import protocol
 from quorate.simulation import idle
 from quorate.simulation.world import Violation
 
-from .run import Day
+from .run import SimulatedDay
 from .scenarios import DailyScenario, move, standby, stop_and_start
 
 ANSWER_TIMEOUT_NS = 30 * SECOND
 IDLE_TIMEOUT_NS = 100 * SECOND  # Enough for two slow starts in a row.
 
 
-def backup(day: Day) -> str:
+def restore_backup_after_change(day: SimulatedDay) -> str:
     """Save the CIB, make a change, and restore the saved CIB. Its admin_epoch is raised, because an older document
     would be refused.
     """
@@ -33,20 +33,20 @@ def backup(day: Day) -> str:
     return _restore_cib(day, saved_cib, was_healthy, f"after {change}")
 
 
-def same_backup(day: Day) -> str:
+def restore_backup_immediately(day: SimulatedDay) -> str:
     """Restore a CIB right after saving it. Nothing has changed, so no service may be touched."""
     was_healthy = day.wait_healthy()
     saved_cib = _save_cib(day)
     return "" if saved_cib is None else _restore_cib(day, saved_cib, was_healthy, "at once")
 
 
-def _save_cib(day: Day) -> bytes | None:
+def _save_cib(day: SimulatedDay) -> bytes | None:
     name = day.pick_node(joined=True)
     manager = day.cluster.nodes[name].manager if name is not None else None
     return None if manager is None else manager.state.cib.serialize()
 
 
-def _restore_cib(day: Day, saved_cib: bytes, was_healthy: bool, when: str) -> str:
+def _restore_cib(day: SimulatedDay, saved_cib: bytes, was_healthy: bool, timing_description: str) -> str:
     name = day.pick_node(joined=True)
     if name is None:
         return ""
@@ -58,16 +58,16 @@ def _restore_cib(day: Day, saved_cib: bytes, was_healthy: bool, when: str) -> st
     day.cluster.ask(
         name, protocol.CibChange(serial=serial, request=request, kind="replace", xml=newer_cib), answers.append
     )
-    end = day.world.now + ANSWER_TIMEOUT_NS
-    while not answers and day.world.now < end:  # Wait for the answer, as the command does.
+    deadline = day.world.now + ANSWER_TIMEOUT_NS
+    while not answers and day.world.now < deadline:  # Wait for the answer, as the command does.
         day.wait(10, 10)
     if not day.wait_idle(IDLE_TIMEOUT_NS) and was_healthy:
         raise Violation(
             "late-rest",  # the cluster became idle too late
-            f"a backup was brought back {when}, and {IDLE_TIMEOUT_NS // SECOND} s later: {idle.busy_reason(day.cluster)}",
+            f"a backup was brought back {timing_description}, and {IDLE_TIMEOUT_NS // SECOND} s later: {idle.busy_reason(day.cluster)}",
         )
-    return f"a backup is brought back {when}: {answers}"
+    return f"a backup is brought back {timing_description}: {answers}"
 
 
-SCENARIOS: dict[str, DailyScenario] = {"backup": backup, "same-backup": same_backup}
-NON_DISRUPTIVE = {"same-backup"}
+SCENARIOS: dict[str, DailyScenario] = {"backup": restore_backup_after_change, "same-backup": restore_backup_immediately}
+NON_DISRUPTIVE_SCENARIOS = {"same-backup"}

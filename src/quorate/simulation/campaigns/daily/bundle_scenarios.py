@@ -1,6 +1,6 @@
 """Daily-campaign scenarios for a bundle that contains a database.
 
-A `Day` (one simulated run) has such a bundle if one of these scenarios is requested, possibly along with others. Each
+A `SimulatedDay` (one simulated run) has such a bundle if one of these scenarios is requested, possibly along with others. Each
 scenario returns a description of what it did, or "" if it could not run.
 """
 
@@ -14,18 +14,18 @@ from quorate.model.messages import protocol
 from quorate.simulation import idle
 from quorate.simulation.containers import ContainerNode
 from quorate.simulation.faults.nodes import ActionsFail, KillRemoteDaemon, ServiceDies
-from quorate.simulation.faults.surroundings import RemoteCut
+from quorate.simulation.faults.surroundings import RemoteNodeCut
 from quorate.simulation.observers import Observer
 
 from . import scenarios
 from .configuration import BUNDLED_RESOURCE
-from .run import Day
+from .run import SimulatedDay
 from .scenarios import DailyScenario
 
-RECOVERY_S = 90  # Time to notice the loss, restart the container, and start and promote the database.
+RECOVERY_TIMEOUT_S = 90  # Time to notice the loss, restart the container, and start and promote the database.
 
 
-def _pick_container(day: Day) -> ContainerNode | None:
+def _pick_container(day: SimulatedDay) -> ContainerNode | None:
     """Return a random running container, preferring the one with the promoted instance."""
     containers = [
         guest for guest in day.cluster.remotes.values() if isinstance(guest, ContainerNode) and guest.machine.is_on
@@ -36,17 +36,17 @@ def _pick_container(day: Day) -> ContainerNode | None:
     return day.rng.choice(containers + promoted_containers) if containers else None
 
 
-def _check_bundle_recovers(day: Day, context: str) -> None:
+def _check_bundle_recovers(day: SimulatedDay, context: str) -> None:
     """Check that the bundle recovers by itself. `FencingChecker` ensures that no host is fenced meanwhile."""
-    end = day.world.now + RECOVERY_S * SECOND
+    deadline = day.world.now + RECOVERY_TIMEOUT_S * SECOND
     day.wait(1_000, 1_000)
-    while reason := idle.missing_service(day.cluster):
-        if day.world.now >= end:
-            day.fail(context, f"after {RECOVERY_S} s {reason}", "bundle-stays-down")
+    while reason := idle.describe_wrong_service(day.cluster):
+        if day.world.now >= deadline:
+            day.fail(context, f"after {RECOVERY_TIMEOUT_S} s {reason}", "bundle-stays-down")
         day.wait(500, 500)
 
 
-def bundle_container_dies(day: Day) -> str:
+def bundle_container_dies(day: SimulatedDay) -> str:
     was_healthy = day.rng.random() < 0.7 and day.wait_healthy()
     if (guest := _pick_container(day)) is None:
         return ""
@@ -56,20 +56,20 @@ def bundle_container_dies(day: Day) -> str:
     return f"{guest.container} dies"
 
 
-def bundle_container_hangs(day: Day) -> str:
+def bundle_container_hangs(day: SimulatedDay) -> str:
     """Make a container's daemon stop answering while its database keeps running. Only stopping the container resolves
     that.
     """
     was_healthy = day.rng.random() < 0.7 and day.wait_healthy()
     if (guest := _pick_container(day)) is None:
         return ""
-    boot = guest.machine.boot
-    RemoteCut(node=guest.name).inject(day.cluster)
+    boot = guest.machine.boot_count
+    RemoteNodeCut(node=guest.name).inject(day.cluster)
     if was_healthy:
-        day.wait(RECOVERY_S * 500, RECOVERY_S * 500)
-        if guest.machine.is_on and guest.machine.boot == boot:
+        day.wait(RECOVERY_TIMEOUT_S * 500, RECOVERY_TIMEOUT_S * 500)
+        if guest.machine.is_on and guest.machine.boot_count == boot:
             day.fail(
-                f"{guest.name} has not answered for {RECOVERY_S // 2} s",
+                f"{guest.name} has not answered for {RECOVERY_TIMEOUT_S // 2} s",
                 "its container was not stopped",
                 "bundle-stays-down",
             )
@@ -77,22 +77,25 @@ def bundle_container_hangs(day: Day) -> str:
     return f"{guest.name} hangs"
 
 
-def bundle_stop_fails(day: Day) -> str:
+def bundle_stop_fails(day: SimulatedDay) -> str:
     """Crash the database and make its stop fail. The container must be killed for that, but not its host."""
     if not day.wait_healthy() or (guest := _pick_container(day)) is None:
         return ""
-    boot, fault = guest.machine.boot, ActionsFail(node=guest.name, resource=BUNDLED_RESOURCE, operations=("stop",))
+    boot, fault = (
+        guest.machine.boot_count,
+        ActionsFail(node=guest.name, resource=BUNDLED_RESOURCE, operations=("stop",)),
+    )
     fault.inject(day.cluster)
     ServiceDies(node=guest.name, resource=BUNDLED_RESOURCE).inject(day.cluster)
-    end = day.world.now + RECOVERY_S * SECOND
-    while guest.machine.is_on and guest.machine.boot == boot and day.world.now < end:
+    deadline = day.world.now + RECOVERY_TIMEOUT_S * SECOND
+    while guest.machine.is_on and guest.machine.boot_count == boot and day.world.now < deadline:
         day.wait(100, 100)
     fault.repair(day.cluster)
     _check_bundle_recovers(day, f"the stop of {BUNDLED_RESOURCE} has failed in {guest.name}")
     return f"{BUNDLED_RESOURCE} cannot be stopped in {guest.name}"
 
 
-def bundle_looked_for(day: Day) -> str:
+def bundle_looked_for(day: SimulatedDay) -> str:
     """Clear the operation history of a part of a replica, as a cleanup or refresh does, so that it is probed again.
     Nothing may be restarted because of it.
     """
@@ -124,7 +127,7 @@ def bundle_looked_for(day: Day) -> str:
 class _StopOrderChecker(Observer):
     """Checks that a container is stopped only after the service in it."""
 
-    def __init__(self, day: Day) -> None:
+    def __init__(self, day: SimulatedDay) -> None:
         self._day = day
 
     def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
@@ -135,7 +138,7 @@ class _StopOrderChecker(Observer):
                 )
 
 
-def bundle_shrinks(day: Day) -> str:
+def bundle_shrinks(day: SimulatedDay) -> str:
     """Remove a replica from the bundle, or delete the bundle while it runs. Then restore it."""
     configuration = scenarios.configuration_of(day) if day.wait_healthy() else None
     if configuration is None:
@@ -148,7 +151,7 @@ def bundle_shrinks(day: Day) -> str:
     else:
         day.write_section("resources", bundle_xml.replace('replicas="2"', 'replicas="1"'))
     day.wait(1_000, 1_000)
-    day.wait_idle(RECOVERY_S * SECOND)
+    day.wait_idle(RECOVERY_TIMEOUT_S * SECOND)
     day.cluster.observers.remove(checker)
     description = "box is deleted" if is_deleted else "box has one replica less"
     still_running = [

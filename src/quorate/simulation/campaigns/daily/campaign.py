@@ -15,8 +15,8 @@ from collections.abc import Callable, Mapping, Sequence
 
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.runner import (
-    Bug,
-    Totals,
+    CampaignTotals,
+    ScenarioMutant,
     bug_applied,
     find_first_failure,
     format_counts,
@@ -41,10 +41,10 @@ from . import (
     scenarios,
     update_scenarios,
 )
-from .run import Day, DayOutcome, Playbook, Shell
+from .run import DayOutcome, ScenarioCatalog, Shell, SimulatedDay
 
 FAULT_SCENARIOS = {
-    name: functools.partial(Day.inject_fault, kind=row.fault)
+    name: functools.partial(SimulatedDay.inject_fault, fault_class=row.fault_class)
     for name, row in FAULTS.items()
     if Campaign.DAILY in row.drawn_by
 }
@@ -67,61 +67,73 @@ SCENARIOS = (
 SCENARIOS |= FAULT_SCENARIOS
 
 
-def _restore(day: Day) -> None:
+def _undo_scenario_changes(day: SimulatedDay) -> None:
     """Undo the lasting changes that scenarios have made to the cluster."""
     reload_scenarios.clear_reload_marks(day)
-    remote_scenarios.restore(day)
+    remote_scenarios.restore_remotes_and_cluster(day)
     defences.restore_protection(day)
     defences.remove_sbd_device(day)
     external_writer_scenarios.lift_ban(day)
 
 
-NON_DISRUPTIVE = scenarios.NON_DISRUPTIVE | backup_scenarios.NON_DISRUPTIVE | external_writer_scenarios.NON_DISRUPTIVE
-PLAYBOOK = Playbook(
+NON_DISRUPTIVE = (
+    scenarios.NON_DISRUPTIVE_SCENARIOS
+    | backup_scenarios.NON_DISRUPTIVE_SCENARIOS
+    | external_writer_scenarios.NON_DISRUPTIVE_SCENARIOS
+)
+PLAYBOOK = ScenarioCatalog(
     scenarios=SCENARIOS,
     non_disruptive=NON_DISRUPTIVE,
-    remote=remote_scenarios.REMOTE_SCENARIO_NAMES,
+    needing_remote=remote_scenarios.REMOTE_SCENARIO_NAMES,
     on_request=ON_REQUEST_SCENARIOS,
-    faults=FAULT_SCENARIOS,
-    restore=_restore,
+    fault_scenarios=FAULT_SCENARIOS,
+    undo_changes=_undo_scenario_changes,
 )
 
 
-def run_day(day: Day) -> DayOutcome:
+def run_day(day: SimulatedDay) -> DayOutcome:
     return day.run(PLAYBOOK)
 
 
 def run_seed(
-    seed: int, shell: Shell, kinds: tuple[str, ...] = (), pieces: tuple[str, ...] = (), bug: Bug | None = None
+    seed: int,
+    shell: Shell,
+    scenario_names: tuple[str, ...] = (),
+    required_pieces: tuple[str, ...] = (),
+    mutant: ScenarioMutant | None = None,
 ) -> DayOutcome:
     """Simulate one day, optionally with a mutant (a bug that is patched in on purpose)."""
-    with bug_applied(bug):
-        return run_day(Day(seed, shell, kinds, pieces))
+    with bug_applied(mutant):
+        return run_day(SimulatedDay(seed, shell, scenario_names, required_pieces))
 
 
-def find_catching_seed(bug: Bug, seeds: Sequence[int], shell: Shell, jobs: int) -> DayOutcome | None:
+def find_catching_seed(mutant: ScenarioMutant, seeds: Sequence[int], shell: Shell, jobs: int) -> DayOutcome | None:
     """Return the outcome of the first seed that has a violation with the mutant and none without it."""
-    return find_first_failure(functools.partial(run_seed, shell=shell, pieces=bug.pieces), bug, seeds, jobs)
+    return find_first_failure(
+        functools.partial(run_seed, shell=shell, required_pieces=mutant.pieces), mutant, seeds, jobs
+    )
 
 
 def report_violation(outcome: DayOutcome, trace_lines: int, replay_flags: str) -> None:
-    print_violation(outcome, trace_lines, f"--daily{replay_flags}", f", {outcome.nodes} nodes")
+    print_violation(outcome, trace_lines, f"--daily{replay_flags}", f", {outcome.node_count} nodes")
 
 
-def main(arguments: Sequence[str], shell: Shell, bugs: Mapping[str, Bug]) -> int:
+def main(arguments: Sequence[str], shell: Shell, mutants: Mapping[str, ScenarioMutant]) -> int:
     description = "An administrator's daily work in virtual time: commands, maintenance, upgrades and small faults, drawn from seeds."
-    options, kinds = parse_options(arguments, "--daily", description, SCENARIOS, bugs)
+    options, scenario_names = parse_options(arguments, "--daily", description, SCENARIOS, mutants)
     seeds = range(options.first, options.first + options.seeds)
     if options.mutants:
-        return run_mutants(bugs, seeds, lambda bug: find_catching_seed(bug, seeds, shell, options.jobs))
-    bug = bugs.get(options.mutant)
-    kinds = kinds or (bug.acts if bug is not None else ())
-    pieces = bug.pieces if bug is not None else ()
-    run = functools.partial(run_seed, shell=shell, kinds=kinds, pieces=pieces, bug=bug)
+        return run_mutants(mutants, seeds, lambda mutant: find_catching_seed(mutant, seeds, shell, options.jobs))
+    mutant = mutants.get(options.mutant)
+    scenario_names = scenario_names or (mutant.acts if mutant is not None else ())
+    required_pieces = mutant.pieces if mutant is not None else ()
+    simulate_seed = functools.partial(
+        run_seed, shell=shell, scenario_names=scenario_names, required_pieces=required_pieces, mutant=mutant
+    )
     replay_flags = replay_options(options)
     if options.replay is not None:
-        return _replay(run(options.replay), options.trace, replay_flags)
-    return _run_campaign(run, seeds, options.jobs, options.trace, replay_flags)
+        return _replay(simulate_seed(options.replay), options.trace, replay_flags)
+    return _run_campaign(simulate_seed, seeds, options.jobs, options.trace, replay_flags)
 
 
 def _replay(outcome: DayOutcome, trace_lines: int, replay_flags: str) -> int:
@@ -135,14 +147,14 @@ def _replay(outcome: DayOutcome, trace_lines: int, replay_flags: str) -> int:
 
 
 def _run_campaign(
-    run: Callable[[int], DayOutcome], seeds: Sequence[int], jobs: int, trace_lines: int, replay_flags: str
+    simulate_seed: Callable[[int], DayOutcome], seeds: Sequence[int], jobs: int, trace_lines: int, replay_flags: str
 ) -> int:
     start_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
-    totals = Totals()
-    for outcome in run_seeds(run, seeds, jobs):
-        is_first = totals.add(outcome)
+    totals = CampaignTotals()
+    for outcome in run_seeds(simulate_seed, seeds, jobs):
+        is_first_of_its_kind = totals.add(outcome)
         if outcome.violation:
-            report_violation(outcome, trace_lines if is_first else 0, replay_flags)
+            report_violation(outcome, trace_lines if is_first_of_its_kind else 0, replay_flags)
         if sys.stderr.isatty() and totals.seeds % 10 == 0:
             sys.stderr.buffer.write(
                 b"\r%d/%d seeds, %d violations" % (totals.seeds, len(seeds), len(totals.failed_seeds))

@@ -22,15 +22,15 @@ if TYPE_CHECKING:
     from quorate.core.manager import Manager
     from quorate.simulation.cluster import SimulatedCluster
 
-SETTLED_NS = 5 * SECOND  # The cluster has noticed a fault after this long.
+FAULT_DETECTION_NS = 5 * SECOND  # The cluster has noticed a fault after this long.
 LOOP_WINDOW_NS = 30 * SECOND  # LOOP_TRANSITIONS transitions within this time count as an endless loop.
 MUTUAL_FENCING_WINDOW_NS = 8 * SECOND
-FENCING_NS = 5 * SECOND  # Longer than a fence device takes.
+FENCING_DURATION_MAX_NS = 5 * SECOND  # Longer than a fence device takes.
 LOOP_TRANSITIONS = 40
 MONITOR_GAP_NS = 25 * SECOND  # More than the longest monitor interval.
 
 
-def is_shared(configuration: Any, resource: str) -> bool:
+def is_anonymous_instance(configuration: Any, resource: str) -> bool:
     """Return whether a resource may be active on several nodes, because it is an anonymous instance of a clone or
     bundle.
     """
@@ -50,7 +50,7 @@ def _manager(cluster: SimulatedCluster, node: str) -> Manager | None:
     return simulated_node.manager
 
 
-class OwnerChecker(Observer):
+class ExclusiveResourceChecker(Observer):
     """Checks that an exclusive resource is active on only one node, and that a promotable clone has only one promoted
     instance.
     """
@@ -58,24 +58,24 @@ class OwnerChecker(Observer):
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
         # Resources that were cloned at some time. They are checked only when the cluster is idle. Never iterated.
-        self.was_shared: set[str] = set()
+        self.cloned_resources: set[str] = set()
         self.is_split_brain_accepted = False  # The operator has explicitly accepted the risk of split brain.
 
     def on_service_started(self, node: str, resource: str) -> None:
         owners = self._cluster.owners(resource)
-        if len(owners) < 2 or resource in self.was_shared or self.is_split_brain_accepted:
+        if len(owners) < 2 or resource in self.cloned_resources or self.is_split_brain_accepted:
             return
         manager = _manager(self._cluster, node)
-        if manager is not None and is_shared(manager.state.cib.configuration, resource):
-            self.was_shared.add(resource)
+        if manager is not None and is_anonymous_instance(manager.state.cib.configuration, resource):
+            self.cloned_resources.add(resource)
             return
         raise Violation("two-owners", f"{resource} is active on {' and '.join(owners)}")
 
     def on_promoted(self, node: str, resource: str) -> None:
         promoted_nodes = [
             name
-            for name, other in self._cluster.all_nodes.items()
-            if (service := other.machine.services.get(resource)) is not None and service.is_promoted
+            for name, simulated_node in self._cluster.all_nodes.items()
+            if (service := simulated_node.machine.services.get(resource)) is not None and service.is_promoted
         ]
         if len(promoted_nodes) > 1 and not self.is_split_brain_accepted:
             raise Violation("two-promoted", f"{resource} is promoted on {' and '.join(promoted_nodes)}")
@@ -101,11 +101,11 @@ class OrderChecker(Observer):
         for first_primitives, action, is_same_node in start_prerequisites(
             manager.state.cib.configuration, effect.resource
         ):
-            for name, other in self._cluster.all_nodes.items():
+            for name, simulated_node in self._cluster.all_nodes.items():
                 # LAPSED: lost, and counted as off without fencing
-                if (is_same_node and name != node) or manager.state.presence(name) is Presence.LAPSED:
+                if (is_same_node and name != node) or manager.state.presence(name) is Presence.PRESUMED_OFF:
                     continue
-                for running_action in other.machine.agents.values():
+                for running_action in simulated_node.machine.running_actions.values():
                     if (
                         running_action.operation == action
                         and running_action.resource.partition(":")[0] in first_primitives
@@ -136,46 +136,47 @@ def start_prerequisites(configuration: Any, resource: str) -> list[tuple[set[str
         action = constraint.get("first-action", "start")
         first_primitives = _primitives_in(configuration, constraint.get("first"))
         if action == "promote" or (
-            action == "start" and not any(is_shared(configuration, primitive) for primitive in first_primitives)
+            action == "start"
+            and not any(is_anonymous_instance(configuration, primitive) for primitive in first_primitives)
         ):
             prerequisites.append((first_primitives, action, False))
     return prerequisites
 
 
 def _primitives_in(configuration: Any, id: str | None) -> set[str]:
-    for top in configuration.find("resources").iter("primitive", "group", "clone"):
-        if top.get("id") == id:
-            return {member.get("id") for member in top.iter("primitive")}
+    for element in configuration.find("resources").iter("primitive", "group", "clone"):
+        if element.get("id") == id:
+            return {member.get("id") for member in element.iter("primitive")}
     return set()
 
 
 class FencingChecker(Observer):
     """Checks that no healthy node is fenced or self-fences.
 
-    A scenario calls `excuse` for a node that has had a fault for which it may be fenced. Such a node is *excused*.
+    A scenario calls `allow_fencing` for a node that has had a fault for which it may be fenced. Such a node is *excused*.
     """
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
-        self._excused: set[str] = set()  # Never iterated.
-        self._excused_at = -SETTLED_NS
+        self._excused_nodes: set[str] = set()  # Never iterated.
+        self._last_fault_at = -FAULT_DETECTION_NS
         # Nodes that left cleanly, but whose departure no member remembers, because all nodes that saw it have left too.
         # Never iterated.
-        self._forgotten: set[str] = set()
+        self._forgotten_nodes: set[str] = set()
 
-    def excuse(self, *nodes: str) -> None:
+    def allow_fencing(self, *nodes: str) -> None:
         """Allow these nodes to be fenced, or all nodes if none is given."""
-        self._excused.update(nodes or self._cluster.nodes)
-        self._excused_at = self._cluster.world.now
+        self._excused_nodes.update(nodes or self._cluster.nodes)
+        self._last_fault_at = self._cluster.world.now
 
     @property
-    def is_settled(self) -> bool:
+    def is_last_fault_noticed(self) -> bool:
         """Whether the last fault is long enough ago for the cluster to have noticed it."""
-        return self._cluster.world.now - self._excused_at >= SETTLED_NS
+        return self._cluster.world.now - self._last_fault_at >= FAULT_DETECTION_NS
 
-    def clear_excuses(self) -> None:
+    def forbid_fencing(self) -> None:
         """Allow no node to be fenced any more, because the cluster is healthy again."""
-        self._excused.clear()
+        self._excused_nodes.clear()
 
     def on_power_lost(self, node: str) -> None:
         """Excuse a node that has lost power.
@@ -186,7 +187,7 @@ class FencingChecker(Observer):
         if not isinstance(
             self._cluster.all_nodes.get(node), ContainerNode
         ):  # A node that was renamed is not found under this name.
-            self.excuse(node)
+            self.allow_fencing(node)
 
     def on_report(self, node: str, report: fx.Report) -> None:
         """Record the nodes whose clean departure the cluster has forgotten.
@@ -196,18 +197,18 @@ class FencingChecker(Observer):
         if report.code != "view-changed":
             return
         nodes = self._cluster.nodes
-        self._forgotten.discard(node)
+        self._forgotten_nodes.discard(node)
         if not any(
-            member.manager is not None and member.manager.situation.synced and not member.departed
+            member.manager is not None and member.manager.situation.synced and not member.has_departed
             for member in nodes.values()
         ):
-            self._forgotten.update(name for name, member in nodes.items() if member.departed)
+            self._forgotten_nodes.update(name for name, member in nodes.items() if member.has_departed)
 
     def on_self_fenced(self, node: str, cause: str) -> None:
         self.on_self_shutdown(node, cause)
 
     def on_self_shutdown(self, node: str, cause: str) -> None:
-        if not self._excused:
+        if not self._excused_nodes:
             raise Violation("ended-itself", f"nothing was wrong, and {node} ended itself: {cause}")
 
     def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
@@ -217,16 +218,16 @@ class FencingChecker(Observer):
             and effect.resource in self._cluster.all_nodes[node].machine.services
         ):
             if self._cluster.agents.is_made_to_fail(node, effect):
-                self.excuse(node)
+                self.allow_fencing(node)
 
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         # After a fault, there may be no node left to host a remote node's connection.
-        is_hostless_remote = target in self._cluster.remotes and bool(self._excused)
+        is_hostless_remote = target in self._cluster.remotes and bool(self._excused_nodes)
         # The nodes that saw the target leave may have lost power since. They must then assume that it may be running
         # services.
-        has_left = target in self._cluster.nodes and self._cluster.nodes[target].departed
-        is_unknown = has_left and (bool(self._excused) or target in self._forgotten)
-        if effect.action != "on" and target not in self._excused and not is_hostless_remote and not is_unknown:
+        has_left = target in self._cluster.nodes and self._cluster.nodes[target].has_departed
+        is_unknown = has_left and (bool(self._excused_nodes) or target in self._forgotten_nodes)
+        if effect.action != "on" and target not in self._excused_nodes and not is_hostless_remote and not is_unknown:
             manager = self._cluster.nodes[requester].manager
             fences = manager.state.fences.values() if manager is not None else ()
             causes = [fence.request.cause for fence in fences if fence.request.target == target]
@@ -260,15 +261,15 @@ class TransitionLoopChecker(Observer):
     from each other.
     """
 
-    def __init__(self, cluster: SimulatedCluster, owners: OwnerChecker) -> None:
+    def __init__(self, cluster: SimulatedCluster, exclusive_checker: ExclusiveResourceChecker) -> None:
         self._cluster = cluster
-        self._owners = owners
+        self._exclusive_checker = exclusive_checker
         self._start_times: deque[int] = deque(maxlen=LOOP_TRANSITIONS)
 
     def on_report(self, node: str, report: fx.Report) -> None:
         if report.code != "transition-begun":
             return
-        if self._owners.is_split_brain_accepted:
+        if self._exclusive_checker.is_split_brain_accepted:
             self._start_times.clear()
             return
         now = self._cluster.world.now
@@ -299,7 +300,7 @@ class FenceRaceChecker(Observer):
         """
         now = self._cluster.world.now
         requested_at, requester = self._requests.pop(node, (0, ""))
-        if len(self._cluster.nodes) != 2 or not requester or now - requested_at > FENCING_NS:
+        if len(self._cluster.nodes) != 2 or not requester or now - requested_at > FENCING_DURATION_MAX_NS:
             return
         self._fenced[node] = (now, requester)
         requester_fenced_at, requester_fenced_by = self._fenced.get(requester, (-(10**18), ""))

@@ -1,6 +1,6 @@
 """Random but realistic configurations for the daily campaign: a few services of different kinds, drawn from the seed.
 
-Each function in `PIECES` returns one piece: a top-level element of the resources section, with its constraints. Pieces
+Each function in `PIECE_BUILDERS` returns one piece: a top-level element of the resources section, with its constraints. Pieces
 are requested by the names of these functions.
 """
 
@@ -12,10 +12,10 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-INTERVAL_S = 10
+MONITOR_INTERVAL_S = 10
 
 
-class Piece(msgspec.Struct, frozen=True, kw_only=True):
+class ConfigurationPiece(msgspec.Struct, frozen=True, kw_only=True):
     """The XML of a top-level resource and of its constraints."""
 
     id: str
@@ -40,11 +40,13 @@ def format_primitive(
     agent: str,
     parameters: dict[str, str] | None = None,
     meta: dict[str, str] | None = None,
-    monitor_s: int = INTERVAL_S,
+    monitor_interval_s: int = MONITOR_INTERVAL_S,
     operations: str = "",
-    **monitor: str,
+    **monitor_attributes: str,
 ) -> str:
-    monitor_op = format_operation(id, "monitor", monitor_s, 20, **monitor) if monitor_s else ""
+    monitor_op = (
+        format_operation(id, "monitor", monitor_interval_s, 20, **monitor_attributes) if monitor_interval_s else ""
+    )
     return (
         f'<primitive id="{id}" class="ocf" provider="simulated" type="{agent}">'
         f"{format_nvset(id, 'instance_attributes', parameters or {})}{format_nvset(id, 'meta_attributes', meta or {})}"
@@ -52,34 +54,34 @@ def format_primitive(
     )
 
 
-def web(names: Sequence[str], rng: random.Random) -> Piece:
+def web(node_names: Sequence[str], rng: random.Random) -> ConfigurationPiece:
     """Return a group of an IP address, which needs its parameter, and a server that listens on it."""
     members = format_primitive("vip", "Address", {"ip": "10.0.0.100"}) + format_primitive(
         "httpd", rng.choice(("Service", "Reloads")), {"setting": "a"}
     )
-    return Piece(id="web", xml=f'<group id="web">{members}</group>')
+    return ConfigurationPiece(id="web", xml=f'<group id="web">{members}</group>')
 
 
-def database(names: Sequence[str], rng: random.Random) -> Piece:
+def database(node_names: Sequence[str], rng: random.Random) -> ConfigurationPiece:
     """Return a replicated database and, usually, an application that is ordered after its promotion."""
     operations = format_operation("db", "monitor", 11, 20, role="Promoted") + format_operation("db", "promote", 0, 30)
     meta = {"promotable": "true", "notify": "true", "interleave": "true"}
     xml = f'<clone id="ms">{format_nvset("ms", "meta_attributes", meta)}{format_primitive("db", "Database", operations=operations)}</clone>'
     if rng.random() < 0.3:
-        return Piece(id="ms", xml=xml)
+        return ConfigurationPiece(id="ms", xml=xml)
     order = (
         '<rsc_order id="db-first" first="ms" first-action="promote" then="app" then-action="start" kind="Mandatory"/>'
     )
     colocation = '<rsc_colocation id="app-with-db" rsc="app" with-rsc="ms" with-rsc-role="Promoted" score="INFINITY"/>'
-    return Piece(id="ms", xml=xml + format_primitive("app", "Service"), constraints=order + colocation)
+    return ConfigurationPiece(id="ms", xml=xml + format_primitive("app", "Service"), constraints=order + colocation)
 
 
-def everywhere(names: Sequence[str], rng: random.Random) -> Piece:
+def everywhere(node_names: Sequence[str], rng: random.Random) -> ConfigurationPiece:
     """Return a clone that runs on every node."""
-    return Piece(id="all", xml=f'<clone id="all">{format_primitive("agent", "Service")}</clone>')
+    return ConfigurationPiece(id="all", xml=f'<clone id="all">{format_primitive("agent", "Service")}</clone>')
 
 
-def layers(names: Sequence[str], rng: random.Random) -> Piece:
+def layers(node_names: Sequence[str], rng: random.Random) -> ConfigurationPiece:
     """Return layered storage on every node (a cloned group) and, sometimes, a resource that depends on it."""
     members = format_primitive("volumes", "Service") + format_primitive(
         "files", rng.choice(("Service", "Heavy")), {"setting": "a"}
@@ -87,52 +89,56 @@ def layers(names: Sequence[str], rng: random.Random) -> Piece:
     meta = format_nvset("storage", "meta_attributes", {"interleave": "true"})
     xml = f'<clone id="storage">{meta}<group id="layers">{members}</group></clone>'
     if rng.random() < 0.5:
-        return Piece(id="storage", xml=xml)
+        return ConfigurationPiece(id="storage", xml=xml)
     order = '<rsc_order id="storage-first" first="storage" then="mount"/>'
     colocation = '<rsc_colocation id="mount-with-storage" rsc="mount" with-rsc="storage" score="INFINITY"/>'
-    return Piece(id="storage", xml=xml + format_primitive("mount", "Service"), constraints=order + colocation)
+    return ConfigurationPiece(
+        id="storage", xml=xml + format_primitive("mount", "Service"), constraints=order + colocation
+    )
 
 
-def slow(names: Sequence[str], rng: random.Random) -> Piece:
+def slow(node_names: Sequence[str], rng: random.Random) -> ConfigurationPiece:
     """Return a service whose start takes most of a minute."""
-    return Piece(id="big", xml=format_primitive("big", "Slow", operations=format_operation("big", "start", 0, 120)))
+    return ConfigurationPiece(
+        id="big", xml=format_primitive("big", "Slow", operations=format_operation("big", "start", 0, 120))
+    )
 
 
-def guest(names: Sequence[str], rng: random.Random) -> Piece:
+def guest(node_names: Sequence[str], rng: random.Random) -> ConfigurationPiece:
     """Return a virtual machine that live-migrates."""
-    return Piece(id="vm", xml=format_primitive("vm", "Guest", meta={"allow-migrate": "true"}))
+    return ConfigurationPiece(id="vm", xml=format_primitive("vm", "Guest", meta={"allow-migrate": "true"}))
 
 
-def strict(names: Sequence[str], rng: random.Random) -> Piece:
+def strict(node_names: Sequence[str], rng: random.Random) -> ConfigurationPiece:
     """Return a service that leaves a node after one failure, until that failure expires."""
     meta = {"migration-threshold": "1", "failure-timeout": "20s"}
-    return Piece(id="mail", xml=format_primitive("mail", "Service", meta=meta, monitor_s=5))
+    return ConfigurationPiece(id="mail", xml=format_primitive("mail", "Service", meta=meta, monitor_interval_s=5))
 
 
-def blocking(names: Sequence[str], rng: random.Random) -> Piece:
+def blocking(node_names: Sequence[str], rng: random.Random) -> ConfigurationPiece:
     """Return a service with on-fail=block, so that a failure waits for an operator."""
-    return Piece(id="bank", xml=format_primitive("bank", "Service", monitor_s=5, on_fail="block"))
+    return ConfigurationPiece(id="bank", xml=format_primitive("bank", "Service", monitor_interval_s=5, on_fail="block"))
 
 
-def chain(names: Sequence[str], rng: random.Random) -> Piece:
+def chain(node_names: Sequence[str], rng: random.Random) -> ConfigurationPiece:
     """Return two services that start one after the other, on any nodes."""
     order = '<rsc_order id="store-first" first="store" then="shop"/>'
     anti_colocation = (
         '<rsc_colocation id="shop-apart" rsc="shop" with-rsc="store" score="-100"/>' if rng.random() < 0.7 else ""
     )
     xml = format_primitive("store", "Service") + format_primitive("shop", "Heavy")
-    return Piece(id="store", xml=xml, constraints=order + anti_colocation)
+    return ConfigurationPiece(id="store", xml=xml, constraints=order + anti_colocation)
 
 
-def plain(names: Sequence[str], rng: random.Random) -> Piece:
+def plain(node_names: Sequence[str], rng: random.Random) -> ConfigurationPiece:
     """Return a single primitive with a random agent."""
     agent = rng.choice(("Service", "Reloads", "ReloadsOld", "Address", "Heavy"))
-    return Piece(
+    return ConfigurationPiece(
         id="one", xml=format_primitive("one", agent, {"ip": "10.0.0.7"} if agent == "Address" else {"setting": "a"})
     )
 
 
-PIECES: tuple[Callable[[Sequence[str], random.Random], Piece], ...] = (
+PIECE_BUILDERS: tuple[Callable[[Sequence[str], random.Random], ConfigurationPiece], ...] = (
     web,
     database,
     everywhere,
@@ -147,15 +153,15 @@ PIECES: tuple[Callable[[Sequence[str], random.Random], Piece], ...] = (
 REMOTE_NODE_NAME = "edge"  # The name of the remote node.
 
 
-def remote_site(rng: random.Random) -> Piece:
+def remote_site(rng: random.Random) -> ConfigurationPiece:
     """Return a remote node, and a service that prefers it."""
-    operations = format_operation(REMOTE_NODE_NAME, "monitor", INTERVAL_S, 30) + format_operation(
+    operations = format_operation(REMOTE_NODE_NAME, "monitor", MONITOR_INTERVAL_S, 30) + format_operation(
         REMOTE_NODE_NAME, "start", 0, 120
     )
     agent = 'class="ocf" provider="pacemaker" type="remote"'
     connection = f'<primitive id="{REMOTE_NODE_NAME}" {agent}><operations>{operations}</operations></primitive>'
     location = f'<rsc_location id="site-home" rsc="site" node="{REMOTE_NODE_NAME}" score="{rng.choice((50, 500))}"/>'
-    return Piece(
+    return ConfigurationPiece(
         id="site",
         xml=connection + format_primitive("site", rng.choice(("Service", "Heavy")), {"setting": "a"}),
         constraints=location,
@@ -165,7 +171,7 @@ def remote_site(rng: random.Random) -> Piece:
 BUNDLED_RESOURCE = "ledger"  # The id of the database inside the bundle.
 
 
-def bundle(rng: random.Random) -> Piece:
+def bundle(rng: random.Random) -> ConfigurationPiece:
     """Return a replicated database in two containers.
 
     The containers may have their own addresses, and the promotion scores are set either on the hosts or in the
@@ -178,7 +184,9 @@ def bundle(rng: random.Random) -> Piece:
     meta = format_nvset("box", "meta_attributes", rng.choice(({}, {"container-attribute-target": "host"})))
     bundled_primitive = format_primitive(BUNDLED_RESOURCE, "Database", operations=operations)
     runtime = '<podman image="ledger" replicas="2" promoted-max="1"/>'
-    return Piece(id="box", xml=f'<bundle id="box">{runtime}<network {network}/>{meta}{bundled_primitive}</bundle>')
+    return ConfigurationPiece(
+        id="box", xml=f'<bundle id="box">{runtime}<network {network}/>{meta}{bundled_primitive}</bundle>'
+    )
 
 
 # The values to draw from for no-quorum-policy and stonith-enabled. The odd spellings are intentional.
@@ -186,8 +194,8 @@ NO_QUORUM_POLICIES = ("stop", "stop", "stop", "freeze", "Freeze", "demote", "STO
 STONITH_ENABLED_VALUES = ("true", "true", "true", "yes", "TRUE", "ture", "1")
 
 
-def format_fence_device(names: Sequence[str]) -> str:
-    hosts = format_nvset("power", "instance_attributes", {"pcmk_host_list": " ".join(names)})
+def format_fence_device(node_names: Sequence[str]) -> str:
+    hosts = format_nvset("power", "instance_attributes", {"pcmk_host_list": " ".join(node_names)})
     return f'<primitive id="power" class="stonith" type="fence_sim">{hosts}</primitive>'
 
 
@@ -206,38 +214,44 @@ INITIAL_OPTIONS = {
 
 
 def format_cib(
-    names: Sequence[str], pieces: Sequence[Piece], options: dict[str, str], stickiness: int, remotes: Sequence[str] = ()
+    node_names: Sequence[str],
+    pieces: Sequence[ConfigurationPiece],
+    options: dict[str, str],
+    stickiness: int,
+    remotes: Sequence[str] = (),
 ) -> bytes:
     """Return a complete CIB with an empty status section."""
-    nodes = "".join(f'<node id="{i + 1}" uname="{name}"/>' for i, name in enumerate(names))
+    nodes = "".join(f'<node id="{i + 1}" uname="{name}"/>' for i, name in enumerate(node_names))
     defaults = format_nvset("rsc", "meta_attributes", {"resource-stickiness": str(stickiness)})
     return (
         '<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">'
         "<configuration>"
         f"<crm_config>{format_nvset('cib-bootstrap-options', 'cluster_property_set', INITIAL_OPTIONS | options)}</crm_config>"
-        f"<nodes>{nodes}</nodes><resources>{format_fence_device([*names, *remotes])}{''.join(piece.xml for piece in pieces)}</resources>"
+        f"<nodes>{nodes}</nodes><resources>{format_fence_device([*node_names, *remotes])}{''.join(piece.xml for piece in pieces)}</resources>"
         f"<constraints>{''.join(piece.constraints for piece in pieces)}</constraints><rsc_defaults>{defaults}</rsc_defaults>"
         "</configuration><status/></cib>"
     ).encode()
 
 
 def draw_configuration(
-    names: Sequence[str], rng: random.Random, required_names: Sequence[str] = (), has_remote: bool = False
+    node_names: Sequence[str], rng: random.Random, required_pieces: Sequence[str] = (), has_remote: bool = False
 ) -> bytes:
     """Draw the configuration for a seed. It includes the pieces that are named in `required_pieces`."""
-    sampled_builders = rng.sample(PIECES, rng.choice((2, 2, 3)))
-    required_builders = [make for make in PIECES if make.__name__ in required_names and make not in sampled_builders]
-    pieces = [make(names, rng) for make in [*required_builders, *sampled_builders][:3]]
-    if "bundle" in required_names:
+    sampled_builders = rng.sample(PIECE_BUILDERS, rng.choice((2, 2, 3)))
+    required_builders = [
+        builder for builder in PIECE_BUILDERS if builder.__name__ in required_pieces and builder not in sampled_builders
+    ]
+    pieces = [builder(node_names, rng) for builder in [*required_builders, *sampled_builders][:3]]
+    if "bundle" in required_pieces:
         pieces = [pieces[0], bundle(rng)]
     options = {
         "stonith-enabled": rng.choice(STONITH_ENABLED_VALUES),
         "no-quorum-policy": rng.choice(NO_QUORUM_POLICIES),
         "dc-deadtime": "10s",
     }
-    if len(names) == 2 and rng.random() < 0.7:
+    if len(node_names) == 2 and rng.random() < 0.7:
         options["priority-fencing-delay"] = "2s"
     stickiness = rng.choice((0, 100, 100))
     if has_remote:
-        return format_cib(names, [*pieces, remote_site(rng)], options, stickiness, [REMOTE_NODE_NAME])
-    return format_cib(names, pieces, options, stickiness)
+        return format_cib(node_names, [*pieces, remote_site(rng)], options, stickiness, [REMOTE_NODE_NAME])
+    return format_cib(node_names, pieces, options, stickiness)

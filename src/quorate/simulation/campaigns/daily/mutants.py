@@ -20,17 +20,17 @@ from unittest import mock
 import msgspec
 
 from quorate.core.controller import Controller, firing, scheduler_runs
-from quorate.core.controller import requests as asking
-from quorate.core.controller.absence import Absence
-from quorate.core.controller.backoff import Backoff
-from quorate.core.controller.firing import Firing
+from quorate.core.controller import requests as store_requests
+from quorate.core.controller.absence import AbsentNodeWaits
+from quorate.core.controller.backoff import ActionBackoff
+from quorate.core.controller.firing import ActionDispatcher
 from quorate.core.controller.transition import Transition
 from quorate.core.executor import activity, results
 from quorate.core.fencing import last_owners, plan, race
-from quorate.core.fencing.turns import Turns
+from quorate.core.fencing.turns import FenceRaceTurns
 from quorate.core.manager.engine_restarts import EngineRestarts
-from quorate.core.manager.updating import Updating
-from quorate.core.remotes import OfflineRemotePoller, RemoteHosts
+from quorate.core.manager.updating import RollingUpdateCoordinator
+from quorate.core.remotes import OfflineRemotePoller, RemoteConnections
 from quorate.core.replication import apply as log
 from quorate.core.replication import establish, guard, saving, unseen
 from quorate.core.scheduler import graph, pipeline
@@ -48,40 +48,42 @@ from quorate.model.fencing import devices
 from quorate.model.graph import ActionKind
 from quorate.model.rules import evaluate_rule
 from quorate.model.update import UpdateRun, UpdateStep
-from quorate.simulation.campaigns.runner import Bug, register
+from quorate.simulation.campaigns.runner import ScenarioMutant, register_mutant
 from quorate.tools.commands import parameters
 from quorate.tools.pacemaker_commands import crm_ticket, resource_changes
 
 from . import drill_scenarios
 
-BUGS: dict[str, Bug] = {}
+BUGS: dict[str, ScenarioMutant] = {}
 TRUE_WORDS = ("true", "on", "yes", "y", "1")
-bug = functools.partial(register, BUGS)
+mutant = functools.partial(register_mutant, BUGS)
 
 
-@bug("every CIB write triggers a transition, even one that changes nothing", "write-the-same", "database")
+@mutant("every CIB write triggers a transition, even one that changes nothing", "write-the-same", "database")
 def every_write_counts() -> list[Any]:
     """Treat every CIB write as a change, so that even a no-op triggers a new transition."""
     original = log._apply_change
 
     def change(state: Any, entry: Any, rules: Any) -> Any:
-        return msgspec.structs.replace(original(state, entry, rules), changed=True)
+        return msgspec.structs.replace(original(state, entry, rules), has_changed_state=True)
 
     return [mock.patch.object(log, "_apply_change", change)]
 
 
-@bug("setting an attribute to its current value triggers a transition", "writing-agent")
+@mutant("setting an attribute to its current value triggers a transition", "writing-agent")
 def same_attribute_counts() -> list[Any]:
     """Treat setting an attribute to its current value as a change."""
     original = log._apply_attribute
     return [
         mock.patch.object(
-            log, "_apply_attribute", lambda *arguments: msgspec.structs.replace(original(*arguments), changed=True)
+            log,
+            "_apply_attribute",
+            lambda *arguments: msgspec.structs.replace(original(*arguments), has_changed_state=True),
         )
     ]
 
 
-@bug("only the last of several changes in one crm_ticket call is applied", "booth")
+@mutant("only the last of several changes in one crm_ticket call is applied", "booth")
 def last_order_counts() -> list[Any]:
     """Apply only the last of several changes in one call of crm_ticket."""
     original = crm_ticket.parse_update
@@ -93,19 +95,19 @@ def last_order_counts() -> list[Any]:
     return [mock.patch.object(crm_ticket, "parse_update", parse_last_only)]
 
 
-@bug("tickets are lost when all nodes are upgraded in maintenance mode", "upgrade-with-ticket", "plain")
+@mutant("tickets are lost when all nodes are upgraded in maintenance mode", "upgrade-with-ticket", "plain")
 def tickets_not_held() -> list[Any]:
     """Do not preserve tickets when all nodes restart in maintenance mode."""
-    return [mock.patch.object(saving, "hold_tickets", lambda cib, node, boot_id: None)]
+    return [mock.patch.object(saving, "preserve_granted_tickets", lambda cib, node, boot_id: None)]
 
 
-@bug("a fence device with N1 in its host list does not match n1", "power stop-that-fails", "capitals plain")
+@mutant("a fence device with N1 in its host list does not match n1", "power stop-that-fails", "capitals plain")
 def device_minds_letters() -> list[Any]:
     """Make the host lists of fence devices case-sensitive."""
     return [mock.patch.object(devices, "ByNodeName", dict)]
 
 
-@bug("a ban on N1 does not match the node n1", "ban-in-capitals", "plain")
+@mutant("a ban on N1 does not match the node n1", "ban-in-capitals", "plain")
 def ban_minds_letters() -> list[Any]:
     """Make node names in location constraints case-sensitive."""
     original = locations.unpack_resource_location
@@ -117,7 +119,7 @@ def ban_minds_letters() -> list[Any]:
     return [mock.patch.object(locations, "unpack_resource_location", unpack_single)]
 
 
-@bug("a ban with an invalid date applies on every node", "unreadable-ban")
+@mutant("a ban with an invalid date applies on every node", "unreadable-ban")
 def unreadable_date_bans() -> list[Any]:
     """Treat a location rule with an invalid date as satisfied."""
     return [
@@ -127,15 +129,17 @@ def unreadable_date_bans() -> list[Any]:
     ]
 
 
-@bug("the DC does not rerun the scheduler when a date rule takes effect", "left-drill", "plain")
+@mutant("the DC does not rerun the scheduler when a date rule takes effect", "left-drill", "plain")
 def dates_not_awaited() -> list[Any]:
     """Do not rerun the scheduler when a date rule changes its result."""
     return [
-        mock.patch.object(scheduler_runs.Recheck, "is_due", lambda self, now, wall: bool(self.end and now >= self.end))
+        mock.patch.object(
+            scheduler_runs.RecheckSchedule, "is_due", lambda self, now, wall: bool(self.end and now >= self.end)
+        )
     ]
 
 
-@bug("a drill moves the service but never moves it back", "left-drill", "plain")
+@mutant("a drill moves the service but never moves it back", "left-drill", "plain")
 def no_way_back() -> list[Any]:
     """Omit the return phase from the constraint of a drill.
 
@@ -146,13 +150,13 @@ def no_way_back() -> list[Any]:
             drill_scenarios,
             "build_detour_constraint",
             lambda *args, return_at, end, **kwargs: build_detour_constraint(
-                *args, return_at=return_at, end=return_at, **kwargs
+                *args, return_at=return_at, end_at=return_at, **kwargs
             ),
         )
     ]
 
 
-@bug("the outbound phase of a drill never ends", "left-drill", "plain")
+@mutant("the outbound phase of a drill never ends", "left-drill", "plain")
 def drill_without_end() -> list[Any]:
     """Never end the outbound phase of a drill's constraint."""
     return [
@@ -160,13 +164,15 @@ def drill_without_end() -> list[Any]:
             drill_scenarios,
             "build_detour_constraint",
             lambda *args, return_at, end, **kwargs: build_detour_constraint(
-                *args, return_at=end, end=end + 1, **kwargs
+                *args, return_at=end, end_at=end + 1, **kwargs
             ),
         )
     ]
 
 
-@bug("a hard drill has no outbound phase, so a home node that boots at once keeps the service", "left-drill", "plain")
+@mutant(
+    "a hard drill has no outbound phase, so a home node that boots at once keeps the service", "left-drill", "plain"
+)
 def hard_drill_stays() -> list[Any]:
     """Omit the preference for the target from the constraint of a hard drill, in which the home node's power is cut."""
 
@@ -176,7 +182,7 @@ def hard_drill_stays() -> list[Any]:
     return [mock.patch.object(drill_scenarios, "build_detour_constraint", constraint)]
 
 
-@bug("a hard drill moves the service before the power is cut", "left-drill", "plain")
+@mutant("a hard drill moves the service before the power is cut", "left-drill", "plain")
 def hard_drill_moves_first() -> list[Any]:
     """Apply the constraint of a hard drill without waiting for the power cut."""
     return [
@@ -188,19 +194,23 @@ def hard_drill_moves_first() -> list[Any]:
     ]
 
 
-@bug("an updater acts on a step that is not committed", "update", "plain")
+@mutant("an updater acts on a step that is not committed", "update", "plain")
 def update_before_commit() -> list[Any]:
     """Let a node's updater act on an update step before it is committed."""
-    return [mock.patch.object(Updating, "is_actionable", property(lambda self: self._cluster.situation.rights.write))]
+    return [
+        mock.patch.object(
+            RollingUpdateCoordinator, "is_actionable", property(lambda self: self._cluster.situation.rights.write)
+        )
+    ]
 
 
-@bug("an update step is accepted even if it was decided from an outdated state", "update", "plain")
+@mutant("an update step is accepted even if it was decided from an outdated state", "update", "plain")
 def update_twice_begun() -> list[Any]:
     """Accept an update step even if it was decided from an outdated state."""
     return [mock.patch.object(guard, "is_valid_update_step", lambda cib, operation: True)]
 
 
-@bug("the mark that drains a node is cleared when the node leaves", "update", "everywhere")
+@mutant("the mark that drains a node is cleared when the node leaves", "update", "everywhere")
 def update_mark_dropped() -> list[Any]:
     """Clear the marker that keeps services off a node as soon as the node starts installing."""
     original = steps.enter_step
@@ -211,46 +221,48 @@ def update_mark_dropped() -> list[Any]:
     return [mock.patch.object(steps, "enter_step", enter_step)]
 
 
-@bug("a node installs while it is a member", "update", "plain")
+@mutant("a node installs while it is a member", "update", "plain")
 def update_as_member() -> list[Any]:
     """Install packages without leaving the cluster first."""
-    return [mock.patch.dict(updater.FIRST_TASKS, {UpdateStep.INSTALLING: updater.Task.INSTALL})]
+    return [mock.patch.dict(updater.FIRST_TASK_BY_STEP, {UpdateStep.INSTALLING: updater.UpdaterTask.INSTALL})]
 
 
-@bug("a node that missed its deadline takes services when it returns", "bad-update", "everywhere")
+@mutant("a node that missed its deadline takes services when it returns", "bad-update", "everywhere")
 def update_late_forgiven() -> list[Any]:
     """Let a node that missed its update deadline take services when it returns."""
-    original = steps.stop_as_late
+    original = steps.stop_for_timeout
     return [
         mock.patch.object(
-            steps, "stop_as_late", lambda run, seen: msgspec.structs.replace(original(run, seen), drained_node="")
+            steps, "stop_for_timeout", lambda run, facts: msgspec.structs.replace(original(run, facts), drained_node="")
         )
     ]
 
 
-@bug("an update ignores service failures", "bad-update", "plain")
+@mutant("an update ignores service failures", "bad-update", "plain")
 def update_sees_no_failure() -> list[Any]:
     """Hide service failures from the update."""
     return [mock.patch.object(sight, "failures_in", lambda cib: ())]
 
 
-@bug("a node reboots when any node has its turn", "reboots-at-once", "plain")
+@mutant("a node reboots when any node has its turn", "reboots-at-once", "plain")
 def reboot_out_of_turn() -> list[Any]:
     """Let a node reboot when any node has permission to."""
     return [
         mock.patch.object(
-            updater.Updater, "may_reboot", lambda self, seen: seen is not None and seen.updates.rebooting is not None
+            updater.Updater,
+            "may_reboot",
+            lambda self, facts: facts is not None and facts.updates.reboot_permit is not None,
         )
     ]
 
 
-@bug("a node that leaves cleanly is assumed to run nothing", "maintenance-ends-too-early unmanaged-upgrade")
+@mutant("a node that leaves cleanly is assumed to run nothing", "maintenance-ends-too-early unmanaged-upgrade")
 def leaver_is_empty() -> list[Any]:
     """Assume that a node that leaves cleanly runs no resources."""
-    return [mock.patch.object(log, "possibly_active", lambda cib, node: ())]
+    return [mock.patch.object(log, "possibly_active_resources", lambda cib, node: ())]
 
 
-@bug(
+@mutant(
     "a reloaded manager is treated as killed, so its resources show as stopped until they are probed",
     "reload",
 )
@@ -259,13 +271,13 @@ def reload_forgets() -> list[Any]:
     return [mock.patch.object(establish, "is_reloading", lambda cib, node: False)]
 
 
-@bug("a reloaded manager is assumed to still run its monitors", "reload")
+@mutant("a reloaded manager is assumed to still run its monitors", "reload")
 def reload_keeps_monitors() -> list[Any]:
     """Assume that a reloaded manager still runs its recurring monitors."""
     return [mock.patch.object(establish, "hand_over_history", lambda cib, node, active, trust_migrations: None)]
 
 
-@bug("new transitions and their stops do not wait for probes", "restart-manager refresh", "chain")
+@mutant("new transitions and their stops do not wait for probes", "restart-manager refresh", "chain")
 def probes_not_awaited() -> list[Any]:
     """Let new transitions and their stops proceed without waiting for probes."""
     return [
@@ -274,19 +286,19 @@ def probes_not_awaited() -> list[Any]:
     ]
 
 
-@bug("a monitor that a stop has cancelled is still shown as pending", "stop-while-looked-at")
+@mutant("a monitor that a stop has cancelled is still shown as pending", "stop-while-looked-at")
 def ended_monitor_stays() -> list[Any]:
     """Keep a monitor as pending after a stop has cancelled it."""
     return [mock.patch.object(status, "drop_pending_monitors", lambda cib, node, resource: None)]
 
 
-@bug("the status section of a restored backup is accepted", "backup")
+@mutant("the status section of a restored backup is accepted", "backup")
 def status_of_the_backup() -> list[Any]:
     """Accept the status section of a restored backup."""
     return [mock.patch.object(guard, "replaces_status", lambda operation: False)]
 
 
-@bug(
+@mutant(
     "clearing a primitive's history also clears that of the clone instances that it has become",
     "clone-the-running refresh",
     "chain",
@@ -294,76 +306,76 @@ def status_of_the_backup() -> list[Any]:
 def instances_forgotten() -> list[Any]:
     """Make clearing a primitive's history also clear that of the clone instances that it has become."""
 
-    def concerns(self: HistoryCleared, resource: str) -> bool:
+    def patched_concerns(self: HistoryCleared, resource: str) -> bool:
         return self.resource in (None, resource, resource.rpartition(":")[0])
 
-    return [mock.patch.object(HistoryCleared, "concerns", concerns)]
+    return [mock.patch.object(HistoryCleared, "concerns", patched_concerns)]
 
 
-@bug("a resource that is no longer configured is stopped without its parameters", "delete rename address-then-clone")
+@mutant("a resource that is no longer configured is stopped without its parameters", "delete rename address-then-clone")
 def orphan_without_parameters() -> list[Any]:
     """Stop a removed resource without the parameters that it was started with."""
     return [mock.patch.object(activity, "with_running_parameters", lambda request, began, seen: request)]
 
 
-@bug("a service counts as running on a node where its agent has only failed since boot", "late-daemon", "plain")
+@mutant("a service counts as running on a node where its agent has only failed since boot", "late-daemon", "plain")
 def failed_probe_condemns() -> list[Any]:
     """Treat a resource as active on a node where its probe has only failed since boot."""
-    return [mock.patch.object(unseen, "marks_of", lambda cib, entry, counts_probes: {})]
+    return [mock.patch.object(unseen, "never_seen_marks_for", lambda cib, entry, counts_probes: {})]
 
 
-@bug("the cluster waits forever for an agent whose probes keep failing", "never-ready", "plain")
+@mutant("the cluster waits forever for an agent whose probes keep failing", "never-ready", "plain")
 def waits_for_the_agent() -> list[Any]:
     """Wait forever for an agent whose probes keep failing."""
     return [mock.patch.object(pipeline, "fence_for_unseen_resources", lambda ws: None)]
 
 
-@bug("a service is started while its state on another node is unknown", "started-at-boot", "plain")
+@mutant("a service is started while its state on another node is unknown", "started-at-boot", "plain")
 def starts_despite_doubt() -> list[Any]:
     """Start a resource while its state on another node is unknown."""
     return [mock.patch.object(doubts, "tightened_holds", lambda ws, graph: {})]
 
 
-@bug("a service's unknown state on a node is never resolved while it runs elsewhere", "started-at-boot", "plain")
+@mutant("a service's unknown state on a node is never resolved while it runs elsewhere", "started-at-boot", "plain")
 def doubt_never_ends() -> list[Any]:
     """Never resolve a resource's unknown state on a node while it runs elsewhere."""
     return [mock.patch.object(doubts, "REPROBES_BEFORE_FENCING", 1_000)]
 
 
-@bug("every start needs the permission to fail over, whatever its resource requires", "unfenced-loss", "plain")
+@mutant("every start needs the permission to fail over, whatever its resource requires", "unfenced-loss", "plain")
 def requires_ignored() -> list[Any]:
     """Ignore `requires`, so that every start needs the full permission to fail over."""
     return [mock.patch.object(graph, "relaxed_start_requirement", lambda ws, rsc, task: "")]
 
 
-@bug(
+@mutant(
     "a promotion in flight counts as complete when a new transition is computed", "turmoil-while-promoting", "database"
 )
 def promotion_is_done() -> list[Any]:
     """Treat a promotion in flight as complete when a new transition is computed."""
-    return [mock.patch.object(in_flight, "lasting_activations", lambda ws: frozenset())]
+    return [mock.patch.object(in_flight, "lasting_starts_and_promotions", lambda ws: frozenset())]
 
 
-@bug("notifications after a promotion do not say which instance was promoted", "turmoil-while-promoting", "database")
+@mutant("notifications after a promotion do not say which instance was promoted", "turmoil-while-promoting", "database")
 def notifications_say_nothing() -> list[Any]:
     """Omit the promotion details from clone notifications."""
-    original = asking.action_request
+    original = store_requests.action_request
 
     def action_request(action: Any, key: str) -> Any:
         request = original(action, key)
         meta = {name: value for name, value in request.meta.items() if not name.startswith("notify_promote_")}
         return msgspec.structs.replace(request, meta=meta)
 
-    return [mock.patch.object(asking, "action_request", action_request)]
+    return [mock.patch.object(store_requests, "action_request", action_request)]
 
 
-@bug("notifications that a previous DC did not send are dropped", "turmoil-while-promoting", "database")
+@mutant("notifications that a previous DC did not send are dropped", "turmoil-while-promoting", "database")
 def nobody_tells_it() -> list[Any]:
     """Drop the notifications that a previous DC did not send."""
     return [mock.patch.object(firing, "overdue_notifications", lambda *args: iter(()))]
 
 
-@bug("the controller parses stonith-enabled itself, and treats an invalid value as false", "power cut misspell")
+@mutant("the controller parses stonith-enabled itself, and treats an invalid value as false", "power cut misspell")
 def option_read_twice() -> list[Any]:
     """Parse stonith-enabled separately in the controller, treating an invalid value as false."""
     original = Controller.options
@@ -376,13 +388,13 @@ def option_read_twice() -> list[Any]:
     return [mock.patch.object(Controller, "options", options)]
 
 
-@bug("a group is stopped without those of its members that have their own target-role", "stop-group", "web")
+@mutant("a group is stopped without those of its members that have their own target-role", "stop-group", "web")
 def members_left_out() -> list[Any]:
     """Stop a group without those members that have their own target-role."""
-    return [mock.patch.object(parameters, "_targets", lambda element, name, kind, verb: [(element, "")])]
+    return [mock.patch.object(parameters, "_elements_to_change", lambda element, name, kind, verb: [(element, "")])]
 
 
-@bug(
+@mutant(
     "cleanup clears the failure, and the monitor that keeps failing reports it again",
     "blocked-until-cleanup",
     "blocking",
@@ -392,25 +404,25 @@ def cleanup_leaves_it_failing() -> list[Any]:
     return [mock.patch.object(resource_changes, "_failing_resources", lambda *args: [])]
 
 
-@bug("an agent that cannot reload is asked to, and its refusal counts as success", "set-parameter")
+@mutant("an agent that cannot reload is asked to, and its refusal counts as success", "set-parameter")
 def reload_of_what_cannot() -> list[Any]:
     """Reload an agent that does not support it, and treat its refusal as success."""
-    original_read_facts, original_exit_outcome = results.read_facts, results.exit_outcome
+    original_read_facts, original_exit_outcome = results.read_parameter_metadata, results.exit_outcome
 
     def read_facts(xml: bytes) -> Any:
         agent_facts = original_read_facts(xml)
-        return agent_facts if agent_facts is None else msgspec.structs.replace(agent_facts, restart=())
+        return agent_facts if agent_facts is None else msgspec.structs.replace(agent_facts, restart_parameters=())
 
-    def patched_outcome(event: Any, request: Any) -> results.Outcome:
+    def patched_outcome(event: Any, request: Any) -> results.ActionOutcome:
         return (0, 0, "") if request.operation in ("reload", "reload-agent") else original_exit_outcome(event, request)
 
     return [
-        mock.patch.object(results, "read_facts", read_facts),
+        mock.patch.object(results, "read_parameter_metadata", read_facts),
         mock.patch.object(results, "exit_outcome", patched_outcome),
     ]
 
 
-@bug(
+@mutant(
     "the cluster rechecks in the second before a failure expires, and then not for a quarter of an hour",
     "fails-everywhere",
     "strict",
@@ -420,58 +432,62 @@ def looks_too_early() -> list[Any]:
     original = WorkingSet.request_recheck
     return [
         mock.patch.object(
-            WorkingSet, "request_recheck", lambda self, at: original(self, None if at is None else at - 1)
+            WorkingSet,
+            "request_recheck",
+            lambda self, recheck_at: original(self, None if recheck_at is None else recheck_at - 1),
         )
     ]
 
 
-@bug("a new transition waits for all actions in flight", "recovery", "slow plain")
+@mutant("a new transition waits for all actions in flight", "recovery", "slow plain")
 def waits_for_the_slow() -> list[Any]:
     """Make a new transition wait for all actions in flight."""
     return [mock.patch.object(Controller, "_wait_for_in_flight", lambda self, transition, now: transition.is_blocked)]
 
 
-@bug("an action that keeps failing is retried without backoff", "endless")
+@mutant("an action that keeps failing is retried without backoff", "endless")
 def no_pause() -> list[Any]:
     """Retry failing actions without backoff."""
-    return [mock.patch.object(Backoff, "paused_until", lambda self, action, now: 0)]
+    return [mock.patch.object(ActionBackoff, "paused_until", lambda self, action, now: 0)]
 
 
-@bug("the node of a killed engine is fenced at once", "restart-engine")
+@mutant("the node of a killed engine is fenced at once", "restart-engine")
 def engine_not_awaited() -> list[Any]:
     """Fence a node at once instead of waiting for its engine to restart."""
-    return [mock.patch.object(EngineRestarts, "refresh", lambda self, presences, patience_ns, now: None)]
+    return [mock.patch.object(EngineRestarts, "update_spared_nodes", lambda self, presences, patience_ns, now: None)]
 
 
-@bug(
+@mutant(
     "resources ordered after a lost node's services are stopped while its fencing is held back",
     "restart-engine",
     "chain",
 )
 def stops_before_fencing() -> list[Any]:
     """Stop the resources that are ordered after a lost node's resources while its fencing is still held back."""
-    return [mock.patch.object(Absence, "_spared_nodes", lambda self, situation, now, state: frozenset())]
+    return [mock.patch.object(AbsentNodeWaits, "_spared_nodes", lambda self, situation, now, state: frozenset())]
 
 
-@bug("two nodes that lose contact fence each other without a fencing delay", "cut")
+@mutant("two nodes that lose contact fence each other without a fencing delay", "cut")
 def no_head_start() -> list[Any]:
     """Remove the fencing delay that decides a fence race between two nodes."""
     return [mock.patch.object(race, "fencing_delay_ms", lambda *facts, **named: 0)]
 
 
-@bug("the active node waits for its next fencing turn after one refused attempt", "refused-fencing", "plain")
+@mutant("the active node waits for its next fencing turn after one refused attempt", "refused-fencing", "plain")
 def no_retry_in_turn() -> list[Any]:
     """Make the active node wait for its next fencing turn after one refused attempt.
 
     In a two-node fence race, a turn is the period in which one of the nodes may fence.
     """
-    original = Turns.wait_ns
+    original = FenceRaceTurns.wait_ns
     return [
-        mock.patch.object(Turns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, open_ns=0), now))
+        mock.patch.object(
+            FenceRaceTurns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, turn_length_ns=0), now)
+        )
     ]
 
 
-@bug("the backoff is reset after every failure", "stubborn")
+@mutant("the backoff is reset after every failure", "stubborn")
 def each_failure_is_new() -> list[Any]:
     """Reset the backoff after every failure."""
     original = Controller._update_backoff
@@ -484,39 +500,39 @@ def each_failure_is_new() -> list[Any]:
     return [mock.patch.object(Controller, "_update_backoff", update_backoff)]
 
 
-@bug("resources are started without any protection against split brain", "without-defence")
+@mutant("resources are started without any protection against split brain", "without-defence")
 def undefended_all_the_same() -> list[Any]:
     """Start resources although the cluster has no protection against split brain."""
-    return [mock.patch.object(pipeline, "mark_refused", lambda ws: None)]
+    return [mock.patch.object(pipeline, "mark_refused_resources", lambda ws: None)]
 
 
-@bug("a restart on the same node waits for every pending fencing", "dies-meanwhile", "plain")
+@mutant("a restart on the same node waits for every pending fencing", "dies-meanwhile", "plain")
 def restarts_wait_for_fencing() -> list[Any]:
     """Make a restart on the same node wait for every pending fencing."""
-    return [mock.patch.object(fencing, "is_free_of_fencing", lambda ws, rsc, task, node: False)]
+    return [mock.patch.object(fencing, "can_skip_fencing_wait", lambda ws, rsc, task, node: False)]
 
 
-@bug("a fence device is trusted although it does not stop the node", "feigned-fencing", "plain")
+@mutant("a fence device is trusted although it does not stop the node", "feigned-fencing", "plain")
 def feigned_fencing_counts() -> list[Any]:
     """Trust a fence device that reports success without stopping the node."""
     return [mock.patch.object(plan, "proves_node_off", lambda devices, cib, node: True)]
 
 
-@bug("a remote node that is lost counts as fenced before it is", "remote-cut", "remote")
+@mutant("a remote node that is lost counts as fenced before it is", "remote-cut", "remote")
 def remote_needs_no_fencing() -> list[Any]:
     """Treat a lost remote node as fenced without fencing it."""
-    original = Firing._fence
+    original = ActionDispatcher._fence
 
-    def fence(self: Firing, transition: Any, action: Any, now: int, state: Any) -> None:
+    def fence(self: ActionDispatcher, transition: Any, action: Any, now: int, state: Any) -> None:
         if action.node in remote_names(state.cib):
             transition.confirm(action)
         else:
             original(self, transition, action, now, state)
 
-    return [mock.patch.object(Firing, "_fence", fence)]
+    return [mock.patch.object(ActionDispatcher, "_fence", fence)]
 
 
-@bug(
+@mutant(
     "resources on remote and guest nodes are ignored in a two-node fence race",
     "remote-decides",
     "remote plain",
@@ -526,34 +542,38 @@ def guests_do_not_count() -> list[Any]:
     return [mock.patch.object(last_owners, "remote_names", lambda cib: ())]
 
 
-@bug("a remote node is not probed after quorate remote has restarted", "remote-restart-and-death", "remote")
+@mutant("a remote node is not probed after quorate remote has restarted", "remote-restart-and-death", "remote")
 def remote_not_looked_into() -> list[Any]:
     """Do not probe a remote node after `quorate remote` has restarted on it."""
-    return [mock.patch.object(RemoteHosts, "_on_restart", lambda self, remote, here, now: remote.open_entries.clear())]
+    return [
+        mock.patch.object(RemoteConnections, "_on_restart", lambda self, remote, here, now: remote.open_entries.clear())
+    ]
 
 
-@bug("a remote node decides which attributes are private on members", "remote-private", "remote")
+@mutant("a remote node decides which attributes are private on members", "remote-private", "remote")
 def remote_decides_privacy() -> list[Any]:
     """Let a remote node decide which attributes are private on the members."""
     return [mock.patch.object(private, "_is_remote", lambda cib, state, node: False)]
 
 
-@bug("a remote node that was rebooted is never reconnected", "remote-reboot", "remote")
+@mutant("a remote node that was rebooted is never reconnected", "remote-reboot", "remote")
 def remote_not_called() -> list[Any]:
     """Never reconnect to a remote node that was rebooted."""
     return [mock.patch.object(OfflineRemotePoller, "_poll", lambda self, now, cib: [])]
 
 
-@bug("a container whose daemon does not answer counts as stopped without being stopped", "bundle-container-hangs")
+@mutant("a container whose daemon does not answer counts as stopped without being stopped", "bundle-container-hangs")
 def container_not_stopped() -> list[Any]:
     """Turn the stop of a failed container into a pseudo-action, so that it never runs."""
     original = graph._GraphBuilder.to_graph_action
 
-    def render(self: Any, action: Any) -> Any:
-        rendered = original(self, action)
+    def to_graph_action(self: Any, action: Any) -> Any:
+        graph_action = original(self, action)
         is_failed_container_stop = (
-            rendered.operation == "stop" and rendered.resource_type == "podman" and action.rsc.failed
+            graph_action.operation == "stop" and graph_action.resource_type == "podman" and action.rsc.failed
         )
-        return msgspec.structs.replace(rendered, kind=ActionKind.PSEUDO) if is_failed_container_stop else rendered
+        return (
+            msgspec.structs.replace(graph_action, kind=ActionKind.PSEUDO) if is_failed_container_stop else graph_action
+        )
 
-    return [mock.patch.object(graph._GraphBuilder, "to_graph_action", render)]
+    return [mock.patch.object(graph._GraphBuilder, "to_graph_action", to_graph_action)]

@@ -30,14 +30,14 @@ from quorate.simulation.world import Violation, World, format_violation
 
 from . import configuration
 from .checkers import (
+    FAULT_DETECTION_NS,
     MONITOR_GAP_NS,
-    SETTLED_NS,
+    ExclusiveResourceChecker,
     FenceRaceChecker,
     FencingChecker,
     FreezePolicyChecker,
     MonitorChecker,
     OrderChecker,
-    OwnerChecker,
     StopChecker,
     TransitionLoopChecker,
 )
@@ -45,7 +45,7 @@ from .unexplained_outage import UnexplainedOutageChecker
 
 STARTUP_TIMEOUT_NS = 120 * SECOND  # A slow service may start twice, because it is moved when other nodes join.
 IDLE_TIMEOUT_NS = 30 * SECOND
-RECOVERY_NS = 240 * SECOND
+RECOVERY_TIMEOUT_NS = 240 * SECOND
 POLL_NS = 500 * MILLISECOND
 ANSWER_TIMEOUT_NS = 30 * SECOND
 FAULT_DAY_SHARE = 0.25  # The share of days that also draw from the simulator's general table of faults.
@@ -61,25 +61,25 @@ class DayOutcome(msgspec.Struct):
     """The result of one seed."""
 
     seed: int
-    nodes: int = 0
+    node_count: int = 0
     virtual_s: float = 0.0
-    steps: int = 0
+    event_count: int = 0
     digest: int = 0  # a digest of the trace, by which two runs can be compared
     violation: str = ""
-    acts: Counter[str] = msgspec.field(default_factory=Counter)  # how often each scenario ran, by name
+    scenario_counts: Counter[str] = msgspec.field(default_factory=Counter)  # how often each scenario ran, by name
     trace: tuple[str, ...] = ()
 
 
-class Playbook(msgspec.Struct, frozen=True, kw_only=True):
+class ScenarioCatalog(msgspec.Struct, frozen=True, kw_only=True):
     """The scenarios that a day can draw from."""
 
     # By name. Each returns a description of what it did, or "" if it did nothing.
-    scenarios: Mapping[str, Callable[[Day], str]]
+    scenarios: Mapping[str, Callable[[SimulatedDay], str]]
     non_disruptive: Collection[str]  # These must not stop any service.
-    remote: Collection[str] = ()  # These need a remote node.
+    needing_remote: Collection[str] = ()  # These need a remote node.
     on_request: Collection[str] = ()  # These are drawn only when they are requested by name.
-    faults: Collection[str] = ()  # These come from the fault table, and only some days draw them.
-    restore: Callable[[Day], None]  # Undoes the administrator's temporary changes.
+    fault_scenarios: Collection[str] = ()  # These come from the fault table, and only some days draw them.
+    undo_changes: Callable[[SimulatedDay], None]  # Undoes the administrator's temporary changes.
 
 
 def _slow_monitor_timing(rng: random.Random) -> Callable[[str, fx.RunAgent], int | None]:
@@ -91,15 +91,15 @@ def _slow_monitor_timing(rng: random.Random) -> Callable[[str, fx.RunAgent], int
     return duration_ns
 
 
-class Day:
+class SimulatedDay:
     """The cluster and checkers of one seed, with the helpers that scenarios use. `run()` simulates the day."""
 
     def __init__(
         self,
         seed: int,
         shell: Shell,
-        kinds: tuple[str, ...] = (),
-        pieces: tuple[str, ...] = (),
+        scenario_names: tuple[str, ...] = (),
+        required_pieces: tuple[str, ...] = (),
         fixed_cib: bytes | None = None,
     ) -> None:
         """Set up the cluster.
@@ -110,30 +110,39 @@ class Day:
         self.seed = seed
         self.rng = random.Random(f"{seed}/day")
         self.world = World(seed)
-        size = self.rng.choice((2, 3, 3, 3)) if fixed_cib is None else fixed_cib.count(b"<node ")
-        names = [f"n{i + 1}" for i in range(size)]
+        node_count = self.rng.choice((2, 3, 3, 3)) if fixed_cib is None else fixed_cib.count(b"<node ")
+        node_names = [f"n{i + 1}" for i in range(node_count)]
         settings = [
             ManagerConfiguration(
                 cluster="daily",
                 node=name,
-                nodes=tuple((node_name, i + 1, 1) for i, node_name in enumerate(names)),
-                two_node=size == 2,
-                wait_for_all=size == 2,
+                nodes=tuple((node_name, i + 1, 1) for i, node_name in enumerate(node_names)),
+                two_node=node_count == 2,
+                wait_for_all=node_count == 2,
                 settings_digest="daily",
             )
-            for name in names
+            for name in node_names
         ]
         # A separate random stream, so that this choice does not change other days.
-        is_remote_requested = "remote" in pieces or any(kind.startswith("remote-") for kind in kinds)
-        has_remote = fixed_cib is None and (
-            is_remote_requested or not kinds and random.Random(f"{seed}/remote").random() < 0.2
+        is_remote_requested = "remote" in required_pieces or any(
+            scenario_name.startswith("remote-") for scenario_name in scenario_names
         )
-        pieces += ("bundle",) if any(kind.startswith("bundle-") for kind in kinds) else ()
-        cib = fixed_cib or configuration.draw_configuration(names, self.rng, pieces, has_remote)
+        has_remote = fixed_cib is None and (
+            is_remote_requested or not scenario_names and random.Random(f"{seed}/remote").random() < 0.2
+        )
+        required_pieces += (
+            ("bundle",) if any(scenario_name.startswith("bundle-") for scenario_name in scenario_names) else ()
+        )
+        cib = fixed_cib or configuration.draw_configuration(node_names, self.rng, required_pieces, has_remote)
         # "capitals" asks for a fence device whose host list is in upper case
-        if "capitals" in pieces or fixed_cib is None and not kinds and random.Random(f"{seed}/letters").random() < 0.3:
+        if (
+            "capitals" in required_pieces
+            or fixed_cib is None
+            and not scenario_names
+            and random.Random(f"{seed}/letters").random() < 0.3
+        ):
             cib = configuration.with_uppercase_hosts(cib)
-        self.is_sticky = (
+        self.has_stickiness = (
             b'name="resource-stickiness" value="0"' not in cib
         )  # Without stickiness, services may move whenever nodes come and go.
         self.cluster = SimulatedCluster(self.world, settings, cib)
@@ -141,7 +150,7 @@ class Day:
             self.cluster.add_remote(configuration.REMOTE_NODE_NAME)
         add_containers(self.cluster, parse_fragment(cib))
         self.owner_checker, self.fencing_checker, self.stop_checker, self.monitor_checker = (
-            OwnerChecker(self.cluster),
+            ExclusiveResourceChecker(self.cluster),
             FencingChecker(self.cluster),
             StopChecker(),
             MonitorChecker(self.cluster),
@@ -157,16 +166,16 @@ class Day:
             FreezePolicyChecker(cluster),
             self.monitor_checker,
         ]
-        StallChecker(cluster).watch()
+        StallChecker(cluster).start_polling()
         UnexplainedOutageChecker(cluster, self._explain).watch()
         self.cluster.agents.duration_override = _slow_monitor_timing(random.Random(f"{seed}/monitors"))
         self._shell = shell
-        self._kinds = kinds
+        self._scenario_names = scenario_names
         self._active_faults: list[Fault] = []  # Faults from the table that have not ended yet.
-        self.outcome = DayOutcome(seed=seed, nodes=size)
+        self.outcome = DayOutcome(seed=seed, node_count=node_count)
 
     @property
-    def names(self) -> list[str]:
+    def node_names(self) -> list[str]:
         return list(self.cluster.nodes)
 
     def pick_node(self, *, joined: bool = False) -> str | None:
@@ -175,18 +184,18 @@ class Day:
             name
             for name, node in self.cluster.nodes.items()
             if node.machine.is_on
-            and not node.departed
+            and not node.has_departed
             and (not joined or node.manager is not None and node.manager.situation.synced)
         ]
         return self.rng.choice(candidates) if candidates else None
 
-    def crm(self, text: str, program: str = "crm") -> int:
+    def crm(self, arguments: str, program: str = "crm") -> int:
         """Run `crm`, or another program, with these arguments on a random node, and return its exit code."""
         node = self.pick_node(joined=True)
         if node is None:
             return 1
-        self.world.note("admin", f"on {node}: {program} {text}")
-        code, output = self._shell(self.cluster, node, text, program)
+        self.world.note("admin", f"on {node}: {program} {arguments}")
+        code, output = self._shell(self.cluster, node, arguments, program)
         if code:
             self.world.note("admin", f"it ends with {code}: {output.strip()[:200]}")
         return code
@@ -213,35 +222,35 @@ class Day:
         )
         self.world.note("program", f"on {node}: {section_xml}")
         self.cluster.ask(node, change, answers.append)
-        end = self.world.now + ANSWER_TIMEOUT_NS
-        while not answers and self.world.now < end:
+        deadline = self.world.now + ANSWER_TIMEOUT_NS
+        while not answers and self.world.now < deadline:
             self.world.run_until(self.world.now + 10 * MILLISECOND)
         return bool(answers) and not getattr(answers[0], "rc", 1)
 
-    def inject_fault(self, kind: type[Fault]) -> str:
+    def inject_fault(self, fault_class: type[Fault]) -> str:
         """Draw and inject a fault from the table. It lasts while the next scenarios run. Return its description, or ""
         if it is impossible.
         """
-        fault = kind.draw(self.cluster, self.rng)
+        fault = fault_class.draw(self.cluster, self.rng)
         if fault is None:
             return ""
         fault.begin(self.cluster)
-        self._excuse_for(fault)
-        if fault.ns is not None:
+        self._allow_fencing_for(fault)
+        if fault.duration_ns is not None:
             self._active_faults.append(fault)
-            self.world.after(fault.ns, lambda: self._end_fault(fault))
+            self.world.after(fault.duration_ns, lambda: self._end_fault(fault))
         return fault.format_trace_line()
 
     def _end_fault(self, fault: Fault) -> None:
         if fault in self._active_faults:
             self._active_faults.remove(fault)
             fault.end(self.cluster)
-            self._excuse_for(fault)
+            self._allow_fencing_for(fault)
 
-    def _excuse_for(self, fault: Fault) -> None:
+    def _allow_fencing_for(self, fault: Fault) -> None:
         """Allow the cluster to fence the nodes that this fault affects."""
         if nodes := fault.fenceable_nodes(self.cluster):
-            self.fencing_checker.excuse(*nodes)
+            self.fencing_checker.allow_fencing(*nodes)
 
     def wait(self, low_ms: int, high_ms: int) -> None:
         """Advance virtual time by a random duration from `low_ms` to `high_ms`."""
@@ -249,9 +258,9 @@ class Day:
 
     def wait_idle(self, timeout_ns: int = IDLE_TIMEOUT_NS) -> bool:
         """Wait up to `timeout_ns` for the cluster to become idle, and return whether it did."""
-        end = self.world.now + timeout_ns
+        deadline = self.world.now + timeout_ns
         while idle.busy_reason(self.cluster):
-            if self.world.now >= end:
+            if self.world.now >= deadline:
                 return False
             self.world.run_until(self.world.now + POLL_NS)
         return True
@@ -263,20 +272,22 @@ class Day:
     def is_healthy(self) -> bool:
         """Return whether all nodes are up and connected, none has had a recent fault, and all services are running."""
         all_up = not self._active_faults and all(
-            node.machine.is_on and not node.departed for node in self.cluster.nodes.values()
+            node.machine.is_on and not node.has_departed for node in self.cluster.nodes.values()
         )
-        all_up = all_up and all(remote.machine.is_on and remote.is_plugged for remote in self.cluster.remotes.values())
+        all_up = all_up and all(
+            remote.machine.is_on and remote.is_network_connected for remote in self.cluster.remotes.values()
+        )
         return (
             all_up
-            and self.fencing_checker.is_settled
+            and self.fencing_checker.is_last_fault_noticed
             and not self.cluster.network.has_cuts()
-            and not idle.missing_service(self.cluster)
+            and not idle.describe_wrong_service(self.cluster)
         )
 
     def wait_healthy(self) -> bool:
         """Wait for the cluster to become idle. Return whether it is healthy and allowed to manage all its services."""
-        if not self.fencing_checker.is_settled:
-            self.world.run_until(self.world.now + SETTLED_NS)
+        if not self.fencing_checker.is_last_fault_noticed:
+            self.world.run_until(self.world.now + FAULT_DETECTION_NS)
         dc = idle.find_dc(self.cluster) if self.wait_idle() and self.is_healthy() else None
         return dc is not None and not has_unmanaged(dc.state.cib.configuration)
 
@@ -284,15 +295,15 @@ class Day:
         """Raise a Violation with `code`: after `context` happened, `observation` contradicts what was expected."""
         raise Violation(code, f"{context}, and {observation}")
 
-    def run(self, playbook: Playbook) -> DayOutcome:
+    def run(self, catalog: ScenarioCatalog) -> DayOutcome:
         try:
             self._start_cluster()
-            self._run_scenarios(playbook)
-            self._recover(playbook)
+            self._run_scenarios(catalog)
+            self._recover(catalog)
         except Exception as error:
             self.outcome.violation = format_violation(error)
         outcome, world = self.outcome, self.world
-        outcome.virtual_s, outcome.steps, outcome.digest = world.now / SECOND, world.steps, world.digest
+        outcome.virtual_s, outcome.event_count, outcome.digest = world.now / SECOND, world.step_count, world.digest
         if outcome.violation:
             outcome.trace = tuple(world.trace)
         return outcome
@@ -302,39 +313,39 @@ class Day:
             self.world.after(i * MILLISECOND, node.boot)
         for remote in self.cluster.remotes.values():
             remote.boot()
-        end = self.world.now + STARTUP_TIMEOUT_NS
+        deadline = self.world.now + STARTUP_TIMEOUT_NS
         self.world.run_until(2 * SECOND)
-        while reason := idle.busy_reason(self.cluster) or idle.missing_service(self.cluster):
-            if self.world.now > end:
+        while reason := idle.busy_reason(self.cluster) or idle.describe_wrong_service(self.cluster):
+            if self.world.now > deadline:
                 raise Violation("no-start", f"the cluster does not come up: {reason}")
             self.world.run_until(self.world.now + POLL_NS)
 
-    def _run_scenarios(self, playbook: Playbook) -> None:
+    def _run_scenarios(self, catalog: ScenarioCatalog) -> None:
         regular_scenarios = (
             scenario
-            for scenario in playbook.scenarios
-            if scenario not in playbook.on_request and scenario not in playbook.faults
+            for scenario in catalog.scenarios
+            if scenario not in catalog.on_request and scenario not in catalog.fault_scenarios
         )
-        kinds = self._kinds or tuple(
-            scenario for scenario in regular_scenarios if self.cluster.remotes or scenario not in playbook.remote
+        candidate_names = self._scenario_names or tuple(
+            scenario for scenario in regular_scenarios if self.cluster.remotes or scenario not in catalog.needing_remote
         )
-        selection = self.rng.sample(kinds, min(len(kinds), 8))
+        selection = self.rng.sample(candidate_names, min(len(candidate_names), 8))
         if (
-            not self._kinds and random.Random(f"{self.seed}/faults").random() < FAULT_DAY_SHARE
+            not self._scenario_names and random.Random(f"{self.seed}/faults").random() < FAULT_DAY_SHARE
         ):  # A separate random stream, so that other days are unchanged.
-            selection += 2 * list(playbook.faults)
+            selection += 2 * list(catalog.fault_scenarios)
         for _ in range(self.rng.randint(3, 5)):
             is_idle = self.rng.random() < 0.6 and self.wait_idle()
             if is_idle:
                 idle.check_status_complete(self.cluster)
             name = self.rng.choice(selection)
             self.stop_checker.active_scenario = ""
-            if is_idle and name in playbook.non_disruptive and self.is_healthy():
-                self.fencing_checker.clear_excuses()
-                self.stop_checker.active_scenario = name if self.is_sticky else ""
-            description = playbook.scenarios[name](self)
+            if is_idle and name in catalog.non_disruptive and self.is_healthy():
+                self.fencing_checker.forbid_fencing()
+                self.stop_checker.active_scenario = name if self.has_stickiness else ""
+            description = catalog.scenarios[name](self)
             if description:
-                self.outcome.acts[name] += 1
+                self.outcome.scenario_counts[name] += 1
                 self.world.note("act", f"{name}: {description}")
             if self.stop_checker.active_scenario:
                 self.wait_idle()
@@ -342,21 +353,21 @@ class Day:
                 self.wait(0, 3_000)
         self.stop_checker.active_scenario = ""
 
-    def _recover(self, playbook: Playbook) -> None:
+    def _recover(self, catalog: ScenarioCatalog) -> None:
         """End all faults, undo the temporary changes, and check that the cluster recovers completely."""
         self.world.note("peace", "all troubles end")  # "peace" marks the end of all faults in the trace
         for fault in tuple(self._active_faults):
             self._end_fault(fault)
-        playbook.restore(self)
+        catalog.undo_changes(self)
         self.owner_checker.is_split_brain_accepted = False
-        end, next_restore_at = self.world.now + RECOVERY_NS, self.world.now + 40 * SECOND
-        while reason := idle.busy_reason(self.cluster) or idle.missing_service(self.cluster):
-            if self.world.now > end:
+        deadline, next_restore_at = self.world.now + RECOVERY_TIMEOUT_NS, self.world.now + 40 * SECOND
+        while reason := idle.busy_reason(self.cluster) or idle.describe_wrong_service(self.cluster):
+            if self.world.now > deadline:
                 # the cluster has not become idle and healthy
                 raise Violation("no-rest", f"at the end not all is well: {reason}")
             if self.world.now > next_restore_at:
                 next_restore_at = self.world.now + 40 * SECOND
-                playbook.restore(self)
+                catalog.undo_changes(self)
             self.world.run_until(self.world.now + POLL_NS)
         idle.check_idle_cluster(self.cluster)
         self._check_monitors()

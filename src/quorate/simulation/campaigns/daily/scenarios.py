@@ -1,6 +1,6 @@
 """The basic scenarios of the daily campaign: an administrator's commands in typical combinations, and small faults.
 
-A scenario takes the `Day` (one simulated run, with its cluster and helpers) and returns a description of what it did,
+A scenario takes the `SimulatedDay` (one simulated run, with its cluster and helpers) and returns a description of what it did,
 or "" if it could not run. The name of its function, with hyphens, is its name in `--acts`. Resource names such as
 "mail" and "big" are those of the random configurations in `configuration`.
 
@@ -16,37 +16,37 @@ from typing import Any
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.simulation import idle
-from quorate.simulation.expected import always_fails, has_unmanaged, meta_of
+from quorate.simulation.expected import always_fails, has_unmanaged, meta_attributes
 from quorate.simulation.faults.nodes import KillEngine, KillManager, PowerCut, ServiceDies
-from quorate.simulation.faults.surroundings import Partition, RemoteCut
+from quorate.simulation.faults.surroundings import Partition, RemoteNodeCut
 
-from .run import Day
+from .run import SimulatedDay
 
-DailyScenario = Callable[[Day], str]
+DailyScenario = Callable[[SimulatedDay], str]
 BASIC_SCENARIOS: dict[str, DailyScenario] = {}
-NON_DISRUPTIVE: set[str] = set()  # The scenarios that must not stop any service.
+NON_DISRUPTIVE_SCENARIOS: set[str] = set()  # The scenarios that must not stop any service.
 
 
-def scenario(run: DailyScenario) -> DailyScenario:
+def scenario(scenario_function: DailyScenario) -> DailyScenario:
     """Register a scenario under the name of its function. This is used as a decorator."""
-    BASIC_SCENARIOS[run.__name__.replace("_", "-")] = run
-    return run
+    BASIC_SCENARIOS[scenario_function.__name__.replace("_", "-")] = scenario_function
+    return scenario_function
 
 
-def non_disruptive_scenario(run: DailyScenario) -> DailyScenario:
+def non_disruptive_scenario(scenario_function: DailyScenario) -> DailyScenario:
     """Register a scenario that must not stop any service."""
-    NON_DISRUPTIVE.add(run.__name__.replace("_", "-"))
-    return scenario(run)
+    NON_DISRUPTIVE_SCENARIOS.add(scenario_function.__name__.replace("_", "-"))
+    return scenario(scenario_function)
 
 
-def configuration_of(day: Day) -> Any:
+def configuration_of(day: SimulatedDay) -> Any:
     """Return the configuration section from a random joined node, or None if no node has joined."""
     node = day.pick_node(joined=True)
     manager = day.cluster.nodes[node].manager if node is not None else None
     return None if manager is None else manager.state.cib.configuration
 
 
-def _resources(day: Day, *tags: str) -> list[str]:
+def _resource_ids(day: SimulatedDay, *tags: str) -> list[str]:
     """Return the ids of the top-level resources with these tags, except fence devices. The tag "member" adds the
     members of groups.
     """
@@ -69,8 +69,8 @@ def _resources(day: Day, *tags: str) -> list[str]:
     return ids
 
 
-def _pick_resource(day: Day, *tags: str) -> str | None:
-    resources = _resources(day, *tags)
+def _pick_resource(day: SimulatedDay, *tags: str) -> str | None:
+    resources = _resource_ids(day, *tags)
     return day.rng.choice(resources) if resources else None
 
 
@@ -78,37 +78,37 @@ STOP_TIMEOUT_NS = 60 * SECOND  # Longer than it takes to stop anything.
 LEAVE_TIMEOUT_S = 90  # A leaving node waits for a start that takes most of a minute.
 
 
-def _ask_to_stop(day: Day, name: str) -> None:
+def _ask_to_stop(day: SimulatedDay, name: str) -> None:
     """Ask a node to leave the cluster.
 
     If no other member sees it leave, nodes that join later know nothing of it, so they are allowed to fence it.
     """
-    if not any(day.has_joined(other) for other in day.cluster.nodes if other != name):
-        day.fencing_checker.excuse(name)
+    if not any(day.has_joined(other_node) for other_node in day.cluster.nodes if other_node != name):
+        day.fencing_checker.allow_fencing(name)
     day.cluster.nodes[name].ask_to_stop()
 
 
-def _upgrade(day: Day, name: str) -> None:
+def _upgrade(day: SimulatedDay, name: str) -> None:
     """Stop a node's cluster software and start it again, as for an upgrade, while its services keep running."""
     node = day.cluster.nodes[name]
     _ask_to_stop(day, name)
     day.wait(1_000, 6_000)
-    end = day.world.now + LEAVE_TIMEOUT_S * SECOND
-    while node.machine.is_on and not node.departed and day.world.now < end:
+    deadline = day.world.now + LEAVE_TIMEOUT_S * SECOND
+    while node.machine.is_on and not node.has_departed and day.world.now < deadline:
         day.wait(500, 500)
     if node.machine.is_on:
         node.start_software()
 
 
-def _end_maintenance(day: Day, names: Sequence[str], command: str) -> None:
+def _end_maintenance(day: SimulatedDay, names: Sequence[str], command: str) -> None:
     """End maintenance with `command`. The cluster may then fence those of `names` that have not rejoined."""
     if offline_nodes := [name for name in names if not day.has_joined(name)]:
-        day.fencing_checker.excuse(*offline_nodes)
+        day.fencing_checker.allow_fencing(*offline_nodes)
     day.crm(command)
 
 
 @non_disruptive_scenario
-def upgrade_in_node_maintenance(day: Day) -> str:
+def upgrade_in_node_maintenance(day: SimulatedDay) -> str:
     name = day.pick_node(joined=True)
     if name is None or day.crm(f"node maintenance {name}"):
         return ""
@@ -120,20 +120,20 @@ def upgrade_in_node_maintenance(day: Day) -> str:
 
 
 @non_disruptive_scenario
-def upgrade_in_maintenance_mode(day: Day) -> str:
+def upgrade_in_maintenance_mode(day: SimulatedDay) -> str:
     if day.crm("-F configure property maintenance-mode=true"):
         return ""
     day.wait_idle(10 * SECOND)
-    names = day.names if day.rng.random() < 0.5 else [day.rng.choice(day.names)]
+    names = day.node_names if day.rng.random() < 0.5 else [day.rng.choice(day.node_names)]
     for name in names:
         _upgrade(day, name)
     day.wait_idle(30 * SECOND)
-    _end_maintenance(day, day.names, "-F configure property maintenance-mode=false")
+    _end_maintenance(day, day.node_names, "-F configure property maintenance-mode=false")
     return f"the software of {' '.join(names)} is renewed in maintenance mode"
 
 
 @scenario
-def maintenance_ends_too_early(day: Day) -> str:
+def maintenance_ends_too_early(day: SimulatedDay) -> str:
     """End a node's maintenance while its cluster software is still stopped."""
     name = day.pick_node(joined=True)
     if name is None or day.crm(f"node maintenance {name}"):
@@ -142,7 +142,7 @@ def maintenance_ends_too_early(day: Day) -> str:
     node = day.cluster.nodes[name]
     node.ask_to_stop()
     day.wait(1_000, 8_000)
-    day.fencing_checker.excuse(name)
+    day.fencing_checker.allow_fencing(name)
     day.crm(f"node ready {name}")
     day.wait(0, 15_000)
     if node.machine.is_on:
@@ -151,7 +151,7 @@ def maintenance_ends_too_early(day: Day) -> str:
 
 
 @scenario
-def unmanaged_upgrade(day: Day) -> str:
+def unmanaged_upgrade(day: SimulatedDay) -> str:
     resource, name = _pick_resource(day), day.pick_node(joined=True)
     if resource is None or name is None or day.crm(f"resource unmanage {resource}"):
         return ""
@@ -159,12 +159,12 @@ def unmanaged_upgrade(day: Day) -> str:
     _upgrade(day, name)
     day.wait(0, 5_000)
     # Other nodes may have left in the meantime.
-    _end_maintenance(day, day.names, f"resource manage {resource}")
+    _end_maintenance(day, day.node_names, f"resource manage {resource}")
     return f"the software of {name} is renewed while {resource} is unmanaged"
 
 
 @scenario
-def leave(day: Day) -> str:
+def leave(day: SimulatedDay) -> str:
     """Shut a node down cleanly, with all its services, and start it again."""
     name = day.pick_node(joined=True)
     if name is None:
@@ -176,7 +176,7 @@ def leave(day: Day) -> str:
 
 
 @scenario
-def stop_and_start(day: Day) -> str:
+def stop_and_start(day: SimulatedDay) -> str:
     """Stop a resource of any kind, and start it a moment later."""
     resource = _pick_resource(day, "primitive", "group", "clone", "member")
     if resource is None:
@@ -188,7 +188,7 @@ def stop_and_start(day: Day) -> str:
 
 
 @scenario
-def stop_while_looked_at(day: Day) -> str:
+def stop_while_looked_at(day: SimulatedDay) -> str:
     """Stop a service again while its first monitor is running."""
     resource = _pick_resource(day, "primitive")
     if (
@@ -201,11 +201,11 @@ def stop_while_looked_at(day: Day) -> str:
 
     def is_being_monitored() -> bool:
         machines = [node.machine for node in day.cluster.all_nodes.values() if resource in node.machine.services]
-        running_actions = [action for machine in machines for action in machine.agents.values()]
+        running_actions = [action for machine in machines for action in machine.running_actions.values()]
         return any((action.resource, action.operation) == (resource, "monitor") for action in running_actions)
 
-    end = day.world.now + 20 * SECOND
-    while day.world.now < end and not is_being_monitored():
+    deadline = day.world.now + 20 * SECOND
+    while day.world.now < deadline and not is_being_monitored():
         day.world.run_until(day.world.now + MILLISECOND)
     day.crm(f"resource stop {resource}")
     if day.wait_idle():
@@ -215,7 +215,7 @@ def stop_while_looked_at(day: Day) -> str:
 
 
 @scenario
-def stop_whole(day: Day) -> str:
+def stop_whole(day: SimulatedDay) -> str:
     """Stop a top-level resource, and check that all its members stop."""
     resource = _pick_resource(day, "primitive", "group", "clone")
     configuration = configuration_of(day)
@@ -232,9 +232,9 @@ def stop_whole(day: Day) -> str:
 
 
 @scenario
-def write_the_same(day: Day) -> str:
+def write_the_same(day: SimulatedDay) -> str:
     """Stop a clone while an agent keeps writing the same permanent attribute, as RabbitMQ's does at each monitor."""
-    clones = _resources(day, "clone")
+    clones = _resource_ids(day, "clone")
     name = day.pick_node(joined=True)
     if not clones or name is None or not day.wait_healthy():
         return ""
@@ -255,18 +255,18 @@ def write_the_same(day: Day) -> str:
     write_attribute()
     if day.crm(f"resource stop {clones[0]}") == 0:
         day.wait_idle(STOP_TIMEOUT_NS)
-        _check_stopped(day, clones[0], set(_members(day, clones[0])))
+        _check_stopped(day, clones[0], set(_primitive_ids_in(day, clones[0])))
     day.crm(f"resource start {clones[0]}")
     return f"{clones[0]} is stopped while {name} writes the same attribute again and again"
 
 
-def _members(day: Day, resource: str) -> list[str]:
+def _primitive_ids_in(day: SimulatedDay, resource: str) -> list[str]:
     configuration = configuration_of(day)
     ids = configuration.xpath("resources//*[@id=$id]//primitive/@id", id=resource) if configuration is not None else []
     return [str(member_id) for member_id in ids]
 
 
-def _check_stopped(day: Day, resource: str, members: set[str]) -> None:
+def _check_stopped(day: SimulatedDay, resource: str, members: set[str]) -> None:
     instances = [
         (instance, node.name) for node in day.cluster.nodes.values() for instance in sorted(node.machine.services)
     ]
@@ -277,9 +277,9 @@ def _check_stopped(day: Day, resource: str, members: set[str]) -> None:
 
 
 @scenario
-def stop_group(day: Day) -> str:
+def stop_group(day: SimulatedDay) -> str:
     """Stop a whole group after one of its members was stopped and started on its own."""
-    groups = _resources(day, "group")
+    groups = _resource_ids(day, "group")
     if not groups:
         return ""
     member = _pick_resource(day, "member")
@@ -295,7 +295,7 @@ def stop_group(day: Day) -> str:
 
 
 @scenario
-def standby(day: Day) -> str:
+def standby(day: SimulatedDay) -> str:
     """Put a node in standby, and bring it back online a moment later."""
     name = day.pick_node()
     day.crm(f"node standby {name}")
@@ -305,7 +305,7 @@ def standby(day: Day) -> str:
 
 
 @scenario
-def move(day: Day) -> str:
+def move(day: SimulatedDay) -> str:
     """Move a resource to a random node, and clear that constraint a moment later."""
     resource, name = _pick_resource(day, "primitive", "group"), day.pick_node()
     if resource is None:
@@ -317,9 +317,9 @@ def move(day: Day) -> str:
 
 
 @non_disruptive_scenario
-def refresh(day: Day) -> str:
+def refresh(day: SimulatedDay) -> str:
     resource = _pick_resource(day)
-    if "ms" in _resources(day):
+    if "ms" in _resource_ids(day):
         # "ms" is the promotable clone. A refresh restarts the resources that are ordered after its promotion, as in
         # Pacemaker, so stops are allowed.
         day.stop_checker.active_scenario = ""
@@ -329,13 +329,13 @@ def refresh(day: Day) -> str:
 
 
 @non_disruptive_scenario
-def cleanup(day: Day) -> str:
+def cleanup(day: SimulatedDay) -> str:
     day.crm("resource cleanup")
     return "cleanup"
 
 
 @scenario
-def set_parameter(day: Day) -> str:
+def set_parameter(day: SimulatedDay) -> str:
     """Change a parameter. Some agents can reload, in the old or the new way, and the others are restarted."""
     configuration = configuration_of(day)
     candidates = (
@@ -356,7 +356,7 @@ def set_parameter(day: Day) -> str:
 
 
 @scenario
-def clone_the_running(day: Day) -> str:
+def clone_the_running(day: SimulatedDay) -> str:
     """Clone a resource that is already running, with anonymous or unique instances."""
     resource = _pick_resource(day, "primitive")
     if resource is None:
@@ -368,9 +368,9 @@ def clone_the_running(day: Day) -> str:
 
 
 @scenario
-def address_then_clone(day: Day) -> str:
+def address_then_clone(day: SimulatedDay) -> str:
     """Paste two lines from a manual: create an address, and clone it before it has started."""
-    if "shared" in str(_resources(day)):
+    if "shared" in str(_resource_ids(day)):
         return ""
     day.crm("-F configure primitive shared ocf:simulated:Address params ip=10.0.0.200 op monitor interval=10s")
     day.crm("-F configure clone c-shared shared meta clone-max=2 clone-node-max=1 globally-unique=true")
@@ -378,10 +378,10 @@ def address_then_clone(day: Day) -> str:
 
 
 @scenario
-def delete(day: Day) -> str:
+def delete(day: SimulatedDay) -> str:
     """Delete a resource, either after stopping it or while it runs."""
     resource = _pick_resource(day, "primitive")
-    if resource is None or len(_resources(day)) < 2:
+    if resource is None or len(_resource_ids(day)) < 2:
         return ""
     if day.rng.random() < 0.5:
         day.crm(f"resource stop {resource}")
@@ -391,7 +391,7 @@ def delete(day: Day) -> str:
 
 
 @scenario
-def rename(day: Day) -> str:
+def rename(day: SimulatedDay) -> str:
     resource = _pick_resource(day, "primitive")
     if resource is None:
         return ""
@@ -400,18 +400,18 @@ def rename(day: Day) -> str:
 
 
 @non_disruptive_scenario
-def add_broken(day: Day) -> str:
+def add_broken(day: SimulatedDay) -> str:
     """Add a resource whose start fails at once on every node."""
-    if "bad" in _resources(day):
+    if "bad" in _resource_ids(day):
         return ""
     day.crm("-F configure primitive bad ocf:simulated:Broken")
     return "a resource that cannot start is added"
 
 
 @scenario
-def endless(day: Day) -> str:
+def endless(day: SimulatedDay) -> str:
     """Add a service that crashes as soon as it runs, with no limit on its failures."""
-    if "flaky" in _resources(day):
+    if "flaky" in _resource_ids(day):
         return ""
     day.crm("-F configure primitive flaky ocf:simulated:Flaky op monitor interval=1s")
     day.wait(15_000, 25_000)
@@ -419,9 +419,9 @@ def endless(day: Day) -> str:
 
 
 @scenario
-def stubborn(day: Day) -> str:
+def stubborn(day: SimulatedDay) -> str:
     """Add a resource that cannot start and is retried on one node forever."""
-    if "bad" in _resources(day):
+    if "bad" in _resource_ids(day):
         return ""
     day.crm("-F configure property start-failure-is-fatal=false")
     day.crm("-F configure primitive bad ocf:simulated:Broken")
@@ -430,7 +430,7 @@ def stubborn(day: Day) -> str:
 
 
 @non_disruptive_scenario
-def add_remote(day: Day) -> str:
+def add_remote(day: SimulatedDay) -> str:
     """Configure a connection to a remote node that does not exist. It must fail without affecting anything else."""
     day.crm("-F configure primitive far ocf:pacemaker:remote params server=10.0.0.99 op start timeout=10s interval=0")
     day.wait(15_000, 45_000)
@@ -441,7 +441,7 @@ def add_remote(day: Day) -> str:
 
 
 @non_disruptive_scenario
-def misspell(day: Day) -> str:
+def misspell(day: SimulatedDay) -> str:
     """Set a cluster option to a misspelled or oddly capitalized value."""
     option = day.rng.choice(
         ("stonith-enabled=ture", "no-quorum-policy=Freeze", "stonith-enabled=Yes", "startup-fencing=flase")
@@ -451,7 +451,7 @@ def misspell(day: Day) -> str:
 
 
 @non_disruptive_scenario
-def restart_manager(day: Day) -> str:
+def restart_manager(day: SimulatedDay) -> str:
     name = day.pick_node()
     if name is None:
         return ""
@@ -460,7 +460,7 @@ def restart_manager(day: Day) -> str:
 
 
 @non_disruptive_scenario
-def restart_engine(day: Day) -> str:
+def restart_engine(day: SimulatedDay) -> str:
     name = day.pick_node()
     if name is None:
         return ""
@@ -468,14 +468,14 @@ def restart_engine(day: Day) -> str:
     return f"the engine of {name} is killed, and started again"
 
 
-def lose_power(day: Day, name: str, low_s: int, high_s: int) -> None:
+def lose_power(day: SimulatedDay, name: str, low_s: int, high_s: int) -> None:
     """Cut a node's power for a random time from `low_s` to `high_s` seconds."""
-    day.fencing_checker.excuse(name)
-    PowerCut(node=name, ns=day.rng.randint(low_s, high_s) * SECOND).inject(day.cluster)
+    day.fencing_checker.allow_fencing(name)
+    PowerCut(node=name, duration_ns=day.rng.randint(low_s, high_s) * SECOND).inject(day.cluster)
 
 
 @scenario
-def power(day: Day) -> str:
+def power(day: SimulatedDay) -> str:
     """Cut the power of a random node for a while."""
     name = day.pick_node()
     if name is None:
@@ -484,36 +484,36 @@ def power(day: Day) -> str:
     return f"{name} loses power"
 
 
-def cut_off(day: Day, name: str) -> None:
+def isolate_node(day: SimulatedDay, name: str) -> None:
     """Cut a node off from all others. Any node may be fenced for that."""
-    day.fencing_checker.excuse(*day.cluster.all_nodes)
-    (RemoteCut(node=name) if name in day.cluster.remotes else Partition.isolating(day.cluster, [name])).inject(
+    day.fencing_checker.allow_fencing(*day.cluster.all_nodes)
+    (RemoteNodeCut(node=name) if name in day.cluster.remotes else Partition.isolating(day.cluster, [name])).inject(
         day.cluster
     )
 
 
-def heal(day: Day) -> None:
+def heal_network(day: SimulatedDay) -> None:
     """Repair the network, including the connections of remote nodes."""
     for remote in day.cluster.remotes.values():
-        remote.is_plugged = True
+        remote.is_network_connected = True
     day.cluster.network.heal()
-    day.cluster.wires_changed()
+    day.cluster.on_network_changed()
 
 
 @scenario
-def cut(day: Day) -> str:
+def cut(day: SimulatedDay) -> str:
     """Cut one node off for a moment."""
     name = day.pick_node()
     if name is None:
         return ""
-    cut_off(day, name)
+    isolate_node(day, name)
     seconds = day.rng.choice((1, 3, 8, 20))
-    day.world.after(seconds * SECOND, lambda: heal(day))
+    day.world.after(seconds * SECOND, lambda: heal_network(day))
     return f"{name} is cut off for {seconds} s"
 
 
 @scenario
-def service_dies(day: Day) -> str:
+def service_dies(day: SimulatedDay) -> str:
     fault = ServiceDies.draw(day.cluster, day.rng)
     if fault is None:
         return ""
@@ -521,30 +521,30 @@ def service_dies(day: Day) -> str:
     return fault.format_trace_line()
 
 
-def check_recovers(day: Day, resource: str, seconds: int, context: str) -> None:
+def check_recovers(day: SimulatedDay, resource: str, seconds: int, context: str) -> None:
     """Check that a resource is running again within `seconds`. Nothing else is done meanwhile."""
-    end = day.world.now + seconds * SECOND
+    deadline = day.world.now + seconds * SECOND
     while not any(
         service.is_fully_started
         for node in day.cluster.all_nodes.values()
         if (service := node.machine.services.get(resource))
     ):
-        if day.world.now >= end:
+        if day.world.now >= deadline:
             day.fail(f"{resource} {context}", f"it is not back after {seconds} s", "late-return")
         day.world.run_until(day.world.now + 500 * MILLISECOND)
 
 
-def _runs_on_one_node(day: Day, resource: str) -> bool:
+def _runs_on_one_node(day: SimulatedDay, resource: str) -> bool:
     """Return whether exactly one node runs a resource that is still configured under this name."""
-    return len(day.cluster.owners(resource)) == 1 and resource in _resources(day) + _resources(day, "member")
+    return len(day.cluster.owners(resource)) == 1 and resource in _resource_ids(day) + _resource_ids(day, "member")
 
 
 RESTART_TIMEOUT_S = 22  # The longest monitor interval, plus time for a stop and a start.
-EXPIRY_S = 20  # The failure-timeout of the resource "mail". A failure is noticed up to 5 s after the crash.
+FAILURE_TIMEOUT_S = 20  # The failure-timeout of the resource "mail". A failure is noticed up to 5 s after the crash.
 
 
 @scenario
-def recovery(day: Day) -> str:
+def recovery(day: SimulatedDay) -> str:
     """Crash a service in a healthy cluster, possibly while an unrelated slow resource is starting."""
     candidates = [candidate for candidate in ("one", "vip", "httpd", "vm") if _runs_on_one_node(day, candidate)]
     if not candidates or not day.wait_healthy():
@@ -565,24 +565,26 @@ def recovery(day: Day) -> str:
 
 
 @scenario
-def fails_everywhere(day: Day) -> str:
+def fails_everywhere(day: SimulatedDay) -> str:
     """Crash a service with migration-threshold=1 on every node. It must come back when its first failure expires."""
     if not _runs_on_one_node(day, "mail") or not day.wait_healthy():
         return ""
     started_at = day.world.now
-    for _ in day.names:
+    for _ in day.node_names:
         owners = day.cluster.owners("mail")
         if not owners:
             break
         ServiceDies(node=owners[0], resource="mail").inject(day.cluster)
         day.wait(7_000, 7_000)
     elapsed_s = (day.world.now - started_at) // SECOND
-    check_recovers(day, "mail", max(1, EXPIRY_S + 9 - elapsed_s), "failed on every node, and its first failure is over")
+    check_recovers(
+        day, "mail", max(1, FAILURE_TIMEOUT_S + 9 - elapsed_s), "failed on every node, and its first failure is over"
+    )
     return "mail failed on every node, and is back"
 
 
 @scenario
-def blocked_until_cleanup(day: Day) -> str:
+def blocked_until_cleanup(day: SimulatedDay) -> str:
     """Crash the service with on-fail=block. It must come back after a cleanup."""
     if len(day.cluster.owners("bank")) != 1 or not day.wait_healthy() or not day.cluster.owners("bank"):
         return ""
@@ -595,7 +597,7 @@ def blocked_until_cleanup(day: Day) -> str:
 
 
 @scenario
-def turmoil_while_promoting(day: Day) -> str:
+def turmoil_while_promoting(day: SimulatedDay) -> str:
     """Lose the node of the promoted instance. During or just after the next promotion, a node joins or the DC dies."""
     nodes = day.cluster.nodes
     promoted_instances = [
@@ -608,42 +610,42 @@ def turmoil_while_promoting(day: Day) -> str:
         return ""
     name, resource = promoted_instances[0]
     lose_power(day, name, 2, 9)
-    end = day.world.now + 20 * SECOND
+    deadline = day.world.now + 20 * SECOND
 
     def is_promoting() -> bool:
         return any(
             action.operation == "promote"
             for node in day.cluster.nodes.values()
-            for action in node.machine.agents.values()
+            for action in node.machine.running_actions.values()
         )
 
-    while day.world.now < end and not is_promoting():
+    while day.world.now < deadline and not is_promoting():
         day.world.run_until(day.world.now + 50 * MILLISECOND)
     if day.rng.random() < 0.5:
-        while day.world.now < end and is_promoting():
+        while day.world.now < deadline and is_promoting():
             day.world.run_until(day.world.now + MILLISECOND)
     dc = idle.find_dc(day.cluster)
     if dc is None or day.rng.random() < 0.3:
         return f"{name}, where {resource} was promoted, loses power"
     node = day.cluster.nodes[dc.configuration.node]
-    if len(day.names) > 2 and day.rng.random() < 0.3:
+    if len(day.node_names) > 2 and day.rng.random() < 0.3:
         lose_power(day, node.name, 3, 10)
         return f"{name}, where {resource} was promoted, loses power, and then the DC {node.name}"
     KillManager(node=node.name).inject(day.cluster)
     return f"{name}, where {resource} was promoted, loses power, and the manager of the DC {node.name} is killed"
 
 
-def restore_cluster(day: Day) -> None:
+def restore_cluster(day: SimulatedDay) -> None:
     """Restore the cluster: end all faults, power on all nodes, undo temporary changes and clean up failures."""
     cluster = day.cluster
-    heal(day)
+    heal_network(day)
     cluster.agents.failing_actions.clear()
     cluster.agents.hanging_actions.clear()
     cluster.devices.clear()
     for node in cluster.nodes.values():
         if not node.machine.is_on:
             node.boot()
-        elif node.departed or node.gave_up:
+        elif node.has_departed or node.has_given_up:
             node.start_software()
     day.wait_idle(25 * SECOND)
     configuration = configuration_of(day)
@@ -662,7 +664,7 @@ def restore_cluster(day: Day) -> None:
     if options.get("maintenance-mode") == "true":
         day.crm("-F configure property maintenance-mode=false")
     for element in configuration.find("resources").iter("primitive", "group", "clone"):
-        meta = meta_of(element)
+        meta = meta_attributes(element)
         if meta.get("target-role", "").lower() == "stopped":
             day.crm(f"resource start {element.get('id')}")
         if meta.get("is-managed", "").lower() == "false":

@@ -27,23 +27,23 @@ LONG_OUTAGE_NS = 60 * SECOND  # Longer than the slowest start.
 # The keys of `quorate explain --json` that give a reason.
 CAUSE_KEYS = ("not_running", "blocked", "awaited", "failures")
 
-Explain = Callable[[str], str]
+ExplainFunction = Callable[[str], str]
 """Returns the output of `quorate explain RESOURCE --json`, or "" if no node can be asked."""
 
 
 class UnexplainedOutageChecker:
     """Checks periodically that every long outage has an explanation. Call `watch` to start it."""
 
-    def __init__(self, cluster: SimulatedCluster, explain: Explain) -> None:
+    def __init__(self, cluster: SimulatedCluster, explain: ExplainFunction) -> None:
         self._cluster = cluster
         self._explain = explain
         self._last_idle_at = 0  # When the DC last had nothing to schedule.
         self._down_since: dict[str, int] = {}  # Primitive -> since when it has run nowhere.
-        self._unexplained: set[str] = set()  # The resources that had no explanation at the last check.
+        self._unexplained_resources: set[str] = set()  # The resources that had no explanation at the last check.
 
     def watch(self) -> None:
         long_outages = self._long_outages()
-        self._unexplained &= set(long_outages)
+        self._unexplained_resources &= set(long_outages)
         for resource in long_outages:
             self._check_explanation(resource)
         self._cluster.world.after(POLL_NS, self.watch)
@@ -66,7 +66,7 @@ class UnexplainedOutageChecker:
             name: self._down_since.get(name, now) for name in sorted(expected_active - active_resources)
         }
         has_pending_action = any(
-            not request.interval_ms for request in dc.state.pending.values()
+            not request.interval_ms for request in dc.state.pending_actions.values()
         )  # A start, a stop or a probe.
         is_planning = not dc.controller.is_idle and now - self._last_idle_at < SCHEDULING_GRACE_NS
         self._last_idle_at = self._last_idle_at if is_planning else now
@@ -83,12 +83,12 @@ class UnexplainedOutageChecker:
         report = json.loads(output)
         if report["waiting"] or any(_has_cause(primitive) for primitive in report["primitives"]):
             self._down_since[resource] = self._cluster.world.now  # It is checked again later.
-        elif resource in self._unexplained:
+        elif resource in self._unexplained_resources:
             seconds = (self._cluster.world.now - since) // SECOND
             # an unexplained outage
             raise Violation("down-untold", f"{resource} has run nowhere for {seconds} s, and nothing says why")
         else:
-            self._unexplained.add(resource)
+            self._unexplained_resources.add(resource)
 
 
 def _has_cause(explanation: dict[str, Any]) -> bool:

@@ -2,7 +2,7 @@
 
 Each step of an update gives the nodes an instruction, called an *order*, which `job.key` identifies. On each node, an
 updater process executes the order as a series of tasks, such as leaving the cluster and installing packages. The class
-in this module supplies the durations and results of those tasks, and checks the invariants. A `Day` is one simulated
+in this module supplies the durations and results of those tasks, and checks the invariants. A `SimulatedDay` is one simulated
 run.
 """
 
@@ -13,61 +13,63 @@ from collections import Counter
 from quorate.core import effects as fx
 from quorate.core.doctor.departure import objection_to_leaving
 from quorate.core.replication.stored import replay_journal
-from quorate.core.update.updater import Task, TaskResult, UpdateJob
+from quorate.core.update.updater import TaskResult, UpdateJob, UpdaterTask
 from quorate.model.cib import Cib
-from quorate.model.cib.update_marks import updates_in
+from quorate.model.cib.update_marks import read_update_state
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
-from quorate.model.update import Survey
+from quorate.model.update import PackageSurvey
 from quorate.model.words import in_words
 from quorate.simulation.ground_truth import SimulatedDisk
 from quorate.simulation.observers import Observer
-from quorate.simulation.updaters import TaskModel
+from quorate.simulation.updaters import UpdateTaskModel
 from quorate.simulation.world import Violation
 
-from .run import Day
+from .run import SimulatedDay
 
 CRASH_DELAY_NS = 2 * SECOND  # How long after its start a service crashes on a node with the bad package.
 
 
-class UpdateModel(TaskModel, Observer):
+class UpdateTaskSimulator(UpdateTaskModel, Observer):
     """Simulates the tasks of the nodes' updaters, and checks the invariants of an update."""
 
-    def __init__(self, day: Day, *, reboots: bool) -> None:
+    def __init__(self, day: SimulatedDay, *, needs_reboot: bool) -> None:
         self._day, self._cluster = day, day.cluster
-        self._reboots = reboots
-        self.failing_tasks: set[Task] = set()  # Tasks that fail on every node.
+        self._needs_reboot = needs_reboot
+        self.failing_tasks: set[UpdaterTask] = set()  # Tasks that fail on every node.
         self.broken_service = ""  # The service that crashes on a node with the new packages.
         self.install_ns = 0  # If set, how long an installation takes.
-        self.touched_nodes: list[str] = []  # The nodes that have started to install, in order.
+        self.install_started_nodes: list[str] = []  # The nodes that have started to install, in order.
         self.installed_nodes: set[str] = set()
         self.unchecked_nodes: set[str] = set()  # Nodes that have started to install and have not been checked since.
         # Nodes that have left and not yet rejoined, with their boot number when they left.
         self.absent_nodes: dict[str, int] = {}
         self.must_stop = False  # Something has failed, so no further node may be updated.
-        self._task_counts: Counter[tuple[str, str, Task]] = Counter()
+        self._task_counts: Counter[tuple[str, str, UpdaterTask]] = Counter()
 
-    def duration_ns(self, node: str, task: Task) -> int:
-        if task is Task.INSTALL and self.install_ns:
+    def duration_ns(self, node: str, task: UpdaterTask) -> int:
+        if task is UpdaterTask.INSTALL and self.install_ns:
             return self.install_ns
-        low, high = (3_000, 12_000) if task in (Task.INSTALL, Task.REBOOT) else (100, 2_000)
-        return self._day.rng.randint(low, high) * MILLISECOND
+        low_ms, high_ms = (3_000, 12_000) if task in (UpdaterTask.INSTALL, UpdaterTask.REBOOT) else (100, 2_000)
+        return self._day.rng.randint(low_ms, high_ms) * MILLISECOND
 
-    def result(self, node: str, task: Task, job: UpdateJob) -> TaskResult:
-        if task is Task.JOIN:
+    def result(self, node: str, task: UpdaterTask, job: UpdateJob) -> TaskResult:
+        if task is UpdaterTask.JOIN:
             self.absent_nodes.pop(node, None)
         if task in self.failing_tasks:
             self.must_stop = True
             return TaskResult(problem=f"{task.value} fails")
-        if task is Task.SURVEY:  # find out what would be installed
-            return TaskResult(survey=Survey(manager="simulated", count=int(node not in self.installed_nodes)))
-        if task is Task.CLEAR:  # ask whether the cluster can do without the node
+        if task is UpdaterTask.SURVEY:  # find out what would be installed
+            return TaskResult(
+                survey=PackageSurvey(package_manager="simulated", count=int(node not in self.installed_nodes))
+            )
+        if task is UpdaterTask.CLEAR:  # ask whether the cluster can do without the node
             return TaskResult(problem=self._reason_not_to_leave(node, job))
-        if task is Task.CHECK:
+        if task is UpdaterTask.CHECK:
             self.unchecked_nodes.discard(node)
-        if task is Task.INSTALL:
+        if task is UpdaterTask.INSTALL:
             self.installed_nodes.add(node)
-            return TaskResult(reboot="a kernel" if self._reboots else "")
+            return TaskResult(reboot_reason="a kernel" if self._needs_reboot else "")
         return TaskResult()
 
     def _reason_not_to_leave(self, node: str, job: UpdateJob) -> str:
@@ -84,47 +86,51 @@ class UpdateModel(TaskModel, Observer):
             len(self._cluster.nodes) == 2
         ):  # A day has no quorate.toml with `two_node`, so check only the services and not quorum.
             status = protocol.StatusReply(serial=0)
-        return in_words(objection_to_leaving(cib, status, None, node, self._cluster.all_nodes[node].wall, ()))
+        return in_words(objection_to_leaving(cib, status, None, node, self._cluster.all_nodes[node].wall_time, ()))
 
-    def on_task_started(self, node: str, task: Task, job: UpdateJob) -> None:
+    def on_task_started(self, node: str, task: UpdaterTask, job: UpdateJob) -> None:
         machine = self._cluster.all_nodes[node].machine
-        if task in (Task.LEAVE, Task.INSTALL):
-            self._task_counts[node, job.key, task] += 1
-            if self._task_counts[node, job.key, task] > 1:
+        if task in (UpdaterTask.LEAVE, UpdaterTask.INSTALL):
+            self._task_counts[node, job.order_key, task] += 1
+            if self._task_counts[node, job.order_key, task] > 1:
                 raise Violation("twice", f"{node} begins to {task.value} a second time for one order")
-        if task is Task.LEAVE:
+        if task is UpdaterTask.LEAVE:
             self._check_leave(node, job)
-        if task is Task.INSTALL:
-            if machine.services or not self._cluster.all_nodes[node].departed:
+        if task is UpdaterTask.INSTALL:
+            if machine.services or not self._cluster.all_nodes[node].has_departed:
                 raise Violation(
                     "installs-as-member",
                     f"{node} installs, and has not left the cluster or runs {sorted(machine.services)}",
                 )
-            self.touched_nodes += [node] if node not in self.touched_nodes else []
+            self.install_started_nodes += [node] if node not in self.install_started_nodes else []
             self.unchecked_nodes.add(node)
-        if task is Task.REBOOT and not job.key:  # a reboot that no update has ordered
+        if task is UpdaterTask.REBOOT and not job.order_key:  # a reboot that no update has ordered
             self._mark_absent(node)
 
     def _check_leave(self, node: str, job: UpdateJob) -> None:
         self._mark_absent(node)
-        if self.must_stop and node not in self.touched_nodes:
+        if self.must_stop and node not in self.install_started_nodes:
             # the update continued after a failure
-            raise Violation("goes-on", f"there was a doubt about {self.touched_nodes[-1:]}, and {node} is updated")
+            raise Violation(
+                "goes-on", f"there was a doubt about {self.install_started_nodes[-1:]}, and {node} is updated"
+            )
         machine = self._cluster.all_nodes[node].machine
         if services := [resource for resource in sorted(machine.services) if self._is_service(resource)]:
             raise Violation("not-empty", f"{node} leaves for its update, and runs {' '.join(services)}")
-        nodes_with_order = [
-            member for member in self._cluster.nodes.values() if _has_order(member.machine.disk, job.key)
+        nodes_with_stored_order = [
+            member for member in self._cluster.nodes.values() if _has_order(member.machine.disk, job.order_key)
         ]
         online_nodes = [
-            member for member in self._cluster.nodes.values() if member.machine.is_on and not member.departed
+            member for member in self._cluster.nodes.values() if member.machine.is_on and not member.has_departed
         ]
         if (
             len(online_nodes) == len(self._cluster.nodes)
-            and 2 * len(nodes_with_order) <= len(online_nodes)
+            and 2 * len(nodes_with_stored_order) <= len(online_nodes)
             and not self._cluster.network.has_cuts()
         ):
-            raise Violation("uncommitted", f"{node} acts on an order that only {len(nodes_with_order)} disks have")
+            raise Violation(
+                "uncommitted", f"{node} acts on an order that only {len(nodes_with_stored_order)} disks have"
+            )
 
     def _is_service(self, resource: str) -> bool:
         """Return whether a resource is neither the fence device ("power") nor the connection of a remote node."""
@@ -135,13 +141,13 @@ class UpdateModel(TaskModel, Observer):
             raise Violation(
                 "two-out", f"{node} leaves for an update or a reboot while {other_absent_nodes[0]} is out for one"
             )
-        self.absent_nodes = {node: self._cluster.all_nodes[node].machine.boot}
+        self.absent_nodes = {node: self._cluster.all_nodes[node].machine.boot_count}
 
     def _has_joined(self, name: str) -> bool:
         node = self._cluster.all_nodes[name]
         manager = node.manager
         is_member = manager is not None and manager.situation.synced and not manager.is_leaving
-        return is_member and (node.machine.boot != self.absent_nodes[name] or name in self.touched_nodes)
+        return is_member and (node.machine.boot_count != self.absent_nodes[name] or name in self.install_started_nodes)
 
     def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         if effect.operation == "start" and node in self.unchecked_nodes and self._is_service(effect.resource):
@@ -158,7 +164,7 @@ class UpdateModel(TaskModel, Observer):
 
 def _has_order(disk: SimulatedDisk, key: str) -> bool:
     """Return whether a disk has this update order, or a later one of the same run."""
-    updates = updates_in(replay_journal(disk.cib, disk.journal).cib) if disk.cib else None
-    id, _, order = key.partition("/")
+    updates = read_update_state(replay_journal(disk.cib, disk.journal).cib) if disk.cib else None
+    run_id, _, order = key.partition("/")
     runs = (updates.run, *updates.finished_runs) if updates is not None else ()
-    return any(run is not None and run.id == id and run.order >= int(order) for run in runs)
+    return any(run is not None and run.id == run_id and run.order_number >= int(order) for run in runs)

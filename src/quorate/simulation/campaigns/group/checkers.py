@@ -35,11 +35,11 @@ from quorate.simulation.world import Violation, World
 
 ViewKey = tuple[int, int]  # a view id without its minor part
 
-QUIET_TOKENS = 200  # after a network fault, links may need this long to prove that they are stable
-STEADY_TOKENS = 2  # a node that has run this long is known to all others
-STANDSTILL_TOKENS = 8  # a node is stalled if its messages wait this long and nothing is delivered to it
+LINK_RECOVERY_TOKEN_TIMEOUTS = 200  # after a network fault, links may need this long to prove that they are stable
+DISCOVERY_TOKEN_TIMEOUTS = 2  # a node that has run this long is known to all others
+STALL_TOKEN_TIMEOUTS = 8  # a node is stalled if its messages wait this long and nothing is delivered to it
 # A node that resumes after a pause may wait this long to be readmitted (docs/engine.md).
-REJOINING_NS = 32 * SECOND
+REJOIN_TIMEOUT_NS = 32 * SECOND
 
 
 class _ViewOrder(msgspec.Struct):
@@ -55,7 +55,7 @@ class _ViewOrder(msgspec.Struct):
 class _ManagerRun(msgspec.Struct):
     """The state of one manager process, from its start until it exits."""
 
-    number: int
+    run_number: int
     # The submissions without an outcome, by token.
     pending: dict[int, bytes] = msgspec.field(default_factory=dict)
     view: group.View | None = None
@@ -68,41 +68,41 @@ class _ManagerRun(msgspec.Struct):
     progress_at: int = 0  # time of the last delivery or view, or of the submission that began the wait
 
 
-class _ViewEntry(msgspec.Struct):
+class _ViewTransition(msgspec.Struct):
     """How one member moved into a view."""
 
     previous_view: ViewKey  # the view that it came from
     position: int | None  # how many entries of that view it had seen
     transitional: tuple[int, ...]  # the members that came with it
-    run: int
+    run_number: int
 
 
 class GroupChecker:
     """An observer of all nodes that raises `Violation` at the first broken invariant."""
 
-    def __init__(self, world: World, network: Network, token_ns: int) -> None:
+    def __init__(self, world: World, network: Network, token_timeout_ns: int) -> None:
         self._world = world
         self._network = network
-        self._token_ns = token_ns
-        self._runs: dict[int, _ManagerRun] = {}
+        self._token_timeout_ns = token_timeout_ns
+        self._manager_runs: dict[int, _ManagerRun] = {}
         self._last_view_ids: dict[int, ViewId] = {}
         self._view_contents: dict[ViewId, tuple[tuple[int, ...], tuple[int, ...]]] = {}
         self._orders: dict[ViewKey, _ViewOrder] = {}
-        self._view_entries: dict[ViewKey, dict[int, _ViewEntry]] = {}
+        self._view_transitions: dict[ViewKey, dict[int, _ViewTransition]] = {}
         self._submitters: dict[bytes, int] = {}
         self._up_since: dict[int, int] = {}
         self._paused_since: dict[int, int] = {}
         self._paused_at: dict[int, int] = {}  # the start of each node's latest pause
         # node -> (time of the pause, time of the resumption, nodes of its view before)
-        self._resumed: dict[int, tuple[int, int, tuple[int, ...]]] = {}
+        self._finished_pauses: dict[int, tuple[int, int, tuple[int, ...]]] = {}
         self._all_nodes: set[int] = set()
         self._last_pause_at = -(10**18)
         self.event_count = 0  # counts the events that can establish or break convergence
-        self.views = 0
-        self.deliveries = 0
-        self.submissions = 0
-        self.lost = 0
-        self.pauses_checked = 0
+        self.view_count = 0
+        self.delivery_count = 0
+        self.submission_count = 0
+        self.lost_count = 0
+        self.checked_pause_count = 0
 
     def on_started(self, node: int) -> None:
         self.event_count += 1
@@ -112,73 +112,73 @@ class GroupChecker:
     def on_crashed(self, node: int) -> None:
         self.event_count += 1
         self._up_since.pop(node, None)
-        self._runs.pop(node, None)
+        self._manager_runs.pop(node, None)
         self._paused_since.pop(node, None)
-        self._resumed.pop(node, None)
+        self._finished_pauses.pop(node, None)
 
     def on_removed(self, node: int) -> None:
         """Record that a node was removed from the settings. It still runs, but no view has to include it."""
         self._up_since.pop(node, None)
 
-    def on_joined(self, node: int, run: int) -> None:
+    def on_joined(self, node: int, run_number: int) -> None:
         self.event_count += 1
-        self._runs[node] = _ManagerRun(run)
+        self._manager_runs[node] = _ManagerRun(run_number)
 
     def on_left(self, node: int) -> None:
         """Record that the manager asked to leave. Its submissions are still answered, and then no more events come."""
         self.event_count += 1
-        self._runs[node].has_left = True
+        self._manager_runs[node].has_left = True
 
     def on_killed(self, node: int) -> None:
         self.event_count += 1
-        self._runs.pop(node, None)
+        self._manager_runs.pop(node, None)
 
     def on_submitted(self, node: int, token: int, payload: bytes) -> None:
         self.event_count += 1
-        run = self._runs[node]
+        run = self._manager_runs[node]
         if not run.pending:
             run.progress_at = self._world.now
         run.pending[token] = payload
         self._submitters[payload] = node
-        self.submissions += 1
+        self.submission_count += 1
 
     def on_paused(self, node: int) -> None:
         self._paused_since[node] = self._last_pause_at = self._paused_at[node] = self._world.now
-        self._resumed.pop(node, None)
+        self._finished_pauses.pop(node, None)
 
     def on_resumed(self, node: int) -> None:
-        since = self._paused_since.pop(node, self._world.now)
-        run = self._runs.get(node)
-        if self._world.now - since > self._token_ns and run is not None and run.view is not None:
-            self._resumed[node] = (since, self._world.now, tuple(run.view.nodes))
+        paused_at = self._paused_since.pop(node, self._world.now)
+        run = self._manager_runs.get(node)
+        if self._world.now - paused_at > self._token_timeout_ns and run is not None and run.view is not None:
+            self._finished_pauses[node] = (paused_at, self._world.now, tuple(run.view.nodes))
 
     def on_event(self, node: int, event: group.EngineEvent) -> None:
         """Check an event that the engine of `node` has sent to its manager."""
         self.event_count += 1
-        run = self._runs.get(node)
+        run = self._manager_runs.get(node)
         if run is None:
             return
-        if isinstance(event, group.ViewChanged | group.Delivered):
+        if isinstance(event, group.ViewChanged | group.MessageDelivered):
             run.progress_at = self._world.now
         match event:
             case group.ViewChanged(view=view):
                 self._note(node, f"VIEW {view.id} nodes={view.nodes} members={view.members} with={view.transitional}")
                 self._on_view(node, run, view)
-            case group.Delivered():
+            case group.MessageDelivered():
                 self._note(node, f"GOT {_message_name(event.payload)} in {event.view}")
                 self._on_delivered(node, run, event)
             case group.SubmissionLost(token=token, cause=cause):
                 self._note(node, f"LOST {token} {cause}")
                 if run.pending.pop(token, None) is None:
                     self._fail(node, f"token {token} is reported lost ({cause}) but has no open submission")
-                self.lost += 1
+                self.lost_count += 1
             case group.FlowControl(room_bytes=room):
                 run.room_bytes = room
             case _:
                 pass
 
     def _on_view(self, node: int, run: _ManagerRun, view: group.View) -> None:
-        self.views += 1
+        self.view_count += 1
         last_view_id = self._last_view_ids.get(node)
         if last_view_id is not None and view.id <= last_view_id:
             self._fail(node, f"view {view.id} does not grow over {last_view_id}")
@@ -216,7 +216,7 @@ class GroupChecker:
         if view.id.minor == 0:
             run.position, run.unplaced_entries = 0, []
             self._orders.setdefault(key, _ViewOrder())
-            self._compare_view_entries(node, run, view, key, previous_view, position)
+            self._compare_view_transitions(node, run, view, key, previous_view, position)
             if view.id.coordinator == node:
                 self._check_reachability(node, view)
                 self._check_no_node_excluded(node, view)
@@ -225,7 +225,7 @@ class GroupChecker:
             run.position, run.unplaced_entries = None, []
             self._check_entry(node, run, key, f"view {view.id.minor}")
 
-    def _compare_view_entries(
+    def _compare_view_transitions(
         self,
         node: int,
         run: _ManagerRun,
@@ -235,36 +235,38 @@ class GroupChecker:
         position: int | None,
     ) -> None:
         """Check that members that move from one view to the next together have delivered the same messages."""
-        change = _ViewEntry(
-            _view_key(previous_view.id) if previous_view else (0, 0), position, tuple(view.transitional), run.number
+        transition = _ViewTransition(
+            _view_key(previous_view.id) if previous_view else (0, 0), position, tuple(view.transitional), run.run_number
         )
-        changes = self._view_entries.setdefault(key, {})
-        for other, other_change in changes.items():
-            came_together = other in change.transitional
-            if came_together != (node in other_change.transitional):
-                self._fail(node, f"in view {view.id} nodes {node} and {other} differ on whether they came together")
+        transitions = self._view_transitions.setdefault(key, {})
+        for other_node, other_transition in transitions.items():
+            came_together = other_node in transition.transitional
+            if came_together != (node in other_transition.transitional):
+                self._fail(
+                    node, f"in view {view.id} nodes {node} and {other_node} differ on whether they came together"
+                )
             if not came_together:
                 continue
-            if other_change.previous_view != change.previous_view:
+            if other_transition.previous_view != transition.previous_view:
                 self._fail(
                     node,
-                    f"{node} and {other} come to {view.id} together from {change.previous_view} and {other_change.previous_view}",
+                    f"{node} and {other_node} come to {view.id} together from {transition.previous_view} and {other_transition.previous_view}",
                 )
-            if None not in (position, other_change.position) and position != other_change.position:
+            if None not in (position, other_transition.position) and position != other_transition.position:
                 self._fail(
                     node,
-                    f"{node} and {other} went from {change.previous_view} to {view.id} after "
-                    f"{position} and {other_change.position} entries",
+                    f"{node} and {other_node} went from {transition.previous_view} to {view.id} after "
+                    f"{position} and {other_transition.position} entries",
                 )
-            if set(change.transitional) != set(other_change.transitional):
+            if set(transition.transitional) != set(other_transition.transitional):
                 self._fail(
                     node,
-                    f"transitional of {view.id}: {change.transitional} at {node}, {other_change.transitional} at {other}",
+                    f"transitional of {view.id}: {transition.transitional} at {node}, {other_transition.transitional} at {other_node}",
                 )
-        changes[node] = change
+        transitions[node] = transition
 
-    def _on_delivered(self, node: int, run: _ManagerRun, event: group.Delivered) -> None:
-        self.deliveries += 1
+    def _on_delivered(self, node: int, run: _ManagerRun, event: group.MessageDelivered) -> None:
+        self.delivery_count += 1
         view = run.view
         if view is None or event.view != view.id:
             self._fail(node, f"delivered in view {event.view}, but the view is {view.id if view else None}")
@@ -276,13 +278,13 @@ class GroupChecker:
         if event.payload in run.delivered_payloads:
             self._fail(node, f"{_message_name(event.payload)} is delivered twice")
         run.delivered_payloads.add(event.payload)
-        number = _message_number(event.payload)
-        if number <= run.last_delivered.get(event.sender, (0, 0)):
+        run_and_token = _message_number(event.payload)
+        if run_and_token <= run.last_delivered.get(event.sender, (0, 0)):
             self._fail(
                 node, f"{_message_name(event.payload)} of {event.sender} comes after {run.last_delivered[event.sender]}"
             )
-        run.last_delivered[event.sender] = number
-        if event.sender == node and number[0] == run.number:
+        run.last_delivered[event.sender] = run_and_token
+        if event.sender == node and run_and_token[0] == run.run_number:
             if event.token is None or run.pending.pop(event.token, None) != event.payload:
                 self._fail(
                     node, f"own message {_message_name(event.payload)} with token {event.token} has no open submission"
@@ -319,13 +321,14 @@ class GroupChecker:
 
     def _check_reachability(self, node: int, view: group.View) -> None:
         """Check that all nodes of a view could recently reach each other in both directions."""
-        limit = self._world.now - 2 * self._token_ns
-        for a in view.nodes:
-            for b in view.nodes:
-                since = self._network.unreachable_since(a, b) if a != b else None
-                if since is not None and since < limit:
+        cutoff = self._world.now - 2 * self._token_timeout_ns
+        for sender in view.nodes:
+            for receiver in view.nodes:
+                since = self._network.unreachable_since(sender, receiver) if sender != receiver else None
+                if since is not None and since < cutoff:
                     self._fail(
-                        node, f"view {view.id} has {a} and {b}, but {a} has not reached {b} since {since / SECOND:.3f}"
+                        node,
+                        f"view {view.id} has {sender} and {receiver}, but {sender} has not reached {receiver} since {since / SECOND:.3f}",
                     )
 
     def _check_no_node_excluded(self, node: int, view: group.View) -> None:
@@ -333,53 +336,56 @@ class GroupChecker:
 
         The check is skipped after a recent network fault or pause.
         """
-        quiet_since = self._world.now - QUIET_TOKENS * self._token_ns
+        quiet_since = self._world.now - LINK_RECOVERY_TOKEN_TIMEOUTS * self._token_timeout_ns
         if self._network.last_fault_at > quiet_since or self._last_pause_at > quiet_since:
             return
         if 2 * len(view.nodes) <= len(self._all_nodes):
             return
-        for other, since in sorted(self._up_since.items()):
-            if other not in view.nodes and since < self._world.now - STEADY_TOKENS * self._token_ns:
+        for other_node, since in sorted(self._up_since.items()):
+            if (
+                other_node not in view.nodes
+                and since < self._world.now - DISCOVERY_TOKEN_TIMEOUTS * self._token_timeout_ns
+            ):
                 self._fail(
-                    node, f"view {view.id} lacks {other}, which has run without trouble since {since / SECOND:.3f}"
+                    node, f"view {view.id} lacks {other_node}, which has run without trouble since {since / SECOND:.3f}"
                 )
 
     def _check_view_after_pause(self, node: int, view: group.View) -> None:
         """Check that a node's first view after a pause includes every peer that was running and reachable all the time."""
-        pause_record = self._resumed.pop(node, None)
+        pause_record = self._finished_pauses.pop(node, None)
         if pause_record is None:
             return
         paused_at, resumed_at, previous_nodes = pause_record
-        for other in previous_nodes:
-            if other in view.nodes or other == node:
+        for peer in previous_nodes:
+            if peer in view.nodes or peer == node:
                 continue
-            up_since = self._up_since.get(other)
-            if up_since is None or up_since > paused_at or other in self._paused_since or other in self._resumed:
+            up_since = self._up_since.get(peer)
+            if up_since is None or up_since > paused_at or peer in self._paused_since or peer in self._finished_pauses:
                 continue
-            unreachable_since = [self._network.unreachable_since(*pair) for pair in ((node, other), (other, node))]
-            if not self._was_quiet(paused_at) or unreachable_since != [None, None]:
+            unreachable_since = [self._network.unreachable_since(*pair) for pair in ((node, peer), (peer, node))]
+            if not self._was_network_healthy(paused_at) or unreachable_since != [None, None]:
                 continue
             self._fail(
                 node,
                 f"paused {(resumed_at - paused_at) / MILLISECOND:.0f} ms, "
-                f"its next view {view.id} lacks {other}, who runs",
+                f"its next view {view.id} lacks {peer}, who runs",
             )
-        self.pauses_checked += 1
+        self.checked_pause_count += 1
 
-    def _was_quiet(self, since: int) -> bool:
-        return self._network.last_fault_at < since - 2 * self._token_ns
+    def _was_network_healthy(self, since: int) -> bool:
+        return self._network.last_fault_at < since - 2 * self._token_timeout_ns
 
     def check_progress(self) -> None:
         """Check that no node is stalled. Call this periodically.
 
         An unreachable node does not remain a member for long, so it cannot block delivery for long.
         """
-        limit = self._world.now - STANDSTILL_TOKENS * self._token_ns
-        if self._paused_since or self._last_pause_at > limit:
+        cutoff = self._world.now - STALL_TOKEN_TIMEOUTS * self._token_timeout_ns
+        if self._paused_since or self._last_pause_at > cutoff:
             return
-        for node, run in sorted(self._runs.items()):
-            was_paused = self._paused_at.get(node, -REJOINING_NS) > limit - REJOINING_NS
-            if run.pending and run.view is not None and run.progress_at < limit and not was_paused:
+        for node, run in sorted(self._manager_runs.items()):
+            was_paused = self._paused_at.get(node, -REJOIN_TIMEOUT_NS) > cutoff - REJOIN_TIMEOUT_NS
+            if run.pending and run.view is not None and run.progress_at < cutoff and not was_paused:
                 since = run.progress_at / SECOND
                 self._fail(
                     node,
@@ -388,29 +394,29 @@ class GroupChecker:
 
     def is_converged(self, up_nodes: tuple[int, ...], joined_nodes: tuple[int, ...]) -> bool:
         for node in joined_nodes:
-            run = self._runs.get(node)
+            run = self._manager_runs.get(node)
             if run is None or run.view is None or run.pending:
                 return False
             if tuple(run.view.nodes) != up_nodes or tuple(run.view.members) != joined_nodes:
                 return False
-        return len({self._runs[node].view.id for node in joined_nodes}) <= 1  # type: ignore[union-attr]
+        return len({self._manager_runs[node].view.id for node in joined_nodes}) <= 1  # type: ignore[union-attr]
 
     def format_divergence(self) -> str:
         return "; ".join(
             f"{node}: {run.view.id if run.view else None} nodes={run.view.nodes if run.view else ()} "
             f"members={run.view.members if run.view else ()} open={len(run.pending)}"
-            for node, run in sorted(self._runs.items())
+            for node, run in sorted(self._manager_runs.items())
         )
 
     def check_idle(self) -> None:
         """Check the idle cluster: no submission is pending, and every member has seen all entries of its view."""
-        for node, run in sorted(self._runs.items()):
+        for node, run in sorted(self._manager_runs.items()):
             if run.pending:
                 self._fail(node, f"{len(run.pending)} submissions have no fate, first token {min(run.pending)}")
             if run.position is not None and run.view is not None:
-                entries = len(self._orders[_view_key(run.view.id)].entries)
-                if run.position != entries:
-                    self._fail(node, f"saw {run.position} of {entries} entries of view {run.view.id}")
+                entry_count = len(self._orders[_view_key(run.view.id)].entries)
+                if run.position != entry_count:
+                    self._fail(node, f"saw {run.position} of {entry_count} entries of view {run.view.id}")
 
         self._compare_late_joiners()
 
@@ -421,7 +427,7 @@ class GroupChecker:
         it joined.
         """
         late_joiners: dict[ViewKey, list[tuple[int, int, list[str]]]] = {}
-        for node, run in sorted(self._runs.items()):
+        for node, run in sorted(self._manager_runs.items()):
             if run.unplaced_entries and run.view is not None:
                 late_joiners.setdefault(_view_key(run.view.id), []).append(
                     (int(run.unplaced_entries[0].split()[1]), node, run.unplaced_entries)

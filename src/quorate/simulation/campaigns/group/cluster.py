@@ -4,7 +4,7 @@ The *engine* implements the group layer on a node, and the *manager* is its clie
 *incarnation* is the random id of one start of an engine.
 
 `EngineNode` drives one `HeartbeatEngine` as the real driver does, with the packet header, the codec and the
-`Gatekeeper` (replay protection and admission of peers). Only the encryption is left out, and an address is a network
+`ReplayGuard` (replay protection and admission of peers). Only the encryption is left out, and an address is a network
 name plus a node number. The node passes the engine's events to a listener: a `StubManager` here, a real manager in
 other simulations.
 
@@ -18,7 +18,7 @@ from collections.abc import Callable
 import msgspec
 
 from quorate.core.membership.configuration import (
-    LARGE_BYTES,
+    LARGE_BLOCK_BYTES,
     EngineConfiguration,
     LinkConfiguration,
     LinkKind,
@@ -30,23 +30,23 @@ from quorate.core.messaging.interface import (
     Effect,
     EngineReport,
     Event,
-    LinkProblem,
     ManagerGone,
     ManagerRequest,
     PacketReceived,
+    PacketRefused,
     SendPacket,
     SetTimer,
     Started,
     StopRequested,
-    StoreCounter,
+    StoreViewCounter,
     TimerFired,
     ToManager,
 )
-from quorate.core.messaging.replay import Gatekeeper
+from quorate.core.messaging.replay import ReplayGuard
 from quorate.model.engine import group, wire
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.settings import ConfiguredNode, Quorum
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.simulation.network import Network
 from quorate.simulation.world import Computer, Violation, World
 
@@ -56,24 +56,24 @@ FAKE_AEAD_TAG = bytes(wire.AEAD_TAG_BYTES)
 SOCKET_DELAY_NS = 30_000  # manager to engine
 CLUSTER = "simulated"
 CURRENT_VERSIONS = (wire.VERSION_OLDEST, wire.VERSION_NEWEST)
-RELEASES = (
+RELEASE_MIXES = (
     ((1, 1), (1, 2)),
     ((1, 2), (2, 3)),
     ((1, 2), (2, 2)),
     ((2, 3), (1, 4)),
 )  # each entry is a mix of releases for one cluster; they all share a protocol version
 
-Versions = tuple[int, int]  # the oldest and the newest protocol version that an engine supports
+ProtocolVersionRange = tuple[int, int]  # the oldest and the newest protocol version that an engine supports
 EngineFactory = Callable[[EngineConfiguration], HeartbeatEngine]
 Listener = Callable[[group.EngineEvent], None]
 
 
 def engine_configuration(
     node: int,
-    nodes: int,
+    node_count: int,
     links: tuple[str, ...],
     token_ms: int,
-    versions: Versions = CURRENT_VERSIONS,
+    versions: ProtocolVersionRange = CURRENT_VERSIONS,
     **shared_settings: int,
 ) -> EngineConfiguration:
     """Build the engine configuration of `node` in a cluster whose nodes are numbered from 1.
@@ -81,9 +81,11 @@ def engine_configuration(
     A link whose name begins with "serial" is a slow line. On a link whose name begins with "multicast", a datagram
     reaches all nodes. `shared_settings` overrides further cluster-wide settings.
     """
-    ids = range(1, nodes + 1)
+    ids = range(1, node_count + 1)
     members = tuple(ConfiguredNode(name=f"node{n}", id=n) for n in ids)
-    agreed = Agreed(cluster=CLUSTER, nodes=members, links=(), engine="heartbeat", token_ms=token_ms, quorum=Quorum())
+    agreed = AgreedSettings(
+        cluster=CLUSTER, nodes=members, links=(), engine="heartbeat", token_ms=token_ms, quorum=Quorum()
+    )
     return EngineConfiguration(
         agreed=msgspec.structs.replace(agreed, **shared_settings),
         node=NodeId(node),
@@ -100,7 +102,7 @@ def engine_configuration(
             for number, name in enumerate(links)
         ),
         protocol_versions=versions,
-        fragment_large_bytes=0 if any(name.startswith("serial") for name in links) else LARGE_BYTES,
+        fragment_large_bytes=0 if any(name.startswith("serial") for name in links) else LARGE_BLOCK_BYTES,
     )
 
 
@@ -137,16 +139,16 @@ class EngineNode:
         self.computer = Computer(world, f"n{self.id}")
         self.listener: Listener = lambda event: None
         self.engine: HeartbeatEngine | None = None
-        self.reports: dict[str, int] = {}
+        self.report_counts: dict[str, int] = {}
         self._make_engine = make_engine
         self._start_count_by_incarnation = world.incarnation_boots
-        self._random = world.stream(f"engine{self.id}")
-        self._probe_random = world.stream(f"probes{self.id}")
-        self._stored_counter = 0  # the view counter that survives a restart
+        self._random = world.random_stream(f"engine{self.id}")
+        self._probe_random = world.random_stream(f"probes{self.id}")
+        self._stored_view_counter = 0  # the view counter that survives a restart
         self.incarnation = 0
         self._sequences: dict[int, int] = {}  # by link number
         self._update_routes(configuration, {})
-        self._gatekeeper = Gatekeeper(())
+        self._gatekeeper = ReplayGuard(())
         # For each peer: the highest start count of its computer that this engine has received a packet from.
         self._latest_start_counts: dict[int, int] = {}
         network.attach(self.id, self._on_datagram)
@@ -173,7 +175,7 @@ class EngineNode:
     def is_up(self) -> bool:
         return self.computer.is_on
 
-    def install_release(self, versions: Versions) -> None:
+    def install_release(self, versions: ProtocolVersionRange) -> None:
         """Install a release that supports other protocol versions. It takes effect at the next start."""
         self.configuration = msgspec.structs.replace(self.configuration, protocol_versions=versions)
 
@@ -182,11 +184,11 @@ class EngineNode:
         self.incarnation = self._random.getrandbits(128)
         self._sequences = {}
         self._update_routes(self.configuration, {})
-        self._gatekeeper = Gatekeeper(tuple(n.id for n in self.configuration.nodes if int(n.id) != self.id))
+        self._gatekeeper = ReplayGuard(tuple(n.id for n in self.configuration.nodes if int(n.id) != self.id))
         self.engine = self._make_engine(self.configuration)
         self._latest_start_counts = {}
         self._start_count_by_incarnation[self.incarnation] = self.computer.boot_count
-        self.handle(Started(incarnation=self.incarnation, counter_floor=self._stored_counter))
+        self.handle(Started(incarnation=self.incarnation, counter_floor=self._stored_view_counter))
 
     def crash(self) -> None:
         self.computer.crash()
@@ -200,12 +202,12 @@ class EngineNode:
         self.engine = None
         self.world.note(self.computer.name, "STOP")
 
-    def request(self, request: group.EngineRequest) -> None:
+    def send_request(self, request: group.EngineRequest) -> None:
         """Pass a request from the manager to the engine, after the delay of the socket."""
-        life = self.computer.boot_count
+        boot_count = self.computer.boot_count
 
         def arrive() -> None:
-            if self.computer.boot_count == life:
+            if self.computer.boot_count == boot_count:
                 self.computer.receive(lambda: self.handle(ManagerRequest(request=request)))
 
         self.world.after(SOCKET_DELAY_NS, arrive)
@@ -219,7 +221,7 @@ class EngineNode:
         effects = self.engine.handle(event, self.world.now)
         if self.engine.configuration is not self._routed_configuration:
             self._gatekeeper.set_peers(tuple(n.id for n in self.engine.configuration.nodes if int(n.id) != self.id))
-            self._update_routes(self.engine.configuration, {} if self.engine.is_settled else self._routes)
+            self._update_routes(self.engine.configuration, {} if self.engine.is_changeover_finished else self._routes)
         for effect in effects:
             self._execute(effect)
 
@@ -227,16 +229,16 @@ class EngineNode:
         match effect:
             case SendPacket():
                 self._send(effect.link, effect.peers, effect.packet, effect.version, effect.datagram_bytes)
-            case SetTimer(name=name, at=at):
-                self.computer.set_timer(name, at, lambda: self.handle(TimerFired(name=name)))
+            case SetTimer(name=name, at=fires_at):
+                self.computer.set_timer(name, fires_at, lambda: self.handle(TimerFired(name=name)))
             case CancelTimer(name=name):
                 self.computer.cancel_timer(name)
             case ToManager(event=event):
                 self.listener(group.decode_event(group.encode(event)))
-            case StoreCounter(value=value):
-                self._stored_counter = value
+            case StoreViewCounter(value=value):
+                self._stored_view_counter = value
             case EngineReport(code=code, fields=fields):
-                self.reports[code] = self.reports.get(code, 0) + 1
+                self.report_counts[code] = self.report_counts.get(code, 0) + 1
                 self.world.note(self.computer.name, code + " " + " ".join(f"{k}={v}" for k, v in fields))
 
     def _send(
@@ -260,8 +262,8 @@ class EngineNode:
             frames = 1 if link_config.is_slow else -(-len(datagram) // link_config.mtu_bytes)
             if (
                 frames > 1
-                and version < wire.LARGE_BLOCKS_SINCE
-                and isinstance(packet, wire.Submitted | wire.Ordered | wire.FetchReply)
+                and version < wire.LARGE_BLOCKS_MIN_VERSION
+                and isinstance(packet, wire.SubmittedBlocks | wire.OrderedBlocks | wire.FetchReply)
             ):
                 raise Violation(
                     f"blocks of {len(datagram)} bytes in a packet of version {version}, which cannot go in parts"
@@ -274,17 +276,17 @@ class EngineNode:
                 else:
                     self.network.send(network_name, self.id, node, datagram, frames, frame_bytes)
 
-    def _header(self, number: int, version: int) -> wire.Header:
-        self._sequences[number] = self._sequences.get(number, 0) + 1
+    def _header(self, link_number: int, version: int) -> wire.Header:
+        self._sequences[link_number] = self._sequences.get(link_number, 0) + 1
         return wire.Header(
             cluster=wire.cluster_tag(CLUSTER),
             source=self.id,
-            link=number,
+            link=link_number,
             key_epoch=0,
             incarnation=self.incarnation,
-            sequence=self._sequences[number],
+            sequence=self._sequences[link_number],
             version=version,
-            oldest=self.configuration.protocol_versions[0],
+            oldest_version=self.configuration.protocol_versions[0],
         )
 
     def _on_datagram(self, link: str, source: int, datagram: bytes) -> None:
@@ -299,16 +301,16 @@ class EngineNode:
         ):
             is_known = self.engine is not None and source in self.engine.detector.peers
             peer = source if is_known else None
-            self.handle(LinkProblem(code="garbage" if is_known else "unknown-node", peer=peer, link=network_name))
+            self.handle(PacketRefused(code="garbage" if is_known else "unknown-node", peer=peer, link=network_name))
             return
         link = self._link_names[header.link]
         if self._gatekeeper.is_replay(source, header.link, header.incarnation, header.sequence):
-            self.handle(LinkProblem(code="replay", peer=source, link=link))
+            self.handle(PacketRefused(code="replay", peer=source, link=link))
             return
         oldest, newest = self.configuration.protocol_versions
         if not oldest <= header.version <= newest:
-            fields = (("oldest", str(header.oldest)), ("version", str(header.version)))
-            self.handle(LinkProblem(code="version", peer=source, link=link, fields=fields))
+            fields = (("oldest", str(header.oldest_version)), ("version", str(header.version)))
+            self.handle(PacketRefused(code="version", peer=source, link=link, fields=fields))
             return
         packet = wire.decode(_scramble(datagram[wire.HEADER_BYTES : -wire.AEAD_TAG_BYTES], header.version))
         outcome = self._gatekeeper.check_packet(
@@ -323,8 +325,8 @@ class EngineNode:
         for answer in outcome.answers:
             self._send(link, (source,), answer, header.version)
         if outcome.code is not None:
-            self.handle(LinkProblem(code=outcome.code, peer=source, link=link))
-        if outcome.deliver:
+            self.handle(PacketRefused(code=outcome.code, peer=source, link=link))
+        if outcome.should_deliver:
             self._check_not_from_earlier_start(header)
             self.handle(
                 PacketReceived(
@@ -334,13 +336,13 @@ class EngineNode:
 
     def _check_not_from_earlier_start(self, header: wire.Header) -> None:
         """Check that no packet from an earlier start of a peer reaches the engine after one from a later start."""
-        life = self._start_count_by_incarnation[header.incarnation]
-        if life < self._latest_start_counts.get(header.source, 0):
+        start_count = self._start_count_by_incarnation[header.incarnation]
+        if start_count < self._latest_start_counts.get(header.source, 0):
             raise Violation(
-                f"at {self.world.now / SECOND:.3f} s, node {self.id}: a packet of life {life} of node {header.source} "
+                f"at {self.world.now / SECOND:.3f} s, node {self.id}: a packet of life {start_count} of node {header.source} "
                 f"comes after life {self._latest_start_counts[header.source]}"
             )
-        self._latest_start_counts[header.source] = life
+        self._latest_start_counts[header.source] = start_count
 
 
 class StubManager:
@@ -349,28 +351,28 @@ class StubManager:
     def __init__(self, node: EngineNode, checker: GroupChecker) -> None:
         self._node = node
         self._checker = checker
-        self._random = node.world.stream(f"manager{node.id}")
-        self._run = 0  # counts the starts of this manager
-        self._token = 0  # numbers its submissions
+        self._random = node.world.random_stream(f"manager{node.id}")
+        self._run_number = 0  # counts the starts of this manager
+        self._last_token = 0  # numbers its submissions
         self.is_joined = False
         node.listener = self._on_event
 
     @property
     def run(self) -> int:
-        return self._run
+        return self._run_number
 
     def join(self) -> None:
         if self.is_joined or not self._node.is_up:
             return
-        self._run += 1
+        self._run_number += 1
         self.is_joined = True
-        self._checker.on_joined(self._node.id, self._run)
-        self._node.request(group.Join(incarnation=self._random.getrandbits(64) | 1))
+        self._checker.on_joined(self._node.id, self._run_number)
+        self._node.send_request(group.JoinRequest(incarnation=self._random.getrandbits(64) | 1))
 
     def leave(self) -> None:
         if self.is_joined:
             self._checker.on_left(self._node.id)
-            self._node.request(group.Leave())
+            self._node.send_request(group.LeaveRequest())
             self.is_joined = False
 
     def kill(self) -> None:
@@ -388,11 +390,11 @@ class StubManager:
     def submit(self, size: int, bulk: bool = False) -> None:
         if not self.is_joined:
             return
-        self._token += 1
-        name = b"%d.%d.%d " % (self._node.id, self._run, self._token)
+        self._last_token += 1
+        name = b"%d.%d.%d " % (self._node.id, self._run_number, self._last_token)
         payload = name + bytes(max(0, size - len(name)))
-        self._checker.on_submitted(self._node.id, self._token, payload)
-        self._node.request(group.Submit(token=self._token, payload=payload, bulk=bulk))
+        self._checker.on_submitted(self._node.id, self._last_token, payload)
+        self._node.send_request(group.SubmitRequest(token=self._last_token, payload=payload, bulk=bulk))
 
     def _on_event(self, event: group.EngineEvent) -> None:
         self._checker.on_event(self._node.id, event)
@@ -428,7 +430,7 @@ class GroupCluster:
         }
         self.managers = {n: StubManager(node, self.checker) for n, node in self.nodes.items()}
 
-    _diverged_at = -1  # The checker's event count at the last failed convergence check, or -1.
+    _event_count_when_diverged = -1  # The checker's event count at the last failed convergence check, or -1.
 
     def start(self, *nodes: int) -> None:
         for node in nodes or tuple(self.nodes):
@@ -459,16 +461,16 @@ class GroupCluster:
 
     def run_while(self, condition: Callable[[], bool], seconds: float) -> bool:
         """Run as long as `condition` holds. Return False if it still holds after `seconds`."""
-        until = self.world.now + int(seconds * SECOND)
+        deadline = self.world.now + int(seconds * SECOND)
         while condition():
-            if not self.world.step(until):
-                self.world.now = max(self.world.now, until)
+            if not self.world.step(deadline):
+                self.world.now = max(self.world.now, deadline)
                 return not condition()
         return True
 
-    def protocols(self) -> dict[int, int | None]:
+    def protocol_versions_in_use(self) -> dict[int, int | None]:
         """Return the protocol version that each running node's view uses."""
-        return {n: node.engine.protocol for n, node in self.nodes.items() if node.engine is not None}
+        return {n: node.engine.protocol_version for n, node in self.nodes.items() if node.engine is not None}
 
     def newest_shared_version(self) -> int:
         """Return the newest protocol version that all running nodes support."""
@@ -480,9 +482,11 @@ class GroupCluster:
         That means that all running nodes and their managers are in one view, the nodes hear each other, and no
         submission is pending.
         """
-        if self.checker.event_count == self._diverged_at:
+        if self.checker.event_count == self._event_count_when_diverged:
             return False  # the last check failed, and nothing has happened since
-        self._diverged_at = -1 if (converged := self._is_converged()) else self.checker.event_count
+        self._event_count_when_diverged = (
+            -1 if (converged := self._has_common_idle_view()) else self.checker.event_count
+        )
         return converged and self._is_fully_connected()
 
     def _is_fully_connected(self) -> bool:
@@ -494,7 +498,7 @@ class GroupCluster:
             engine is None or set(engine.detector.heard_peers) >= set(engines) - {n} for n, engine in engines.items()
         )
 
-    def _is_converged(self) -> bool:
+    def _has_common_idle_view(self) -> bool:
         up_nodes = tuple(n for n, node in self.nodes.items() if node.is_up)
         joined_nodes = tuple(n for n in up_nodes if self.managers[n].is_joined)
         return self.checker.is_converged(up_nodes, joined_nodes)

@@ -19,66 +19,70 @@ from quorate.model.ids import MILLISECOND
 from quorate.simulation.world import Violation
 
 from .cluster import GroupCluster
-from .run import GroupRun
+from .run import GroupSeedResult
 
 MTUS = (DATAGRAM_BYTES_MIN, 400, 548, 1000, 1232, 1272, 1392)  # in bytes of datagram payload
 REPORT_SECONDS = 12  # time to miss two large heartbeats and to finish the MTU search
 HEAL_SECONDS = 7
 
-Path = tuple[str, int, int]  # link, sender, receiver
+NetworkPath = tuple[str, int, int]  # link, sender, receiver
 
 
-class _Observer:
+class _MtuReportObserver:
     """Tracks which paths the engines report, and raises `Violation` when a view loses a node."""
 
     def __init__(self, cluster: GroupCluster) -> None:
-        self.reported_paths: set[Path] = set()
-        self.is_formed = False
-        self._size = len(cluster.nodes)
+        self.reported_paths: set[NetworkPath] = set()
+        self.is_cluster_formed = False
+        self._node_count = len(cluster.nodes)
         for number, node in cluster.nodes.items():
             node.listener = self._wrap_listener(number, node.listener)
 
     def _wrap_listener(
-        self, number: int, manager: Callable[[group.EngineEvent], None]
+        self, node_id: int, manager_listener: Callable[[group.EngineEvent], None]
     ) -> Callable[[group.EngineEvent], None]:
         def listen(event: group.EngineEvent) -> None:
-            if isinstance(event, group.ViewChanged) and self.is_formed and len(event.view.nodes) < self._size:
-                raise Violation(f"a small MTU has cost a node: node {number} is in a view of {event.view.nodes}")
+            if (
+                isinstance(event, group.ViewChanged)
+                and self.is_cluster_formed
+                and len(event.view.nodes) < self._node_count
+            ):
+                raise Violation(f"a small MTU has cost a node: node {node_id} is in a view of {event.view.nodes}")
             if isinstance(event, group.Diagnosis) and event.link is not None and event.peer is not None:
                 if event.code == "small-mtu":
-                    self.reported_paths.add((event.link, number, event.peer))
+                    self.reported_paths.add((event.link, node_id, event.peer))
                 elif event.code == group.MTU_RESTORED and event.fields["ended"] == "small-mtu":
-                    self.reported_paths.discard((event.link, number, event.peer))
-            manager(event)
+                    self.reported_paths.discard((event.link, node_id, event.peer))
+            manager_listener(event)
 
         return listen
 
 
-def run_mtu(seed: int) -> GroupRun:
+def run_mtu(seed: int) -> GroupSeedResult:
     """Run one seed. The result has a violation if a check has failed."""
     rng = random.Random(f"{seed}/mtu")
     links = rng.choice((("lan",), ("lan", "ring"), ("multicast", "ring")))
     cluster = GroupCluster(f"mtu/{seed}", rng.choice((2, 3, 4)), links=links)
-    result = GroupRun(seed=seed, nodes=len(cluster.nodes))
+    result = GroupSeedResult(seed=seed, node_count=len(cluster.nodes))
     try:
-        _run(cluster, rng)
+        _run_mtu_scenario(cluster, rng)
     except (Violation, AssertionError) as error:
         result.violation = f"{type(error).__name__}: {error}"
         result.trace = tuple(cluster.world.trace)
-    result.deliveries = cluster.checker.deliveries
+    result.delivery_count = cluster.checker.delivery_count
     return result
 
 
-def _draw_paths(cluster: GroupCluster, rng: random.Random) -> set[Path]:
+def _draw_paths(cluster: GroupCluster, rng: random.Random) -> set[NetworkPath]:
     node = rng.choice(tuple(cluster.nodes))
     links = rng.choice((cluster.network.links, cluster.network.links, cluster.network.links[:1]))
-    inward = {(link, other, node) for link, other in itertools.product(links, cluster.nodes) if other != node}
-    outward = {(link, node, other) for link, other, _ in inward}
+    inward = {(link, peer, node) for link, peer in itertools.product(links, cluster.nodes) if peer != node}
+    outward = {(link, node, peer) for link, peer, _ in inward}
     return rng.choice((inward, outward, inward | outward))
 
 
-def _run(cluster: GroupCluster, rng: random.Random) -> None:
-    observer, paths, mtu = _Observer(cluster), _draw_paths(cluster, rng), rng.choice(MTUS)
+def _run_mtu_scenario(cluster: GroupCluster, rng: random.Random) -> None:
+    observer, paths, mtu = _MtuReportObserver(cluster), _draw_paths(cluster, rng), rng.choice(MTUS)
 
     def shrink_paths() -> None:
         for link, sender, receiver in sorted(paths):
@@ -87,14 +91,14 @@ def _run(cluster: GroupCluster, rng: random.Random) -> None:
     def send_large_messages() -> None:
         for manager in cluster.managers.values():
             manager.submit(rng.choice((3_000, 200_000)))
-        _converge(cluster, "large messages are not delivered")
+        _require_convergence(cluster, "large messages are not delivered")
 
     is_from_start = rng.random() < 0.4
     if is_from_start:
         shrink_paths()
     cluster.start()
-    _converge(cluster, "the cluster does not form")
-    observer.is_formed = True
+    _require_convergence(cluster, "the cluster does not form")
+    observer.is_cluster_formed = True
     if not is_from_start:
         cluster.world.after(rng.randrange(2 * MILLISECOND), shrink_paths)
     send_large_messages()
@@ -121,7 +125,7 @@ def _run(cluster: GroupCluster, rng: random.Random) -> None:
     cluster.checker.check_idle()
 
 
-def _limited_paths(cluster: GroupCluster) -> set[Path]:
+def _limited_paths(cluster: GroupCluster) -> set[NetworkPath]:
     """Return the paths on which an engine still limits the datagram size."""
     return {
         (link, number, peer)
@@ -132,6 +136,6 @@ def _limited_paths(cluster: GroupCluster) -> set[Path]:
     }
 
 
-def _converge(cluster: GroupCluster, failure: str) -> None:
+def _require_convergence(cluster: GroupCluster, failure_message: str) -> None:
     if not cluster.run_while(lambda: not cluster.is_converged(), 5):
-        raise Violation(f"{failure}: {cluster.checker.format_divergence()}")
+        raise Violation(f"{failure_message}: {cluster.checker.format_divergence()}")

@@ -26,44 +26,44 @@ from quorate.core.membership import conclusion, neighbourhood
 from quorate.core.membership.links import FailureDetector
 from quorate.core.membership.steadiness import AdaptiveTimeout
 from quorate.core.messaging.changeover import Changeover
-from quorate.core.messaging.mtu_probes import MtuProbes
+from quorate.core.messaging.mtu_probes import MtuProber
 from quorate.core.messaging.order import OrderLog, Sequencer, SubmissionQueue
 from quorate.core.messaging.ordered_delivery import OrderedDelivery
-from quorate.core.messaging.replay import Gatekeeper
-from quorate.core.messaging.rounds import ViewChanges
+from quorate.core.messaging.replay import ReplayGuard
+from quorate.core.messaging.rounds import ViewChangeProtocol
 from quorate.model.engine import wire
 
-from .changes import run_changes
+from .changes import run_settings_changes
 from .mtu import run_mtu
-from .run import GroupRun, run_group
-from .token import run_token
+from .run import GroupSeedResult, run_group_seed
+from .token import run_adaptive_token_seed
 
-FLAPS_FREE = 2  # the number of link flaps that are tolerated before a link must prove that it is stable
+TOLERATED_FLAPS = 2  # the number of link flaps that are tolerated before a link must prove that it is stable
 
 
 class GroupMutant(msgspec.Struct, frozen=True):
     """A deliberate bug: `replacement` takes the place of `owner.attribute`."""
 
     name: str  # the value of the command-line option
-    bug: str  # one sentence that says what is wrong with the patched code
+    description: str  # one sentence that says what is wrong with the patched code
     owner: Any
     attribute: str
     replacement: Any
     extra_patches: tuple[tuple[Any, str, Any], ...] = ()  # further patches, as (owner, attribute, replacement)
-    kinds: tuple[str, ...] = ()  # the fault kinds that expose it soonest
+    fault_kinds: tuple[str, ...] = ()  # the fault kinds that expose it soonest
     needs_settings_change: bool = False  # it shows when the settings change
     needs_adaptive_token: bool = False  # it shows when the token timeout adapts
     needs_small_mtu: bool = False  # it shows when a path has a small MTU
 
-    def run_seed(self, seed: int, nodes: int) -> GroupRun:
+    def run_seed(self, seed: int, nodes: int) -> GroupSeedResult:
         """Run one seed of the simulation that can expose this bug. The caller must have applied the mutant."""
         if self.needs_settings_change:
-            return GroupRun(seed, nodes, run_changes(seed).violation)
+            return GroupSeedResult(seed, nodes, run_settings_changes(seed).violation)
         if self.needs_small_mtu:
             return run_mtu(seed)
         if self.needs_adaptive_token:
-            return GroupRun(seed, nodes, run_token(seed).violation)
-        return run_group(seed, nodes, kinds=self.kinds)
+            return GroupSeedResult(seed, nodes, run_adaptive_token_seed(seed).violation)
+        return run_group_seed(seed, nodes, kinds=self.fault_kinds)
 
     @contextmanager
     def patch(self) -> Iterator[None]:
@@ -79,56 +79,59 @@ class GroupMutant(msgspec.Struct, frozen=True):
                 setattr(owner, attribute, original)
 
 
-def _no_freeze(self: OrderedDelivery) -> None:
+def _keep_delivering(self: OrderedDelivery) -> None:
     """Keep delivering messages after this member has reported its state."""
-    self.frozen = self.view is None
-    self.pending = None
+    self.is_frozen = self.view is None
+    self.pending_install = None
 
 
-def _no_fill(original: Callable[..., bool]) -> Callable[..., bool]:
+def _install_without_missing_messages(original: Callable[..., bool]) -> Callable[..., bool]:
     """Install a view without first fetching the missing messages up to the cut."""
 
-    def prepare(self: OrderedDelivery, install: wire.Install, now: int) -> bool:
+    def prepare(self: OrderedDelivery, install: wire.InstallView, now: int) -> bool:
         sections = tuple(
             wire.ViewCut(
-                s.view, min(s.cut, self.log.received) if s.view == self.key else s.cut, s.sources, s.transitional
+                s.view,
+                min(s.last_block, self.log.received_up_to) if s.view == self.view_key else s.last_block,
+                s.sources,
+                s.transitional,
             )
-            for s in install.sections
+            for s in install.cuts
         )
-        return original(self, wire.Install(install.round, install.members, sections, install.submission_marks), now)
+        return original(self, wire.InstallView(install.round, install.members, sections, install.submission_marks), now)
 
     return prepare
 
 
 def _free_on_own_ack(self: OrderLog, stable: int) -> None:
     """Free blocks as soon as this node has delivered them, although other members may lack them."""
-    for number in range(self.stable + 1, self.delivered + 1):
+    for number in range(self.stable_up_to + 1, self.delivered_up_to + 1):
         del self.blocks[number]
-    self.stable = max(self.stable, self.delivered)
+    self.stable_up_to = max(self.stable_up_to, self.delivered_up_to)
 
 
-def _accept_lower_round(self: ViewChanges, peer: Any, packet: wire.Propose, now: int) -> None:
+def _accept_lower_round(self: ViewChangeProtocol, peer: Any, packet: wire.ViewProposal, now: int) -> None:
     """Answer a proposal even if a higher round has been promised."""
-    if packet.round == self._delivery.key or self._unheard_members(packet.members):
+    if packet.round == self._delivery.view_key or self._unheard_members(packet.members):
         return
-    if packet.round != self.promised:
-        self.promised = packet.round
-        self._candidacy = None
-        self._announcement = None
+    if packet.round != self.promised_round:
+        self.promised_round = packet.round
+        self._own_proposal = None
+        self._unconfirmed_install = None
         self._delivery.freeze()
     self._outbox.send_control((peer,), self._delivery.state_packet(packet.round))
 
 
-def _install_any_round(self: ViewChanges, peer: Any, packet: wire.Install, now: int) -> None:
+def _install_any_round(self: ViewChangeProtocol, peer: Any, packet: wire.InstallView, now: int) -> None:
     """Install a view from any newer round, even one that was not promised."""
-    if packet.round == self._delivery.key:
-        self._delivery.confirm()
-    elif packet.round > self._delivery.key and self._delivery.prepare(packet, now):
-        self.promised = max(self.promised, packet.round)
+    if packet.round == self._delivery.view_key:
+        self._delivery.confirm_view_installed()
+    elif packet.round > self._delivery.view_key and self._delivery.prepare_install(packet, now):
+        self.promised_round = max(self.promised_round, packet.round)
         self._install_view(now)
 
 
-def _no_mark_merge(marks: conclusion.Marks, group: Any, cut: int) -> None:
+def _prefer_own_mark(marks: conclusion.SubmissionMarks, group: Any, cut: int) -> None:
     """Let a member's own mark, or else the first one found, win instead of the highest."""
     for state in group.values():
         for node, run, mark, touched in state.submission_marks:
@@ -136,43 +139,43 @@ def _no_mark_merge(marks: conclusion.Marks, group: Any, cut: int) -> None:
                 marks[node, run] = (mark, touched)
 
 
-def _cut_is_lowest(group: Any) -> int:
+def _lowest_received_as_cut(group: Any) -> int:
     return min(int(state.received) for state in group.values())
 
 
 def _deliver_over_gaps(self: OrderLog, number: int, block: wire.Block) -> bool:
     """Skip over missing blocks instead of waiting for them."""
-    if number <= self.received or number in self.blocks:
+    if number <= self.received_up_to or number in self.blocks:
         return False
     self.blocks[number] = block
-    self.top = max(self.top, number)
-    if number == self.received + 1 or len(self.blocks) > 3:
-        for missing in range(self.received + 1, number):
+    self.highest_number = max(self.highest_number, number)
+    if number == self.received_up_to + 1 or len(self.blocks) > 3:
+        for missing in range(self.received_up_to + 1, number):
             self.blocks.setdefault(missing, block)
-        self.received = number
+        self.received_up_to = number
     return True
 
 
-def _stable_by_fastest(self: Sequencer, member: int, received: int, now: int) -> None:
+def _mark_stable_on_first_ack(self: Sequencer, member: int, received: int, now: int) -> None:
     """Count a block as stable as soon as any member has acknowledged it."""
-    if member in self.acked and self.acked[member] < received <= self.top:
+    if member in self.acked and self.acked[member] < received <= self.highest_number:
         self.acked[member] = received
         self.acked_at[member] = now
-        self.stable = max(self.acked.values())
+        self.stable_up_to = max(self.acked.values())
 
 
-def _unordered_submissions(self: Sequencer, sender: int, first: int, blocks: Any, bulk: bool) -> None:
+def _number_blocks_by_arrival(self: Sequencer, sender: int, first: int, blocks: Any, bulk: bool) -> None:
     """Number a sender's blocks in the order of their arrival."""
     stream = self._streams.get(sender)
     if stream is None:
         return
     for index, block in enumerate(blocks, first):
-        if index >= stream.expected and index not in stream.early:
-            stream.early[index] = (block, bulk)
+        if index >= stream.next_stream_number and index not in stream.early_blocks:
+            stream.early_blocks[index] = (block, bulk)
             stream.queue.append((block, bulk))
-    while stream.expected in stream.early:
-        del stream.early[stream.expected]
-        stream.expected += 1
+    while stream.next_stream_number in stream.early_blocks:
+        del stream.early_blocks[stream.next_stream_number]
+        stream.next_stream_number += 1
 
 
 def _resend_all(original: Callable[..., list[int]]) -> Callable[..., list[int]]:
@@ -184,7 +187,7 @@ def _resend_all(original: Callable[..., list[int]]) -> Callable[..., list[int]]:
     return begin_view
 
 
-def _forget_unsent(original: Callable[..., list[int]]) -> Callable[..., list[int]]:
+def _forget_in_flight(original: Callable[..., list[int]]) -> Callable[..., list[int]]:
     """Forget the submissions in flight when a new view begins."""
 
     def begin_view(self: SubmissionQueue, mark: int) -> list[int]:
@@ -194,32 +197,32 @@ def _forget_unsent(original: Callable[..., list[int]]) -> Callable[..., list[int
     return begin_view
 
 
-def _no_pause_rule(self: ViewChanges, gap: int, now: int) -> None:
+def _ignore_own_pause(self: ViewChangeProtocol, gap: int, now: int) -> None:
     """Ignore that this node itself was paused."""
     return
 
 
-def _no_unreachable_members(self: ViewChanges, members: Any) -> tuple[int, ...]:
+def _no_unreachable_members(self: ViewChangeProtocol, members: Any) -> tuple[int, ...]:
     return ()
 
 
-def _wanted_one_way(me: int, hearings: Any, configured: int) -> tuple[int, ...]:
+def _members_heard_one_way(own_node_id: int, hearings: Any, configured: int) -> tuple[int, ...]:
     """Choose as members all nodes that this one hears, even if they do not hear it."""
-    return tuple(sorted(node for node in hearings if node == me or node in hearings[me].hears))
+    return tuple(sorted(node for node in hearings if node == own_node_id or node in hearings[own_node_id].hears))
 
 
-def _all_admitted(original: Callable[..., Any]) -> Callable[..., Any]:
+def _admit_without_challenge(original: Callable[..., Any]) -> Callable[..., Any]:
     """Admit any incarnation (one start) of a peer without a challenge."""
 
-    def admit_any(self: Gatekeeper, peer: Any, link: int, incarnation: int, *rest: Any) -> Any:
-        if self._peers[peer].admitted != incarnation:
+    def admit_any(self: ReplayGuard, peer: Any, link: int, incarnation: int, *rest: Any) -> Any:
+        if self._peers[peer].admitted_incarnation != incarnation:
             self._admit(self._peers[peer], incarnation)
         return original(self, peer, link, incarnation, *rest)
 
     return admit_any
 
 
-def _restart_is_a_loss(original: Callable[..., Any]) -> Callable[..., Any]:
+def _count_restart_as_flap(original: Callable[..., Any]) -> Callable[..., Any]:
     """Count a peer's restart as a flap of each of its links."""
 
     def on_packet(self: FailureDetector, node: Any, link_name: str, run: int, is_beat: bool, now: int) -> Any:
@@ -228,23 +231,23 @@ def _restart_is_a_loss(original: Callable[..., Any]) -> Callable[..., Any]:
         transitions = original(self, node, link_name, run, is_beat, now)
         for link in peer.links.values() if is_new else ():
             link.flaps += 1
-            if link.flaps > FLAPS_FREE:
+            if link.flaps > TOLERATED_FLAPS:
                 link.probation_since = now
         return transitions
 
     return on_packet
 
 
-def _newest_of_any(states: Any) -> int:
+def _newest_version_of_any_member(states: Any) -> int:
     return max(int(state.newest) for state in states.values())
 
 
-def _large_for_all(self: OrderedDelivery, now: int) -> int:
+def _always_use_large_blocks(self: OrderedDelivery, now: int) -> int:
     """Use large blocks whatever protocol version the members share."""
     return self._configuration.fragment_large_bytes
 
 
-def _write_newest(self: FailureDetector, node: Any) -> int:
+def _own_newest_version(self: FailureDetector, node: Any) -> int:
     return self._configuration.protocol_versions[1]
 
 
@@ -257,23 +260,23 @@ def _keep_unresponsive_members(self: OrderedDelivery, now: int) -> tuple[Any, ..
     return ()
 
 
-def _full_packets(self: FailureDetector, node: Any, link_name: str) -> int:
+def _no_datagram_limit(self: FailureDetector, node: Any, link_name: str) -> int:
     return 0
 
 
-def _no_search(self: MtuProbes, peer: Any, now: int) -> None:
+def _skip_mtu_search(self: MtuProber, peer: Any, now: int) -> None:
     return
 
 
-def _search_once(original: Callable[..., None]) -> Callable[..., None]:
-    def check_path(self: MtuProbes, path: Any, now: int) -> None:
+def _search_mtu_only_once(original: Callable[..., None]) -> Callable[..., None]:
+    def check_path(self: MtuProber, path: Any, now: int) -> None:
         if not path.mtu.is_confirmed:
             original(self, path, now)
 
     return check_path
 
 
-def _no_counter(self: ViewChanges, margin: int = 0) -> None:
+def _skip_storing_view_counter(self: ViewChangeProtocol, margin: int = 0) -> None:
     """Do not store the view counter."""
     return
 
@@ -287,36 +290,36 @@ def _drop_late_nodes(original: Callable[..., bool]) -> Callable[..., bool]:
     return proceed
 
 
-def _own_pace(original: Callable[..., bool]) -> Callable[..., bool]:
+def _slow_heartbeats_early(original: Callable[..., bool]) -> Callable[..., bool]:
     """During a change of the settings, slow down the heartbeats before the other nodes have raised their timeouts."""
 
-    def work_out(self: Changeover) -> bool:
+    def recompute_current(self: Changeover) -> bool:
         changed = original(self)
         self.current = msgspec.structs.replace(self.current, pace_ms=0)
         return changed
 
-    return work_out
+    return recompute_current
 
 
-def _skip_staying_together(self: ViewChanges, until: int) -> None:
+def _skip_staying_together(self: ViewChangeProtocol, until: int) -> None:
     return
 
 
-def _never_longer(original: Callable[..., None]) -> Callable[..., None]:
+def _never_extend_timeout(original: Callable[..., None]) -> Callable[..., None]:
     """Keep a late heartbeat from extending the adaptive token timeout."""
 
     def record_gap(self: AdaptiveTimeout, gap: int, shortest: int, longest: int, now: int) -> None:
-        original(self, min(gap, self.wait_ns // 8), shortest, longest, now)
+        original(self, min(gap, self.timeout_ns // 8), shortest, longest, now)
 
     return record_gap
 
 
-def _own_wait(self: FailureDetector) -> int:
+def _timeout_from_own_links(self: FailureDetector) -> int:
     """Derive the token timeout from this node's own links only."""
-    return self.own_wait_ns
+    return self.own_silence_timeout_ns
 
 
-def _silent_while_asleep(original: Callable[..., bool]) -> Callable[..., bool]:
+def _count_own_pause_as_silence(original: Callable[..., bool]) -> Callable[..., bool]:
     """Count the time for which this node was paused as silence of its peers."""
 
     def is_silent(self: FailureDetector, peer: Any, wait: int, now: int) -> bool:
@@ -335,20 +338,24 @@ def _everyone_transitional(view: Any, cut: int, group: Any) -> wire.ViewCut:
 
 
 # fault kinds that cause frequent view changes
-_UPHEAVAL = ("congestion", "loss", "cut-one-way", "partition", "crash", "stop")
+_VIEW_CHANGE_FAULTS = ("congestion", "loss", "cut-one-way", "partition", "crash", "stop")
 # fault kinds that make partitions split and merge
-_MERGES = ("partition", "heal", "loss", "flood", "crash")
+_PARTITION_MERGE_FAULTS = ("partition", "heal", "loss", "flood", "crash")
 
 MUTANTS: tuple[GroupMutant, ...] = (
     GroupMutant(
-        "no-freeze", "a member keeps delivering after it has reported its state", OrderedDelivery, "freeze", _no_freeze
+        "no-freeze",
+        "a member keeps delivering after it has reported its state",
+        OrderedDelivery,
+        "freeze",
+        _keep_delivering,
     ),
     GroupMutant(
         "no-fill",
         "a view is installed without the messages up to the cut",
         OrderedDelivery,
         "prepare",
-        _no_fill(OrderedDelivery.prepare),
+        _install_without_missing_messages(OrderedDelivery.prepare_install),
     ),
     GroupMutant(
         "own-ack-frees",
@@ -358,34 +365,38 @@ MUTANTS: tuple[GroupMutant, ...] = (
         _free_on_own_ack,
         # otherwise the bug is masked: a member whose gaps cannot be filled is excluded
         ((OrderedDelivery, "check_unresponsive", _keep_unresponsive_members),),
-        kinds=_MERGES,
+        fault_kinds=_PARTITION_MERGE_FAULTS,
     ),
     GroupMutant(
         "lower-round",
         "a proposal below the promised round is answered",
-        ViewChanges,
+        ViewChangeProtocol,
         "on_propose",
         _accept_lower_round,
-        kinds=_UPHEAVAL,
+        fault_kinds=_VIEW_CHANGE_FAULTS,
     ),
     GroupMutant(
         "no-mark-merge",
         "high-water marks are not merged",
         conclusion,
         "merge_marks",
-        _no_mark_merge,
-        kinds=_UPHEAVAL,
+        _prefer_own_mark,
+        fault_kinds=_VIEW_CHANGE_FAULTS,
     ),
     GroupMutant(
         "stale-install",
         "a view is installed from a round that was not promised",
-        ViewChanges,
+        ViewChangeProtocol,
         "on_install",
         _install_any_round,
-        kinds=_UPHEAVAL,
+        fault_kinds=_VIEW_CHANGE_FAULTS,
     ),
     GroupMutant(
-        "lowest-cut", "the cut is the lowest received number, not the highest", conclusion, "cut_of", _cut_is_lowest
+        "lowest-cut",
+        "the cut is the lowest received number, not the highest",
+        conclusion,
+        "cut_of",
+        _lowest_received_as_cut,
     ),
     GroupMutant("over-gaps", "a gap in the order is skipped", OrderLog, "add", _deliver_over_gaps),
     GroupMutant(
@@ -393,10 +404,14 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "the fastest member's acknowledgement counts for all members",
         Sequencer,
         "acknowledge",
-        _stable_by_fastest,
+        _mark_stable_on_first_ack,
     ),
     GroupMutant(
-        "stream-order", "a sender's blocks are numbered in arrival order", Sequencer, "submit", _unordered_submissions
+        "stream-order",
+        "a sender's blocks are numbered in arrival order",
+        Sequencer,
+        "submit",
+        _number_blocks_by_arrival,
     ),
     GroupMutant(
         "resend-marked",
@@ -404,67 +419,67 @@ MUTANTS: tuple[GroupMutant, ...] = (
         SubmissionQueue,
         "begin_view",
         _resend_all(SubmissionQueue.begin_view),
-        kinds=_UPHEAVAL,
+        fault_kinds=_VIEW_CHANGE_FAULTS,
     ),
     GroupMutant(
         "forget-sent",
         "in-flight submissions are forgotten at a view change",
         SubmissionQueue,
         "begin_view",
-        _forget_unsent(SubmissionQueue.begin_view),
-        kinds=_UPHEAVAL,
+        _forget_in_flight(SubmissionQueue.begin_view),
+        fault_kinds=_VIEW_CHANGE_FAULTS,
     ),
     GroupMutant(
         "pause-accuses",
         "a node that was paused acts as if others had been silent",
-        ViewChanges,
+        ViewChangeProtocol,
         "on_stall",
-        _no_pause_rule,
-        kinds=("pause", "crash"),
+        _ignore_own_pause,
+        fault_kinds=("pause", "crash"),
     ),
     GroupMutant(
         "one-way",
         "one-way connectivity to a node is enough to share a view with it",
-        ViewChanges,
+        ViewChangeProtocol,
         "_unheard_members",
         _no_unreachable_members,
-        ((neighbourhood, "wanted_members", _wanted_one_way),),
+        ((neighbourhood, "choose_clique_members", _members_heard_one_way),),
     ),
     GroupMutant(
         "admit-replayed",
         "an incarnation is admitted without a challenge",
-        Gatekeeper,
+        ReplayGuard,
         "check_packet",
-        _all_admitted(Gatekeeper.check_packet),
+        _admit_without_challenge(ReplayGuard.check_packet),
     ),
     GroupMutant(
         "restart-is-a-loss",
         "a peer's restart counts as a loss of its links, which must then prove themselves",
         FailureDetector,
         "on_packet",
-        _restart_is_a_loss(FailureDetector.on_packet),
-        kinds=("restart",),
+        _count_restart_as_flap(FailureDetector.on_packet),
+        fault_kinds=("restart",),
     ),
     GroupMutant(
         "newest-of-any",
         "a view runs at the newest version that any member supports",
         conclusion,
         "common_version",
-        _newest_of_any,
+        _newest_version_of_any_member,
     ),
     GroupMutant(
         "written-for-oneself",
         "heartbeats are encoded in the newest version that the sender supports",
         FailureDetector,
         "version_for",
-        _write_newest,
+        _own_newest_version,
     ),
     GroupMutant(
         "large-for-all",
         "large messages are cut into large blocks in every view, whatever version its members share",
         OrderedDelivery,
         "_large_bytes",
-        _large_for_all,
+        _always_use_large_blocks,
     ),
     GroupMutant(
         "where-it-hears",
@@ -473,7 +488,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "send_links",
         _send_on_receiving_link,
         ((OrderedDelivery, "check_unresponsive", _keep_unresponsive_members),),
-        kinds=("cross",),
+        fault_kinds=("cross",),
     ),
     GroupMutant(
         "deaf-stay",
@@ -481,16 +496,22 @@ MUTANTS: tuple[GroupMutant, ...] = (
         OrderedDelivery,
         "check_unresponsive",
         _keep_unresponsive_members,
-        kinds=("hole", "flood"),
+        fault_kinds=("hole", "flood"),
     ),
-    GroupMutant("counter-lost", "view counters are not stored", ViewChanges, "_reserve_counter", _no_counter),
+    GroupMutant(
+        "counter-lost",
+        "view counters are not stored",
+        ViewChangeProtocol,
+        "_reserve_counter",
+        _skip_storing_view_counter,
+    ),
     GroupMutant(
         "restarted-together",
         "a restarted manager counts as a continuing member of the previous view",
         conclusion,
         "_section",
         _everyone_transitional,
-        kinds=("partition", "manager-kill", "crash"),
+        fault_kinds=("partition", "manager-kill", "crash"),
     ),
     GroupMutant(
         "late-are-left",
@@ -505,13 +526,13 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "heartbeats slow down before the others have raised their timeouts",
         Changeover,
         "_recompute_current",
-        _own_pace(Changeover._recompute_current),
+        _slow_heartbeats_early(Changeover._recompute_current),
         needs_settings_change=True,
     ),
     GroupMutant(
         "left-for-the-new",
         "members that do not know the new nodes yet are dropped in favour of those nodes",
-        ViewChanges,
+        ViewChangeProtocol,
         "stay_together",
         _skip_staying_together,
         needs_settings_change=True,
@@ -521,7 +542,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "a late heartbeat does not extend the token timeout",
         AdaptiveTimeout,
         "on_packet",
-        _never_longer(AdaptiveTimeout.on_packet),
+        _never_extend_timeout(AdaptiveTimeout.on_packet),
         needs_adaptive_token=True,
     ),
     GroupMutant(
@@ -529,7 +550,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "a node derives its timeout from its own links only, and ignores those of its peers",
         FailureDetector,
         "wait_ns",
-        property(_own_wait),
+        property(_timeout_from_own_links),
         needs_adaptive_token=True,
     ),
     GroupMutant(
@@ -537,7 +558,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "a node blames its peers for the silence during its own short pause",
         FailureDetector,
         "_is_silent",
-        _silent_while_asleep(FailureDetector._is_silent),
+        _count_own_pause_as_silence(FailureDetector._is_silent),
         needs_adaptive_token=True,
     ),
     GroupMutant(
@@ -545,29 +566,29 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "a path with a small MTU gets full packets",
         FailureDetector,
         "datagram_bytes",
-        _full_packets,
+        _no_datagram_limit,
         needs_small_mtu=True,
     ),
     GroupMutant(
         "mtu-found-late",
         "only missing large heartbeats start a search for the MTU, and a message that is stuck does not",
-        MtuProbes,
+        MtuProber,
         "on_large_packet_lost",
-        _no_search,
+        _skip_mtu_search,
         needs_small_mtu=True,
     ),
     GroupMutant(
         "mtu-stays-small",
         "a path with a small MTU is never measured again",
-        MtuProbes,
+        MtuProber,
         "check_path",
-        _search_once(MtuProbes.check_path),
+        _search_mtu_only_once(MtuProber.check_path),
         needs_small_mtu=True,
     ),
 )
 
 
-def find_failing_run(mutant: GroupMutant, seeds: range = range(60)) -> GroupRun | None:
+def find_failing_run(mutant: GroupMutant, seeds: range = range(60)) -> GroupSeedResult | None:
     """Return the first run that exposes the mutant, or None.
 
     A mutant with `kinds` runs with these faults, which expose it sooner. The others run with the faults that the seed
@@ -577,7 +598,10 @@ def find_failing_run(mutant: GroupMutant, seeds: range = range(60)) -> GroupRun 
         for seed in seeds:
             for nodes in (
                 (6,)
-                if mutant.kinds or mutant.needs_settings_change or mutant.needs_adaptive_token or mutant.needs_small_mtu
+                if mutant.fault_kinds
+                or mutant.needs_settings_change
+                or mutant.needs_adaptive_token
+                or mutant.needs_small_mtu
                 else (8, 3, 5, 2)
             ):
                 run = mutant.run_seed(seed, nodes)

@@ -19,28 +19,28 @@ from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Violation
 
-from .cluster import RELEASES, EngineFactory, EngineNode, GroupCluster
+from .cluster import RELEASE_MIXES, EngineFactory, EngineNode, GroupCluster
 
 
-class GroupRun(msgspec.Struct):
+class GroupSeedResult(msgspec.Struct):
     """The result of one seed. `violation` is None if all invariants held."""
 
     seed: int
-    nodes: int
+    node_count: int
     violation: str | None = None
     digest: int = 0  # a hash of the trace, to check that the run is deterministic
     steps: int = 0
     virtual_seconds: float = 0.0
-    views: int = 0
-    deliveries: int = 0
-    submissions: int = 0
-    lost: int = 0
+    view_count: int = 0
+    delivery_count: int = 0
+    submission_count: int = 0
+    lost_submission_count: int = 0
     convergence_seconds: float = 0.0
-    faults: dict[str, int] = msgspec.field(default_factory=dict)  # the number of injected faults, by kind
+    fault_counts: dict[str, int] = msgspec.field(default_factory=dict)  # the number of injected faults, by kind
     trace: tuple[str, ...] = ()
 
 
-class _Faults:
+class _FaultInjector:
     """Draws and injects the faults of one run. Each seed has its own mix of fault kinds (swarm testing)."""
 
     KINDS = (
@@ -66,38 +66,38 @@ class _Faults:
 
     def __init__(self, cluster: GroupCluster, kinds: tuple[str, ...] = ()) -> None:
         self.cluster = cluster
-        self.random: random.Random = cluster.world.stream("faults")
-        drawn = tuple(kind for kind in self.KINDS if self.random.random() < 0.5)
-        self.kinds = kinds or drawn or ("crash",)
-        if not kinds and cluster.world.stream("restarts").random() < 0.3:
+        self.random: random.Random = cluster.world.random_stream("faults")
+        drawn_kinds = tuple(kind for kind in self.KINDS if self.random.random() < 0.5)
+        self.kinds = kinds or drawn_kinds or ("crash",)
+        if not kinds and cluster.world.random_stream("restarts").random() < 0.3:
             self.kinds += ("restart",)
-        paths = cluster.world.stream("paths")
+        path_rng = cluster.world.random_stream("paths")
         if not kinds:
-            self.kinds += tuple(kind for kind in ("cross", "hole") if paths.random() < 0.3)
+            self.kinds += tuple(kind for kind in ("cross", "hole") if path_rng.random() < 0.3)
         # the mean time between faults
-        self.gap_tokens = self.random.choice((0.2, 0.7, 2.0))
+        self.mean_gap_in_token_timeouts = self.random.choice((0.2, 0.7, 2.0))
         self.counts: dict[str, int] = {}
-        self.until = 0
-        versions = cluster.world.stream("versions")
+        self.fault_phase_end = 0
+        version_rng = cluster.world.random_stream("versions")
         is_native_engine = all(isinstance(node, EngineNode) for node in cluster.nodes.values())
-        self.releases = versions.choice(RELEASES) if is_native_engine and versions.random() < 0.4 else ()
-        self._versions = versions
+        self.releases = version_rng.choice(RELEASE_MIXES) if is_native_engine and version_rng.random() < 0.4 else ()
+        self._version_rng = version_rng
 
     def install_random_release(self, node: int) -> None:
         """Install one of this seed's releases on a node that is down."""
         if self.releases:
-            self.cluster.nodes[node].install_release(self._versions.choice(self.releases))
+            self.cluster.nodes[node].install_release(self._version_rng.choice(self.releases))
 
     def schedule_until(self, until: int) -> None:
-        self.until = until
+        self.fault_phase_end = until
         self._schedule_next()
 
     def _schedule_next(self) -> None:
         world = self.cluster.world
-        gap = int(self.random.expovariate(1.0) * self.gap_tokens * self.cluster.token_ns)
-        when = world.now + gap + MILLISECOND
-        if when < self.until:
-            world.at(when, self._inject)
+        gap = int(self.random.expovariate(1.0) * self.mean_gap_in_token_timeouts * self.cluster.token_ns)
+        inject_at = world.now + gap + MILLISECOND
+        if inject_at < self.fault_phase_end:
+            world.at(inject_at, self._inject)
 
     def _inject(self) -> None:
         kind = self.random.choice(self.kinds)
@@ -112,23 +112,23 @@ class _Faults:
         node = rng.choice(tuple(cluster.nodes))
         other_node = rng.choice([n for n in cluster.nodes if n != node])
         engine_node = cluster.nodes[node]
-        token = cluster.token_ns
+        token_timeout_ns = cluster.token_ns
         network = cluster.network
         if kind in ("crash", "stop", "restart"):
             if not engine_node.is_up or engine_node.computer.is_paused:
                 return False
             (cluster.stop if kind == "stop" else cluster.crash)(node)
             downtime = rng.uniform(0.05, 0.4) if kind == "restart" else rng.uniform(0.05, 4)
-            cluster.world.after(int(downtime * token), lambda: self._start_node(node))
+            cluster.world.after(int(downtime * token_timeout_ns), lambda: self._start_node(node))
         elif kind in ("pause", "short-pause"):
             if not engine_node.is_up or engine_node.computer.is_paused:
                 return False
             cluster.pause(node)
             length = rng.uniform(1.0, 4.0) if kind == "pause" else rng.uniform(0.1, 1.0)
-            cluster.world.after(int(length * token), lambda: self._resume_node(node))
+            cluster.world.after(int(length * token_timeout_ns), lambda: self._resume_node(node))
         elif kind == "cut-one-way":
             network.cut(node, other_node)
-            cluster.world.after(int(rng.uniform(0.5, 5) * token), lambda: network.restore(node, other_node))
+            cluster.world.after(int(rng.uniform(0.5, 5) * token_timeout_ns), lambda: network.restore(node, other_node))
         elif kind == "cut-both":
             network.cut(node, other_node)
             network.cut(other_node, node)
@@ -154,7 +154,7 @@ class _Faults:
             network.heal()
         elif kind == "congestion":
             conditions = network.conditions[rng.choice(network.links)]
-            conditions.delay_ns_max = int(rng.choice((0.01, 0.1, 0.4)) * token)
+            conditions.delay_ns_max = int(rng.choice((0.01, 0.1, 0.4)) * token_timeout_ns)
             network.record_fault()
         elif kind in ("loss", "reorder", "duplicate"):
             for conditions in network.conditions.values():
@@ -167,7 +167,7 @@ class _Faults:
             if not manager.is_joined or engine_node.computer.is_paused:
                 return False
             (manager.kill if kind == "manager-kill" else manager.leave)()
-            cluster.world.after(int(rng.uniform(0, 1) * token), lambda: self._rejoin(node))
+            cluster.world.after(int(rng.uniform(0, 1) * token_timeout_ns), lambda: self._rejoin(node))
         elif kind == "large":
             cluster.managers[node].submit(rng.choice((5_000, 60_000)), bulk=rng.random() < 0.5)
         elif kind == "flood":
@@ -206,13 +206,15 @@ def _generate_traffic(cluster: GroupCluster, until: int) -> None:
 
     In a large cluster each manager submits less often.
     """
-    rng = cluster.world.stream("talk")
-    gap_tokens = rng.choice((0.01, 0.05, 0.3)) * max(1, len(cluster.nodes) / 8) ** 2
+    rng = cluster.world.random_stream("talk")
+    mean_gap_in_token_timeouts = rng.choice((0.01, 0.05, 0.3)) * max(1, len(cluster.nodes) / 8) ** 2
 
     def submit(node: int) -> None:
         if cluster.world.now < until:
             cluster.managers[node].submit(rng.choice((16, 60, 200)), bulk=rng.random() < 0.1)
-            cluster.world.after(int(rng.expovariate(1.0) * gap_tokens * cluster.token_ns) + 1, lambda: submit(node))
+            cluster.world.after(
+                int(rng.expovariate(1.0) * mean_gap_in_token_timeouts * cluster.token_ns) + 1, lambda: submit(node)
+            )
 
     def check_progress() -> None:
         cluster.checker.check_progress()
@@ -230,26 +232,26 @@ def convergence_bound_seconds(cluster: GroupCluster) -> float:
     This is the longest time that any link needs to prove that it is stable, plus the time to hear the peers, to time
     out twice, and to repair.
     """
-    proving_ns = 0
+    probation_ns = 0
     for node in cluster.nodes.values():
         if node.engine is not None:
             detector = node.engine.detector
-            proving_ns = max(
+            probation_ns = max(
                 [
-                    proving_ns,
+                    probation_ns,
                     *(detector.probation_ns(link) for peer in detector.peers.values() for link in peer.links.values()),
                 ]
             )
-    return (proving_ns + 16 * cluster.token_ns) / SECOND
+    return (probation_ns + 16 * cluster.token_ns) / SECOND
 
 
-def run_group(
+def run_group_seed(
     seed: int,
-    nodes: int,
+    node_count: int,
     make_engine: EngineFactory = HeartbeatEngine,
     kinds: tuple[str, ...] = (),
     make_cluster: Callable[..., GroupCluster] | None = None,
-) -> GroupRun:
+) -> GroupSeedResult:
     """Run one seed: a staggered start, faults for several token timeouts, healing, convergence and a quiet period.
 
     `kinds` replaces the fault kinds that the seed would draw.
@@ -259,24 +261,24 @@ def run_group(
     token_ms = rng.choice((200, 1000))
     links = (
         rng.choice((("lan",), ("lan", "ring"), ("lan", "serial0")))
-        if nodes <= 3
+        if node_count <= 3
         else rng.choice((("lan",), ("lan", "ring")))
     )
-    name = f"group/{nodes}/{seed}"
+    name = f"group/{node_count}/{seed}"
     if make_cluster is not None:
-        cluster = make_cluster(name, nodes, token_ms=token_ms, links=links)
+        cluster = make_cluster(name, node_count, token_ms=token_ms, links=links)
     else:
-        cluster = GroupCluster(name, nodes, token_ms=token_ms, links=links, make_engine=make_engine)
-    result = GroupRun(seed=seed, nodes=nodes)
+        cluster = GroupCluster(name, node_count, token_ms=token_ms, links=links, make_engine=make_engine)
+    result = GroupSeedResult(seed=seed, node_count=node_count)
     world = cluster.world
-    faults = _Faults(cluster, kinds)
+    faults = _FaultInjector(cluster, kinds)
     try:
         for node in cluster.nodes:
             world.at(int(rng.uniform(0, 1.5) * cluster.token_ns), lambda node=node: faults._start_node(node))  # type: ignore[misc]
-        end = int(rng.uniform(6, 18) * cluster.token_ns)
-        _generate_traffic(cluster, end)
-        faults.schedule_until(end)
-        world.run_until(end)
+        fault_phase_end = int(rng.uniform(6, 18) * cluster.token_ns)
+        _generate_traffic(cluster, fault_phase_end)
+        faults.schedule_until(fault_phase_end)
+        world.run_until(fault_phase_end)
         faults.heal_all()
         world.note("world", "HEALED")
         bound = convergence_bound_seconds(cluster)
@@ -290,21 +292,21 @@ def run_group(
             raise Violation(f"submissions after convergence are unanswered: {cluster.checker.format_divergence()}")
         world.run_until(world.now + cluster.token_ns)
         cluster.checker.check_idle()
-        if faults.releases and set(cluster.protocols().values()) != {cluster.newest_shared_version()}:
+        if faults.releases and set(cluster.protocol_versions_in_use().values()) != {cluster.newest_shared_version()}:
             raise Violation(
-                f"all speak version {cluster.newest_shared_version()}, but the view runs at {cluster.protocols()}"
+                f"all speak version {cluster.newest_shared_version()}, but the view runs at {cluster.protocol_versions_in_use()}"
             )
     except (Violation, AssertionError, KeyError, IndexError) as error:
         result.violation = f"{type(error).__name__}: {error}"
         result.trace = tuple(world.trace)
     result.digest = world.digest
-    result.steps = world.steps
+    result.steps = world.step_count
     result.virtual_seconds = world.now / SECOND
-    result.views = cluster.checker.views
-    result.deliveries = cluster.checker.deliveries
-    result.submissions = cluster.checker.submissions
-    result.lost = cluster.checker.lost
-    result.faults = {
+    result.view_count = cluster.checker.view_count
+    result.delivery_count = cluster.checker.delivery_count
+    result.submission_count = cluster.checker.submission_count
+    result.lost_submission_count = cluster.checker.lost_count
+    result.fault_counts = {
         **faults.counts,
         **{k: v for k, v in cluster.network.counters.items() if k not in ("sent", "arrived")},
     }

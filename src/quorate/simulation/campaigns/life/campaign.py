@@ -10,8 +10,8 @@ import random
 from collections.abc import Iterable, Sequence
 
 from quorate.simulation.campaigns.runner import (
-    Bug,
-    Totals,
+    CampaignTotals,
+    ScenarioMutant,
     bug_applied,
     format_counts,
     parse_options,
@@ -21,28 +21,28 @@ from quorate.simulation.campaigns.runner import (
 
 from . import away_scenarios, scenarios
 from .mutants import BUGS
-from .run import Life, LifeOutcome
+from .run import LifecycleOutcome, LifecycleSimulation
 
 SCENARIOS = scenarios.SCENARIOS | away_scenarios.SCENARIOS
 
 
-def make_life(seed: int, kinds: tuple[str, ...] = ()) -> Life:
+def make_simulation(seed: int, scenario_names: tuple[str, ...] = ()) -> LifecycleSimulation:
     """Build the simulation of one seed.
 
     If scenarios with an offline node can be drawn, some seeds start with an arbiter or a remote node.
     """
-    if kinds and not away_scenarios.SCENARIOS.keys() & set(kinds):
-        return Life(seed, kinds)
+    if scenario_names and not away_scenarios.SCENARIOS.keys() & set(scenario_names):
+        return LifecycleSimulation(seed, scenario_names)
     has_arbiter, has_remote = (
         random.Random(f"{seed}/{feature}").random() < probability
         for feature, probability in (("arbiter", 0.4), ("remote", 0.2))
     )
-    return Life(seed, kinds, has_arbiter=has_arbiter, has_remote=has_remote)
+    return LifecycleSimulation(seed, scenario_names, has_arbiter=has_arbiter, has_remote=has_remote)
 
 
-def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> LifeOutcome:
-    with bug_applied(bug):
-        return make_life(seed, kinds).run(SCENARIOS)
+def run_seed(seed: int, scenario_names: tuple[str, ...] = (), mutant: ScenarioMutant | None = None) -> LifecycleOutcome:
+    with bug_applied(mutant):
+        return make_simulation(seed, scenario_names).run(SCENARIOS)
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -50,13 +50,15 @@ def main(arguments: Sequence[str]) -> int:
         "Simulate a cluster's lifecycle in virtual time: nodes are added, removed and replaced, settings "
         "and files change, and in each "
     )
-    options, kinds = parse_options(arguments, "--life", description + "change something fails.", SCENARIOS, BUGS)
-    return run_campaign(options, kinds, BUGS, run_seed, _print_report)
+    options, scenario_names = parse_options(
+        arguments, "--life", description + "change something fails.", SCENARIOS, BUGS
+    )
+    return run_campaign(options, scenario_names, BUGS, run_seed, _print_report)
 
 
-def _print_report(outcomes: Iterable[LifeOutcome], trace_lines: int, option_text: str) -> int:
+def _print_report(outcomes: Iterable[LifecycleOutcome], trace_lines: int, option_text: str) -> int:
     """Print the violations and the totals, and return the exit status."""
-    totals = Totals()
+    totals = CampaignTotals()
     for outcome in outcomes:
         totals.add(outcome)
         if outcome.violation:
@@ -64,7 +66,7 @@ def _print_report(outcomes: Iterable[LifeOutcome], trace_lines: int, option_text
                 outcome,
                 trace_lines if len(totals.failed_seeds) == 1 else 0,
                 f"--life{option_text}",
-                f", {outcome.nodes} nodes at first",
+                f", {outcome.node_count} nodes at first",
             )
     print(f"{totals.format_headline()}, digest {totals.digest:08x}")
     print(f"acts: {format_counts(totals.acts)}")

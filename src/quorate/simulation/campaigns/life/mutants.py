@@ -30,15 +30,15 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.cib import status
 from quorate.model.ids import SECOND
 from quorate.model.messages.settings import SettingsChange
-from quorate.model.sentences import Said, Sentence
-from quorate.model.settings.agreed import Agreed
-from quorate.simulation.campaigns.runner import Bug, register
+from quorate.model.sentences import LocalizedText, Sentence
+from quorate.model.settings.agreed import AgreedSettings
+from quorate.simulation.campaigns.runner import ScenarioMutant, register_mutant
 
-BUGS: dict[str, Bug] = {}
-bug = functools.partial(register, BUGS)
+BUGS: dict[str, ScenarioMutant] = {}
+mutant = functools.partial(register_mutant, BUGS)
 
 
-@bug("during a change, only the new electorate counts", "grow votes")
+@mutant("during a change, only the new electorate counts", "grow votes")
 def former_ignored() -> list[Any]:
     original = agreement.electorate_of
     return [
@@ -48,28 +48,30 @@ def former_ignored() -> list[Any]:
     ]
 
 
-@bug("settings are changed while a node may still act on the old ones", "grow remove-the-lost")
+@mutant("settings are changed while a node may still act on the old ones", "grow remove-the-lost")
 def absent_unsettled() -> list[Any]:
     return [mock.patch.object(membership, "settings_step_refusal", lambda state, step: "")]
 
 
-@bug("the log accepts a change that is based on settings of an older epoch", "two-at-once")
+@mutant("the log accepts a change that is based on settings of an older epoch", "two-at-once")
 def stale_epoch() -> list[Any]:
     original = agreement.change_refusal
     ignored_codes = ("refusals.settings-old", "refusals.settings-under-way")
 
-    def objection(current: Any, new_settings: Any) -> Said:
+    def change_refusal(current: Any, new_settings: Any) -> LocalizedText:
         reason = original(current, new_settings)
         return "" if isinstance(reason, Sentence) and reason.code in ignored_codes else reason
 
-    return [mock.patch.object(agreement, "change_refusal", objection)]
+    return [mock.patch.object(agreement, "change_refusal", change_refusal)]
 
 
-@bug("a node does not check on which settings a client's change is based", "two-at-once")
+@mutant("a node does not check on which settings a client's change is based", "two-at-once")
 def older_taken() -> list[Any]:
     original = SettingsRequests._refusal
 
-    def refusal(self: SettingsRequests, change: SettingsChange, agreed: Agreed | None, now: int) -> tuple[int, Said]:
+    def refusal(
+        self: SettingsRequests, change: SettingsChange, agreed: AgreedSettings | None, now: int
+    ) -> tuple[int, LocalizedText]:
         epoch = agreed.epoch if agreed is not None else 0
         new_settings = msgspec.structs.replace(change.next, epoch=epoch)
         return original(self, msgspec.structs.replace(change, next=new_settings), agreed, now)
@@ -77,11 +79,11 @@ def older_taken() -> list[Any]:
     return [mock.patch.object(SettingsRequests, "_refusal", refusal)]
 
 
-@bug("a newly added node is treated as if it had been a member before", "grow")
+@mutant("a newly added node is treated as if it had been a member before", "grow")
 def added_is_fenced() -> list[Any]:
     original = membership.sync_nodes_with_settings
 
-    def enrol(state: Any, step: Any) -> None:
+    def sync_nodes(state: Any, step: Any) -> None:
         original(state, step)
         for node in step.nodes if step is not None else ():
             nodes = state.cib.configuration.find("nodes")
@@ -91,10 +93,10 @@ def added_is_fenced() -> list[Any]:
                 state.record(node.name).presence = Presence.UNSEEN
                 state.cib.invalidate_caches()
 
-    return [mock.patch.object(module, "sync_nodes_with_settings", enrol) for module in (membership, establish)]
+    return [mock.patch.object(module, "sync_nodes_with_settings", sync_nodes) for module in (membership, establish)]
 
 
-@bug("each node computes quorum from its own settings file", "edited-somewhere")
+@mutant("each node computes quorum from its own settings file", "edited-somewhere")
 def file_counts() -> list[Any]:
     return [
         mock.patch.object(module, "electorate_in", lambda cib, local: current_electorate(local, cib))
@@ -102,40 +104,40 @@ def file_counts() -> list[Any]:
     ]
 
 
-@bug(
+@mutant(
     "during an engine switch, the others do not wait until a node has stopped its services",
     "engine-without-fencing",
 )
 def owner_not_awaited() -> list[Any]:
-    names = ("expect_engine_change", "record_sign")
-    return [mock.patch.object(EngineRestarts, name, lambda self, node, at: None) for name in names]
+    method_names = ("expect_engine_change", "record_sign")
+    return [mock.patch.object(EngineRestarts, name, lambda self, node, at: None) for name in method_names]
 
 
-@bug("during an engine switch, a node keeps its services for longer than the others wait", "engine-without-fencing")
+@mutant("during an engine switch, a node keeps its services for longer than the others wait", "engine-without-fencing")
 def kept_too_long() -> list[Any]:
     return [mock.patch.object(no_view, "NO_VIEW_STOP_NS", 60 * SECOND)]
 
 
-@bug("a node that returns with a different engine than the others keeps that engine", "engine-and-power")
+@mutant("a node that returns with a different engine than the others keeps that engine", "engine-and-power")
 def engine_not_sought() -> list[Any]:
     return [
-        mock.patch.object(switching, "STAY_NS", 3_600 * SECOND),
+        mock.patch.object(switching, "INITIAL_STAY_NS", 3_600 * SECOND),
         mock.patch.object(switching, "STAY_MAX_NS", 3_600 * SECOND),
     ]
 
 
-@bug("messages that a node queued while its link was slow are never sent", "two-at-once")
+@mutant("messages that a node queued while its link was slow are never sent", "two-at-once")
 def unsaid_for_ever() -> list[Any]:
-    return [mock.patch.object(Replica, "_send_waiting", lambda self: None)]
+    return [mock.patch.object(Replica, "_send_queued", lambda self: None)]
 
 
-@bug(
+@mutant(
     "during a change, only arbiters count that are identical in the old and the new settings",
     "arbiter-remove arbiter-change",
 )
 def leaving_arbiter_ignored() -> list[Any]:
-    def arbiters_of(agreed: Agreed) -> tuple[Arbiter, ...]:
-        former = agreed.former
+    def arbiters_of(agreed: AgreedSettings) -> tuple[Arbiter, ...]:
+        former = agreed.previous_settings
         return (
             agreed.arbiters
             if former is None
@@ -145,7 +147,7 @@ def leaving_arbiter_ignored() -> list[Any]:
     return [mock.patch.object(module, "arbiters_of", arbiters_of) for module in (agreement, configuration)]
 
 
-@bug("a settings change is accepted that leaves the online nodes without quorum", "tie-breaker")
+@mutant("a settings change is accepted that leaves the online nodes without quorum", "tie-breaker")
 def quorum_given_away() -> list[Any]:
     return [
         mock.patch.object(module, "quorum_loss_refusal", lambda state, arbitration, step, now: "")
@@ -153,9 +155,9 @@ def quorum_given_away() -> list[Any]:
     ]
 
 
-@bug(
+@mutant(
     "an arbiter is released before it knows of the change, so it votes for a node that has the old settings",
     "arbiter-remove",
 )
 def arbiter_not_told() -> list[Any]:
-    return [mock.patch.object(steps.SettingsSteps, "_is_recorded", lambda self, now: True)]
+    return [mock.patch.object(steps.SettingsSteps, "_is_first_step_recorded", lambda self, now: True)]

@@ -3,8 +3,8 @@ fault.
 
 After each scenario all faults are healed, and the cluster must become idle and consistent.
 
-`Agreed` holds the cluster-wide settings. Their epoch is their version number, and `awaited` lists the nodes that were
-added but have not joined yet. A change takes two steps. Between them, `Agreed.former` holds the old settings.
+`AgreedSettings` holds the cluster-wide settings. Their epoch is their version number, and `awaited` lists the nodes that were
+added but have not joined yet. A change takes two steps. Between them, `AgreedSettings.previous_settings` holds the old settings.
 
 A node's manager is its main daemon, and its engine is its membership layer. A view is an agreed membership.
 """
@@ -24,17 +24,17 @@ from quorate.core.quorum.agreement import electorate_of
 from quorate.model.arbiters import Arbiter
 from quorate.model.engine.group import View
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.settings.agreed import Agreed, agreed_settings
+from quorate.model.settings.agreed import AgreedSettings, agreed_settings
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.checkers import FencingChecker, OwnerChecker, StopChecker
+from quorate.simulation.campaigns.daily.checkers import ExclusiveResourceChecker, FencingChecker, StopChecker
 from quorate.simulation.campaigns.daily.configuration import remote_site
 from quorate.simulation.campaigns.daily.unexplained_outage import UnexplainedOutageChecker
 from quorate.simulation.faults.nodes import KillEngine, KillManager, PowerCut, StopProcess
-from quorate.simulation.faults.surroundings import DeviceTrouble, Partition, SlowLine
+from quorate.simulation.faults.surroundings import FenceDeviceTrouble, Partition, SlowLink
 from quorate.simulation.standstill import StallChecker
 from quorate.simulation.world import Violation, World, format_violation
 
-from .cluster import AdministeredCluster, id_of
+from .cluster import AdministeredCluster, node_id_of
 
 FORMATION_TIMEOUT_NS = 60 * SECOND
 SETTLE_TIMEOUT_NS = 180 * SECOND
@@ -48,53 +48,55 @@ LOCK_ARBITER = Arbiter(
 )
 
 
-class LifeOutcome(msgspec.Struct):
-    """The result of one seed. `acts` counts the scenarios that ran, by name."""
+class LifecycleOutcome(msgspec.Struct):
+    """The result of one seed. `scenario_counts` counts the scenarios that ran, by name."""
 
     seed: int
-    nodes: int = 0
+    node_count: int = 0
     virtual_s: float = 0.0
     digest: int = 0
     violation: str = ""
-    acts: Counter[str] = msgspec.field(default_factory=Counter)
+    scenario_counts: Counter[str] = msgspec.field(default_factory=Counter)
     trace: tuple[str, ...] = ()
 
 
-class Life:
+class LifecycleSimulation:
     """The lifecycle simulation of one seed. `run()` executes it."""
 
     def __init__(
-        self, seed: int, kinds: tuple[str, ...] = (), *, has_arbiter: bool = False, has_remote: bool = False
+        self, seed: int, scenario_names: tuple[str, ...] = (), *, has_arbiter: bool = False, has_remote: bool = False
     ) -> None:
         self.seed = seed
         self.rng = random.Random(f"{seed}/life")
         self.world = World(seed)
         names = [f"n{i + 1}" for i in range(self.rng.choice((1, 2, 2, 3, 3)))]
-        site = remote_site(random.Random(f"{seed}/site")) if has_remote else None
+        remote_piece = remote_site(random.Random(f"{seed}/site")) if has_remote else None
         self.cluster = AdministeredCluster(
-            self.world, names, (LOCK_ARBITER,) if has_arbiter and len(names) > 1 else (), site
+            self.world, names, (LOCK_ARBITER,) if has_arbiter and len(names) > 1 else (), remote_piece
         )
-        self.owner_checker, self.fencing_checker = OwnerChecker(self.cluster), FencingChecker(self.cluster)
+        self.owner_checker, self.fencing_checker = ExclusiveResourceChecker(self.cluster), FencingChecker(self.cluster)
         self.stop_checker = StopChecker()
         self.cluster.observers += [self.owner_checker, self.fencing_checker, self.stop_checker]
-        self.acknowledged_settings: dict[int, Agreed] = {}  # the settings that clients were told are in force, by epoch
+        self.acknowledged_settings: dict[
+            int, AgreedSettings
+        ] = {}  # the settings that clients were told are in force, by epoch
         # nodes whose addition or removal no command has confirmed
         self.unconfirmed_nodes: set[str] = set()
-        self.kept_offline = ""  # a node that must not be powered on yet
-        self._kinds = kinds
-        self.outcome = LifeOutcome(seed=seed, nodes=len(self.cluster.nodes))
+        self.node_kept_offline = ""  # a node that must not be powered on yet
+        self._scenario_names = scenario_names
+        self.outcome = LifecycleOutcome(seed=seed, node_count=len(self.cluster.nodes))
         self._faults_disabled = False  # no new fault may be injected
 
-    def run(self, scenarios: Mapping[str, Callable[[Life], str]]) -> LifeOutcome:
+    def run(self, scenarios: Mapping[str, Callable[[LifecycleSimulation], str]]) -> LifecycleOutcome:
         try:
             self._check_single_quorum()
-            StallChecker(self.cluster).watch()
+            StallChecker(self.cluster).start_polling()
             UnexplainedOutageChecker(self.cluster, self._explain_waiting).watch()
             self._settle("the cluster does not form", FORMATION_TIMEOUT_NS)
             for _ in range(self.rng.randint(4, 7)):
-                name = self.rng.choice(self._kinds or tuple(scenarios))
+                name = self.rng.choice(self._scenario_names or tuple(scenarios))
                 if summary := scenarios[name](self):
-                    self.outcome.acts[name] += 1
+                    self.outcome.scenario_counts[name] += 1
                     self.world.note("act", f"{name}: {summary}")
                 self._heal()
                 self._settle(f"after {name}: {summary}", SETTLE_TIMEOUT_NS)
@@ -115,11 +117,11 @@ class Life:
             if node.manager is not None and node.manager.situation.synced
         ]
 
-    def query_settings(self) -> Agreed | None:
+    def query_settings(self) -> AgreedSettings | None:
         """Query a random member for the current settings."""
         return self.cluster.query_settings(self.rng.choice(self.members)) if self.members else None
 
-    def change_settings(self, new_settings: Agreed, *, with_fault: bool = True) -> bool:
+    def change_settings(self, new_settings: AgreedSettings, *, with_fault: bool = True) -> bool:
         """Request new settings on some node, as an administrator would, and return whether they were applied.
 
         If `with_fault` is set, a fault may be injected during the change.
@@ -135,25 +137,27 @@ class Life:
         self.on_change_acknowledged(new_settings, reply.agreed)
         return True
 
-    def on_change_acknowledged(self, requested: Agreed, agreed: Agreed) -> None:
+    def on_change_acknowledged(self, requested_settings: AgreedSettings, resulting_settings: AgreedSettings) -> None:
         """Record that a client's change was acknowledged, and check that it undoes no other change.
 
         The epoch of the requested settings is the one on which the client based its change. No different settings may
         have been acknowledged between that epoch and the resulting one.
         """
-        self.record_acknowledged(agreed)
-        for epoch in range(requested.epoch + 1, agreed.epoch):
-            if epoch in self.acknowledged_settings and not self.acknowledged_settings[epoch].is_equivalent(agreed):
+        self.record_acknowledged(resulting_settings)
+        for epoch in range(requested_settings.epoch + 1, resulting_settings.epoch):
+            if epoch in self.acknowledged_settings and not self.acknowledged_settings[epoch].is_equivalent(
+                resulting_settings
+            ):
                 raise Violation(
                     "lost-settings",
-                    f"a change based on epoch {requested.epoch} was applied, and undoes that of epoch {epoch}",
+                    f"a change based on epoch {requested_settings.epoch} was applied, and undoes that of epoch {epoch}",
                 )
 
-    def record_acknowledged(self, agreed: Agreed) -> None:
+    def record_acknowledged(self, settings: AgreedSettings) -> None:
         """Record that a client was told that these settings are in force, and check that their epoch is unique."""
-        recorded_settings = self.acknowledged_settings.setdefault(agreed.epoch, agreed)
-        if not recorded_settings.is_equivalent(agreed):
-            raise Violation("two-settings", f"two clients were told of different settings of epoch {agreed.epoch}")
+        recorded_settings = self.acknowledged_settings.setdefault(settings.epoch, settings)
+        if not recorded_settings.is_equivalent(settings):
+            raise Violation("two-settings", f"two clients were told of different settings of epoch {settings.epoch}")
 
     def _schedule_fault(self) -> None:
         """Schedule a random fault during the change, or none."""
@@ -162,16 +166,18 @@ class Life:
         elif self.rng.random() < 0.6:
             self._split_mid_change(self.world.now + FAULT_WINDOW_MS * MILLISECOND, self.rng.random() < 0.5)
 
-    def _split_for_change(self, new_settings: Agreed) -> list[str]:
+    def _split_for_change(self, new_settings: AgreedSettings) -> list[str]:
         """Perhaps split the cluster so that one partition has a majority of the new votes, and the other of the old
         votes.
 
         If such a split exists, it is made in half of the cases. Return the nodes that will receive the change, or an
         empty list if there is no split.
         """
-        current_settings = self.cluster.agreed_settings(first_node := min(self.members, key=id_of))
+        current_settings = self.cluster.agreed_settings(first_node := min(self.members, key=node_id_of))
         partitions = (
-            worst_partitions(current_settings, new_settings, first_node) if current_settings is not None else ()
+            double_majority_partitions(current_settings, new_settings, first_node)
+            if current_settings is not None
+            else ()
         )
         if not partitions or self.rng.random() < 0.5:
             return []
@@ -180,7 +186,7 @@ class Life:
         self._isolate(partition)
         return [name for name in self.members if name in partition]
 
-    def _split_mid_change(self, until: int, at_second_step: bool, previous_counters: object = None) -> None:
+    def _split_mid_change(self, deadline: int, at_second_step: bool, previous_counters: object = None) -> None:
         """Split the cluster at the worst moment: when only some nodes have applied a step of the settings change.
 
         `at_second_step` selects the step that completes the change instead of the step that begins it.
@@ -193,11 +199,11 @@ class Life:
             for node in self.cluster.nodes.values()
             if (manager := node.manager)
         ]
-        if counters == previous_counters and self.world.now < until:
-            self.world.after(SPLIT_POLL_NS, lambda: self._split_mid_change(until, at_second_step, counters))
+        if counters == previous_counters and self.world.now < deadline:
+            self.world.after(SPLIT_POLL_NS, lambda: self._split_mid_change(deadline, at_second_step, counters))
             return
         steps = {
-            name: (agreed.epoch, agreed.former is None)
+            name: (agreed.epoch, agreed.previous_settings is None)
             for name in self.cluster.nodes
             if (agreed := self.cluster.agreed_settings(name))
         }
@@ -206,8 +212,8 @@ class Life:
         if len(updated_nodes) < len(steps) and newest_step[1] is at_second_step:
             self.world.note("fault", f"{' '.join(updated_nodes)} alone have step {newest_step}")
             self._isolate(updated_nodes)
-        elif self.world.now < until:
-            self.world.after(SPLIT_POLL_NS, lambda: self._split_mid_change(until, at_second_step, counters))
+        elif self.world.now < deadline:
+            self.world.after(SPLIT_POLL_NS, lambda: self._split_mid_change(deadline, at_second_step, counters))
 
     def _inject_fault(self) -> None:
         """Inject one random fault at a random node."""
@@ -218,48 +224,48 @@ class Life:
         self.world.note("fault", f"{kind} {name}")
         match kind:
             case "kill-manager":
-                self.fencing_checker.excuse(name)
+                self.fencing_checker.allow_fencing(name)
                 KillManager(node=name).inject(self.cluster)
             case "kill-engine":
-                self.fencing_checker.excuse(name)
+                self.fencing_checker.allow_fencing(name)
                 KillEngine(node=name).inject(self.cluster)
             case "power":
                 self.lose_power(name)
             case "stall":
-                self.freeze(name, (500, 6_000))
+                self.freeze_node(name, (500, 6_000))
             case "crowd":  # a congested link
-                self.congest(name)
+                self.congest_link(name)
             case _:
                 self.split_network(name)
 
     def lose_power(self, name: str) -> None:
-        self.fencing_checker.excuse(name)
+        self.fencing_checker.allow_fencing(name)
         PowerCut(node=name).inject(self.cluster)
 
     def split_network(self, name: str, *, alone: bool = False) -> None:
         """Split the cluster into two partitions. With `alone`, the node `name` is the only one in its partition."""
-        other_nodes = [other for other in self.cluster.nodes if other != name]
+        other_nodes = [other_node for other_node in self.cluster.nodes if other_node != name]
         self.rng.shuffle(other_nodes)
         self._isolate([name, *other_nodes[: 0 if alone else self.rng.randint(0, max(0, len(other_nodes) - 1))]])
 
     def _isolate(self, partition: Collection[str]) -> None:
-        self.fencing_checker.excuse()
+        self.fencing_checker.allow_fencing()
         Partition.isolating(self.cluster, [name for name in partition if name in self.cluster.nodes]).inject(
             self.cluster
         )
 
-    def freeze(self, name: str, span_ms: tuple[int, int]) -> None:
+    def freeze_node(self, name: str, duration_range_ms: tuple[int, int]) -> None:
         """Suspend all cluster processes of a node. Its services keep running."""
-        self.fencing_checker.excuse(name)
-        StopProcess(node=name, ns=self.rng.randint(*span_ms) * MILLISECOND).inject(self.cluster)
+        self.fencing_checker.allow_fencing(name)
+        StopProcess(node=name, duration_ns=self.rng.randint(*duration_range_ms) * MILLISECOND).inject(self.cluster)
 
-    def congest(self, name: str) -> None:
+    def congest_link(self, name: str) -> None:
         """Slow down a node's link, so that its manager's messages queue up."""
-        SlowLine(node=name, ns=self.rng.randint(500, 6_000) * MILLISECOND).inject(self.cluster)
+        SlowLink(node=name, duration_ns=self.rng.randint(500, 6_000) * MILLISECOND).inject(self.cluster)
 
     def break_fence_device(self) -> None:
         """Make all fencing fail until the faults are healed."""
-        DeviceTrouble(fail=1.0).inject(self.cluster)
+        FenceDeviceTrouble(fail_probability=1.0).inject(self.cluster)
 
     def _heal(self) -> None:
         """Heal all faults after a while, and power on the machines that are off."""
@@ -267,9 +273,9 @@ class Life:
         self._faults_disabled = True
         self.cluster.fence_device.fail_probability = 0.0
         self.cluster.network.heal()
-        self.cluster.wires_changed()
+        self.cluster.on_network_changed()
         for node in self.cluster.nodes.values():
-            node.slow_engines = {}
+            node.engine_start_delays_ns = {}
         self.world.run_until(self.world.now + FREEZE_RECOVERY_NS)
         self.world.after(20 * SECOND, self._power_on_all)
         self.world.after(60 * SECOND, self._power_on_all)
@@ -278,20 +284,25 @@ class Life:
         """Follow up on changes that got no reply: start the machine of an added node, and discard that of a removed
         node.
         """
-        if not self.unconfirmed_nodes or (agreed := self.stable_settings()) is None:
+        if not self.unconfirmed_nodes or (settings := self.stable_settings()) is None:
             return
-        names = {node.name for node in agreed.nodes}
+        names = {node.name for node in settings.nodes}
         for name in sorted(self.unconfirmed_nodes):
             if name in names and name not in self.cluster.nodes:
-                self.cluster.add_machine(name, agreed)
+                self.cluster.add_machine(name, settings)
             elif name not in names and name in self.cluster.nodes:
                 self.cluster.nodes.pop(name).power_off()
 
-    def stable_settings(self) -> Agreed | None:
+    def stable_settings(self) -> AgreedSettings | None:
         """Return the settings that are in force, or None if that is unknown or a change is in flight."""
         for name in self.members:
             manager, agreed = self.cluster.nodes[name].manager, self.cluster.agreed_settings(name)
-            if manager is not None and manager.situation.rights.write and agreed is not None and agreed.former is None:
+            if (
+                manager is not None
+                and manager.situation.rights.may_write
+                and agreed is not None
+                and agreed.previous_settings is None
+            ):
                 return agreed if manager.replication is not None and manager.replication.is_stable() else None
         return None
 
@@ -299,37 +310,38 @@ class Life:
         for remote in self.cluster.remotes.values():
             remote.boot()
         for name, node in self.cluster.nodes.items():
-            if name == self.kept_offline:
+            if name == self.node_kept_offline:
                 continue
             if not node.machine.is_on:
                 node.boot()
-            elif node.departed or node.gave_up:
+            elif node.has_departed or node.has_given_up:
                 node.start_software()
 
-    def _settle(self, context: str, longest_ns: int) -> None:
+    def _settle(self, context: str, timeout_ns: int) -> None:
         """Wait until the cluster has settled. Raises Violation on a timeout."""
-        if not self.cluster.wait(lambda: not self._unsettled_reason(), longest_ns):
+        if not self.cluster.wait(lambda: not self._unsettled_reason(), timeout_ns):
             # the cluster has not become idle and consistent
             raise Violation("no-rest", f"{context}: {self._unsettled_reason()}")
         self.unconfirmed_nodes.clear()
-        self.fencing_checker.clear_excuses()
+        self.fencing_checker.forbid_fencing()
 
     def _unsettled_reason(self) -> str:
         """Return why the cluster has not settled yet, or "" if it has."""
         self._resolve_unconfirmed()
-        if reason := idle.busy_reason(self.cluster) or idle.missing_service(self.cluster):
+        if reason := idle.busy_reason(self.cluster) or idle.describe_wrong_service(self.cluster):
             return reason
         all_settings = [self.cluster.agreed_settings(name) for name in self.cluster.nodes]
         if any(
-            settings is None or settings.former is not None or settings != all_settings[0] for settings in all_settings
+            settings is None or settings.previous_settings is not None or settings != all_settings[0]
+            for settings in all_settings
         ):
             return (
                 "the settings are not the same everywhere: "
-                f"{[settings and (settings.epoch, settings.former is not None) for settings in all_settings]}"
+                f"{[settings and (settings.epoch, settings.previous_settings is not None) for settings in all_settings]}"
             )
         assert all_settings[0] is not None
-        if all_settings[0].awaited or {node.name for node in all_settings[0].nodes} != set(self.cluster.nodes):
-            return f"{' '.join(all_settings[0].awaited) or 'a machine'} has not been added or removed yet"
+        if all_settings[0].awaited_nodes or {node.name for node in all_settings[0].nodes} != set(self.cluster.nodes):
+            return f"{' '.join(all_settings[0].awaited_nodes) or 'a machine'} has not been added or removed yet"
         return ""
 
     def _check_single_quorum(self) -> None:
@@ -344,10 +356,12 @@ class Life:
             and (situation := manager.situation).synced
             and situation.rights.quorate
             and node.manager_process.stopped_until <= self.world.now
-            and node.engine_process.alive
+            and node.engine_process.is_alive
         ]
         for (first, first_view), (second, second_view) in itertools.combinations(quorate_nodes, 2):
-            if _are_disjoint(first_view, second_view) and not (_shares_quorum(first) and _shares_quorum(second)):
+            if _are_disjoint(first_view, second_view) and not (
+                _allows_shared_quorum(first) and _allows_shared_quorum(second)
+            ):
                 names = f"{first.configuration.node} and {second.configuration.node}"
                 raise Violation("two-quorums", f"{names} each have quorum without the other")
         self.world.after(QUORUM_CHECK_NS, self._check_single_quorum)
@@ -366,22 +380,22 @@ class Life:
 
     def _check_idle_cluster(self) -> None:
         """Check the idle cluster: no acknowledged change is undone, and the replicas are equal."""
-        agreed = self.cluster.agreed_settings(next(iter(self.cluster.nodes)))
-        assert agreed is not None
-        if self.acknowledged_settings and max(self.acknowledged_settings) > agreed.epoch:
+        settings = self.cluster.agreed_settings(next(iter(self.cluster.nodes)))
+        assert settings is not None
+        if self.acknowledged_settings and max(self.acknowledged_settings) > settings.epoch:
             raise Violation(
                 "lost-settings",
-                f"a client was told of epoch {max(self.acknowledged_settings)}, but the cluster is at epoch {agreed.epoch}",
+                f"a client was told of epoch {max(self.acknowledged_settings)}, but the cluster is at epoch {settings.epoch}",
             )
-        if agreed.epoch in self.acknowledged_settings:
-            self.record_acknowledged(agreed)
+        if settings.epoch in self.acknowledged_settings:
+            self.record_acknowledged(settings)
         idle.check_idle_cluster(self.cluster)
 
 
-def _shares_quorum(manager: Manager) -> bool:
+def _allows_shared_quorum(manager: Manager) -> bool:
     """Return whether both partitions of a split may have quorum, according to this manager's settings."""
     agreed = agreed_settings(manager.state.cib)
-    return (manager.electorate if agreed is None else electorate_of(agreed)).shares_quorum
+    return (manager.electorate if agreed is None else electorate_of(agreed)).allows_dual_quorum
 
 
 def _are_disjoint(first: View | None, second: View | None) -> bool:
@@ -389,14 +403,18 @@ def _are_disjoint(first: View | None, second: View | None) -> bool:
     return first is not None and second is not None and set(first.nodes).isdisjoint(second.nodes)
 
 
-def worst_partitions(current_settings: Agreed, new_settings: Agreed, first_node: str) -> Sequence[tuple[str, ...]]:
+def double_majority_partitions(
+    current_settings: AgreedSettings, new_settings: AgreedSettings, first_node: str
+) -> Sequence[tuple[str, ...]]:
     """Return each set of nodes that has a majority of the new votes, while the other nodes have a majority of the old
     votes.
 
     Every set contains `first_node`. That node orders the messages, so its partition receives the change and the other
     does not. A node that has never joined has no vote.
     """
-    old_votes = {node.name: node.votes for node in current_settings.nodes if node.name not in current_settings.awaited}
+    old_votes = {
+        node.name: node.votes for node in current_settings.nodes if node.name not in current_settings.awaited_nodes
+    }
     new_votes = {node.name: node.votes for node in new_settings.nodes if node.name in old_votes}
     other_nodes = sorted(set(old_votes) - {first_node})
     return [

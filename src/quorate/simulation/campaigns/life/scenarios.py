@@ -1,7 +1,7 @@
 """Scenarios of the lifecycle simulation: the tasks that an administrator performs on a cluster.
 
 Each scenario gets the running simulation, and returns a summary of what it did, or "" if it did nothing. Its name on
-the command line is its function name with hyphens. `Agreed` holds the cluster-wide settings. The engine is the
+the command line is its function name with hyphens. `AgreedSettings` holds the cluster-wide settings. The engine is the
 membership and messaging layer: the built-in heartbeat engine, or Corosync.
 """
 
@@ -12,90 +12,101 @@ from collections.abc import Callable
 import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import AgreedSettings
 from quorate.model.settings.changes import add_node, change_engine, remove_node, set_options
-from quorate.model.settings.raw import ChangeError
+from quorate.model.settings.raw import SettingsChangeError
 from quorate.simulation.world import Violation
 
-from .cluster import address, id_of
-from .run import NODES_MAX, Life
+from .cluster import node_address, node_id_of
+from .run import NODES_MAX, LifecycleSimulation
 
-Scenario = Callable[[Life], str]
+Scenario = Callable[[LifecycleSimulation], str]
 SCENARIOS: dict[str, Scenario] = {}
 ENGINE_SWITCH_NS = 15 * SECOND  # by then all nodes have switched their engine, or rolled back
-STOP_NS = 15 * SECOND  # shorter than the longest stop that the cluster allows
+SLOW_STOP_NS = 15 * SECOND  # shorter than the longest stop that the cluster allows
 
 
-def register_scenario(run: Scenario) -> Scenario:
+def register_scenario(scenario_function: Scenario) -> Scenario:
     """Register a function as a scenario."""
-    SCENARIOS[run.__name__.replace("_", "-")] = run
-    return run
+    SCENARIOS[scenario_function.__name__.replace("_", "-")] = scenario_function
+    return scenario_function
 
 
-def with_node(agreed: Agreed, name: str) -> Agreed:
+def settings_with_node(settings: AgreedSettings, name: str) -> AgreedSettings:
     """Return the settings with one more node. Its id is the number in its name."""
-    extended = add_node(agreed, name, [address(name)])
-    nodes = [msgspec.structs.replace(node, id=id_of(name)) if node.name == name else node for node in extended.nodes]
-    return msgspec.structs.replace(extended, nodes=tuple(sorted(nodes, key=lambda node: node.id)))
+    extended_settings = add_node(settings, name, [node_address(name)])
+    nodes = [
+        msgspec.structs.replace(node, id=node_id_of(name)) if node.name == name else node
+        for node in extended_settings.nodes
+    ]
+    return msgspec.structs.replace(extended_settings, nodes=tuple(sorted(nodes, key=lambda node: node.id)))
 
 
-def stop_node(life: Life, name: str) -> bool:
+def stop_node(life: LifecycleSimulation, name: str) -> bool:
     """Stop the cluster software of a node, and wait until the other members see it offline. Return False on a timeout."""
     node = life.cluster.nodes[name]
     node.ask_to_stop()
-    if not life.cluster.wait(lambda: node.departed, 60 * SECOND):
+    if not life.cluster.wait(lambda: node.has_departed, 60 * SECOND):
         return False
     return life.cluster.wait(
-        lambda: all(_sees_offline(life, other, name) for other in life.members if other != name), 10 * SECOND
+        lambda: all(_sees_offline(life, member, name) for member in life.members if member != name), 10 * SECOND
     )
 
 
-def _sees_offline(life: Life, name: str, other: str) -> bool:
+def _sees_offline(life: LifecycleSimulation, observer: str, target: str) -> bool:
     """Return whether the node `observer` sees the node `target` as offline."""
-    manager = life.cluster.nodes[name].manager
-    return manager is not None and manager.situation.synced and other not in manager.situation.online
+    manager = life.cluster.nodes[observer].manager
+    return manager is not None and manager.situation.synced and target not in manager.situation.online
 
 
 @register_scenario
-def grow(life: Life) -> str:
+def grow(life: LifecycleSimulation) -> str:
     """Add a node. Its machine starts at once or a while later."""
-    agreed = life.query_settings()
-    name = life.cluster.free_name()
-    if agreed is None or len(agreed.nodes) >= NODES_MAX or not life.change_settings(with_node(agreed, name)):
+    settings = life.query_settings()
+    name = life.cluster.unused_node_name()
+    if (
+        settings is None
+        or len(settings.nodes) >= NODES_MAX
+        or not life.change_settings(settings_with_node(settings, name))
+    ):
         return _mark_unconfirmed(life, name)
     life.world.run_until(life.world.now + life.rng.choice((0, 1, 20)) * SECOND)
-    life.cluster.add_machine(name, with_node(agreed, name))
+    life.cluster.add_machine(name, settings_with_node(settings, name))
     return f"{name} is added"
 
 
-def _mark_unconfirmed(life: Life, name: str) -> str:
+def _mark_unconfirmed(life: LifecycleSimulation, name: str) -> str:
     """Record that the command did not confirm the change of this node. The outcome is looked up later."""
     life.unconfirmed_nodes.add(name)
     return ""
 
 
-def _without_node(agreed: Agreed, name: str) -> Agreed | None:
+def _settings_without_node(settings: AgreedSettings, name: str) -> AgreedSettings | None:
     """Return the settings without a node, or None if a command would refuse to remove it.
 
     It refuses, for example, if no other node has a vote, or if Corosync would be left with two nodes that have unequal
     votes.
     """
     try:
-        return remove_node(agreed, name)
-    except ChangeError:
+        return remove_node(settings, name)
+    except SettingsChangeError:
         return None
 
 
 @register_scenario
-def shrink(life: Life) -> str:
+def shrink(life: LifecycleSimulation) -> str:
     """Stop a node and remove it from the cluster."""
-    agreed = life.query_settings()
-    if agreed is None or len(agreed.nodes) < 2:
+    settings = life.query_settings()
+    if settings is None or len(settings.nodes) < 2:
         return ""
-    name = life.rng.choice([node.name for node in agreed.nodes])
-    if _without_node(agreed, name) is None or not stop_node(life, name) or (agreed := life.query_settings()) is None:
+    name = life.rng.choice([node.name for node in settings.nodes])
+    if (
+        _settings_without_node(settings, name) is None
+        or not stop_node(life, name)
+        or (settings := life.query_settings()) is None
+    ):
         return ""
-    new_settings = _without_node(agreed, name)
+    new_settings = _settings_without_node(settings, name)
     if new_settings is not None and life.change_settings(new_settings):
         del life.cluster.nodes[name]
         return f"{name} is removed"
@@ -103,15 +114,15 @@ def shrink(life: Life) -> str:
 
 
 @register_scenario
-def remove_the_lost(life: Life) -> str:
+def remove_the_lost(life: LifecycleSimulation) -> str:
     """Cut off or freeze a node that may be running services, and remove it from the cluster at once. Fencing may be
     broken.
     """
-    agreed = life.query_settings()
-    if agreed is None or len(agreed.nodes) < 2:
+    settings = life.query_settings()
+    if settings is None or len(settings.nodes) < 2:
         return ""
-    name = life.rng.choice([node.name for node in agreed.nodes])
-    new_settings = _without_node(agreed, name)
+    name = life.rng.choice([node.name for node in settings.nodes])
+    new_settings = _settings_without_node(settings, name)
     if new_settings is None:
         return ""
     if life.rng.random() < 0.5:
@@ -119,13 +130,13 @@ def remove_the_lost(life: Life) -> str:
     if life.rng.random() < 0.5:
         life.split_network(name, alone=True)
     else:
-        life.freeze(name, (5_000, 20_000))
+        life.freeze_node(name, (5_000, 20_000))
     life.cluster.wait(
-        lambda: any(_sees_offline(life, other, name) for other in life.members if other != name), 10 * SECOND
+        lambda: any(_sees_offline(life, member, name) for member in life.members if member != name), 10 * SECOND
     )
-    other_members = [other for other in life.members if other != name]
+    other_members = [member for member in life.members if member != name]
     reply = (
-        life.cluster.request_settings(life.rng.choice(other_members), new_settings, longest_ns=5 * SECOND)
+        life.cluster.request_settings(life.rng.choice(other_members), new_settings, timeout_ns=5 * SECOND)
         if other_members
         else None
     )
@@ -136,72 +147,72 @@ def remove_the_lost(life: Life) -> str:
 
 
 @register_scenario
-def replace(life: Life) -> str:
+def replace(life: LifecycleSimulation) -> str:
     """Replace a broken machine with a new one of the same name."""
-    agreed = life.query_settings()
-    if agreed is None or len(agreed.nodes) < 2:
+    settings = life.query_settings()
+    if settings is None or len(settings.nodes) < 2:
         return ""
-    name = life.rng.choice([node.name for node in agreed.nodes])
+    name = life.rng.choice([node.name for node in settings.nodes])
     if not stop_node(life, name):
         return ""
     life.cluster.nodes[name].power_off()
-    life.cluster.add_machine(name, agreed)
+    life.cluster.add_machine(name, settings)
     return f"{name} is another machine"
 
 
 @register_scenario
-def times(life: Life) -> str:
+def times(life: LifecycleSimulation) -> str:
     """Change the token timeout."""
-    agreed = life.query_settings()
-    token = life.rng.choice(("1000", "2000", "4000"))
+    settings = life.query_settings()
+    token_ms = life.rng.choice(("1000", "2000", "4000"))
     return (
-        f"token_ms {token}"
-        if agreed is not None and life.change_settings(set_options(agreed, {"token_ms": token}))
+        f"token_ms {token_ms}"
+        if settings is not None and life.change_settings(set_options(settings, {"token_ms": token_ms}))
         else ""
     )
 
 
 @register_scenario
-def votes(life: Life) -> str:
+def votes(life: LifecycleSimulation) -> str:
     """Change the votes of a node."""
-    agreed = life.query_settings()
-    if agreed is None or len(agreed.nodes) < 3:
+    settings = life.query_settings()
+    if settings is None or len(settings.nodes) < 3:
         return ""
-    name, count = life.rng.choice(agreed.nodes).name, life.rng.choice(("0", "1", "2", "3"))
+    name, count = life.rng.choice(settings.nodes).name, life.rng.choice(("0", "1", "2", "3"))
     options = {f"votes.{name}": count}
     if life.rng.random() < 0.5:  # give this node a majority by itself
-        count = str(len(agreed.nodes))
-        options = {f"votes.{node.name}": "1" for node in agreed.nodes} | {f"votes.{name}": count}
+        count = str(len(settings.nodes))
+        options = {f"votes.{node.name}": "1" for node in settings.nodes} | {f"votes.{name}": count}
     try:
-        new_settings = set_options(agreed, options)
-    except ChangeError:
+        new_settings = set_options(settings, options)
+    except SettingsChangeError:
         return ""
     return f"{name} has {count} votes" if life.change_settings(new_settings) else ""
 
 
-def _other_engine(agreed: Agreed) -> Agreed | None:
+def _settings_with_other_engine(settings: AgreedSettings) -> AgreedSettings | None:
     """Return the settings with the other engine, or None if Corosync does not support them."""
     try:
-        return change_engine(agreed, "corosync" if agreed.engine == "heartbeat" else "heartbeat")
-    except ChangeError:
+        return change_engine(settings, "corosync" if settings.engine == "heartbeat" else "heartbeat")
+    except SettingsChangeError:
         return None
 
 
 @register_scenario
-def engine(life: Life) -> str:
+def engine(life: LifecycleSimulation) -> str:
     """Switch the engine on all nodes.
 
     On a busy machine the new engine starts late, perhaps too late. So does the old one during the rollback.
     """
-    if (agreed := life.query_settings()) is None or (new_settings := _other_engine(agreed)) is None:
+    if (settings := life.query_settings()) is None or (new_settings := _settings_with_other_engine(settings)) is None:
         return ""
     with_fault = life.rng.random() < 0.5
     rollback_delay_s = life.rng.choice((0, 2, 4, 8))
     for node in life.cluster.nodes.values():
         start_delay_s = life.rng.choice((0, 0, 2, 6, 20))
-        node.slow_engines = {
+        node.engine_start_delays_ns = {
             new_settings.engine: start_delay_s * SECOND,
-            agreed.engine: life.rng.randint(0, rollback_delay_s) * SECOND,
+            settings.engine: life.rng.randint(0, rollback_delay_s) * SECOND,
         }
     expects_no_stops = not with_fault and rollback_delay_s <= 4
     life.stop_checker.active_scenario = "all changed their engine" if expects_no_stops else ""
@@ -212,46 +223,54 @@ def engine(life: Life) -> str:
 
 
 @register_scenario
-def engine_without_fencing(life: Life) -> str:
+def engine_without_fencing(life: LifecycleSimulation) -> str:
     """Switch the engine on all nodes with fencing disabled, while no engine starts on the node that runs a service.
 
     The other nodes must wait until that node has stopped its resources, which takes a long time.
     """
-    owners, agreed = [name for name in life.cluster.owners("vip") if name in life.cluster.nodes], life.query_settings()
-    if agreed is None or len(life.members) < 2 or not owners or (new_settings := _other_engine(agreed)) is None:
+    owners, settings = (
+        [name for name in life.cluster.owners("vip") if name in life.cluster.nodes],
+        life.query_settings(),
+    )
+    if (
+        settings is None
+        or len(life.members) < 2
+        or not owners
+        or (new_settings := _settings_with_other_engine(settings)) is None
+    ):
         return ""
     owner = owners[0]
-    life.fencing_checker.excuse(owner)  # it may have to self-fence after so long without an engine
+    life.fencing_checker.allow_fencing(owner)  # it may have to self-fence after so long without an engine
     if not life.cluster.set_option(owner, "stonith-enabled", "false"):
         return ""
-    life.cluster.nodes[owner].slow_engines = dict.fromkeys(("corosync", "heartbeat"), 90 * SECOND)
+    life.cluster.nodes[owner].engine_start_delays_ns = dict.fromkeys(("corosync", "heartbeat"), 90 * SECOND)
     agents = life.cluster.agents
-    original_times, agents.duration_override = (
+    original_durations, agents.duration_override = (
         agents.duration_override,
-        lambda node, effect: STOP_NS if effect.operation == "stop" else None,
+        lambda node, effect: SLOW_STOP_NS if effect.operation == "stop" else None,
     )
     life.cluster.request_settings(next(name for name in life.members if name != owner), new_settings)
     life.world.run_until(life.world.now + 60 * SECOND)
-    new_owners, agents.duration_override = life.cluster.owners("vip"), original_times
+    new_owners, agents.duration_override = life.cluster.owners("vip"), original_durations
     life.cluster.wait_until_idle(120 * SECOND)
     life.cluster.set_option(owner, "stonith-enabled", "true")
     return f"{owner} has no engine for long, and vip runs on {' '.join(new_owners) or 'no node'}"
 
 
 @register_scenario
-def engine_and_power(life: Life) -> str:
+def engine_and_power(life: LifecycleSimulation) -> str:
     """Cut the power in the middle of an engine switch.
 
     As soon as one node has applied the switch, a node that has not applied it loses power, and so comes back with the
     old engine. Sometimes all other nodes lose power a moment after it.
     """
-    agreed = life.query_settings()
-    if agreed is None or len(life.members) < 2 or (new_settings := _other_engine(agreed)) is None:
+    settings = life.query_settings()
+    if settings is None or len(life.members) < 2 or (new_settings := _settings_with_other_engine(settings)) is None:
         return ""
     nodes = life.cluster.nodes
     life.cluster.send_settings_request(life.rng.choice(life.members), new_settings)
-    until = life.world.now + ENGINE_SWITCH_NS
-    while not (switched_nodes := _nodes_with_engine(life, new_settings.engine)) and life.world.step(until):
+    deadline = life.world.now + ENGINE_SWITCH_NS
+    while not (switched_nodes := _nodes_with_engine(life, new_settings.engine)) and life.world.step(deadline):
         pass
     lagging_nodes = sorted(set(nodes) - set(switched_nodes))
     if not switched_nodes or not lagging_nodes:
@@ -266,7 +285,7 @@ def engine_and_power(life: Life) -> str:
     return f"{victim} loses power while all change to {new_settings.engine}"
 
 
-def _nodes_with_engine(life: Life, engine: str) -> list[str]:
+def _nodes_with_engine(life: LifecycleSimulation, engine: str) -> list[str]:
     """Return the nodes that have applied the settings with this engine."""
     return [
         name
@@ -276,51 +295,52 @@ def _nodes_with_engine(life: Life, engine: str) -> list[str]:
 
 
 @register_scenario
-def two_at_once(life: Life) -> str:
+def two_at_once(life: LifecycleSimulation) -> str:
     """Let two administrators change the same current settings on two nodes.
 
     The second request is sent at once, over a slow link, or after a while.
     """
-    agreed = life.query_settings()
-    if agreed is None or len(life.members) < 2:
+    settings = life.query_settings()
+    if settings is None or len(life.members) < 2:
         return ""
-    first, second = life.rng.sample(life.members, 2)
-    tokens = life.rng.sample([token for token in (3_000, 5_000, 6_000) if token != agreed.token_ms], 2)
-    requests = [set_options(agreed, {"token_ms": str(token)}) for token in tokens]
+    first_node, second_node = life.rng.sample(life.members, 2)
+    tokens = life.rng.sample([token for token in (3_000, 5_000, 6_000) if token != settings.token_ms], 2)
+    requests = [set_options(settings, {"token_ms": str(token)}) for token in tokens]
     timing = life.rng.choice(("at once", "over a slow line", "later"))
     if timing == "over a slow line":
-        life.congest(second)
-    replies = [life.cluster.send_settings_request(first, requests[0])]
+        life.congest_link(second_node)
+    replies = [life.cluster.send_settings_request(first_node, requests[0])]
     if timing == "later":
         life.world.run_until(life.world.now + life.rng.randint(0, 5_000) * MILLISECOND)
-    replies.append(life.cluster.send_settings_request(second, requests[1]))
+    replies.append(life.cluster.send_settings_request(second_node, requests[1]))
     life.cluster.wait(lambda: all(replies), 25 * SECOND)
     acknowledged = [
         (request, reply[0].agreed)
         for request, reply in zip(requests, replies, strict=True)
         if reply and not reply[0].rc
     ]
-    for request, in_force in acknowledged:
-        if in_force is None or not in_force.is_equivalent(request):
+    for request, resulting_settings in acknowledged:
+        if resulting_settings is None or not resulting_settings.is_equivalent(request):
             raise Violation(
                 "lost-settings",
-                f"a client was told that its change is done, and token_ms is {in_force and in_force.token_ms}",
+                f"a client was told that its change is done, and token_ms is {resulting_settings and resulting_settings.token_ms}",
             )
-        life.on_change_acknowledged(request, in_force)
+        life.on_change_acknowledged(request, resulting_settings)
     return f"two change the same, the second {timing}, {len(acknowledged)} succeed"
 
 
 @register_scenario
-def edited_somewhere(life: Life) -> str:
+def edited_somewhere(life: LifecycleSimulation) -> str:
     """Leave a node out of the quorate.toml of one other node, and restart all nodes."""
-    agreed, names = life.query_settings(), sorted(life.cluster.nodes)
-    if agreed is None or len(names) < 2:
+    settings, names = life.query_settings(), sorted(life.cluster.nodes)
+    if settings is None or len(names) < 2:
         return ""
     edited_node = life.rng.choice(names)
     files = [
         file
         for omitted in names
-        if omitted != edited_node and (file := _without_node(agreed.without_bookkeeping, omitted)) is not None
+        if omitted != edited_node
+        and (file := _settings_without_node(settings.without_change_state, omitted)) is not None
     ]
     if not files:
         return ""
@@ -331,30 +351,30 @@ def edited_somewhere(life: Life) -> str:
     life.split_network(life.rng.choice(names))
     life.world.run_until(life.world.now + 30 * SECOND)
     for name in names:
-        life.cluster.edit_settings_file(name, agreed)
+        life.cluster.edit_settings_file(name, settings)
     return f"in the file of {edited_node} a node is forgotten"
 
 
 @register_scenario
-def edited_everywhere(life: Life) -> str:
+def edited_everywhere(life: LifecycleSimulation) -> str:
     """Change a setting the traditional way: edit the file on every node, and restart every node."""
-    agreed = life.query_settings()
-    if agreed is None:
+    settings = life.query_settings()
+    if settings is None:
         return ""
-    edited = msgspec.structs.replace(agreed.without_bookkeeping, token_ms=life.rng.choice((1_500, 2_500)))
+    edited_settings = msgspec.structs.replace(settings.without_change_state, token_ms=life.rng.choice((1_500, 2_500)))
     for name in sorted(life.cluster.nodes):
-        life.cluster.edit_settings_file(name, edited)
+        life.cluster.edit_settings_file(name, edited_settings)
         if stop_node(life, name):
             life.cluster.nodes[name].start_software()
     if not life.cluster.wait(
-        lambda: all(_has_settings(life, name, edited) for name in life.cluster.nodes), 90 * SECOND
+        lambda: all(_has_settings(life, name, edited_settings) for name in life.cluster.nodes), 90 * SECOND
     ):
         raise Violation(
             "not-taken", "all files were edited in the same way, but the cluster has not adopted the change"
         )
-    return f"token_ms {edited.token_ms} in all files"
+    return f"token_ms {edited_settings.token_ms} in all files"
 
 
-def _has_settings(life: Life, name: str, edited: Agreed) -> bool:
+def _has_settings(life: LifecycleSimulation, name: str, edited_settings: AgreedSettings) -> bool:
     agreed = life.cluster.agreed_settings(name)
-    return agreed is not None and agreed.is_equivalent(edited)
+    return agreed is not None and agreed.is_equivalent(edited_settings)

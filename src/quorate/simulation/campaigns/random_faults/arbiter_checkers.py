@@ -21,15 +21,15 @@ from quorate.simulation.world import Violation
 from .checkers import SingleOwnerChecker, is_full_view
 from .plan import SeedPlan
 
-KEEP_SLACK_NS = 2 * SECOND  # permissions are checked only once a second
-RACE_NS = 8 * SECOND  # two nodes that fence each other within this time count as one fence race
+POLL_SLACK_NS = 2 * SECOND  # permissions are checked only once a second
+FENCE_RACE_WINDOW_NS = 8 * SECOND  # two nodes that fence each other within this time count as one fence race
 
 
 class ArbiterChecker(Observer):
-    """Checks grants, objections and postponed failovers. `check_rights` must be called once a second."""
+    """Checks grants, objections and postponed failovers. `check_permissions` must be called once a second."""
 
-    def __init__(self, cluster: SimulatedCluster, plan: SeedPlan, owners: SingleOwnerChecker) -> None:
-        self._cluster, self._plan, self._owners = cluster, plan, owners
+    def __init__(self, cluster: SimulatedCluster, plan: SeedPlan, owner_checker: SingleOwnerChecker) -> None:
+        self._cluster, self._plan, self._owner_checker = cluster, plan, owner_checker
         self._unpermitted_since: dict[str, int] = {}  # node -> since when it may not run resources
         self._fencings: list[tuple[int, str, str]] = []  # fencing operations, as (time, fencing node, target)
         # (arbiter, node) -> since when the arbiter objects or is silent
@@ -39,14 +39,14 @@ class ArbiterChecker(Observer):
             str, int
         ] = {}  # node -> since when it has had quorum although a larger partition has it too
 
-    def on_granted(self, arbiter: Arbiter, holder: str) -> None:
+    def on_arbiter_granted(self, arbiter: Arbiter, holder: str) -> None:
         """Check that no node of another partition still counts the grant, whatever its clock and its view."""
         now = self._cluster.world.now
         holder_view = self._view_of(holder)
         for name, node in sorted(self._cluster.nodes.items()):
             if (
                 name == holder
-                or not _is_active(node, now)
+                or not _is_manager_running(node, now)
                 or self._view_of(name) == holder_view
                 or self._has_slow_clock(name)
             ):
@@ -73,7 +73,7 @@ class ArbiterChecker(Observer):
         manager = self._cluster.nodes[name].manager
         return manager.situation.view.id if manager is not None and manager.situation.view is not None else None
 
-    def check_rights(self) -> None:
+    def check_permissions(self) -> None:
         """Check the permissions of all nodes.
 
         Of two nodes with a voting arbiter, only one may have permission to fence the other. A node that may not run
@@ -82,7 +82,7 @@ class ArbiterChecker(Observer):
         cluster = self._cluster
         now = cluster.world.now
         self._record_objections(now)
-        if self.is_contended:
+        if self.is_fencing_exclusive:
             permitted_nodes = [name for name, node in sorted(cluster.nodes.items()) if self._may_fence(node, now)]
             if len(permitted_nodes) > 1:
                 raise Violation(
@@ -95,10 +95,10 @@ class ArbiterChecker(Observer):
             self._check_deliberation(name, node, now)
 
     @property
-    def is_contended(self) -> bool:
+    def is_fencing_exclusive(self) -> bool:
         """Whether only one of two nodes may have permission to fence the other."""
         defence = self._plan.defence
-        return self._plan.size == 2 and (bool(self._cluster.arbiters.voting_models) or defence.tie_breaker)
+        return self._plan.node_count == 2 and (bool(self._cluster.arbiters.voting_models) or defence.has_tie_breaker)
 
     def _check_single_quorum(self, now: int) -> None:
         """Check that a node gives up quorum promptly when a larger view also has it.
@@ -108,7 +108,11 @@ class ArbiterChecker(Observer):
         views: dict[object, list[str]] = {}
         for name, node in sorted(self._cluster.nodes.items()):
             manager = node.manager
-            is_awake = _is_active(node, now) and node.engine_process.alive and node.engine_process.stopped_until <= now
+            is_awake = (
+                _is_manager_running(node, now)
+                and node.engine_process.is_alive
+                and node.engine_process.stopped_until <= now
+            )
             if manager is not None and is_awake and manager.situation.synced and manager.situation.rights.quorate:
                 views.setdefault(self._view_of(name), []).append(name)
         largest_view = max(views.values(), key=len, default=[])
@@ -127,7 +131,9 @@ class ArbiterChecker(Observer):
         for model in self._cluster.arbiters.models.values():
             for name in sorted(self._cluster.nodes) if model.arbiter.nature is Nature.VETO else ():
                 is_answering = (
-                    not model.is_down and name not in model.cut_off_nodes and model.slow_ns < 1_900 * MILLISECOND
+                    not model.is_down
+                    and name not in model.cut_off_nodes
+                    and model.extra_latency_ns < 1_900 * MILLISECOND
                 )
                 if is_answering and model.verdicts.get(name, Verdict.CLEAR) is Verdict.CLEAR:
                     self._objecting_since.pop((model.arbiter.name, name), None)
@@ -137,7 +143,7 @@ class ArbiterChecker(Observer):
     def _check_deliberation(self, name: str, node: SimulatedNode, now: int) -> None:
         """Check that a node does not wait for an arbiter's decision for longer than it is allowed to."""
         manager = node.manager
-        if manager is None or not _is_active(node, now) or not manager.situation.rights.deliberating:
+        if manager is None or not _is_manager_running(node, now) or not manager.situation.rights.is_decision_pending:
             self._deliberating_since.pop(name, None)
             return
         since = self._deliberating_since.setdefault(name, now)
@@ -147,13 +153,13 @@ class ArbiterChecker(Observer):
             )
 
     def _may_fence(self, node: SimulatedNode, now: int) -> bool:
-        if not _is_active(node, now) or node.manager is None or self._has_slow_clock(node.name):
+        if not _is_manager_running(node, now) or node.manager is None or self._has_slow_clock(node.name):
             return False
         situation, inputs = node.manager.situation, node.manager.arbitration_inputs
-        if not (situation.synced and situation.rights.fence and situation.absent):
+        if not (situation.synced and situation.rights.may_fence and situation.absent):
             return False
         facts = inputs.arbitration.facts
-        return facts.votes + inputs.arbiter_verdicts(node.now).granted >= node.manager.electorate.needed
+        return facts.votes + inputs.arbiter_verdicts(node.now).granted_votes >= node.manager.electorate.needed_votes
 
     def _check_resources_stopped(self, name: str, node: SimulatedNode, now: int) -> None:
         """Check that a node that lacks the votes stops its exclusive resources in time.
@@ -163,18 +169,25 @@ class ArbiterChecker(Observer):
         """
         manager = node.manager
         exclusive_resources = [
-            resource for resource in sorted(node.machine.services) if resource in self._owners.exclusive
+            resource
+            for resource in sorted(node.machine.services)
+            if resource in self._owner_checker.exclusive_resources
         ]
-        if manager is None or not manager.promises.owed.off_ms or not _is_active(node, now) or not exclusive_resources:
+        if (
+            manager is None
+            or not manager.promises.owed.off_ms
+            or not _is_manager_running(node, now)
+            or not exclusive_resources
+        ):
             self._unpermitted_since.pop(name, None)
             return
         # `why` gives the reason for each missing permission
-        if not manager.situation.synced or dict(manager.situation.rights.why).get("fence") != "votes":
+        if not manager.situation.synced or dict(manager.situation.rights.denial_reasons).get("fence") != "votes":
             self._unpermitted_since.pop(name, None)
             return
         since = self._unpermitted_since.setdefault(name, now)
-        limit = manager.promises.owed.off_ms * MILLISECOND + KEEP_SLACK_NS
-        if now > since + limit:
+        limit_ns = manager.promises.owed.off_ms * MILLISECOND + POLL_SLACK_NS
+        if now > since + limit_ns:
             raise Violation(
                 "kept-without-right",
                 f"{name} still runs {' '.join(exclusive_resources)} {(now - since) // SECOND} s after it lost the permission",
@@ -182,40 +195,42 @@ class ArbiterChecker(Observer):
 
     def on_self_fenced(self, node: str, cause: str) -> None:
         """Excuse the fencing of a node that was reset. `ResetChecker` checks the reset itself."""
-        self._cluster.excuse(node)
+        self._cluster.allow_fencing(node)
 
     def on_report(self, node: str, report: fx.Report) -> None:
         """Forget the fencing operations when all nodes are in one view again, because the fence race is over."""
         if is_full_view(report, self._plan):
             self._fencings.clear()
 
-    def on_fence_executed(self, by: str, target: str) -> None:
+    def on_fence_executed(self, fencer: str, target: str) -> None:
         """Check a fencing operation against the arbiters.
 
         A node must not fence despite a lasting objection. Two nodes must not fence each other in one race while an
         arbiter answers.
         """
         now = self._cluster.world.now
-        manager = self._cluster.nodes[by].manager
+        manager = self._cluster.nodes[fencer].manager
         view = manager.situation.view if manager is not None else None
         # an objection counts only if a node is absent
-        is_complete = view is not None and len(view.members) == self._plan.size
+        is_view_complete = view is not None and len(view.members) == self._plan.node_count
         partition = manager.situation.online if manager is not None else ()
         self._record_objections(now)  # an objection may have ended since the last poll
         for arbiter, model in self._cluster.arbiters.models.items():
             # one node without an objection is enough
-            since = max(self._objecting_since.get((arbiter, name), now) for name in (by, *partition))
-            if not is_complete and now - since > model.arbiter.lease_ms * MILLISECOND + 5 * SECOND:
+            since = max(self._objecting_since.get((arbiter, name), now) for name in (fencer, *partition))
+            if not is_view_complete and now - since > model.arbiter.lease_ms * MILLISECOND + 5 * SECOND:
                 raise Violation(
                     "fenced-despite-objection",
-                    f"{by} fences {target}, and {arbiter} has long objected to its partition",
+                    f"{fencer} fences {target}, and {arbiter} has long objected to its partition",
                 )
-        if not self.is_contended or (self._view_of(by) is not None and self._view_of(by) == self._view_of(target)):
+        if not self.is_fencing_exclusive or (
+            self._view_of(fencer) is not None and self._view_of(fencer) == self._view_of(target)
+        ):
             return  # within one view, a node is fenced for a failed stop, which may happen to both
         for fenced_at, fencing_node, victim in self._fencings:
-            if (fencing_node, victim) == (target, by) and now - fenced_at < RACE_NS:
-                raise Violation("fenced-each-other", f"{by} and {target} fence each other")
-        self._fencings.append((now, by, target))
+            if (fencing_node, victim) == (target, fencer) and now - fenced_at < FENCE_RACE_WINDOW_NS:
+                raise Violation("fenced-each-other", f"{fencer} and {target} fence each other")
+        self._fencings.append((now, fencer, target))
 
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         """Check that a lost node is not fenced before the failover delay is over or, with a manual arbiter, before the
@@ -226,7 +241,9 @@ class ArbiterChecker(Observer):
         now = self._cluster.world.now
         if target in self._cluster.arbiters.operator_decisions:
             return
-        loss_times = [at for (name, _), at in manager.arbitration_inputs.arbitration.lost_at.items() if name == target]
+        loss_times = [
+            lost_at for (name, _), lost_at in manager.arbitration_inputs.arbitration.lost_at.items() if name == target
+        ]
         for arbiter in self._plan.defence.arbiters:
             delay = arbiter.int_option("takeover_ms") * MILLISECOND if arbiter.kind == "delay" else 1 << 60
             if arbiter.nature is Nature.POSTPONE and loss_times and now < min(loss_times) + delay:
@@ -236,7 +253,7 @@ class ArbiterChecker(Observer):
                 )
 
 
-def _is_active(node: SimulatedNode, now: int) -> bool:
+def _is_manager_running(node: SimulatedNode, now: int) -> bool:
     """Return whether the node's manager is running and not suspended."""
     process = node.manager_process
-    return node.machine.is_on and process.alive and process.stopped_until <= now and node.manager is not None
+    return node.machine.is_on and process.is_alive and process.stopped_until <= now and node.manager is not None

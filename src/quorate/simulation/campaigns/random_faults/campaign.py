@@ -21,7 +21,7 @@ from collections.abc import Callable, Sequence
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.campaigns.runner import run_seeds
-from quorate.simulation.ground_truth import DISK_DELAY_NS
+from quorate.simulation.ground_truth import DISK_DELAY_RANGE_NS
 from quorate.simulation.world import format_violation
 
 from . import mutants_arbitration as mutants_arbitration  # registers its own
@@ -29,15 +29,15 @@ from . import mutants_promises as mutants_promises
 from . import self_fencing
 from .cluster import PlannedCluster
 from .mutants import MUTANTS, mutant_applied
-from .plan import RECIPES, Recipe, SeedOutcome, SeedPlan
+from .plan import RECIPES, DefenceRecipe, SeedOutcome, SeedPlan
 from .scenarios import ALL_FAULTS, ARBITER_FAULTS, COROSYNC_FAULTS, GENERAL_FAULTS, inject_fault
 
-SIZES = (2, 3, 5)
+CLUSTER_SIZES = (2, 3, 5)
 ADAPTIVE_TOKEN_SHARE = (
     0.05  # the share of seeds with an adaptive token timeout; they send more heartbeats and take longer
 )
 ENGINES = ("both", "heartbeat", "corosync", "views")  # the choices of membership engine; see `engine_for`
-Run = Callable[[int], SeedOutcome]  # runs one seed
+SeedRunner = Callable[[int], SeedOutcome]  # runs one seed
 
 
 def engine_for(seed: int, engine: str) -> str:
@@ -47,7 +47,7 @@ def engine_for(seed: int, engine: str) -> str:
 
 def plan_for(
     seed: int,
-    sizes: Sequence[int] = SIZES,
+    sizes: Sequence[int] = CLUSTER_SIZES,
     kinds: Sequence[str] = ALL_FAULTS,
     fault_phase_s: int = 70,
     engine: str = "both",
@@ -89,9 +89,9 @@ def plan_for(
         token_min_ms=token_ms // 4
         if engine == "heartbeat" and random.Random(f"adapts/{seed}").random() < ADAPTIVE_TOKEN_SHARE
         else 0,
-        size=size,
+        node_count=size,
         fault_phase_ns=fault_phase_s * SECOND,
-        kinds=tuple(subset),
+        fault_kinds=tuple(subset),
         two_node=size == 2 if recipe is None else recipe.two_node,
         no_quorum_policy=policy,
         engine=engine,
@@ -99,7 +99,7 @@ def plan_for(
     )
 
 
-def _recipe_for(seed: int, size: int, engine: str) -> Recipe | None:
+def _recipe_for(seed: int, size: int, engine: str) -> DefenceRecipe | None:
     """Draw a recipe for half of the clusters that can have one. Like the size, it comes from its own random stream."""
     rng = random.Random(f"recipe/{seed}")
     candidates = [recipe for recipe in RECIPES.values() if size in recipe.sizes]
@@ -110,7 +110,7 @@ def _recipe_for(seed: int, size: int, engine: str) -> Recipe | None:
 
 def run_seed(
     seed: int,
-    sizes: Sequence[int] = SIZES,
+    sizes: Sequence[int] = CLUSTER_SIZES,
     kinds: Sequence[str] = ALL_FAULTS,
     mutant: str = "",
     engine: str = "both",
@@ -119,7 +119,7 @@ def run_seed(
 ) -> SeedOutcome:
     recipes = MUTANTS[mutant].recipes if mutant else recipes
     if is_self_fencing:
-        plan = self_fencing.plan_for(seed, sizes, kinds, engine, recipes or ())
+        plan = self_fencing.draw_seed_plan(seed, sizes, kinds, engine, recipes or ())
     else:
         plan = plan_for(seed, sizes, kinds, engine=engine, recipes=recipes)
     if not mutant:
@@ -132,7 +132,7 @@ def find_failing_seed(mutant: str, seeds: Sequence[int], sizes: Sequence[int], j
     """Return the outcome of the first seed that catches a mutant, or None. Only faults that concern the mutant are
     used.
     """
-    kinds, is_self_fencing = MUTANTS[mutant].kinds or GENERAL_FAULTS, MUTANTS[mutant].needs_self_fencing
+    kinds, is_self_fencing = MUTANTS[mutant].fault_kinds or GENERAL_FAULTS, MUTANTS[mutant].needs_self_fencing
     engine = "views" if is_self_fencing else "heartbeat"
     run = functools.partial(
         run_seed, sizes=sizes, kinds=kinds, mutant=mutant, engine=engine, is_self_fencing=is_self_fencing
@@ -143,19 +143,19 @@ def find_failing_seed(mutant: str, seeds: Sequence[int], sizes: Sequence[int], j
     return None
 
 
-CONVERGENCE_NS = 240 * SECOND
+CONVERGENCE_TIMEOUT_NS = 240 * SECOND
 
 
 def run_plan(cluster: PlannedCluster) -> SeedOutcome:
     """Run all phases of a seed. A violation is returned in the outcome, not raised."""
     try:
         cluster.form()
-        (self_fencing.run_rounds if cluster.plan.rounds else _inject_faults)(cluster)
+        (self_fencing.run_rounds if cluster.plan.self_fencing_rounds else _inject_faults)(cluster)
         _heal_and_converge(cluster)
     except Exception as error:
         cluster.outcome.violation = format_violation(error)
     cluster.outcome.virtual_s = cluster.world.now / SECOND
-    cluster.outcome.steps = cluster.world.steps
+    cluster.outcome.steps = cluster.world.step_count
     cluster.outcome.digest = cluster.world.digest
     if cluster.outcome.violation:
         cluster.outcome.trace = tuple(cluster.world.trace)[-400:]
@@ -165,21 +165,21 @@ def run_plan(cluster: PlannedCluster) -> SeedOutcome:
 def _inject_faults(cluster: PlannedCluster) -> None:
     """Run the fault phase: inject the plan's faults, in order or at random, mixed with configuration changes."""
     cluster.in_fault_phase = True
-    end = cluster.world.now + cluster.plan.fault_phase_ns
-    for kind in cluster.plan.kinds if cluster.plan.in_order else ():
+    fault_phase_end = cluster.world.now + cluster.plan.fault_phase_ns
+    for kind in cluster.plan.fault_kinds if cluster.plan.injects_in_order else ():
         inject_fault(cluster, kind)
         cluster.world.run_until(cluster.world.now + cluster.rng.randint(300, 8_000) * MILLISECOND)
-    if cluster.plan.in_order:
-        cluster.world.run_until(end)
-    while cluster.world.now < end:
+    if cluster.plan.injects_in_order:
+        cluster.world.run_until(fault_phase_end)
+    while cluster.world.now < fault_phase_end:
         pause = int(cluster.rng.expovariate(1 / 1.5) * SECOND)
-        cluster.world.run_until(min(end, cluster.world.now + pause))
-        if cluster.world.now >= end:
+        cluster.world.run_until(min(fault_phase_end, cluster.world.now + pause))
+        if cluster.world.now >= fault_phase_end:
             break
         if cluster.rng.random() < 0.4:
-            cluster.request_change(cluster.rng.choice(sorted(cluster.nodes)))
+            cluster.request_new_option(cluster.rng.choice(sorted(cluster.nodes)))
             continue
-        kind = cluster.rng.choice(cluster.plan.kinds)
+        kind = cluster.rng.choice(cluster.plan.fault_kinds)
         inject_fault(cluster, kind)
     cluster.in_fault_phase = False
 
@@ -192,9 +192,9 @@ def _heal_and_converge(cluster: PlannedCluster) -> None:
     cluster.world.note("peace", "everything heals")
     cluster.network.heal()
     if cluster.plan.engine == "views":
-        cluster.wires_changed()
+        cluster.on_network_changed()
     cluster.agent_faults.fail_probability = cluster.agent_faults.hang_probability = 0.0
-    cluster.agent_faults.long_starts = cluster.is_device_dead = False
+    cluster.agent_faults.has_slow_starts = cluster.is_device_dead = False
     cluster.agent_faults.stop_ns = 0
     cluster.fence_device.fail_probability = cluster.fence_device.hang_probability = (
         cluster.fence_device.lie_probability
@@ -204,17 +204,17 @@ def _heal_and_converge(cluster: PlannedCluster) -> None:
         node.is_unplugged = node.feeder.is_watchdog_missing = False
         node.before_start = None
         node.machine.disk.is_full = False
-        node.machine.disk.delay_ns = DISK_DELAY_NS
+        node.machine.disk.delay_range_ns = DISK_DELAY_RANGE_NS
         for process in node.processes.values():
             if process.stopped_until > cluster.world.now and not node.is_paused:
                 process.stopped_until = cluster.world.now
-                node.wake(process)
+                node.resume_process(process)
     cluster.world.after(15 * SECOND, lambda: _power_on_all(cluster))
     cluster.world.after(30 * SECOND, lambda: _clean_up(cluster))
     cluster.world.after(45 * SECOND, lambda: _power_on_all(cluster))
     cluster.wait_until(
         lambda: not cluster.unsettled_reason(),
-        cluster.world.now + CONVERGENCE_NS,
+        cluster.world.now + CONVERGENCE_TIMEOUT_NS,
         "the cluster does not converge",
     )
     cluster.check_idle()
@@ -222,7 +222,7 @@ def _heal_and_converge(cluster: PlannedCluster) -> None:
 
 def _power_on_all(cluster: PlannedCluster) -> None:
     for node in cluster.nodes.values():
-        if not node.machine.is_on or node.departed or node.gave_up:
+        if not node.machine.is_on or node.has_departed or node.has_given_up:
             if node.machine.is_on:
                 node.power_off()
             node.boot()
@@ -236,9 +236,9 @@ def _clean_up(cluster: PlannedCluster) -> None:
     if node is not None:
         for name in sorted(cluster.nodes):
             cluster.set_standby(node.name, name, "off")
-            if "upgrade" in cluster.plan.kinds:
+            if "upgrade" in cluster.plan.fault_kinds:
                 cluster.set_maintenance(node.name, name, "false")
-        if cluster.plan.rounds:
+        if cluster.plan.self_fencing_rounds:
             self_fencing.restore_options(cluster, node.name)
         cluster.clean_up(node.name)
     if cluster.unsettled_reason():
@@ -257,7 +257,7 @@ def _now() -> int:
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
 
-class Progress:
+class ProgressDisplay:
     """A progress display that counts `unit` up to `total`. The first line appears after one interval, so short runs
     print nothing.
     """

@@ -23,15 +23,15 @@ from quorate.simulation.world import Violation
 from .plan import SeedPlan
 
 # With only these faults, both partitions notice at once, and nothing else is slow or broken.
-PLAIN_CUTS = frozenset({"partition"})
+PARTITION_ONLY_FAULTS = frozenset({"partition"})
 # How long after votequorum has denied quorum the nodes must know it. By then its callbacks have arrived, and a view
 # that reflects them has begun.
-VETO_KNOWN_NS = 3 * SECOND
+QUORUM_DENIAL_NOTICE_NS = 3 * SECOND
 
 
 def is_full_view(report: fx.Report, plan: SeedPlan) -> bool:
     """Return whether the report announces a new view with all nodes."""
-    return report.code == "view-changed" and len(report.fields["nodes"].split()) == plan.size
+    return report.code == "view-changed" and len(report.fields["nodes"].split()) == plan.node_count
 
 
 class SingleOwnerChecker(Observer):
@@ -45,13 +45,13 @@ class SingleOwnerChecker(Observer):
     docs/decisions/0500-self-fencing-promises.md.
     """
 
-    def __init__(self, cluster: SimulatedCluster, exclusive: frozenset[str]) -> None:
+    def __init__(self, cluster: SimulatedCluster, exclusive_resources: frozenset[str]) -> None:
         self._cluster = cluster
-        self.exclusive = exclusive
+        self.exclusive_resources = exclusive_resources
         self._tolerated_until: dict[str, int] = {}
 
     def on_service_started(self, node: str, resource: str) -> None:
-        if resource in self.exclusive:
+        if resource in self.exclusive_resources:
             self._check(resource, "two-owners")
 
     def on_paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
@@ -63,24 +63,24 @@ class SingleOwnerChecker(Observer):
             or (state.report.enforced.has_watchdog and not with_watchdog)
         ):
             return
-        is_clock_behind = paused_node.machine.clock_lag > 0 and (with_clock or self.is_tolerated(node))
-        until = (
+        is_clock_behind = paused_node.machine.clock_lag > 0 and (with_clock or self.is_overlap_tolerated(node))
+        tolerated_until = (
             paused_node.machine.paused_until
             + (state.report.enforced.off_ms * MILLISECOND if is_clock_behind else 0)
             + MILLISECOND
         )
-        self._tolerated_until[node] = max(until, self._tolerated_until.get(node, 0))
-        world.at(until, self._check_overlap)
+        self._tolerated_until[node] = max(tolerated_until, self._tolerated_until.get(node, 0))
+        world.at(tolerated_until, self._check_overlap)
 
     def on_power_lost(self, node: str) -> None:
         self._tolerated_until.pop(node, None)
 
-    def is_tolerated(self, node: str) -> bool:
+    def is_overlap_tolerated(self, node: str) -> bool:
         """Return whether this node's services may also run elsewhere, because the node was paused."""
         return self._cluster.world.now < self._tolerated_until.get(node, 0)
 
     def _check_overlap(self) -> None:
-        for resource in sorted(self.exclusive):
+        for resource in sorted(self.exclusive_resources):
             self._check(resource, "overlap-too-long")
 
     def _check(self, resource: str, code: str) -> None:
@@ -88,7 +88,7 @@ class SingleOwnerChecker(Observer):
         owners = [
             name
             for name in self._cluster.owners(resource)
-            if not nodes[name].machine.is_falsely_fenced and not self.is_tolerated(name)
+            if not nodes[name].machine.is_falsely_fenced and not self.is_overlap_tolerated(name)
         ]
         if len(owners) > 1:
             raise Violation(code, f"{resource} is active on {' and '.join(owners)}")
@@ -119,27 +119,27 @@ class LogChecker(Observer):
         assert manager is not None and manager.replication is not None
         action = (node, effect.resource, effect.operation)
         request = next(
-            (r for r in manager.state.pending.values() if (r.executor, r.resource, r.operation) == action), None
+            (r for r in manager.state.pending_actions.values() if (r.executor, r.resource, r.operation) == action), None
         )
         if request is None or manager.situation.view is None:
             return
         unaware_nodes = [
             name
-            for name, other in self._cluster.nodes.items()
-            if other.manager is not None
-            and other.manager.situation.view is not None
-            and other.manager.situation.view.id == manager.situation.view.id
-            and other.manager.situation.synced
-            and request.key not in other.manager.state.pending
+            for name, other_node in self._cluster.nodes.items()
+            if other_node.manager is not None
+            and other_node.manager.situation.view is not None
+            and other_node.manager.situation.view.id == manager.situation.view.id
+            and other_node.manager.situation.synced
+            and request.key not in other_node.manager.state.pending_actions
         ]
-        if 2 * len(unaware_nodes) >= self._plan.size:
+        if 2 * len(unaware_nodes) >= self._plan.node_count:
             raise Violation(
                 "not-committed",
                 f"{node} runs {effect.resource} {effect.operation}, unknown to {' '.join(unaware_nodes)}",
             )
 
 
-class WaitForAll(Observer):
+class WaitForAllChecker(Observer):
     """Checks `wait_for_all` on two nodes: a node that has not seen its peer since its start neither starts a service
     nor fences.
 
@@ -180,91 +180,91 @@ class FencingChecker(Observer):
 
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         self._check_cause(requester, target)
-        self._check_boot(requester, target, effect.key)
-        self._check_trust(requester, target, effect.device)
+        self._check_target_boot(requester, target, effect.key)
+        self._check_device_trust(requester, target, effect.device)
 
-    def _check_boot(self, by: str, target: str, key: str) -> None:
+    def _check_target_boot(self, fencer: str, target: str, key: str) -> None:
         """Check that a node that has rebooted is not fenced for a request against its previous boot.
 
         This applies once the fencing node knows of the new boot.
         """
-        manager = self._cluster.nodes[by].manager
+        manager = self._cluster.nodes[fencer].manager
         assert manager is not None
         fence = manager.state.fences.get(key.split(":")[1])
         current_boot_id = manager.state.boot_ids.get(target, "")
         if fence is not None and fence.request.action != "on" and current_boot_id not in ("", fence.request.boot_id):
             raise Violation(
                 "shot-for-a-former-boot",
-                f"{by} fences {target} for a request against the earlier boot {fence.request.boot_id}",
+                f"{fencer} fences {target} for a request against the earlier boot {fence.request.boot_id}",
             )
 
-    def _check_trust(self, by: str, target: str, device: str) -> None:
+    def _check_device_trust(self, fencer: str, target: str, device: str) -> None:
         """Check that a device that once falsely reported a node as off is used only against online nodes. An online
         node can contradict another false report, and a lost one cannot.
         """
-        manager = self._cluster.nodes[by].manager
+        manager = self._cluster.nodes[fencer].manager
         assert manager is not None
         false_report = refuted_devices(manager.state).get(device)
         if false_report is not None and manager.state.presence(target) is not Presence.ONLINE:
             raise Violation(
                 "liar-trusted",
-                f"{by} fences {target} with {device}, which has falsely reported {false_report} as off",
+                f"{fencer} fences {target} with {device}, which has falsely reported {false_report} as off",
             )
 
-    def on_fence_power_off(self, by: str, target: str, requested_at: int) -> None:
+    def on_fence_power_off(self, requester: str, target: str, requested_at: int) -> None:
         """Check that one of two nodes survives if a network split is the only fault.
 
         A cluster of more than two nodes with no-quorum-policy=ignore is exempt. It may split into several partitions,
         and then the fence race has no clear winner.
         """
-        fenced_at, fencing_node = self._fencings.get(by, (-1, ""))
-        self._fencings[target] = (self._cluster.world.now, by)
-        is_race_decidable = self._plan.size == 2 or self._plan.no_quorum_policy != "ignore"
+        fenced_at, fencing_node = self._fencings.get(requester, (-1, ""))
+        self._fencings[target] = (self._cluster.world.now, requester)
+        is_race_decidable = self._plan.node_count == 2 or self._plan.no_quorum_policy != "ignore"
         if (
             fencing_node == target
             and fenced_at >= requested_at
             and is_race_decidable
-            and set(self._plan.kinds) <= PLAIN_CUTS
+            and set(self._plan.fault_kinds) <= PARTITION_ONLY_FAULTS
         ):
-            raise Violation("shot-each-other", f"{by} and {target} switch each other off")
+            raise Violation("shot-each-other", f"{requester} and {target} switch each other off")
         self.on_fault((target,))
 
-    def _check_cause(self, by: str, target: str) -> None:
+    def _check_cause(self, fencer: str, target: str) -> None:
         """Check that a node is fenced only if it was affected by a fault, and only with a recorded cause."""
-        manager = self._cluster.nodes[by].manager
+        manager = self._cluster.nodes[fencer].manager
         assert manager is not None
         view, engine = manager.situation.view, self._cluster.engine
         if not self._plan.stonith and not self._plan.changes_options:
-            raise Violation("fenced-all-the-same", f"{by} fences {target}, although fencing is disabled")
-        if view is None or (self._plan.needs_majority and 2 * len(view.nodes) <= self._plan.size):
-            raise Violation("fenced-without-quorum", f"{by} fences {target} from a view without a majority")
+            raise Violation("fenced-all-the-same", f"{fencer} fences {target}, although fencing is disabled")
+        if view is None or (self._plan.needs_majority and 2 * len(view.nodes) <= self._plan.node_count):
+            raise Violation("fenced-without-quorum", f"{fencer} fences {target} from a view without a majority")
         if (
             self._plan.no_quorum_policy != "ignore"
             and isinstance(engine, SimulatedCorosync)
-            and engine.has_vetoed_for(VETO_KNOWN_NS)
+            and engine.has_vetoed_for(QUORUM_DENIAL_NOTICE_NS)
         ):
-            raise Violation("fenced-despite-veto", f"{by} fences {target} although votequorum says no")
+            raise Violation("fenced-despite-veto", f"{fencer} fences {target} although votequorum says no")
         open_requests = [f.request for f in manager.state.fences.values() if f.request.target == target and f.is_open]
         if not any(request.cause for request in open_requests):
-            raise Violation("no-cause", f"{by} fences {target} and no request says why")
+            raise Violation("no-cause", f"{fencer} fences {target} and no request says why")
         victim = self._cluster.nodes[target]
         if (
-            set(self._plan.kinds) == {"kill-engine"}
+            set(self._plan.fault_kinds) == {"kill-engine"}
             and len(victim.engine_process.failure_times) <= LOSSES_MAX
             and victim.manager is not None
         ):
             raise Violation(
                 "engine-not-awaited",
-                f"{by} fences {target}, although only its engine has crashed, and that restarts by itself",
+                f"{fencer} fences {target}, although only its engine has crashed, and that restarts by itself",
             )
         if (
             victim.manager is not None
-            and victim.engine_process.alive
+            and victim.engine_process.is_alive
             and self._cluster.world.now - self._last_fault_at.get(target, -(10**18)) > 90 * SECOND
             and not (self._cluster.agent_faults.fail_probability or self._cluster.agent_faults.stop_ns)
             and not self._cluster.network.has_cuts()
             and victim.manager_process.stopped_until <= self._cluster.world.now
         ):
             raise Violation(
-                "needless-fencing", f"{by} fences {target}, which has had no fault: {open_requests[0].cause}"
+                "needless-fencing", f"{fencer} fences {target}, which has had no fault: {open_requests[0].cause}"
             )

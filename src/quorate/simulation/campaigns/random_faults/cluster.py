@@ -17,24 +17,24 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.model.cib import Cib, Operation, apply
-from quorate.model.cib.patchset import diff
+from quorate.model.cib.patchset import create_patchset
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
-from quorate.model.settings.agreed import Agreed
-from quorate.simulation.agent_runner import AgentNode, SimulatedRunner
+from quorate.model.settings.agreed import AgreedSettings
+from quorate.simulation.agent_runner import AgentNode, SimulatedAgentRunner
 from quorate.simulation.cluster import LINKS, SimulatedCluster
-from quorate.simulation.engines import MakeEngine
+from quorate.simulation.engines import EnginesFactory
 from quorate.simulation.engines.corosync_node import CorosyncEngines
 from quorate.simulation.engines.heartbeat import HeartbeatEngines
 from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation, World
 
-from .agents import RandomRunner, SimpleAgents
+from .agents import RandomFaultAgentRunner, SimpleAgents
 from .arbiter_checkers import ArbiterChecker
-from .checkers import FencingChecker, LogChecker, SingleOwnerChecker, WaitForAll
+from .checkers import FencingChecker, LogChecker, SingleOwnerChecker, WaitForAllChecker
 from .plan import (
     WATCHDOG_MS,
     SeedOutcome,
@@ -47,8 +47,8 @@ from .promise_checkers import PromiseChecker, ResetChecker, ServingNodeChecker
 
 FORMATION_TIMEOUT_NS = 40 * SECOND
 OPEN_FENCING_PREFIX = "idle, but fencing is still pending for"
-STEP_NS = SECOND
-ENGINES: dict[str, MakeEngine] = {"heartbeat": HeartbeatEngines, "corosync": CorosyncEngines, "views": ViewsEngines}
+POLL_NS = SECOND
+ENGINES: dict[str, EnginesFactory] = {"heartbeat": HeartbeatEngines, "corosync": CorosyncEngines, "views": ViewsEngines}
 # the ids that the configurations in `plan` use
 _OPTION_IDS = {"stonith-enabled": "o-stonith", "no-quorum-policy": "o-policy"}
 
@@ -71,10 +71,10 @@ class _TraceRecorder(Observer):
             self._log_trace(node, f"runs fence {effect.action} {effect.parameters.get('port')}")
 
     def on_service_started(self, node: str, resource: str) -> None:
-        self._outcome.starts += 1
+        self._outcome.start_count += 1
 
-    def on_fence_power_off(self, by: str, target: str, requested_at: int) -> None:
-        self._outcome.fencings += 1
+    def on_fence_power_off(self, requester: str, target: str, requested_at: int) -> None:
+        self._outcome.fencing_count += 1
 
 
 class PlannedCluster(SimulatedCluster):
@@ -85,30 +85,30 @@ class PlannedCluster(SimulatedCluster):
     def __init__(
         self, seed: int, plan: SeedPlan, *, make_manager: Callable[[ManagerConfiguration], Manager] = Manager
     ) -> None:
-        ids = {f"n{i + 1}": i + 1 for i in range(plan.size)}
+        ids = {f"n{i + 1}": i + 1 for i in range(plan.node_count)}
         super().__init__(
             World(seed), [_manager_settings(plan, name, ids) for name in ids], None, LINKS, ENGINES[plan.engine]
         )
         self.plan = plan
-        self.rng = self.world.stream("faults")
-        self.agents = SimpleAgents(self.between)
+        self.rng = self.world.random_stream("faults")
+        self.agents = SimpleAgents(self.random_between)
         for node in self.nodes.values():
             node.make_manager = make_manager
-        self.configuration = self._first_configuration()
+        self.configuration = self._initial_configuration()
         self.outcome = SeedOutcome(seed=seed, plan=plan, virtual_s=0.0, steps=0)
         self.trace = _TraceRecorder(self.world, self.outcome)
         self.owner_checker = SingleOwnerChecker(
-            self, self.configuration.exclusive if plan.is_exclusive else frozenset()
+            self, self.configuration.exclusive_resources if plan.prevents_double_start else frozenset()
         )
         self._arbiter_checker = ArbiterChecker(self, plan, self.owner_checker)
         self.observers += [
             self.owner_checker,
             LogChecker(self, plan),
-            WaitForAll(self, plan),
+            WaitForAllChecker(self, plan),
             FencingChecker(self, plan),
             self._arbiter_checker,
         ]
-        self._reset_checker = ResetChecker(self, self.configuration.exclusive)
+        self._reset_checker = ResetChecker(self, self.configuration.exclusive_resources)
         self._serving_node_checker = ServingNodeChecker(self, plan, self.unsettled_reason)
         self.observers[:0] = [
             self._reset_checker,
@@ -116,7 +116,7 @@ class PlannedCluster(SimulatedCluster):
             PromiseChecker(self),
         ]  # these must check a reset before another observer excuses it
         self._pending_fencings = 0  # requests that fence devices have yet to execute, even if no node waits for them
-        self.acknowledged: set[str] = set()  # the names of the changes that a client was told had succeeded
+        self.acknowledged_changes: set[str] = set()  # the names of the changes that a client was told had succeeded
         self.forced_changes: set[str] = set()  # acknowledged, and written without quorum
         # acknowledged by the remaining minority while the other nodes were known to be down
         self.minority_changes: set[str] = set()
@@ -125,9 +125,9 @@ class PlannedCluster(SimulatedCluster):
         self.is_device_dead = plan.defence.is_device_dead
         self.active_scenario_count = 0  # the number of `--self-fencing` scenarios in progress
 
-    def _first_configuration(self) -> SimulatedConfiguration:
+    def _initial_configuration(self) -> SimulatedConfiguration:
         plan, names, wait_s = self.plan, list(self.nodes), self.plan.defence.watchdog_wait_s
-        if plan.rounds:  # a run of `--self-fencing`
+        if plan.self_fencing_rounds:  # a run of `--self-fencing`
             return single_service_configuration(
                 names,
                 stonith=plan.stonith,
@@ -135,76 +135,76 @@ class PlannedCluster(SimulatedCluster):
                 watchdog_wait_s=wait_s,
                 failover_time=plan.failover_time,
             )
-        rng = self.world.stream("configuration")
+        rng = self.world.random_stream("configuration")
         return simulated_configuration(
             names,
             rng,
             plan.no_quorum_policy,
             plan.stonith,
-            accepts_no_defence=not plan.is_exclusive,
+            accepts_no_defence=not plan.prevents_double_start,
             watchdog_wait_s=wait_s,
         )
 
-    def between(self, low: int, high: int) -> int:
+    def random_between(self, low: int, high: int) -> int:
         # The base class draws its numbers differently. Its method would change the run of every seed.
         return self._rng.randint(low, high)
 
-    def runner_for(self, node: AgentNode) -> SimulatedRunner:
-        return RandomRunner(node, self)
+    def runner_for(self, node: AgentNode) -> SimulatedAgentRunner:
+        return RandomFaultAgentRunner(node, self)
 
-    def list_output(self, device: str) -> str:
+    def fence_list_output(self, device: str) -> str:
         return ""
 
-    def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
+    def fence(self, requester: str, effect: fx.RunFenceAgent, on_exit: Callable[[int], None]) -> None:
         """Run a fence agent. In half of the cases, a device that hangs still acts after its timeout."""
         action, device = effect.action, self.fence_device
         target = effect.parameters.get("port") or effect.parameters.get("nodename") or ""
-        hangs = self.chance(device.hang_probability)
+        hangs = self.draw_with_probability(device.hang_probability)
         timeout = effect.timeout_ms * MILLISECOND
         delay = (
             timeout + SECOND
             if hangs
-            else self.between(*(ns // MILLISECOND for ns in device.duration_range_ns)) * MILLISECOND
+            else self.random_between(*(ns // MILLISECOND for ns in device.duration_range_ns)) * MILLISECOND
         )
         if action in ("monitor", "status", "list", "metadata"):
             is_off = action == "status" and target in self.nodes and not self.nodes[target].machine.is_on
-            self.world.after(20 * MILLISECOND, lambda: done(2 if is_off else 0))
+            self.world.after(20 * MILLISECOND, lambda: on_exit(2 if is_off else 0))
             return
-        self.notify(lambda observer: observer.on_fence_requested(by, effect, target))
+        self.notify(lambda observer: observer.on_fence_requested(requester, effect, target))
         fails, lies, requested_at = (
-            self.is_device_dead or self.chance(device.fail_probability),
-            self.chance(device.lie_probability),
+            self.is_device_dead or self.draw_with_probability(device.fail_probability),
+            self.draw_with_probability(device.lie_probability),
             self.world.now,
         )
 
         def execute() -> None:
             self._pending_fencings -= 1
             if target not in self.nodes or fails:
-                done(1)
+                on_exit(1)
                 return
-            self.world.note("device", f"{action} {target} for {by}{' (a lie)' if lies else ''}")
+            self.world.note("device", f"{action} {target} for {requester}{' (a lie)' if lies else ''}")
             self.false_report_count += lies
-            self._switch(by, self.nodes[target], action, requested_at, lies=lies)
-            done(0)
+            self._switch_power(requester, self.nodes[target], action, requested_at, lies=lies)
+            on_exit(0)
 
         if hangs:
-            self.world.after(timeout, lambda: done(124))
-            if self.chance(0.5):
+            self.world.after(timeout, lambda: on_exit(124))
+            if self.draw_with_probability(0.5):
                 self._pending_fencings += 1
-                self.world.after(delay, lambda: self._switch_late(action, target))
+                self.world.after(delay, lambda: self._fence_after_timeout(action, target))
             return
         self._pending_fencings += 1
         self.world.after(delay, execute)
 
-    def _switch_late(self, action: str, target: str) -> None:
+    def _fence_after_timeout(self, action: str, target: str) -> None:
         self._pending_fencings -= 1
         node = self.nodes.get(target)
         if node is not None and action in ("off", "reboot"):
             node.power_off()
-            self.excuse(target)
+            self.allow_fencing(target)
             self.world.after(8 * SECOND, node.boot)
 
-    def request_change(self, node: str, forced: bool = False) -> None:
+    def request_new_option(self, node: str, forced: bool = False) -> None:
         """Set one more cluster option through this node. Every fourth request uses a patch set, as the shell does."""
         serial, request = self.new_request("request")
         option = f"client-{serial}"
@@ -223,15 +223,15 @@ class PlannedCluster(SimulatedCluster):
         manager = self.nodes[node].manager
         if serial % 4 == 0 and manager is not None:
             change = msgspec.structs.replace(change, kind="patch", section=None, xml=_patch_set(manager.state.cib, xml))
-        self._write(node, change, option)
+        self._request_and_record(node, change, option)
 
-    def _write(self, node: str, change: protocol.CibChange, name: str) -> None:
+    def _request_and_record(self, node: str, change: protocol.CibChange, name: str) -> None:
         """Request a change, and record it under `name` when it is acknowledged."""
 
         def on_answer(answer: protocol.Answer) -> None:
             if _is_success(answer):
-                (self.forced_changes if change.forced else self.acknowledged).add(name)
-                self.outcome.acknowledged += 1
+                (self.forced_changes if change.forced else self.acknowledged_changes).add(name)
+                self.outcome.acknowledged_change_count += 1
                 if self._is_minority(node):
                     self.minority_changes.add(name)
 
@@ -243,7 +243,7 @@ class PlannedCluster(SimulatedCluster):
         if manager is None or manager.replication is None:
             return False
         electorate = manager.electorate
-        return electorate.count(manager.replication.synced_names) < electorate.majority
+        return electorate.count_votes(manager.replication.synced_names) < electorate.majority
 
     def set_option(self, node: str, name: str, value: str) -> None:
         """Set a cluster option through `node`."""
@@ -261,7 +261,7 @@ class PlannedCluster(SimulatedCluster):
         xml = f'<primitive id="{resource}"><meta_attributes id="{resource}-meta">{pair}</meta_attributes></primitive>'
         self._modify(node, "managed", "resources", xml)
 
-    def change_settings(self, node: str, new_settings: Agreed) -> None:
+    def change_settings(self, node: str, new_settings: AgreedSettings) -> None:
         """Request new cluster settings through `node`."""
         serial, request = self.new_request("settings")
         self.ask(node, SettingsChange(serial=serial, request=request, next=new_settings, force=False))
@@ -288,47 +288,47 @@ class PlannedCluster(SimulatedCluster):
         """Confirm through `node`, as an operator, that `target` is off."""
 
         def on_answer(answer: protocol.Answer) -> None:
-            if self.plan.size == 2 and _is_success(answer):
+            if self.plan.node_count == 2 and _is_success(answer):
                 self.nodes[node].machine.has_seen_all_nodes = True
 
         serial, request = self.new_request("confirm")
-        self.ask(node, protocol.FenceConfirmed(serial=serial, request=request, target=target), on_answer)
+        self.ask(node, protocol.ConfirmFencingRequest(serial=serial, request=request, target=target), on_answer)
 
     def decide_failover(self, node: str, target: str, decision: str) -> None:
         """Submit an operator's decision about the failover from the lost node `target`, through `node`."""
         self.arbiters.operator_decisions.add(target)
         serial, request = self.new_request("word")
-        self.ask(node, protocol.TakeoverAsked(serial=serial, request=request, node=target, decision=decision))
+        self.ask(node, protocol.FailoverDecisionRequest(serial=serial, request=request, node=target, decision=decision))
 
     def clean_up(self, node: str) -> None:
         """Clean up all failures through `node`."""
         serial, request = self.new_request("cleanup")
         self.ask(node, protocol.ClearHistory(serial=serial, request=request))
 
-    def set_standby(self, node: str, name: str, value: str) -> None:
+    def set_standby(self, node: str, target: str, value: str) -> None:
         """Put the node `target` into standby or bring it back, through `node`."""
-        self._set_node_attribute(node, name, "standby", value)
+        self._set_node_attribute(node, target, "standby", value)
 
-    def set_maintenance(self, node: str, name: str, value: str) -> None:
+    def set_maintenance(self, node: str, target: str, value: str) -> None:
         """Begin or end the maintenance of the node `target`, through `node`."""
-        self._set_node_attribute(node, name, "maintenance", value)
+        self._set_node_attribute(node, target, "maintenance", value)
 
-    def _set_node_attribute(self, node: str, name: str, attribute: str, value: str) -> None:
-        uuid = self.nodes[name].id
+    def _set_node_attribute(self, node: str, target: str, attribute: str, value: str) -> None:
+        uuid = self.nodes[target].id
         xml = (
-            f'<nodes><node id="{uuid}" uname="{name}"><instance_attributes id="nodes-{uuid}">'
+            f'<nodes><node id="{uuid}" uname="{target}"><instance_attributes id="nodes-{uuid}">'
             f'<nvpair id="nodes-{uuid}-{attribute}" name="{attribute}" value="{value}"/></instance_attributes></node></nodes>'
         )
         self._modify(node, attribute, "nodes", xml)
 
     def configure(self) -> None:
         """Load the configuration through the first node that may write, and retry until it is acknowledged."""
-        if "configured" in self.acknowledged:
+        if "configured" in self.acknowledged_changes:
             return
         writers = [
             name
             for name, node in sorted(self.nodes.items())
-            if node.manager is not None and node.manager.situation.rights.write
+            if node.manager is not None and node.manager.situation.rights.may_write
         ]
         if writers:
             serial, _ = self.new_request("configure")
@@ -340,14 +340,14 @@ class PlannedCluster(SimulatedCluster):
                 section="configuration",
                 xml=self.configuration.xml,
             )
-            self._write(writers[0], change, "configured")
+            self._request_and_record(writers[0], change, "configured")
         self.world.after(2 * SECOND, self.configure)
 
     def _poll_checkers(self) -> None:
         """Call the checkers that poll, once a second."""
         if self.plan.recipe:
-            self._arbiter_checker.check_rights()
-        if self.plan.defence.watchdog or self.arbiters.models:
+            self._arbiter_checker.check_permissions()
+        if self.plan.defence.has_watchdog or self.arbiters.models:
             self._reset_checker.poll()
         self._serving_node_checker.poll()
         self.world.after(SECOND, self._poll_checkers)
@@ -362,16 +362,16 @@ class PlannedCluster(SimulatedCluster):
             lambda: not self.unsettled_reason(), self.world.now + FORMATION_TIMEOUT_NS, "the cluster does not form"
         )
 
-    def wait_until(self, is_done: Callable[[], bool], deadline: int, failure: str) -> None:
+    def wait_until(self, is_done: Callable[[], bool], deadline: int, failure_message: str) -> None:
         while True:
-            self.world.run_until(self.world.now + STEP_NS)
+            self.world.run_until(self.world.now + POLL_NS)
             if is_done():
                 return
             if self.world.now > deadline:
                 reason = self.unsettled_reason()
                 raise Violation(
                     "open-fencing" if reason.startswith(OPEN_FENCING_PREFIX) else "no-convergence",
-                    f"{failure}: {reason}",
+                    f"{failure_message}: {reason}",
                 )
 
     def unsettled_reason(self) -> str:
@@ -392,11 +392,14 @@ class PlannedCluster(SimulatedCluster):
             assert manager.replication is not None
             if not manager.replication.is_stable():
                 return f"{name}'s log is not stable"
-        if len({manager.replication.index for manager in managers.values() if manager.replication is not None}) > 1:
+        if (
+            len({manager.replication.applied_index for manager in managers.values() if manager.replication is not None})
+            > 1
+        ):
             return "a log entry is in flight"
         if self._pending_fencings:
             return "a fence device has yet to act"
-        if "configured" not in self.acknowledged:
+        if "configured" not in self.acknowledged_changes:
             return "the configuration is not acknowledged"
         dc = managers[next(iter(dcs)) or ""]
         for fence in dc.state.fences.values():
@@ -418,15 +421,15 @@ class PlannedCluster(SimulatedCluster):
         manager = next(iter(self.nodes.values())).manager
         assert manager is not None
         self._check_writes_kept(manager)
-        if "attributes" in self.plan.kinds:
+        if "attributes" in self.plan.fault_kinds:
             self._check_attributes()
 
     def _check_writes_kept(self, manager: Manager) -> None:
         # After a false fencing report both partitions continue, and no log can keep both histories.
-        must_keep = self.plan.keeps_writes and not self.false_report_count
+        must_keep_writes = self.plan.must_keep_writes and not self.false_report_count
         # the CIB versions that nodes saved when their history lost a merge
         forks = [fork for node in self.nodes.values() for fork in node.machine.disk.forks.values()]
-        for option in sorted(self.acknowledged - {"configured"}) if must_keep else ():
+        for option in sorted(self.acknowledged_changes - {"configured"}) if must_keep_writes else ():
             if manager.state.cib.find_id(option) is not None:
                 continue
             may_lose = self.forced_changes or option in self.minority_changes
@@ -453,7 +456,7 @@ class PlannedCluster(SimulatedCluster):
                     raise Violation("attribute-not-told", f"{reader} reads {values!r} for the attribute of {name}")
 
 
-def _file_settings(plan: SeedPlan, ids: dict[str, int]) -> Agreed:
+def _file_settings(plan: SeedPlan, ids: dict[str, int]) -> AgreedSettings:
     """Return the settings in the quorate.toml of every node."""
     defence = plan.defence
     quorum = Quorum(
@@ -461,9 +464,9 @@ def _file_settings(plan: SeedPlan, ids: dict[str, int]) -> Agreed:
         wait_for_all=plan.two_node or defence.wait_for_all,
         last_man_standing=defence.last_man_standing_ms >= 0,
         last_man_standing_window_ms=max(0, defence.last_man_standing_ms),
-        auto_tie_breaker=defence.tie_breaker,
+        auto_tie_breaker=defence.has_tie_breaker,
     )
-    return Agreed(
+    return AgreedSettings(
         cluster="simulated",
         nodes=tuple(ConfiguredNode(name=name, id=number) for name, number in ids.items()),
         links=tuple(
@@ -480,7 +483,7 @@ def _file_settings(plan: SeedPlan, ids: dict[str, int]) -> Agreed:
         token_min_ms=plan.token_min_ms,
         quorum=quorum,
         arbiters=defence.arbiters,
-        watchdog_ms=WATCHDOG_MS if defence.watchdog else 0,
+        watchdog_ms=WATCHDOG_MS if defence.has_watchdog else 0,
     )
 
 
@@ -488,13 +491,13 @@ def _manager_settings(plan: SeedPlan, name: str, ids: dict[str, int]) -> Manager
     return ManagerConfiguration(
         cluster="simulated",
         node=name,
-        file=_file_settings(plan, ids),
+        file_settings=_file_settings(plan, ids),
         nodes=tuple((node_name, number, 1) for node_name, number in ids.items()),
         two_node=plan.two_node,
         wait_for_all=plan.two_node or plan.defence.wait_for_all,
         arbiters=plan.defence.arbiters,
-        watchdog_ms=WATCHDOG_MS if plan.defence.watchdog else 0,
-        tie_breakers=tuple(ids) if plan.defence.tie_breaker else (),
+        watchdog_ms=WATCHDOG_MS if plan.defence.has_watchdog else 0,
+        tie_breakers=tuple(ids) if plan.defence.has_tie_breaker else (),
         last_man_standing_ms=plan.defence.last_man_standing_ms,
         settings_digest="simulated",
         token_ms=plan.token_ms,
@@ -506,9 +509,9 @@ def _is_success(answer: protocol.Answer) -> bool:
     return isinstance(answer, protocol.Reply) and answer.rc == 0
 
 
-def _patch_set(current: Cib, xml: bytes) -> bytes:
+def _patch_set(current_cib: Cib, xml: bytes) -> bytes:
     """Return the patch set that merges `xml` into a node's current CIB."""
-    updated = current.copy()
-    apply(updated, Operation(kind="modify", section="crm_config", xml=xml, allow_create=True), with_patch=False)
-    updated.version = current.version
-    return diff(current, updated)
+    updated_cib = current_cib.copy()
+    apply(updated_cib, Operation(kind="modify", section="crm_config", xml=xml, allow_create=True), with_patch=False)
+    updated_cib.version = current_cib.version
+    return create_patchset(current_cib, updated_cib)

@@ -16,11 +16,11 @@ from collections.abc import Sequence
 import msgspec
 
 from quorate.simulation.campaigns.group.mutants import MUTANTS as GROUP_MUTANTS
-from quorate.simulation.campaigns.group.mutants import find_failing_run as hunt_group
+from quorate.simulation.campaigns.group.mutants import find_failing_run as find_failing_group_run
 from quorate.simulation.campaigns.runner import combine_digest, run_seeds
 
 from . import self_fencing, who_serves
-from .campaign import ENGINES, Progress, Run, find_failing_seed, run_seed
+from .campaign import ENGINES, ProgressDisplay, SeedRunner, find_failing_seed, run_seed
 from .mutants import MUTANTS
 from .pairs import run_pairs
 from .plan import RECIPES, SELF_FENCING_RECIPES, SeedOutcome
@@ -32,10 +32,10 @@ GROUP_MUTANTS_BY_NAME = {mutant.name: mutant for mutant in GROUP_MUTANTS}
 class RunOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The validated options of the command."""
 
-    seeds: int | None  # None: the default for this kind of run
+    seed_count: int | None  # None: the default for this kind of run
     first_seed: int
-    sizes: tuple[int, ...]
-    kinds: tuple[str, ...]
+    cluster_sizes: tuple[int, ...]
+    fault_kinds: tuple[str, ...]
     recipes: tuple[str, ...]
     engine: str
     mutant: str
@@ -45,19 +45,19 @@ class RunOptions(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def seed_range(self) -> range:
-        return range(self.first_seed, self.first_seed + (100 if self.seeds is None else self.seeds))
+        return range(self.first_seed, self.first_seed + (100 if self.seed_count is None else self.seed_count))
 
     @property
     def replay_options(self) -> str:
         """The command-line options that a replay needs too."""
         values = {
-            "faults": "" if self.kinds == ALL_FAULTS else ",".join(self.kinds),
+            "faults": "" if self.fault_kinds == ALL_FAULTS else ",".join(self.fault_kinds),
             "recipes": ",".join(self.recipes),
             "mutant": self.mutant,
         }
         if self.is_self_fencing:
-            values |= {"nodes": ",".join(map(str, self.sizes)), "engine": self.engine}
-            values["faults"] = "" if self.kinds == self_fencing.KINDS else values["faults"]
+            values |= {"nodes": ",".join(map(str, self.cluster_sizes)), "engine": self.engine}
+            values["faults"] = "" if self.fault_kinds == self_fencing.KINDS else values["faults"]
         return " --self-fencing" * self.is_self_fencing + "".join(
             f" --{name} {value}" for name, value in values.items() if value
         )
@@ -161,10 +161,10 @@ def _validate_options(parser: argparse.ArgumentParser, options: argparse.Namespa
     if unknown_recipes := [name for name in recipes if name not in defences]:
         parser.error(f"no defence {', '.join(unknown_recipes)}; there are {', '.join(defences)}")
     return RunOptions(
-        seeds=options.seeds,
+        seed_count=options.seeds,
         first_seed=options.first,
-        sizes=sizes,
-        kinds=kinds,
+        cluster_sizes=sizes,
+        fault_kinds=kinds,
         recipes=recipes,
         engine=options.engine,
         mutant=options.mutant,
@@ -174,34 +174,36 @@ def _validate_options(parser: argparse.ArgumentParser, options: argparse.Namespa
     )
 
 
-def _with_recipes(parser: argparse.ArgumentParser, run_options: RunOptions) -> RunOptions:
+def _narrow_to_recipes(parser: argparse.ArgumentParser, run_options: RunOptions) -> RunOptions:
     """Narrow the sizes and engines to those that all the named defences support."""
-    if run_options.is_self_fencing and not self_fencing.fitting_recipes(run_options.sizes, run_options.recipes):
+    if run_options.is_self_fencing and not self_fencing.recipes_for_sizes(
+        run_options.cluster_sizes, run_options.recipes
+    ):
         parser.error(
-            f"--nodes {','.join(map(str, run_options.sizes))}: no chosen defence of --self-fencing supports that many nodes"
+            f"--nodes {','.join(map(str, run_options.cluster_sizes))}: no chosen defence of --self-fencing supports that many nodes"
         )
     if not run_options.recipes or run_options.is_self_fencing:
         return run_options
     sizes = tuple(
-        size for size in run_options.sizes if all(size in RECIPES[name].sizes for name in run_options.recipes)
+        size for size in run_options.cluster_sizes if all(size in RECIPES[name].sizes for name in run_options.recipes)
     )
     if not sizes or run_options.engine == "corosync":
-        nodes = ",".join(map(str, run_options.sizes))
+        nodes = ",".join(map(str, run_options.cluster_sizes))
         parser.error(
             f"--recipes {','.join(run_options.recipes)}: no run of --nodes {nodes} --engine {run_options.engine} can have all of them"
         )
-    return msgspec.structs.replace(run_options, sizes=sizes, engine="heartbeat")
+    return msgspec.structs.replace(run_options, cluster_sizes=sizes, engine="heartbeat")
 
 
 def _options_for_mutant(run_options: RunOptions) -> RunOptions:
     """Return the options with which a mutant is searched for, so that a replay of the seed that caught it fails again."""
     mutant = MUTANTS[run_options.mutant]
-    kinds = mutant.kinds or GENERAL_FAULTS
+    kinds = mutant.fault_kinds or GENERAL_FAULTS
     engine = "views" if mutant.needs_self_fencing else "heartbeat"
     return msgspec.structs.replace(
         run_options,
-        kinds=kinds,
-        sizes=mutant.sizes or run_options.sizes,
+        fault_kinds=kinds,
+        cluster_sizes=mutant.cluster_sizes or run_options.cluster_sizes,
         engine=engine,
         is_self_fencing=mutant.needs_self_fencing,
     )
@@ -212,27 +214,27 @@ def main(arguments: Sequence[str] | None = None) -> int:
     options = parser.parse_args(arguments)
     run_options = _validate_options(parser, options)
     if options.who_serves:
-        print(who_serves.format_table(run_options.recipes, run_options.seeds or who_serves.SEEDS), end="")
+        print(who_serves.format_table(run_options.recipes, run_options.seed_count or who_serves.SEEDS), end="")
         return 0
     if options.pairs:
-        kinds = () if run_options.kinds == ALL_FAULTS else run_options.kinds
+        kinds = () if run_options.fault_kinds == ALL_FAULTS else run_options.fault_kinds
         return run_pairs(
             run_options.recipes,
             kinds,
             run_options.jobs,
             run_options.trace_lines,
             run_options.first_seed,
-            run_options.seeds,
+            run_options.seed_count,
         )
     if options.mutants:
         return _run_mutants((*MUTANTS, *GROUP_MUTANTS_BY_NAME), run_options)
     if run_options.mutant and (options.replay is None or run_options.mutant in GROUP_MUTANTS_BY_NAME):
         return _run_mutants((run_options.mutant,), run_options)
-    run_options = _options_for_mutant(run_options) if run_options.mutant else _with_recipes(parser, run_options)
+    run_options = _options_for_mutant(run_options) if run_options.mutant else _narrow_to_recipes(parser, run_options)
     run = functools.partial(
         run_seed,
-        sizes=run_options.sizes,
-        kinds=run_options.kinds,
+        sizes=run_options.cluster_sizes,
+        kinds=run_options.fault_kinds,
         mutant=run_options.mutant,
         engine=run_options.engine,
         recipes=run_options.recipes or None,
@@ -243,23 +245,23 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return _run_campaign(run, run_options)
 
 
-def print_violation(outcome: SeedOutcome, lines: int, replay_options: str) -> None:
+def print_violation(outcome: SeedOutcome, trace_lines: int, replay_options: str) -> None:
     """Print a violation with its trace. `replay_options` are the options of the campaign that a replay needs too."""
     plan = outcome.plan
-    token = f"{plan.token_min_ms} to {plan.token_ms}" if plan.token_min_ms else f"{plan.token_ms}"
+    token_timeout_text = f"{plan.token_min_ms} to {plan.token_ms}" if plan.token_min_ms else f"{plan.token_ms}"
     print(
-        f"seed {outcome.seed}: {plan.size} nodes on {plan.engine}, no-quorum-policy {plan.no_quorum_policy}, "
+        f"seed {outcome.seed}: {plan.node_count} nodes on {plan.engine}, no-quorum-policy {plan.no_quorum_policy}, "
         f"{'fencing' if plan.stonith else 'no fencing'}{', defence ' if plan.recipe else ''}{plan.recipe}, "
-        f"{f'failover-time {plan.failover_time}, ' if plan.failover_time else ''}token {token} ms, faults {' '.join(plan.kinds)}"
+        f"{f'failover-time {plan.failover_time}, ' if plan.failover_time else ''}token {token_timeout_text} ms, faults {' '.join(plan.fault_kinds)}"
     )
-    for line in outcome.trace[-lines:] if lines else ():
+    for line in outcome.trace[-trace_lines:] if trace_lines else ():
         print("   ", line)
     print(f"seed {outcome.seed}: VIOLATION {outcome.violation}")
-    size_options = "" if plan.rounds else f" --nodes {plan.size} --engine {plan.engine}"
+    size_options = "" if plan.self_fencing_rounds else f" --nodes {plan.node_count} --engine {plan.engine}"
     print(f"replay: quorate simulate{size_options}{replay_options} --replay {outcome.seed}", flush=True)
 
 
-def _replay(run: Run, seed: int, run_options: RunOptions) -> int:
+def _replay(run: SeedRunner, seed: int, run_options: RunOptions) -> int:
     outcome = run(seed)
     if outcome.violation:
         print_violation(outcome, run_options.trace_lines, run_options.replay_options)
@@ -274,48 +276,56 @@ def _run_mutants(names: Sequence[str], run_options: RunOptions) -> int:
     for name in names:
         started_at = time.monotonic()
         if name in MUTANTS:
-            outcome = find_failing_seed(name, seeds, MUTANTS[name].sizes or run_options.sizes, run_options.jobs)
-            text, catch = MUTANTS[name].description, (outcome.seed, outcome.violation) if outcome else None
+            outcome = find_failing_seed(
+                name, seeds, MUTANTS[name].cluster_sizes or run_options.cluster_sizes, run_options.jobs
+            )
+            description, seed_and_violation = (
+                MUTANTS[name].description,
+                (outcome.seed, outcome.violation) if outcome else None,
+            )
         else:
-            run = hunt_group(GROUP_MUTANTS_BY_NAME[name], seeds)
-            text, catch = (
-                GROUP_MUTANTS_BY_NAME[name].bug,
-                (run.seed, f"{run.nodes} nodes: {run.violation}") if run else None,
+            failing_run = find_failing_group_run(GROUP_MUTANTS_BY_NAME[name], seeds)
+            description, seed_and_violation = (
+                GROUP_MUTANTS_BY_NAME[name].description,
+                (failing_run.seed, f"{failing_run.node_count} nodes: {failing_run.violation}") if failing_run else None,
             )
         elapsed = time.monotonic() - started_at
-        if catch is None:
+        if seed_and_violation is None:
             escaped_names.append(name)
-            print(f"{name:28} ESCAPED {len(seeds)} seeds in {elapsed:5.1f} s  ({text})", flush=True)
+            print(f"{name:28} ESCAPED {len(seeds)} seeds in {elapsed:5.1f} s  ({description})", flush=True)
         else:
-            print(f"{name:28} caught by seed {catch[0]:4} in {elapsed:5.1f} s: {catch[1][:100]}", flush=True)
-    cluster_mutants = sum(name in MUTANTS for name in names)
+            print(
+                f"{name:28} caught by seed {seed_and_violation[0]:4} in {elapsed:5.1f} s: {seed_and_violation[1][:100]}",
+                flush=True,
+            )
+    cluster_mutant_count = sum(name in MUTANTS for name in names)
     print(
         f"{len(names) - len(escaped_names)} of {len(names)} mutants caught "
-        f"({cluster_mutants} in whole clusters, {len(names) - cluster_mutants} in the group layer), each within {len(seeds)} seeds"
+        f"({cluster_mutant_count} in whole clusters, {len(names) - cluster_mutant_count} in the group layer), each within {len(seeds)} seeds"
     )
     return 1 if escaped_names else 0
 
 
-def _run_campaign(run: Run, run_options: RunOptions) -> int:
+def _run_campaign(run: SeedRunner, run_options: RunOptions) -> int:
     """Run all seeds, print the violations and a summary, and return the exit status."""
     started_at, seeds = time.monotonic(), run_options.seed_range
-    faults: Counter[str] = Counter()
-    engines: Counter[str] = Counter()
+    fault_counts: Counter[str] = Counter()
+    engine_counts: Counter[str] = Counter()
     sizes: set[int] = set()
-    virtual_s = steps = starts = fencings = acknowledged = 0
+    virtual_s = steps = starts = fencings = acknowledged_count = 0
     digest = 0
     failed_outcomes: list[SeedOutcome] = []
-    progress = Progress(len(seeds), "seeds")
+    progress = ProgressDisplay(len(seeds), "seeds")
     for outcome in run_seeds(run, seeds, run_options.jobs, chunk_size=1):
         # also list the kinds that never occurred
-        faults.update({kind: outcome.faults[kind] for kind in outcome.plan.kinds})
-        engines[outcome.plan.engine] += 1
-        sizes.add(outcome.plan.size)
+        fault_counts.update({kind: outcome.fault_counts[kind] for kind in outcome.plan.fault_kinds})
+        engine_counts[outcome.plan.engine] += 1
+        sizes.add(outcome.plan.node_count)
         virtual_s += int(outcome.virtual_s)
         steps += outcome.steps
-        starts += outcome.starts
-        fencings += outcome.fencings
-        acknowledged += outcome.acknowledged
+        starts += outcome.start_count
+        fencings += outcome.fencing_count
+        acknowledged_count += outcome.acknowledged_change_count
         digest = combine_digest(digest, outcome.seed, outcome.digest)
         if outcome.violation:
             failed_outcomes.append(outcome)
@@ -324,7 +334,7 @@ def _run_campaign(run: Run, run_options: RunOptions) -> int:
             )
         progress.step(f"{len(failed_outcomes)} violations")
     wall_s = time.monotonic() - started_at
-    per_engine = ", ".join(f"{count} on {name}" for name, count in sorted(engines.items()))
+    per_engine = ", ".join(f"{count} on {name}" for name, count in sorted(engine_counts.items()))
     print(
         f"{len(seeds)} seeds of {', '.join(map(str, sorted(sizes)))} nodes ({per_engine}): {len(failed_outcomes)} violations"
     )
@@ -333,9 +343,9 @@ def _run_campaign(run: Run, run_options: RunOptions) -> int:
         f"times as fast), {steps} steps"
     )
     print(
-        f"starts {starts}, fencings {fencings}, acknowledged changes {acknowledged}, digest of all traces {digest:08x}"
+        f"starts {starts}, fencings {fencings}, acknowledged changes {acknowledged_count}, digest of all traces {digest:08x}"
     )
-    print("faults: " + ", ".join(f"{kind} {faults[kind]}" for kind in sorted(faults)))
+    print("faults: " + ", ".join(f"{kind} {fault_counts[kind]}" for kind in sorted(fault_counts)))
     if failed_outcomes:
         print("seeds with violations: " + " ".join(str(outcome.seed) for outcome in failed_outcomes))
     return 1 if failed_outcomes else 0

@@ -39,8 +39,8 @@ class Mutant(msgspec.Struct, frozen=True, kw_only=True):
 
     description: str
     make_patches: Callable[[], list[Any]]
-    sizes: tuple[int, ...] = ()
-    kinds: tuple[str, ...] = ()
+    cluster_sizes: tuple[int, ...] = ()
+    fault_kinds: tuple[str, ...] = ()
     recipes: tuple[str, ...] = ()  # split-brain defences to use in turn; empty: none of them
     needs_self_fencing: bool = False  # it is searched for in the runs of `--self-fencing`
 
@@ -62,8 +62,8 @@ def mutant(
         MUTANTS[make_patches.__name__.replace("_", "-")] = Mutant(
             description=description,
             make_patches=make_patches,
-            sizes=sizes or ((2,) if recipes and not needs_self_fencing else ()),
-            kinds=tuple(kinds.split()),
+            cluster_sizes=sizes or ((2,) if recipes and not needs_self_fencing else ()),
+            fault_kinds=tuple(kinds.split()),
             recipes=tuple(recipes.split()),
             needs_self_fencing=needs_self_fencing,
         )
@@ -83,12 +83,12 @@ def mutant_applied(name: str) -> Iterator[None]:
 
 @mutant("a lost node counts as safely down: its services start elsewhere before it is fenced", kinds="partition")
 def lost_is_settled() -> list[Any]:
-    rows = dict(apply_module._NODE_STATES)
-    rows[Presence.LOST] = (False, "offline", "down", "down")
+    node_states = dict(apply_module._NODE_STATES)
+    node_states[Presence.LOST] = (False, "offline", "down", "down")
     return [
-        mock.patch.object(apply_module, "_NODE_STATES", rows),
-        mock.patch.object(quorum, "blocks_takeover", lambda presence: False),
-        mock.patch.dict(conditions._METHODS, {Presence.LOST: conditions.Method.POWER}),
+        mock.patch.object(apply_module, "_NODE_STATES", node_states),
+        mock.patch.object(quorum, "blocks_failover", lambda presence: False),
+        mock.patch.dict(conditions._EVIDENCE_BY_PRESENCE, {Presence.LOST: conditions.StopEvidence.POWERED_OFF}),
     ]
 
 
@@ -96,24 +96,24 @@ def lost_is_settled() -> list[Any]:
 def failed_fencing_counts() -> list[Any]:
     original = apply_module._apply_fence_result
 
-    def on_fenced(state: Any, entry: entries.FenceResult, rules: Any) -> Any:
+    def apply_fence_result(state: Any, entry: entries.FenceResult, rules: Any) -> Any:
         changes = {name: getattr(entry, name) for name in entry.__struct_fields__} | {"confirmed": not entry.void}
         return original(state, entries.FenceResult(**changes), rules)
 
-    return [mock.patch.object(apply_module, "_apply_fence_result", on_fenced)]
+    return [mock.patch.object(apply_module, "_apply_fence_result", apply_fence_result)]
 
 
 @mutant("a fencing request counts as done when it is made", kinds="partition device-trouble")
 def requested_is_fenced() -> list[Any]:
     original = apply_module._apply_fence_request
 
-    def fence(state: Any, entry: entries.FenceRequest) -> Any:
+    def apply_fence_request(state: Any, entry: entries.FenceRequest) -> Any:
         outcome = original(state, entry)
-        if not outcome.void and entry.action != "on":
+        if not outcome.is_void and entry.action != "on":
             apply_module.mark_stopped(state, entry.target, Presence.DOWN)
         return outcome
 
-    return [mock.patch.object(apply_module, "_apply_fence_request", fence)]
+    return [mock.patch.object(apply_module, "_apply_fence_request", apply_fence_request)]
 
 
 @mutant("a fence device that falsely reported a node as off is trusted again", kinds="partition device-lies")
@@ -135,7 +135,7 @@ def no_head_start() -> list[Any]:
 
 @mutant("what runs on a node that has left the cluster is forgotten, and started elsewhere", kinds="upgrade")
 def holding_forgotten() -> list[Any]:
-    return [mock.patch.object(apply_module, "possibly_active", lambda cib, node: ())]
+    return [mock.patch.object(apply_module, "possibly_active_resources", lambda cib, node: ())]
 
 
 @mutant("quorum off by one: half of the votes less one is enough", sizes=(3, 5), kinds="partition")
@@ -145,17 +145,17 @@ def quorum_off_by_one() -> list[Any]:
 
 @mutant("every partition is quorate", sizes=(3, 5), kinds="partition")
 def always_quorate() -> list[Any]:
-    return [mock.patch.object(quorum, "is_quorate", lambda electorate, known: (True, ""))]
+    return [mock.patch.object(quorum, "check_quorum", lambda electorate, known: (True, ""))]
 
 
 @mutant("two nodes: a lone node that boots does not wait for its peer", sizes=(2,), kinds="cold-start-parted")
 def no_wait_for_all() -> list[Any]:
-    original = quorum.is_quorate
+    original = quorum.check_quorum
 
     def is_quorate(electorate: Any, facts: Any) -> Any:
         return original(electorate, msgspec.structs.replace(facts, seen_all=True))
 
-    return [mock.patch.object(quorum, "is_quorate", is_quorate)]
+    return [mock.patch.object(quorum, "check_quorum", is_quorate)]
 
 
 @mutant("acknowledged before it is on the disk (persist after send)", kinds="upheaval")
@@ -165,7 +165,7 @@ def persist_after_send() -> list[Any]:
 
 @mutant("committed when delivered, without acknowledgements", kinds="partition")
 def commit_without_acks() -> list[Any]:
-    return [mock.patch.object(log.Replication, "_may_commit", lambda self, slot: True)]
+    return [mock.patch.object(log.ReplicationMachine, "_may_commit", lambda self, slot: True)]
 
 
 @mutant("one acknowledgement commits", kinds="partition")
@@ -173,7 +173,7 @@ def one_ack_commits() -> list[Any]:
     def may_commit(self: Any, slot: Any) -> bool:
         return bool(self._commits.acknowledged_by(slot, self._synced))
 
-    return [mock.patch.object(log.Replication, "_may_commit", may_commit)]
+    return [mock.patch.object(log.ReplicationMachine, "_may_commit", may_commit)]
 
 
 @mutant("epochs always increase by one, and the highest promised epoch wins a merge", kinds="partition")
@@ -191,42 +191,42 @@ def lowest_node_wins() -> list[Any]:
 
 @mutant("a rebooted node's old history is believed", kinds="power-cut blackout")
 def history_believed() -> list[Any]:
-    return [mock.patch.object(status, "erase_node", lambda cib, name: False)]
+    return [mock.patch.object(status, "erase_node_history_and_attributes", lambda cib, name: False)]
 
 
 @mutant("each node applies a fail count by itself, and nodes with odd ids skip it", kinds="standby")
 def replicas_diverge() -> list[Any]:
-    original = log.Replication._apply
+    original = log.ReplicationMachine._apply
 
     def apply(self: Any, sender: int, entry: Any, *, mine: bool) -> None:
         if isinstance(entry, entries.AttributeUpdate | entries.HistoryCleared) and self.identity.node_id % 2:
             entry = entries.Noted(request="", rc=0, message="")
         if isinstance(entry, entries.Change) and self.identity.node_id % 2 and self.state.position.index == 2:
             entry = entries.Noted(request="", rc=0, message="")
-        original(self, sender, entry, mine=mine)
+        original(self, sender, entry, is_own=mine)
 
-    return [mock.patch.object(log.Replication, "_apply", apply)]
+    return [mock.patch.object(log.ReplicationMachine, "_apply", apply)]
 
 
 @mutant("each member considers itself the DC", kinds="standby partition")
 def everybody_is_dc() -> list[Any]:
-    original = log.Replication._maybe_pick_dc
+    original = log.ReplicationMachine._maybe_pick_dc
 
-    def maybe_dc(self: Any) -> None:
+    def maybe_pick_dc(self: Any) -> None:
         original(self)
         if self.dc is not None and self.identity.node in self._synced:
             self.dc = self.identity.node
 
-    return [mock.patch.object(log.Replication, "_maybe_pick_dc", maybe_dc)]
+    return [mock.patch.object(log.ReplicationMachine, "_maybe_pick_dc", maybe_pick_dc)]
 
 
 @mutant("the log position moves backwards: the lineage is not recorded", kinds="upheaval")
 def lineage_forgotten() -> list[Any]:
-    def maybe_lineage(self: Any) -> None:
+    def maybe_become_writable(self: Any) -> None:
         if self.view is not None and self._synced:
             self.lineage_reached = True
 
-    return [mock.patch.object(log.Replication, "_maybe_become_writable", maybe_lineage)]
+    return [mock.patch.object(log.ReplicationMachine, "_maybe_become_writable", maybe_become_writable)]
 
 
 @mutant("an agent action that timed out counts as successful", kinds="agent-trouble standby")
@@ -251,9 +251,11 @@ def run_when_delivered() -> list[Any]:
 
     def handle(self: Any, event: Any, moment: Any) -> Any:
         effects = list(original(self, event, moment))
-        if isinstance(event, ev.Applied) and isinstance(event.entry, (entries.ActionRequest, entries.ActionCancel)):
+        if isinstance(event, ev.EntryApplied) and isinstance(
+            event.entry, (entries.ActionRequest, entries.ActionCancel)
+        ):
             effects += original(
-                self, ev.Committed(entry=event.entry, view_index=event.view_index, mine=event.mine), moment
+                self, ev.EntryCommitted(entry=event.entry, view_index=event.view_index, is_own=event.is_own), moment
             )
         return effects
 
@@ -266,17 +268,17 @@ def run_when_delivered() -> list[Any]:
     kinds="partition",
 )
 def fence_without_right() -> list[Any]:
-    original = quorum.rights
+    original = quorum.compute_rights
 
-    def rights(electorate: Any, facts: Any) -> ev.Rights:
+    def rights(electorate: Any, facts: Any) -> ev.PartitionRights:
         granted = original(electorate, facts)
         return msgspec.structs.replace(
-            granted, fence=facts.synced, take_over=facts.synced and granted.take_over, quorate=facts.synced
+            granted, may_fence=facts.synced, may_take_over=facts.synced and granted.may_take_over, quorate=facts.synced
         )
 
     from quorate.core.manager import situation
 
-    return [mock.patch.object(situation, "rights", rights)]
+    return [mock.patch.object(situation, "compute_rights", rights)]
 
 
 @mutant(
@@ -289,7 +291,7 @@ def no_grace() -> list[Any]:
     def mark_absent(state: Any, name: str, view: group.View, rules: int) -> None:
         original(state, name, view, rules)
         record = state.nodes[name]
-        if record.presence is Presence.GRACED:
+        if record.presence is Presence.IN_GRACE_PERIOD:
             record.presence = Presence.DOWN
             apply_module.write_node_state(state, name)
 
@@ -315,21 +317,21 @@ def stale_view_accepted() -> list[Any]:
     messages keep their order, so those of an old view arrive before its hello. Nothing is accepted from a member before
     its hello.
     """
-    original = log.Replication._abandon_view
+    original = log.ReplicationMachine._abandon_view
 
     def abandon(self: Any) -> None:
         received, durable = self._commits.received, self._commits.durable
         original(self)
         self._commits.received, self._commits.durable = received, durable
 
-    return [mock.patch.object(log.Replication, "_abandon_view", abandon)]
+    return [mock.patch.object(log.ReplicationMachine, "_abandon_view", abandon)]
 
 
 @mutant("a fencing request stays open whatever its result", kinds="power-cut")
 def debt_never_paid() -> list[Any]:
     original = apply_module._apply_fence_result
 
-    def on_fenced(state: Any, entry: entries.FenceResult, rules: Any) -> Any:
+    def apply_fence_result(state: Any, entry: entries.FenceResult, rules: Any) -> Any:
         outcome = original(state, entry, rules)
         fence = state.fences.get(entry.id)
         if fence is not None:
@@ -337,7 +339,7 @@ def debt_never_paid() -> list[Any]:
         return outcome
 
     return [
-        mock.patch.object(apply_module, "_apply_fence_result", on_fenced),
+        mock.patch.object(apply_module, "_apply_fence_result", apply_fence_result),
         mock.patch.object(establish_module, "_void_obsolete_fencings", lambda state, hello, carried_out, rules: None),
     ]
 

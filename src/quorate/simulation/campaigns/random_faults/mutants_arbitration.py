@@ -23,8 +23,8 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Verdict
 
 from .mutants import mutant
 
-_VOTING = "lock lock-held disk"  # defences in which an arbiter votes
-_VETOING = "reference lock-reference"  # defences in which an arbiter may veto
+_VOTING_RECIPES = "lock lock-held disk"  # defences in which an arbiter votes
+_VETOING_RECIPES = "reference lock-reference"  # defences in which an arbiter may veto
 
 
 @mutant(
@@ -35,16 +35,16 @@ _VETOING = "reference lock-reference"  # defences in which an arbiter may veto
 def lease_from_answer() -> list[Any]:
     original = Arbitration._log_answer
 
-    def patched_report(self: Any, arbiter_state: Any, question: Any, answer: ArbiterAnswer, now: int) -> None:
+    def patched_log_answer(self: Any, arbiter_state: Any, question: Any, answer: ArbiterAnswer, now: int) -> None:
         question.asked_at = now
         original(self, arbiter_state, question, answer, now)
 
-    return [mock.patch.object(Arbitration, "_log_answer", patched_report)]
+    return [mock.patch.object(Arbitration, "_log_answer", patched_log_answer)]
 
 
 @mutant("clock drift is not subtracted from a lease", kinds="parted-with-arbiter", recipes="lock-eager")
 def drift_ignored() -> list[Any]:
-    return [mock.patch.object(Arbiter, "valid_ms", property(lambda self: self.lease_ms))]
+    return [mock.patch.object(Arbiter, "grant_validity_ms", property(lambda self: self.lease_ms))]
 
 
 @mutant("a grant is kept over a change of the view", kinds="partition", recipes="lock-held")
@@ -62,12 +62,12 @@ def grant_kept_over_view() -> list[Any]:
     return [mock.patch.object(Arbitration, "on_view_changed", view_changed)]
 
 
-@mutant("a grant counts for ever", kinds="parted-with-arbiter", recipes=_VOTING)
+@mutant("a grant counts for ever", kinds="parted-with-arbiter", recipes=_VOTING_RECIPES)
 def lease_never_ends() -> list[Any]:
     original = Arbitration.on_entry_applied
 
     def patched_apply(self: Any, entry: Any, now: int, *, mine: bool, index: int) -> Any:
-        effects = original(self, entry, now, mine=mine, index=index)
+        effects = original(self, entry, now, is_from_this_node=mine, index=index)
         arbiter_state = self._states[entry.arbiter]
         arbiter_state.effective_verdict = msgspec.structs.replace(arbiter_state.effective_verdict, until=1 << 61)
         return effects
@@ -75,11 +75,11 @@ def lease_never_ends() -> list[Any]:
     return [mock.patch.object(Arbitration, "on_entry_applied", patched_apply)]
 
 
-@mutant("a refusal counts as a grant", kinds="partition", recipes=_VOTING)
+@mutant("a refusal counts as a grant", kinds="partition", recipes=_VOTING_RECIPES)
 def refusal_is_grant() -> list[Any]:
     original = Arbitration._process_vote_answer
 
-    def patched_take_vote(
+    def patched_process_vote_answer(
         self: Any, arbiter_state: Any, question: Any, answer: ArbiterAnswer, operation: Any, now: int
     ) -> None:
         if answer.verdict is Verdict.HELD:
@@ -87,15 +87,15 @@ def refusal_is_grant() -> list[Any]:
             answer = ArbiterAnswer(**changes)
         original(self, arbiter_state, question, answer, operation, now)
 
-    return [mock.patch.object(Arbitration, "_process_vote_answer", patched_take_vote)]
+    return [mock.patch.object(Arbitration, "_process_vote_answer", patched_process_vote_answer)]
 
 
-@mutant("an objection changes nothing", kinds="partition arbiter-lies", recipes=_VETOING)
+@mutant("an objection changes nothing", kinds="partition arbiter-lies", recipes=_VETOING_RECIPES)
 def objection_ignored() -> list[Any]:
     original = Arbitration.status
 
     def patched_status(self: Any, now: int, *leaving: Any) -> Any:
-        return msgspec.structs.replace(original(self, now, *leaving), objections=(), unheard=())
+        return msgspec.structs.replace(original(self, now, *leaving), objections=(), unanswered_vetoers=())
 
     return [mock.patch.object(Arbitration, "status", patched_status)]
 
@@ -103,15 +103,15 @@ def objection_ignored() -> list[Any]:
 @mutant(
     "the silence of a vetoing arbiter counts as consent",
     kinds="partition arbiter-down arbiter-cut",
-    recipes=_VETOING,
+    recipes=_VETOING_RECIPES,
 )
 def silence_is_consent() -> list[Any]:
     original = Arbitration.status
 
     def patched_status(self: Any, now: int, *leaving: Any) -> Any:
         status = original(self, now, *leaving)
-        explicit = tuple(objection for objection in status.objections if not objection.endswith(":silent"))
-        return msgspec.structs.replace(status, objections=explicit, unheard=())
+        explicit_objections = tuple(objection for objection in status.objections if not objection.endswith(":silent"))
+        return msgspec.structs.replace(status, objections=explicit_objections, unanswered_vetoers=())
 
     return [mock.patch.object(Arbitration, "status", patched_status)]
 
@@ -119,7 +119,7 @@ def silence_is_consent() -> list[Any]:
 @mutant(
     "the grace period for an arbiter's decision never ends",
     kinds="parted-with-arbiter partition arbiter-down",
-    recipes=_VOTING,
+    recipes=_VOTING_RECIPES,
 )
 def thinks_for_ever() -> list[Any]:
     """Never end the grace period in which a node waits for an arbiter's decision."""
@@ -127,7 +127,7 @@ def thinks_for_ever() -> list[Any]:
 
     def patched_status(self: Any, now: int, *leaving: Any) -> Any:
         status = original(self, now, *leaving)
-        return msgspec.structs.replace(status, grace=self._grace_until > 0)
+        return msgspec.structs.replace(status, is_in_grace_period=self._grace_until > 0)
 
     return [mock.patch.object(Arbitration, "status", patched_status)]
 
@@ -145,28 +145,28 @@ def tie_to_both() -> list[Any]:
     return [mock.patch.object(quorum, "breaks_tie", breaks_tie)]
 
 
-@mutant("arbiters have no votes, and one of two nodes is enough", kinds="partition", recipes=_VOTING)
+@mutant("arbiters have no votes, and one of two nodes is enough", kinds="partition", recipes=_VOTING_RECIPES)
 def arbiters_without_votes() -> list[Any]:
-    original = quorum.rights
+    original = quorum.compute_rights
 
     def rights(electorate: Any, facts: Any) -> Any:
         return original(
             msgspec.structs.replace(electorate, arbiter_votes=0, two_node=len(electorate.votes) == 2), facts
         )
 
-    return [mock.patch.object(situation, "rights", rights)]
+    return [mock.patch.object(situation, "compute_rights", rights)]
 
 
 @mutant(
     "a minority changes the electorate and so becomes its majority", kinds="partition", recipes="last-man", sizes=(5,)
 )
 def minority_shrinks() -> list[Any]:
-    original = quorum.is_quorate
+    original = quorum.check_quorum
 
     def is_quorate(electorate: Any, facts: Any) -> Any:
         present_nodes = tuple(
-            n for n in electorate.votes if facts.presences.get(n) in (Presence.ONLINE, Presence.GRACED)
+            n for n in electorate.votes if facts.presences.get(n) in (Presence.ONLINE, Presence.IN_GRACE_PERIOD)
         )
         return original(msgspec.structs.replace(electorate, voters=present_nodes, former=None), facts)
 
-    return [mock.patch.object(quorum, "is_quorate", is_quorate)]
+    return [mock.patch.object(quorum, "check_quorum", is_quorate)]

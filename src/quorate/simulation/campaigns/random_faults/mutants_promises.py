@@ -20,37 +20,39 @@ from unittest import mock
 import msgspec
 
 from quorate.core.arbitration.machine import Arbitration
-from quorate.core.fencing.turns import Turns
+from quorate.core.fencing.turns import FenceRaceTurns
 from quorate.core.manager import feeder_terms, own_promise, watchdog_waits
 from quorate.core.manager.own_promise import OwnPromise
 from quorate.core.manager.promise_records import PromiseRecords
 from quorate.core.promises import feeding
 from quorate.core.promises.choice import desired_promise
-from quorate.core.promises.feeding import Enforcer, Verdict
+from quorate.core.promises.feeding import FeederAction, PromiseEnforcer
 from quorate.model.promises import FeederTerms, Promise, Renewals
 
 from . import mutants
 
 mutant = functools.partial(mutants.mutant, needs_self_fencing=True)
-_NO_DEVICE = "lock-lapse majority-lapse"  # the defences that rely on self-fencing and have no fence device
+_NO_FENCE_DEVICE_RECIPES = (
+    "lock-lapse majority-lapse"  # the defences that rely on self-fencing and have no fence device
+)
 
 
-@mutant("rule 1: the watchdog is fed although no renewal comes", kinds="slow-stop", recipes=_NO_DEVICE)
+@mutant("rule 1: the watchdog is fed although no renewal comes", kinds="slow-stop", recipes=_NO_FENCE_DEVICE_RECIPES)
 def fed_without_renewal() -> list[Any]:
     return [
-        mock.patch.object(Enforcer, "verdict", lambda self, now: Verdict.FEED),
-        mock.patch.object(Enforcer, "deadline", None),
+        mock.patch.object(PromiseEnforcer, "next_action", lambda self, now: FeederAction.FEED),
+        mock.patch.object(PromiseEnforcer, "deadline", None),
     ]
 
 
 @mutant("rule 1: a node is reset although heartbeats renew it", kinds="calm-cut", recipes="majority-lapse")
 def renewals_ignored() -> list[Any]:
-    original = Enforcer.choose_promise
+    original = PromiseEnforcer.choose_promise
 
     def choose(self: Any, terms: FeederTerms, renewals: Renewals, now: int) -> Promise:
         return original(self, terms, Renewals() if terms.is_serving else renewals, now)
 
-    return [mock.patch.object(Enforcer, "choose_promise", choose)]
+    return [mock.patch.object(PromiseEnforcer, "choose_promise", choose)]
 
 
 @mutant("rule 1: a grant does not renew the node that holds it", kinds="calm-cut", recipes="lock-lapse")
@@ -58,35 +60,39 @@ def grant_renews_nobody() -> list[Any]:
     return [mock.patch.object(Arbitration, "grant_times", lambda self: ([], []))]
 
 
-@mutant("rule 2: a start is not checked against the last renewal", kinds="late-start", recipes=_NO_DEVICE)
+@mutant("rule 2: a start is not checked against the last renewal", kinds="late-start", recipes=_NO_FENCE_DEVICE_RECIPES)
 def start_unchecked() -> list[Any]:
     return [mock.patch.object(feeder_terms, "start_refusal", lambda terms, renewals, feeder, now: None)]
 
 
-@mutant("rule 2: a node without services is reset when it is not renewed", kinds="long-cut", recipes=_NO_DEVICE)
+@mutant(
+    "rule 2: a node without services is reset when it is not renewed",
+    kinds="long-cut",
+    recipes=_NO_FENCE_DEVICE_RECIPES,
+)
 def idle_node_starved() -> list[Any]:
-    original = Enforcer.choose_promise
+    original = PromiseEnforcer.choose_promise
 
     def choose(self: Any, terms: FeederTerms, renewals: Renewals, now: int) -> Promise:
         return original(self, msgspec.structs.replace(terms, is_serving=True), renewals, now)
 
-    return [mock.patch.object(Enforcer, "choose_promise", choose)]
+    return [mock.patch.object(PromiseEnforcer, "choose_promise", choose)]
 
 
 @mutant("rule 3: heartbeats renew a node whose manager counts as lost", kinds="hung-manager", recipes="majority-lapse")
 def lost_node_renewed() -> list[Any]:
-    original = feeding.last_renewal
+    original = feeding.last_renewal_at
 
     def last_renewal(terms: FeederTerms, renewals: Renewals, now: int) -> int:
         return original(terms, msgspec.structs.replace(renewals, manager_at=now), now)
 
-    return [mock.patch.object(feeding, "last_renewal", last_renewal)]
+    return [mock.patch.object(feeding, "last_renewal_at", last_renewal)]
 
 
 @mutant(
     "rule 4: the survivors wait by their own options, not by the lost node's promise",
     kinds="option-while-lost",
-    recipes=_NO_DEVICE,
+    recipes=_NO_FENCE_DEVICE_RECIPES,
 )
 def survivor_ignores_promise() -> list[Any]:
     def promise_of(self: Any, node: str) -> Promise:
@@ -102,7 +108,7 @@ def survivor_ignores_promise() -> list[Any]:
 @mutant(
     "rule 4: a node that has promised nothing is assumed to be off at once",
     kinds="option-while-lost",
-    recipes=_NO_DEVICE,
+    recipes=_NO_FENCE_DEVICE_RECIPES,
 )
 def no_promise_no_wait() -> list[Any]:
     return [mock.patch.object(watchdog_waits.WatchdogWaits, "unproven_nodes", lambda self, expiries: ())]
@@ -116,7 +122,9 @@ def wait_too_short() -> list[Any]:
 
 
 @mutant(
-    "rule 5: a stronger promise is stated before it is enforced and on disk", kinds="option-at-cut", recipes=_NO_DEVICE
+    "rule 5: a stronger promise is stated before it is enforced and on disk",
+    kinds="option-at-cut",
+    recipes=_NO_FENCE_DEVICE_RECIPES,
 )
 def stated_before_armed() -> list[Any]:
     return [
@@ -128,15 +136,15 @@ def stated_before_armed() -> list[Any]:
 @mutant(
     "rule 5: after a boot a promise counts as enforced without its watchdog",
     kinds="watchdog-missing",
-    recipes=_NO_DEVICE,
+    recipes=_NO_FENCE_DEVICE_RECIPES,
 )
 def not_armed_after_boot() -> list[Any]:
-    original = Enforcer.enforce
+    original = PromiseEnforcer.enforce
 
     def enforce(self: Any, promise: Promise, reset_ms: int, problem: str = "", *, is_pending: bool = False) -> None:
-        original(self, promise, reset_ms or feeding.WATCHDOG_MS, problem, is_pending=is_pending)
+        original(self, promise, reset_ms or feeding.DEFAULT_PROMISE_WATCHDOG_MS, problem, is_pending=is_pending)
 
-    return [mock.patch.object(Enforcer, "enforce", enforce)]
+    return [mock.patch.object(PromiseEnforcer, "enforce", enforce)]
 
 
 @mutant(
@@ -149,10 +157,10 @@ def weakened_unrecorded() -> list[Any]:
 @mutant(
     "rule 6: a node weakens its promise to an older statement while a stronger one is in flight",
     kinds="option-at-cut",
-    recipes=_NO_DEVICE,
+    recipes=_NO_FENCE_DEVICE_RECIPES,
 )
 def weakened_by_older_entry() -> list[Any]:
-    original = OwnPromise._negotiate
+    original = OwnPromise._step_towards_desired_promise
 
     def negotiate(self: Any, now: int) -> Any:
         outputs = original(self, now)
@@ -161,7 +169,7 @@ def weakened_by_older_entry() -> list[Any]:
             table.owed = table.records[node].promise
         return outputs
 
-    return [mock.patch.object(OwnPromise, "_negotiate", negotiate)]
+    return [mock.patch.object(OwnPromise, "_step_towards_desired_promise", negotiate)]
 
 
 @mutant("rule 6: any grant counts as the arbiter's record of a promise", kinds="option-alone", recipes="lock-lapse")
@@ -204,28 +212,32 @@ def settled_across_grants() -> list[Any]:
 @mutant(
     "rule 9: a node that wakes beyond its promised time leaves the reset to its watchdog",
     kinds="pause",
-    recipes=_NO_DEVICE,
+    recipes=_NO_FENCE_DEVICE_RECIPES,
 )
 def wakes_and_goes_on() -> list[Any]:
-    original = Enforcer.verdict
+    original = PromiseEnforcer.next_action
 
-    def verdict(self: Any, now: int) -> Verdict:
+    def verdict(self: Any, now: int) -> FeederAction:
         result = original(self, now)
-        return Verdict.STARVE if result is Verdict.SELF_FENCE else result
+        return FeederAction.STARVE if result is FeederAction.SELF_FENCE else result
 
-    return [mock.patch.object(Enforcer, "verdict", verdict)]
+    return [mock.patch.object(PromiseEnforcer, "next_action", verdict)]
 
 
 @mutant(
     "rule 9: a node keeps running after it learns that it was assumed to be off",
     kinds="pause-and-reboots",
-    recipes=_NO_DEVICE,
+    recipes=_NO_FENCE_DEVICE_RECIPES,
 )
 def taken_for_off_and_stays() -> list[Any]:
     return [mock.patch.object(PromiseRecords, "_self_fence", lambda self: [])]
 
 
-@mutant("rule 9: a boot forgets which nodes were assumed to be off", kinds="pause-and-reboots", recipes=_NO_DEVICE)
+@mutant(
+    "rule 9: a boot forgets which nodes were assumed to be off",
+    kinds="pause-and-reboots",
+    recipes=_NO_FENCE_DEVICE_RECIPES,
+)
 def expiry_not_on_disk() -> list[Any]:
     original = PromiseRecords._load
 
@@ -239,7 +251,9 @@ def expiry_not_on_disk() -> list[Any]:
 
 @mutant("the serving node does not use its fencing delay for another attempt", kinds="calm-cut", recipes="fencing")
 def fencing_not_retried() -> list[Any]:
-    original = Turns.wait_ns
+    original = FenceRaceTurns.wait_ns
     return [
-        mock.patch.object(Turns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, open_ns=0), now))
+        mock.patch.object(
+            FenceRaceTurns, "wait_ns", lambda self, now: original(msgspec.structs.replace(self, turn_length_ns=0), now)
+        )
     ]

@@ -17,7 +17,7 @@ from collections.abc import Iterator, Sequence
 
 from quorate.model.ids import SECOND
 
-from .campaign import Progress, run_plan
+from .campaign import ProgressDisplay, run_plan
 from .cluster import PlannedCluster
 from .plan import RECIPES, SeedOutcome, SeedPlan
 
@@ -33,15 +33,15 @@ PAIR_FAULTS = (
 )
 ARBITER_PAIR_FAULTS = ("arbiter-down", "arbiter-restart", "arbiter-slow", "arbiter-cut")
 FAULT_PHASE_S = 30
-Script = tuple[str, tuple[str, ...]]  # a recipe, and one or two faults
+FaultScript = tuple[str, tuple[str, ...]]  # a recipe, and one or two faults
 
 
-def scripts(recipes: Sequence[str] = (), kinds: Sequence[str] = ()) -> Iterator[Script]:
+def generate_scripts(recipes: Sequence[str] = (), kinds: Sequence[str] = ()) -> Iterator[FaultScript]:
     """Yield every single fault of these kinds, then every ordered pair, for each defence of two nodes."""
     for name, recipe in RECIPES.items():
         if 2 not in recipe.sizes or (recipes and name not in recipes):
             continue
-        has_arbiter = bool(PlannedCluster(0, plan_of((name, ()))).arbiters.models)
+        has_arbiter = bool(PlannedCluster(0, plan_for_script((name, ()))).arbiters.models)
         faults = [
             kind for kind in (*PAIR_FAULTS, *(ARBITER_PAIR_FAULTS if has_arbiter else ())) if not kinds or kind in kinds
         ]
@@ -49,29 +49,29 @@ def scripts(recipes: Sequence[str] = (), kinds: Sequence[str] = ()) -> Iterator[
         yield from ((name, (first, second)) for first in faults for second in faults)
 
 
-def plan_of(script: Script) -> SeedPlan:
+def plan_for_script(script: FaultScript) -> SeedPlan:
     name, faults = script
     recipe = RECIPES[name]
     return SeedPlan(
         recipe=name,
-        size=2,
+        node_count=2,
         fault_phase_ns=FAULT_PHASE_S * SECOND,
-        kinds=faults,
+        fault_kinds=faults,
         two_node=recipe.two_node,
         no_quorum_policy="stop",
         stonith=recipe.stonith,
-        in_order=True,
+        injects_in_order=True,
     )
 
 
-def run_script(script: Script) -> SeedOutcome:
+def run_script(script: FaultScript) -> SeedOutcome:
     name, faults = script
-    return run_plan(PlannedCluster(zlib.crc32(f"{name}/{'/'.join(faults)}".encode()), plan_of(script)))
+    return run_plan(PlannedCluster(zlib.crc32(f"{name}/{'/'.join(faults)}".encode()), plan_for_script(script)))
 
 
-def interleave(selected_scripts: Sequence[Script]) -> list[Script]:
+def interleave_by_recipe(selected_scripts: Sequence[FaultScript]) -> list[FaultScript]:
     """Order the runs round-robin by defence, so that even a part of them covers all defences."""
-    by_recipe: dict[str, list[Script]] = {}
+    by_recipe: dict[str, list[FaultScript]] = {}
     for script in selected_scripts:
         by_recipe.setdefault(script[0], []).append(script)
     rounds = itertools.zip_longest(*by_recipe.values())
@@ -79,25 +79,32 @@ def interleave(selected_scripts: Sequence[Script]) -> list[Script]:
 
 
 def run_pairs(
-    recipes: Sequence[str], kinds: Sequence[str], jobs: int, trace_lines: int, first: int = 1, count: int | None = None
+    recipes: Sequence[str],
+    kinds: Sequence[str],
+    jobs: int,
+    trace_lines: int,
+    first_run_number: int = 1,
+    count: int | None = None,
 ) -> int:
     """Execute all runs, or `count` runs beginning with a given run number, and return the exit status.
 
     Each violation is printed at once, with its trace. A summary per defence follows at the end.
     """
-    all_scripts = interleave(list(scripts(recipes, kinds)))
-    selected_scripts = all_scripts[first - 1 :][:count]
+    all_scripts = interleave_by_recipe(list(generate_scripts(recipes, kinds)))
+    selected_scripts = all_scripts[first_run_number - 1 :][:count]
     if not selected_scripts:
-        print(f"--first {first}: there are {len(all_scripts)} runs, numbered from 1", file=sys.stderr)
+        print(f"--first {first_run_number}: there are {len(all_scripts)} runs, numbered from 1", file=sys.stderr)
         return 2
     replay_options = f" --recipes {','.join(recipes)}" if recipes else ""
     replay_options += f" --faults {','.join(kinds)}" if kinds else ""
     run_counts: Counter[str] = Counter()
     violation_counts: Counter[str] = Counter()
-    progress = Progress(len(selected_scripts), "runs")
+    progress = ProgressDisplay(len(selected_scripts), "runs")
     with multiprocessing.get_context("fork").Pool(jobs) as pool:
         results = pool.imap(run_script, selected_scripts, chunksize=1)
-        for number, ((name, faults), outcome) in enumerate(zip(selected_scripts, results, strict=True), first):
+        for number, ((name, faults), outcome) in enumerate(
+            zip(selected_scripts, results, strict=True), first_run_number
+        ):
             run_counts[name] += 1
             if outcome.violation:
                 violation_counts[name] += 1
@@ -111,7 +118,7 @@ def run_pairs(
             f"{name:18} {run_counts[name]:4} runs, {violation_counts[name]} violations  ({RECIPES[name].description})"
         )
     range_text = (
-        f" (numbers {first} to {first + len(selected_scripts) - 1} of {len(all_scripts)})"
+        f" (numbers {first_run_number} to {first_run_number + len(selected_scripts) - 1} of {len(all_scripts)})"
         if len(selected_scripts) < len(all_scripts)
         else ""
     )

@@ -13,12 +13,12 @@ from collections import Counter
 
 import msgspec
 
-from quorate.model.arbiters import NATURES, Arbiter, Nature
+from quorate.model.arbiters import POWER_BY_KIND, Arbiter, Nature
 
 WATCHDOG_MS = 15_000
 
 
-class Recipe(msgspec.Struct, frozen=True, kw_only=True):
+class DefenceRecipe(msgspec.Struct, frozen=True, kw_only=True):
     """A named defence against split brain."""
 
     name: str
@@ -27,10 +27,10 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
     two_node: bool = False
     wait_for_all: bool = False
     stonith: bool = True  # fencing is enabled: by a fence device, or by the watchdogs alone
-    watchdog: bool = False  # every node has a watchdog
+    has_watchdog: bool = False  # every node has a watchdog
     watchdog_wait_s: int = 0  # stonith-watchdog-timeout; if it is set, the watchdogs alone fence
     is_device_dead: bool = False  # the fence device fails until the fault phase is over
-    tie_breaker: bool = False
+    has_tie_breaker: bool = False
     last_man_standing_ms: int = -1  # negative: last_man_standing is off
     sizes: tuple[int, ...] = (2,)  # the cluster sizes to which it applies
 
@@ -40,7 +40,7 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
         return any(arbiter.nature is Nature.VOTE for arbiter in self.arbiters)
 
     @property
-    def is_exclusive(self) -> bool:
+    def prevents_double_start(self) -> bool:
         """Whether a service can never run on two nodes at once.
 
         That is ensured by fencing, or by an expiring permission that only one partition holds.
@@ -50,10 +50,10 @@ class Recipe(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def self_fences(self) -> bool:
         """Whether the nodes run a feeder (the process that feeds the watchdog), and only one partition can have quorum."""
-        return (self.watchdog or self.has_voting_arbiter) and not self.two_node
+        return (self.has_watchdog or self.has_voting_arbiter) and not self.two_node
 
 
-def location_options(kind: str, number: int = 1) -> dict[str, str]:
+def arbiter_location_options(kind: str, number: int = 1) -> dict[str, str]:
     """Return the options that say where a voting arbiter of this kind is."""
     if kind == "disk":
         return {"device": f"/dev/quorum{number}"}
@@ -62,7 +62,10 @@ def location_options(kind: str, number: int = 1) -> dict[str, str]:
 
 def _arbiter(kind: str, *, hold: bool = False, **options: str) -> Arbiter:
     return Arbiter(
-        name=kind, kind=kind, hold=hold, options=location_options(kind) if NATURES[kind] is Nature.VOTE else options
+        name=kind,
+        kind=kind,
+        always_holds_grant=hold,
+        options=arbiter_location_options(kind) if POWER_BY_KIND[kind] is Nature.VOTE else options,
     )
 
 
@@ -70,146 +73,152 @@ def _arbiter(kind: str, *, hold: bool = False, **options: str) -> Arbiter:
 _REFERENCE_ARBITER = _arbiter("reference", addresses="192.0.2.1")
 _DELAY_ARBITER = _arbiter("delay", alarm_ms="5000", takeover_ms="20000")
 
-RECIPES: dict[str, Recipe] = {
+RECIPES: dict[str, DefenceRecipe] = {
     recipe.name: recipe
     for recipe in (
-        Recipe(name="fencing", description="two_node, fence device", two_node=True, wait_for_all=True),
-        Recipe(
+        DefenceRecipe(name="fencing", description="two_node, fence device", two_node=True, wait_for_all=True),
+        DefenceRecipe(
             name="lock",
             description="fence device, lock service (asked only when a node is lost)",
             arbiters=(_arbiter("lock"),),
         ),
-        Recipe(
+        DefenceRecipe(
             name="lock-held",
             description="fence device, lock service (hold = true)",
             arbiters=(_arbiter("lock", hold=True),),
         ),
-        Recipe(
+        DefenceRecipe(
             name="lock-lapse",
             description="lock service, watchdog, no fence device",
             arbiters=(_arbiter("lock"),),
             stonith=False,
-            watchdog=True,
+            has_watchdog=True,
         ),
-        Recipe(
+        DefenceRecipe(
             name="lock-eager",
             description="lock service asked three times a second, watchdog, no fence device",
             arbiters=(
-                Arbiter(name="lock", kind="lock", interval_ms=300, timeout_ms=3_000, options=location_options("lock")),
+                Arbiter(
+                    name="lock",
+                    kind="lock",
+                    interval_ms=300,
+                    timeout_ms=3_000,
+                    options=arbiter_location_options("lock"),
+                ),
             ),
             stonith=False,
-            watchdog=True,
+            has_watchdog=True,
         ),
-        Recipe(name="disk", description="fence device, quorum disk", arbiters=(_arbiter("disk"),)),
-        Recipe(
+        DefenceRecipe(name="disk", description="fence device, quorum disk", arbiters=(_arbiter("disk"),)),
+        DefenceRecipe(
             name="disk-lapse",
             description="quorum disk (hold = true), watchdog, no fence device",
             arbiters=(_arbiter("disk", hold=True),),
             stonith=False,
-            watchdog=True,
+            has_watchdog=True,
         ),
-        Recipe(
+        DefenceRecipe(
             name="witness", description="a witness decides, and has the fence device", arbiters=(_arbiter("witness"),)
         ),
-        Recipe(
+        DefenceRecipe(
             name="reference",
             description="two_node, fence device, reference address",
             arbiters=(_REFERENCE_ARBITER,),
             two_node=True,
             wait_for_all=True,
         ),
-        Recipe(
+        DefenceRecipe(
             name="lock-reference",
             description="fence device, lock service, reference address",
             arbiters=(_arbiter("lock"), _REFERENCE_ARBITER),
         ),
-        Recipe(
+        DefenceRecipe(
             name="reference-reboot",
             description="two_node, fence device, reference address (reboot = true)",
             arbiters=(_arbiter("reference", addresses="192.0.2.1", reboot="true"),),
             two_node=True,
             wait_for_all=True,
         ),
-        Recipe(
+        DefenceRecipe(
             name="delay",
             description="two_node, fence device, failover after 20 s",
             arbiters=(_DELAY_ARBITER,),
             two_node=True,
             wait_for_all=True,
         ),
-        Recipe(
+        DefenceRecipe(
             name="manual",
             description="two_node, fence device, a person decides",
             arbiters=(_arbiter("manual"),),
             two_node=True,
             wait_for_all=True,
         ),
-        Recipe(
+        DefenceRecipe(
             name="lock-delay",
             description="fence device, lock service, failover after 20 s",
             arbiters=(_arbiter("lock"), _DELAY_ARBITER),
         ),
-        Recipe(
+        DefenceRecipe(
             name="last-man",
             description="fence device, last_man_standing",
             last_man_standing_ms=3_000,
             wait_for_all=True,
             sizes=(3, 5),
         ),
-        Recipe(
+        DefenceRecipe(
             name="watchdog",
             description="watchdogs, no fence device",
-            watchdog=True,
+            has_watchdog=True,
             watchdog_wait_s=30,
             sizes=(3, 4, 5),
         ),
-        Recipe(
+        DefenceRecipe(
             name="tie-breaker",
             description="fence device, auto_tie_breaker (lowest)",
-            tie_breaker=True,
+            has_tie_breaker=True,
             wait_for_all=True,
         ),
     )
 }
 
 _LOCK_ARBITERS = (_arbiter("lock"),)
-SELF_FENCING_RECIPES: dict[str, Recipe] = {  # those of `--self-fencing`
+SELF_FENCING_RECIPES: dict[str, DefenceRecipe] = {  # those of `--self-fencing`
     recipe.name: recipe
     for recipe in (
         *(RECIPES[name] for name in ("lock-lapse", "disk-lapse", "watchdog", "lock", "fencing")),
-        Recipe(
+        DefenceRecipe(
             name="lock-feeder",
             description="lock service, no watchdog, no fence device",
             arbiters=_LOCK_ARBITERS,
             stonith=False,
         ),
-        Recipe(
+        DefenceRecipe(
             name="lock-dead-device",
             description="lock service, watchdog, dead device",
             arbiters=_LOCK_ARBITERS,
-            watchdog=True,
+            has_watchdog=True,
             is_device_dead=True,
         ),
-        Recipe(
+        DefenceRecipe(
             name="majority-lapse",
             description="watchdogs, no fence device",
             stonith=False,
-            watchdog=True,
+            has_watchdog=True,
             sizes=(3, 4, 5),
         ),
-        Recipe(
+        DefenceRecipe(
             name="majority-dead-device",
             description="watchdogs, dead device",
-            watchdog=True,
+            has_watchdog=True,
             is_device_dead=True,
             sizes=(3, 4, 5),
         ),
-        Recipe(
+        DefenceRecipe(
             name="four-lock",
             description="lock service, watchdogs, no fence device",
             arbiters=_LOCK_ARBITERS,
             stonith=False,
-            watchdog=True,
+            has_watchdog=True,
             sizes=(4,),
         ),
     )
@@ -219,9 +228,11 @@ SELF_FENCING_RECIPES: dict[str, Recipe] = {  # those of `--self-fencing`
 class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
     """The plan of one seed's run."""
 
-    size: int
+    node_count: int = msgspec.field(name="size")
     fault_phase_ns: int = msgspec.field(name="trouble_ns")  # the length of the fault phase
-    kinds: tuple[str, ...]  # the fault kinds that it draws from: a random subset of all (swarm testing)
+    fault_kinds: tuple[str, ...] = msgspec.field(
+        name="kinds"
+    )  # the fault kinds that it draws from: a random subset of all (swarm testing)
     two_node: bool
     no_quorum_policy: str = msgspec.field(name="policy")  # no-quorum-policy
     token_ms: int = 1000
@@ -229,30 +240,35 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
     engine: str = "heartbeat"  # "views": the fast model of the heartbeat engine
     stonith: bool = True
     recipe: str = ""  # the name of a recipe; empty: the other fields describe the defence
-    in_order: bool = False  # inject each of `kinds` once, in order, while the previous one is still active
-    rounds: int = 0  # for `--self-fencing`: how many of `kinds` happen; 0 in other runs
+    injects_in_order: bool = msgspec.field(
+        default=False, name="in_order"
+    )  # inject each of `fault_kinds` once, in order, while the previous one is still active
+    self_fencing_rounds: int = msgspec.field(
+        default=0, name="rounds"
+    )  # for `--self-fencing`: how many of `fault_kinds` happen; 0 in other runs
     failover_time: str = ""  # the option failover-time; "": not set, as in an upgraded cluster
 
     @property
-    def defence(self) -> Recipe:
+    def defence(self) -> DefenceRecipe:
         if not self.recipe:
-            return Recipe(name="", description="", two_node=self.two_node)
+            return DefenceRecipe(name="", description="", two_node=self.two_node)
         return RECIPES.get(self.recipe) or SELF_FENCING_RECIPES[self.recipe]
 
     @property
     def changes_options(self) -> bool:
-        """Whether the run may change `stonith` and `no_quorum_policy`. If so, the plan holds only their initial values.
-        """
-        return self.rounds > 0 and self.defence.self_fences
+        """Whether the run may change `stonith` and `no_quorum_policy`. If so, the plan holds only their initial values."""
+        return self.self_fencing_rounds > 0 and self.defence.self_fences
 
     @property
-    def is_exclusive(self) -> bool:
+    def prevents_double_start(self) -> bool:
         """Whether a service can never run on two nodes at once.
 
         Without fencing, this needs a permission that only one partition holds at a time, and that expires by itself.
         """
-        expires = bool(self.recipe) and self.defence.is_exclusive and self.no_quorum_policy != "ignore"
-        return self.stonith or expires
+        has_expiring_permission = (
+            bool(self.recipe) and self.defence.prevents_double_start and self.no_quorum_policy != "ignore"
+        )
+        return self.stonith or has_expiring_permission
 
     @property
     def needs_majority(self) -> bool:
@@ -260,11 +276,11 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
         partition may.
         """
         defence = self.defence
-        allows_fewer = defence.has_voting_arbiter or defence.tie_breaker or defence.last_man_standing_ms >= 0
+        allows_fewer = defence.has_voting_arbiter or defence.has_tie_breaker or defence.last_man_standing_ms >= 0
         return not self.two_node and self.no_quorum_policy != "ignore" and not allows_fewer
 
     @property
-    def keeps_writes(self) -> bool:
+    def must_keep_writes(self) -> bool:
         """Whether every acknowledged change must survive.
 
         With the policy "ignore", or on two nodes without fencing, both partitions of a split write, and one history is
@@ -280,10 +296,12 @@ class SeedOutcome(msgspec.Struct):
     plan: SeedPlan
     virtual_s: float
     steps: int
-    faults: Counter[str] = msgspec.field(default_factory=Counter)
-    fencings: int = 0
-    starts: int = 0
-    acknowledged: int = 0  # the number of configuration changes that were acknowledged to clients
+    fault_counts: Counter[str] = msgspec.field(name="faults", default_factory=Counter)
+    fencing_count: int = msgspec.field(default=0, name="fencings")
+    start_count: int = msgspec.field(default=0, name="starts")
+    acknowledged_change_count: int = msgspec.field(
+        default=0, name="acknowledged"
+    )  # the number of configuration changes that were acknowledged to clients
     digest: int = 0  # a hash of the trace, to check that the run is deterministic
     violation: str = ""
     trace: tuple[str, ...] = ()
@@ -293,7 +311,7 @@ class SimulatedConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     """A configuration, and the state that it should lead to."""
 
     xml: bytes  # the configuration section of the CIB
-    exclusive: frozenset[str]  # instances that may be active on one node only
+    exclusive_resources: frozenset[str]  # instances that may be active on one node only
     expected_counts: dict[str, int]  # the number of nodes on which each instance is active in a healthy cluster
 
 
@@ -306,16 +324,16 @@ def _primitive(name: str, interval_s: int) -> str:
     )
 
 
-def _fence_device(names: list[str]) -> str:
+def _fence_device(node_names: list[str]) -> str:
     return (
         '<primitive id="power" class="stonith" type="fence_sim"><instance_attributes id="power-params">'
-        f'<nvpair id="power-hosts" name="pcmk_host_list" value="{" ".join(names)}"/></instance_attributes>'
+        f'<nvpair id="power-hosts" name="pcmk_host_list" value="{" ".join(node_names)}"/></instance_attributes>'
         '<operations><op id="power-monitor" name="monitor" interval="60s" timeout="20s"/></operations></primitive>'
     )
 
 
 def simulated_configuration(
-    names: list[str],
+    node_names: list[str],
     rng: random.Random,
     policy: str,
     stonith: bool = True,
@@ -329,7 +347,7 @@ def simulated_configuration(
     """
     exclusive: set[str] = set()
     expected_counts: dict[str, int] = {}
-    resources = [] if watchdog_wait_s else [_fence_device(names)]
+    resources = [] if watchdog_wait_s else [_fence_device(node_names)]
     for i in range(rng.randint(1, 3)):
         name = f"service{i + 1}"
         resources.append(_primitive(name, rng.choice((5, 10, 20))))
@@ -342,31 +360,31 @@ def simulated_configuration(
         expected_counts.update(dict.fromkeys(members, 1))
     if rng.random() < 0.5:
         resources.append(f'<clone id="everywhere">{_primitive("copy", 10)}</clone>')
-        expected_counts["copy"] = len(names)
+        expected_counts["copy"] = len(node_names)
     constraints = []
     if rng.random() < 0.5:
-        constraints.append(f'<rsc_location id="prefer" rsc="service1" node="{rng.choice(names)}" score="100"/>')
+        constraints.append(f'<rsc_location id="prefer" rsc="service1" node="{rng.choice(node_names)}" score="100"/>')
     if "service2" in expected_counts and rng.random() < 0.5:
         constraints.append('<rsc_colocation id="together" rsc="service2" with-rsc="service1" score="INFINITY"/>')
         constraints.append('<rsc_order id="first" first="service1" then="service2"/>')
     stickiness = rng.choice((0, 100, 1000))
     xml = _configuration_xml(
-        names, resources, constraints, policy, stonith, accepts_no_defence, stickiness, watchdog_wait_s
+        node_names, resources, constraints, policy, stonith, accepts_no_defence, stickiness, watchdog_wait_s
     )
-    return SimulatedConfiguration(xml=xml, exclusive=frozenset(exclusive), expected_counts=expected_counts)
+    return SimulatedConfiguration(xml=xml, exclusive_resources=frozenset(exclusive), expected_counts=expected_counts)
 
 
 def single_service_configuration(
-    names: list[str], *, stonith: bool, policy: str = "stop", watchdog_wait_s: int = 0, failover_time: str = ""
+    node_names: list[str], *, stonith: bool, policy: str = "stop", watchdog_wait_s: int = 0, failover_time: str = ""
 ) -> SimulatedConfiguration:
     """Return a configuration with a single service. It has a fence device, unless the watchdogs do the fencing."""
-    resources = [*([] if watchdog_wait_s else [_fence_device(names)]), _primitive("service1", 10)]
-    xml = _configuration_xml(names, resources, [], policy, stonith, False, 100, watchdog_wait_s, failover_time)
-    return SimulatedConfiguration(xml=xml, exclusive=frozenset({"service1"}), expected_counts={"service1": 1})
+    resources = [*([] if watchdog_wait_s else [_fence_device(node_names)]), _primitive("service1", 10)]
+    xml = _configuration_xml(node_names, resources, [], policy, stonith, False, 100, watchdog_wait_s, failover_time)
+    return SimulatedConfiguration(xml=xml, exclusive_resources=frozenset({"service1"}), expected_counts={"service1": 1})
 
 
 def _configuration_xml(
-    names: list[str],
+    node_names: list[str],
     resources: list[str],
     constraints: list[str],
     policy: str,
@@ -376,7 +394,7 @@ def _configuration_xml(
     watchdog_wait_s: int = 0,
     failover_time: str = "",
 ) -> bytes:
-    nodes = "".join(f'<node id="{i + 1}" uname="{name}"/>' for i, name in enumerate(names))
+    nodes = "".join(f'<node id="{i + 1}" uname="{name}"/>' for i, name in enumerate(node_names))
     return (
         '<configuration><crm_config><cluster_property_set id="cib-bootstrap-options">'
         f'<nvpair id="o-stonith" name="stonith-enabled" value="{str(stonith).lower()}"/>'

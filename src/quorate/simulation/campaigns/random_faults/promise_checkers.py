@@ -22,33 +22,33 @@ from quorate.core import effects as fx
 from quorate.core.promises.table import PromiseTable, decode_table
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.ground_truth import DISK_DELAY_NS
+from quorate.simulation.ground_truth import DISK_DELAY_RANGE_NS
 from quorate.simulation.node import SimulatedNode
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation
 
 from .plan import SeedPlan
 
-RENEWAL_NS = 3 * SECOND  # a node that is in contact with a majority for this long has been renewed meanwhile
+RENEWAL_CONTACT_NS = 3 * SECOND  # a node that is in contact with a majority for this long has been renewed meanwhile
 FEEDER_CYCLE_NS = (
     SECOND  # The watchdog may fire one feeder cycle early, and the feeder learns of a stop one cycle late.
 )
 # after this long without a fault or a service start, a permanently held grant has moved to the serving node
-CALM_NS = 10 * SECOND
+GRANT_SETTLE_NS = 10 * SECOND
 # A fence device that has never fenced may refuse the serving node's requests for this long, and that node must still
 # survive (docs/fencing.md).
-RETRIES_NS = 2 * SECOND
+FENCE_RETRY_WINDOW_NS = 2 * SECOND
 
 
-def _is_awake(node: SimulatedNode, now: int) -> bool:
+def _are_processes_running(node: SimulatedNode, now: int) -> bool:
     return node.manager is not None and all(
-        process.alive and process.stopped_until <= now for process in node.processes.values()
+        process.is_alive and process.stopped_until <= now for process in node.processes.values()
     )
 
 
-def _is_same_view(node: SimulatedNode, other: SimulatedNode) -> bool:
+def _is_same_view(node: SimulatedNode, other_node: SimulatedNode) -> bool:
     view, other_view = (
-        member.manager.situation.view if member.manager is not None else None for member in (node, other)
+        member.manager.situation.view if member.manager is not None else None for member in (node, other_node)
     )
     return view is not None and other_view is not None and view.id == other_view.id
 
@@ -64,7 +64,7 @@ class PromiseChecker(Observer):
 
     def on_promises_stored(self, node: str) -> None:
         tables = self._tables
-        tables[node] = decode_table(self._cluster.nodes[node].machine.disk.promises)
+        tables[node] = decode_table(self._cluster.nodes[node].machine.disk.self_fencing_promises)
         for name, own_table in tables.items():
             records = [table.records[name] for table in tables.values() if name in table.records]
             latest_record = max(records, key=lambda record: record.version, default=None)
@@ -80,9 +80,9 @@ class PromiseChecker(Observer):
                 )
 
     def on_service_started(self, node: str, resource: str) -> None:
-        starter = self._cluster.nodes[node]
-        terms = starter.feeder.terms
-        if terms is not None and terms.owed.off_ms and terms.owed.has_watchdog and not starter.feeder.is_armed:
+        starting_node = self._cluster.nodes[node]
+        terms = starting_node.feeder.terms
+        if terms is not None and terms.owed.off_ms and terms.owed.has_watchdog and not starting_node.feeder.is_armed:
             raise Violation("started-unarmed", f"{node} starts {resource} without the watchdog that it has promised")
 
 
@@ -93,12 +93,12 @@ class ResetChecker(Observer):
     once a second.
     """
 
-    def __init__(self, cluster: SimulatedCluster, exclusive: frozenset[str]) -> None:
-        self._cluster, self._exclusive = cluster, exclusive
+    def __init__(self, cluster: SimulatedCluster, exclusive_resources: frozenset[str]) -> None:
+        self._cluster, self._exclusive_resources = cluster, exclusive_resources
         self._started_resources: dict[str, set[str]] = {
             name: set() for name in cluster.nodes
         }  # resources that were started and not stopped since; used for membership tests only
-        self._busy_at = dict.fromkeys(
+        self._last_busy_at = dict.fromkeys(
             cluster.nodes, 0
         )  # when each node last ran a service, or could not know that it ran none
         # node -> since when it has been in contact with a majority
@@ -107,69 +107,69 @@ class ResetChecker(Observer):
         # when each node's feeder last stopped while its watchdog kept running
         self._paused_at: dict[str, int] = {}
         # nodes that were paused in this boot without a running watchdog; membership tests only
-        self._paused_unguarded: set[str] = set()
+        self._paused_without_watchdog: set[str] = set()
         # a node that was paused without a watchdog -> the node that has started one of its services meanwhile
-        self._overtaken: dict[str, str] = {}
+        self._new_owner_by_paused_node: dict[str, str] = {}
 
     def on_agent_requested(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         if isinstance(effect, fx.RunAgent) and effect.operation == "start":
-            self._busy_at[node] = self._cluster.world.now
+            self._last_busy_at[node] = self._cluster.world.now
 
     def on_service_started(self, node: str, resource: str) -> None:
         self._started_resources[node].add(resource)
-        if resource in self._exclusive:
-            self._overtaken |= {
+        if resource in self._exclusive_resources:
+            self._new_owner_by_paused_node |= {
                 owner: node
                 for owner in self._cluster.owners(resource)
-                if owner != node and owner in self._paused_unguarded
+                if owner != node and owner in self._paused_without_watchdog
             }
 
     def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         if effect.operation == "stop" and rc == 0:
             self._started_resources[node].discard(effect.resource)
-            self._busy_at[node] = self._cluster.world.now
+            self._last_busy_at[node] = self._cluster.world.now
         elif effect.operation != "monitor":
             self._started_resources[node].add(effect.resource)
 
     def on_paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
         if with_watchdog or not self._cluster.nodes[node].feeder.is_armed:
-            self._paused_unguarded.add(node)
+            self._paused_without_watchdog.add(node)
         else:
             self._paused_at[node] = self._cluster.world.now
 
     def on_fault(self, nodes: Collection[str]) -> None:
         self._in_contact_since.clear()
         for name in nodes:
-            if not _is_awake(self._cluster.nodes[name], self._cluster.world.now):
-                self._busy_at[name] = max(
+            if not _are_processes_running(self._cluster.nodes[name], self._cluster.world.now):
+                self._last_busy_at[name] = max(
                     self._cluster.world.now, self._cluster.nodes[name].manager_process.stopped_until
                 )
 
     def on_power_lost(self, node: str) -> None:
         self._started_resources[node].clear()
-        self._paused_unguarded.discard(node)
+        self._paused_without_watchdog.discard(node)
         self._renewed_after.pop(node, None)
-        self._overtaken.pop(node, None)
+        self._new_owner_by_paused_node.pop(node, None)
 
     def poll(self) -> None:
         now = self._cluster.world.now
         for name, node in self._cluster.nodes.items():
-            if node.machine.agents or not _is_awake(node, now):
-                self._busy_at[name] = max(self._busy_at[name], now + SECOND)
+            if node.machine.running_actions or not _are_processes_running(node, now):
+                self._last_busy_at[name] = max(self._last_busy_at[name], now + SECOND)
             if not self._has_majority_contact(node, now):
                 self._in_contact_since.pop(name, None)
-            elif now - self._in_contact_since.setdefault(name, now) >= RENEWAL_NS:
-                self._renewed_after[name] = now - RENEWAL_NS
-        for name, new_owner in list(self._overtaken.items()):
-            self._check_overtaken(name, new_owner)
+            elif now - self._in_contact_since.setdefault(name, now) >= RENEWAL_CONTACT_NS:
+                self._renewed_after[name] = now - RENEWAL_CONTACT_NS
+        for name, new_owner in list(self._new_owner_by_paused_node.items()):
+            self._check_no_rejoin_after_failover(name, new_owner)
 
-    def _check_overtaken(self, name: str, new_owner: str) -> None:
+    def _check_no_rejoin_after_failover(self, name: str, new_owner: str) -> None:
         """Check that a node whose service failed over to `new_owner` during its pause does not rejoin with the service
         still running.
         """
         node = self._cluster.nodes[name]
         if not node.machine.services:
-            del self._overtaken[name]
+            del self._new_owner_by_paused_node[name]
         elif (
             node.manager is not None
             and node.manager.situation.synced
@@ -186,67 +186,73 @@ class ResetChecker(Observer):
         The members that answer it count, and so does each arbiter that has given its grant to one of them.
         """
         cluster, manager = self._cluster, node.manager
-        if manager is None or not _is_awake(node, now) or now - cluster.network.last_fault_at < SECOND:
+        if manager is None or not _are_processes_running(node, now) or now - cluster.network.last_fault_at < SECOND:
             return False
         view, electorate = manager.situation.view, manager.electorate
         if view is None or electorate.former is not None or not manager.situation.rights.quorate:
             return False
         members = tuple(
             name
-            for name, other in cluster.nodes.items()
-            if _is_same_view(node, other)
-            and _is_awake(other, now)
-            and not (cluster.network.has_cuts() and self._are_separated(node, other))
+            for name, other_node in cluster.nodes.items()
+            if _is_same_view(node, other_node)
+            and _are_processes_running(other_node, now)
+            and not (cluster.network.has_cuts() and self._are_separated(node, other_node))
         )
-        votes = electorate.count(members)
-        if votes < electorate.needed and len(members) == len(view.nodes):
+        votes = electorate.count_votes(members)
+        if votes < electorate.needed_votes and len(members) == len(view.nodes):
             for arbiter_state in manager.arbitration_inputs.arbitration.states:
                 model = cluster.arbiters.model_of(arbiter_state.arbiter)
-                is_answering = not model.is_down and not model.slow_ns and model.holder not in model.cut_off_nodes
-                votes += arbiter_state.arbiter.weight * (
+                is_answering = (
+                    not model.is_down and not model.extra_latency_ns and model.holder not in model.cut_off_nodes
+                )
+                votes += arbiter_state.arbiter.quorum_votes * (
                     arbiter_state.is_voter and is_answering and any(model.is_held_by(name, now) for name in members)
                 )
-        return votes >= electorate.needed
+        return votes >= electorate.needed_votes
 
-    def _are_separated(self, node: SimulatedNode, other: SimulatedNode) -> bool:
+    def _are_separated(self, node: SimulatedNode, other_node: SimulatedNode) -> bool:
         return any(
             self._cluster.network.unreachable_since(*direction) is not None
-            for direction in ((node.id, other.id), (other.id, node.id))
+            for direction in ((node.id, other_node.id), (other_node.id, node.id))
         )
 
     def on_self_fenced(self, node: str, cause: str) -> None:
         target, now = self._cluster.nodes[node], self._cluster.world.now
-        if target.is_paused or target.gave_up or target.departed or target.feeder.state is None:
+        if target.is_paused or target.has_given_up or target.has_departed or target.feeder.state is None:
             return  # nothing feeds the watchdog
         promise = target.feeder.state.report.enforced
         is_idle = (
             not self._started_resources[node]
-            and not target.machine.agents
-            and now - self._busy_at[node] > FEEDER_CYCLE_NS
+            and not target.machine.running_actions
+            and now - self._last_busy_at[node] > FEEDER_CYCLE_NS
         )
         if is_idle and not promise.resets_when_idle:
             raise Violation("idle-reset", f"{node} runs no service, and is reset: {cause}")
         renewed_after = self._renewed_after.get(node)
         if renewed_after is None:
             return
-        earliest = renewed_after + promise.off_ms * MILLISECOND
+        earliest_reset_at = renewed_after + promise.off_ms * MILLISECOND
         # the feeder may have missed its last cycles
         if (paused_at := self._paused_at.get(node, 0)) > renewed_after:
-            earliest = min(earliest, paused_at + target.feeder.state.report.reset_ms * MILLISECOND)
-        if now < earliest - FEEDER_CYCLE_NS:
+            earliest_reset_at = min(earliest_reset_at, paused_at + target.feeder.state.report.reset_ms * MILLISECOND)
+        if now < earliest_reset_at - FEEDER_CYCLE_NS:
             raise Violation(
                 "early-reset", f"{node} was renewed within {(now - renewed_after) // SECOND} s, and is reset: {cause}"
             )
 
     def on_report(self, node: str, report: fx.Report) -> None:
         # the others have assumed that this node is off
-        if report.code == "taken-for-off" and node not in self._paused_unguarded and self._started_resources[node]:
+        if (
+            report.code == "taken-for-off"
+            and node not in self._paused_without_watchdog
+            and self._started_resources[node]
+        ):
             raise Violation(
                 "taken-for-off", f"the other nodes assume that {node} is off, but it runs {report.fields['resources']}"
             )
 
 
-class _Survivor(msgspec.Struct, frozen=True):
+class _ExpectedSurvivor(msgspec.Struct, frozen=True):
     """The node that must survive a cut, with the services that it ran at that moment."""
 
     node: str
@@ -260,24 +266,30 @@ class ServingNodeChecker(Observer):
 
     def __init__(self, cluster: SimulatedCluster, plan: SeedPlan, unsettled_reason: Callable[[], str]) -> None:
         self._cluster, self._unsettled_reason = cluster, unsettled_reason
-        self._is_survival_guaranteed = plan.size == 2 and not plan.defence.tie_breaker and plan.engine != "corosync"
-        self._survivor: _Survivor | None = None
-        self._disturbed_at = 0  # the time of the last fault or service start
+        self._is_survival_guaranteed = (
+            plan.node_count == 2 and not plan.defence.has_tie_breaker and plan.engine != "corosync"
+        )
+        self._expected_survivor: _ExpectedSurvivor | None = None
+        self._last_disturbance_at = 0  # the time of the last fault or service start
         self._first_attempt_at: int | None = None  # the first fencing attempt since the cut
         self._is_device_new = True  # the fence device has not powered off any node yet
 
     def on_service_started(self, node: str, resource: str) -> None:
-        self._disturbed_at = self._cluster.world.now
+        self._last_disturbance_at = self._cluster.world.now
 
     def on_fault(self, nodes: Collection[str]) -> None:
         now = self._cluster.world.now
-        if self._survivor is None and self._is_survival_guaranteed and now - self._disturbed_at >= CALM_NS:
-            self._survivor, self._first_attempt_at = self._serving_at_cut(now), None
-        elif self._survivor is not None and self._survivor.node in nodes:
-            self._survivor = None
-        self._disturbed_at = now
+        if (
+            self._expected_survivor is None
+            and self._is_survival_guaranteed
+            and now - self._last_disturbance_at >= GRANT_SETTLE_NS
+        ):
+            self._expected_survivor, self._first_attempt_at = self._serving_node_at_split(now), None
+        elif self._expected_survivor is not None and self._expected_survivor.node in nodes:
+            self._expected_survivor = None
+        self._last_disturbance_at = now
 
-    def _serving_at_cut(self, now: int) -> _Survivor | None:
+    def _serving_node_at_split(self, now: int) -> _ExpectedSurvivor | None:
         """Return the one node that serves, if a healthy and idle cluster was split at this instant."""
         cluster = self._cluster
         first, second = cluster.nodes.values()
@@ -288,32 +300,36 @@ class ServingNodeChecker(Observer):
             or self._unsettled_reason()
         ):
             return None
-        for node, other in ((first, second), (second, first)):
-            if node.machine.services.keys() > other.machine.services.keys():
-                return _Survivor(node.name, frozenset(node.machine.services))
+        for node, other_node in ((first, second), (second, first)):
+            if node.machine.services.keys() > other_node.machine.services.keys():
+                return _ExpectedSurvivor(node.name, frozenset(node.machine.services))
         return None
 
     def _is_healthy(self, *nodes: SimulatedNode) -> bool:
         cluster, now = self._cluster, self._cluster.world.now
         arbiters = cluster.arbiters.models.values()
         if len(arbiters) > 1 or any(
-            model.is_down or model.slow_ns or model.cut_off_nodes or model.verdicts for model in arbiters
+            model.is_down or model.extra_latency_ns or model.cut_off_nodes or model.verdicts for model in arbiters
         ):
             return False
         if (
-            any(model.local_time(now) < model.closed_until for model in arbiters)
+            any(model.local_time(now) < model.no_grants_until for model in arbiters)
             or cluster.agent_faults.fail_probability
             or cluster.agent_faults.hang_probability
         ):
             return False
         return all(
-            _is_awake(node, now) and not node.machine.disk.is_full and node.machine.disk.delay_ns == DISK_DELAY_NS
+            _are_processes_running(node, now)
+            and not node.machine.disk.is_full
+            and node.machine.disk.delay_range_ns == DISK_DELAY_RANGE_NS
             for node in nodes
         )
 
     def poll(self) -> None:
-        if self._survivor is not None and not self._is_healthy(self._cluster.nodes[self._survivor.node]):
-            self._survivor = None
+        if self._expected_survivor is not None and not self._is_healthy(
+            self._cluster.nodes[self._expected_survivor.node]
+        ):
+            self._expected_survivor = None
 
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
         """Stop expecting the serving node to survive if the fence device is too unreliable.
@@ -323,26 +339,28 @@ class ServingNodeChecker(Observer):
         device, now = self._cluster.fence_device, self._cluster.world.now
         if self._first_attempt_at is None:
             self._first_attempt_at = now
-        may_refuse = self._is_device_new and now - self._first_attempt_at < RETRIES_NS
+        may_refuse = self._is_device_new and now - self._first_attempt_at < FENCE_RETRY_WINDOW_NS
         if device.lie_probability or (
             not self._cluster.arbiters.voting_models
             and (device.hang_probability or (device.fail_probability and not may_refuse))
         ):
-            self._survivor = None
+            self._expected_survivor = None
 
-    def on_fence_power_off(self, by: str, target: str, requested_at: int) -> None:
+    def on_fence_power_off(self, requester: str, target: str, requested_at: int) -> None:
         self._is_device_new = False
-        self._check_survivor(target, f"is fenced by {by}")
+        self._check_survivor(target, f"is fenced by {requester}")
 
     def on_self_fenced(self, node: str, cause: str) -> None:
         self._check_survivor(node, f"is reset: {cause}")
 
-    def _check_survivor(self, node: str, event: str) -> None:
+    def _check_survivor(self, node: str, event_description: str) -> None:
         self.poll()
-        survivor = self._survivor
+        survivor = self._expected_survivor
         if (
             survivor is not None
             and survivor.node == node
             and self._cluster.nodes[node].machine.services.keys() >= survivor.services
         ):
-            raise Violation("serving-node-fenced", f"only the heartbeats are cut, and {node}, which serves, {event}")
+            raise Violation(
+                "serving-node-fenced", f"only the heartbeats are cut, and {node}, which serves, {event_description}"
+            )

@@ -21,7 +21,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.faults import Fault, random_running_node
 from quorate.simulation.faults.nodes import Blackout, KillEngine, KillManager, PowerCut, SlowDisk, StopProcess
 from quorate.simulation.faults.surroundings import Partition, random_arbiter
-from quorate.simulation.faults.table import FAULTS, Campaign, Requirement
+from quorate.simulation.faults.table import FAULTS, Campaign, FaultRequirement
 
 from .cluster import PlannedCluster
 
@@ -33,11 +33,11 @@ def stop_and_restart_node(cluster: PlannedCluster, rng: random.Random) -> str:
         return ""
     node = cluster.nodes[name]
     node.ask_to_stop()
-    cluster.excuse(name)
+    cluster.allow_fencing(name)
 
     def restart() -> None:
-        cluster.excuse(name)
-        if node.departed:
+        cluster.allow_fencing(name)
+        if node.has_departed:
             node.power_off()
             node.boot()
 
@@ -45,7 +45,7 @@ def stop_and_restart_node(cluster: PlannedCluster, rng: random.Random) -> str:
     return f"{name} is asked to leave"
 
 
-def upgrade(cluster: PlannedCluster, rng: random.Random) -> str:
+def upgrade_node_software(cluster: PlannedCluster, rng: random.Random) -> str:
     """Restart a node's cluster software while its services keep running in maintenance mode.
 
     Sometimes the administrator ends the maintenance before the software is running again.
@@ -53,23 +53,23 @@ def upgrade(cluster: PlannedCluster, rng: random.Random) -> str:
     name = random_running_node(cluster, rng)
     if name is None or cluster.nodes[name].manager is None:
         return ""
-    node, boot = cluster.nodes[name], cluster.nodes[name].machine.boot
+    node, boot = cluster.nodes[name], cluster.nodes[name].machine.boot_count
     via_node = rng.choice(sorted(cluster.nodes))
-    cluster.excuse(name)
+    cluster.allow_fencing(name)
     cluster.set_maintenance(via_node, name, "true")
     downtime, ends_early = rng.randint(1, 20) * SECOND, rng.random() < 0.2
 
     def stop() -> None:
-        if node.machine.boot == boot:
+        if node.machine.boot_count == boot:
             node.ask_to_stop()
 
     def start() -> None:
-        cluster.excuse(name)
-        if node.machine.boot == boot and node.departed:
+        cluster.allow_fencing(name)
+        if node.machine.boot_count == boot and node.has_departed:
             node.start_software()
 
     def end_maintenance() -> None:
-        cluster.excuse(name)
+        cluster.allow_fencing(name)
         cluster.set_maintenance(via_node, name, "false")
 
     cluster.world.after(2 * SECOND, stop)
@@ -96,7 +96,7 @@ def cold_start_partitioned(cluster: PlannedCluster, rng: random.Random) -> str:
     """Cut the power of all machines and boot them without a network, so that each is alone and knows nothing of the
     others.
     """
-    Blackout(off_ns=tuple(rng.randint(500, 6_000) * MILLISECOND for _ in cluster.nodes)).inject(cluster)
+    Blackout(boot_delays_ns=tuple(rng.randint(500, 6_000) * MILLISECOND for _ in cluster.nodes)).inject(cluster)
     duration = rng.randint(15, 45) * SECOND
     Partition.isolating_all(cluster, duration).inject(cluster)
     return f"all machines boot, parted for {duration // SECOND} s"
@@ -111,34 +111,34 @@ def kill_manager_during_start(cluster: PlannedCluster, rng: random.Random) -> st
     owners = [
         (name, resource) for name, node in sorted(cluster.nodes.items()) for resource in sorted(node.machine.services)
     ]
-    owners = [owner for owner in owners if owner[1] in cluster.configuration.exclusive]
+    owners = [owner for owner in owners if owner[1] in cluster.configuration.exclusive_resources]
     if not owners:
         return ""
     name, _ = rng.choice(owners)
     via_node = rng.choice(sorted(cluster.nodes))
-    cluster.agent_faults.long_starts = True
-    cluster.excuse()
+    cluster.agent_faults.has_slow_starts = True
+    cluster.allow_fencing()
     cluster.set_standby(via_node, name, "on")
-    tries = 40
+    polls_left = 40
 
     def kill_during_start() -> None:
-        nonlocal tries
-        tries = tries - 1 if cluster.in_fault_phase else 0
+        nonlocal polls_left
+        polls_left = polls_left - 1 if cluster.in_fault_phase else 0
         for victim, node in sorted(cluster.nodes.items()):
-            if tries and any(action.operation == "start" for action in node.machine.agents.values()):
+            if polls_left and any(action.operation == "start" for action in node.machine.running_actions.values()):
                 KillManager(node=victim).inject(cluster)
                 cluster.set_standby(via_node, name, "off")
                 cluster.set_standby(via_node, victim, "on")
                 cluster.world.after(15 * SECOND, lambda name=victim: cluster.set_standby(via_node, name, "off"))  # type: ignore[misc]
                 return
-        if tries:
+        if polls_left:
             cluster.world.after(250 * MILLISECOND, kill_during_start)
         else:
             cluster.set_standby(via_node, name, "off")
 
     def end_slow_starts() -> None:
-        cluster.excuse()
-        cluster.agent_faults.long_starts = False
+        cluster.allow_fencing()
+        cluster.agent_faults.has_slow_starts = False
 
     cluster.world.after(500 * MILLISECOND, kill_during_start)
     cluster.world.after(20 * SECOND, end_slow_starts)
@@ -151,16 +151,16 @@ def disrupt_writes(cluster: PlannedCluster, rng: random.Random) -> str:
     """
     names = sorted(cluster.nodes)
     SlowDisk.draw(cluster, rng).inject(cluster)
-    cluster.excuse()
+    cluster.allow_fencing()
 
-    def write(times: int) -> None:
-        for _ in range(times):
-            cluster.request_change(rng.choice(names))
+    def request_changes(count: int) -> None:
+        for _ in range(count):
+            cluster.request_new_option(rng.choice(names))
 
     def change_view() -> None:
         name = random_running_node(cluster, rng)
         if name is not None and cluster.in_fault_phase:
-            cluster.excuse()
+            cluster.allow_fencing()
             (KillManager(node=name) if rng.random() < 0.5 else KillEngine(node=name)).inject(cluster)
 
     def cut_all_power() -> None:
@@ -170,11 +170,11 @@ def disrupt_writes(cluster: PlannedCluster, rng: random.Random) -> str:
     delay_ns = 0
     for _ in range(12):
         delay_ns += rng.randint(5, 60) * MILLISECOND
-        cluster.world.after(delay_ns, lambda: write(2))
+        cluster.world.after(delay_ns, lambda: request_changes(2))
     cluster.world.after(rng.randint(50, 400) * MILLISECOND, change_view)
     power_cut_ns = rng.randint(600, 3_000) * MILLISECOND
     for lead_ms in (50, 120, 250, 400, 550):
-        cluster.world.after(power_cut_ns - lead_ms * MILLISECOND, lambda: write(2))
+        cluster.world.after(power_cut_ns - lead_ms * MILLISECOND, lambda: request_changes(2))
     cluster.world.after(power_cut_ns, cut_all_power)
     return f"writes, a change of the view, writes, and no power after {power_cut_ns // MILLISECOND} ms"
 
@@ -182,10 +182,10 @@ def disrupt_writes(cluster: PlannedCluster, rng: random.Random) -> str:
 def hang_manager(cluster: PlannedCluster, rng: random.Random) -> str:
     """Hang a manager so that it cannot be killed, as if it waited for a device. The engine reports it as absent."""
     name = random_running_node(cluster, rng)
-    if name is None or not cluster.nodes[name].manager_process.alive:
+    if name is None or not cluster.nodes[name].manager_process.is_alive:
         return ""
     duration = rng.choice((11_000, 15_000, 19_500, 20_500, 24_000, 35_000)) * MILLISECOND
-    StopProcess(node=name, which="manager", ns=duration, is_killable=False).inject(cluster)
+    StopProcess(node=name, process_name="manager", duration_ns=duration, is_killable=False).inject(cluster)
     return f"the manager of {name} is stuck for {duration / SECOND:.1f} s"
 
 
@@ -206,7 +206,7 @@ def force_write(cluster: PlannedCluster, rng: random.Random) -> str:
     name = random_running_node(cluster, rng)
     if name is None or cluster.nodes[name].manager is None:
         return ""
-    cluster.request_change(name, forced=True)
+    cluster.request_new_option(name, forced=True)
     return f"a forced write through {name}"
 
 
@@ -216,9 +216,9 @@ def confirm_fencing_manually(cluster: PlannedCluster, rng: random.Random) -> str
     if name is None:
         return ""
     cluster.fence_device.fail_probability = 1.0
-    power_cut = PowerCut(node=name, is_cord_out=True)
+    power_cut = PowerCut(node=name, is_unplugged=True)
     power_cut.inject(cluster)
-    other_nodes = [other for other in sorted(cluster.nodes) if other != name]
+    other_nodes = [node_name for node_name in sorted(cluster.nodes) if node_name != name]
 
     def send_confirmation() -> None:
         if not cluster.nodes[name].machine.is_on:
@@ -305,7 +305,7 @@ class FaultKind(msgspec.Struct, frozen=True):
 
     # injects it and returns a description, or "" if it could do nothing
     inject: Callable[[PlannedCluster, random.Random], str]
-    needs: Requirement = Requirement.NOTHING  # what the cluster must have for this kind to be drawn
+    needs: FaultRequirement = FaultRequirement.NOTHING  # what the cluster must have for this kind to be drawn
 
 
 def _inject_random(kind: type[Fault], cluster: PlannedCluster, rng: random.Random) -> str:
@@ -316,8 +316,8 @@ def _inject_random(kind: type[Fault], cluster: PlannedCluster, rng: random.Rando
     return fault.format_trace_line()
 
 
-_TABLE_FAULTS = {
-    name: FaultKind(partial(_inject_random, row.fault), row.needs)
+_SINGLE_FAULTS = {
+    name: FaultKind(partial(_inject_random, row.fault_class), row.needs)
     for name, row in FAULTS.items()
     if Campaign.RANDOM in row.drawn_by
 }
@@ -331,30 +331,30 @@ _SCENARIOS = {
     "attributes": FaultKind(set_random_attribute),
     "forced-write": FaultKind(force_write),
     "confirm": FaultKind(confirm_fencing_manually),
-    "upgrade": FaultKind(upgrade),
-    "parted-with-arbiter": FaultKind(partition_and_cut_arbiter, Requirement.ARBITER),
-    "parted-and-stuck": FaultKind(partition_and_fail_agents, Requirement.ARBITER),
-    "takeover-word": FaultKind(send_failover_decision, Requirement.ARBITER),
-    "cut-off": FaultKind(isolate_node, Requirement.ARBITER),
+    "upgrade": FaultKind(upgrade_node_software),
+    "parted-with-arbiter": FaultKind(partition_and_cut_arbiter, FaultRequirement.ARBITER),
+    "parted-and-stuck": FaultKind(partition_and_fail_agents, FaultRequirement.ARBITER),
+    "takeover-word": FaultKind(send_failover_decision, FaultRequirement.ARBITER),
+    "cut-off": FaultKind(isolate_node, FaultRequirement.ARBITER),
 }
-FAULT_KINDS = _TABLE_FAULTS | _SCENARIOS
+FAULT_KINDS = _SINGLE_FAULTS | _SCENARIOS
 
 
 def inject_fault(cluster: PlannedCluster, kind: str) -> None:
     """Inject a fault or scenario of this kind, and count it if it happened."""
     description = FAULT_KINDS[kind].inject(cluster, cluster.rng)
     if description:
-        cluster.outcome.faults[kind] += 1
+        cluster.outcome.fault_counts[kind] += 1
         cluster.world.note("fault", f"{kind}: {description}")
 
 
-def _kinds_needing(needs: Requirement) -> tuple[str, ...]:
+def _kinds_needing(needs: FaultRequirement) -> tuple[str, ...]:
     return tuple(name for name, fault_kind in FAULT_KINDS.items() if fault_kind.needs is needs)
 
 
 GENERAL_FAULTS, COROSYNC_FAULTS, ARBITER_FAULTS = (
-    _kinds_needing(Requirement.NOTHING),
-    _kinds_needing(Requirement.COROSYNC),
-    _kinds_needing(Requirement.ARBITER),
+    _kinds_needing(FaultRequirement.NOTHING),
+    _kinds_needing(FaultRequirement.COROSYNC),
+    _kinds_needing(FaultRequirement.ARBITER),
 )
 ALL_FAULTS = (*GENERAL_FAULTS, *COROSYNC_FAULTS, *ARBITER_FAULTS)  # the values that `--faults` accepts

@@ -29,33 +29,33 @@ from quorate.model.settings.agreed import agreed_settings
 from quorate.simulation.faults import Fault
 from quorate.simulation.faults.nodes import (
     KillManager,
-    Pause,
+    MachinePause,
     PowerCut,
     SlowDisk,
     SlowStops,
     StopProcess,
     WatchdogMissing,
 )
-from quorate.simulation.faults.surroundings import DeviceTrouble, OneWayCut, Partition
+from quorate.simulation.faults.surroundings import FenceDeviceTrouble, OneWayCut, Partition
 
 from .cluster import PlannedCluster
-from .plan import SELF_FENCING_RECIPES, Recipe, SeedPlan, location_options
+from .plan import SELF_FENCING_RECIPES, DefenceRecipe, SeedPlan, arbiter_location_options
 from .scenarios import inject_fault
 
 SERVICE = "service1"
 # a seed that simulates packets costs about four times as much
 ENGINE_WEIGHTS = {"views": 95, "heartbeat": 3, "corosync": 2}
 LEASE_NS = 9 * SECOND  # how long an arbiter waits before it gives its vote to another node
-Steps = Iterator[int]
-Script = Callable[[PlannedCluster, random.Random], Steps]
+ScriptDelays = Iterator[int]
+Script = Callable[[PlannedCluster, random.Random], ScriptDelays]
 
 
-def _random_duration_ns(rng: random.Random, low: int, high: int) -> int:
+def _random_duration_ns(rng: random.Random, min_ms: int, max_ms: int) -> int:
     """Return a random duration between two bounds in milliseconds. The result is in nanoseconds."""
-    return rng.randint(low, high) * MILLISECOND
+    return rng.randint(min_ms, max_ms) * MILLISECOND
 
 
-def _failover_ns(cluster: PlannedCluster) -> int:
+def _max_failover_ns(cluster: PlannedCluster) -> int:
     """Return the longest time that a failover can take, given the promises that currently bind the nodes."""
     # `owed.off_ms` is the time within which the node has promised to stop running services.
     promised_ms = (node.manager.promises.owed.off_ms for node in cluster.nodes.values() if node.manager is not None)
@@ -80,7 +80,7 @@ def _cut_from_arbiters(cluster: PlannedCluster, *nodes: str) -> None:
     """Cut exactly these nodes off from the arbiters."""
     if cluster.arbiters.models:
         cluster.world.note("fault", f"{' '.join(nodes) or 'no node'} is cut from the arbiters")
-        cluster.excuse()  # Tell the checkers that a node may be fenced because of this fault.
+        cluster.allow_fencing()  # Tell the checkers that a node may be fenced because of this fault.
     for model in cluster.arbiters.models.values():
         model.cut_off_nodes = set(nodes)
 
@@ -102,11 +102,11 @@ def _pick_half_with(cluster: PlannedCluster, rng: random.Random, node: str) -> l
 
 
 def _reboot(cluster: PlannedCluster, rng: random.Random, node: str) -> None:
-    _inject(cluster, PowerCut(node=node, ns=_random_duration_ns(rng, 500, 3_000)))
+    _inject(cluster, PowerCut(node=node, duration_ns=_random_duration_ns(rng, 500, 3_000)))
 
 
 # option -> (values that weaken a node's promise, values that strengthen it)
-_OPTIONS = {
+_PROMISE_OPTION_VALUES = {
     "maintenance-mode": (("true",), ("false",)),
     "maintenance": (("true",), ("false",)),
     "no-quorum-policy": (("freeze", "demote"), ("stop",)),
@@ -135,8 +135,8 @@ def _set_option(cluster: PlannedCluster, via_node: str, name: str, value: str, t
 
 def _draw_option(rng: random.Random) -> tuple[str, str, str]:
     """Return an option, a value that weakens promises, and one that strengthens them."""
-    name = rng.choice(list(_OPTIONS))
-    weaker, stronger = _OPTIONS[name]
+    name = rng.choice(list(_PROMISE_OPTION_VALUES))
+    weaker, stronger = _PROMISE_OPTION_VALUES[name]
     return name, rng.choice(weaker), rng.choice(stronger)
 
 
@@ -150,47 +150,52 @@ def restore_options(cluster: PlannedCluster, via_node: str) -> None:
         cluster.set_maintenance(via_node, name, "false")
 
 
-def long_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def long_cut(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Cut off the serving node for up to several failover times: alone, with half of the nodes, or in one direction
     from some nodes.
     """
-    node, shape = _pick_serving_node(cluster, rng), rng.random()
+    node, cut_draw = _pick_serving_node(cluster, rng), rng.random()
     other_nodes = [name for name in sorted(cluster.nodes) if name != node]
-    if shape < 0.4:
+    if cut_draw < 0.4:
         _isolate(cluster, node)
-    elif shape < 0.7:
+    elif cut_draw < 0.7:
         _inject(cluster, Partition.isolating(cluster, _pick_half_with(cluster, rng, node)))
     else:
         directions = [(node, other) for other in rng.sample(other_nodes, rng.randint(1, len(other_nodes)))]
         _inject(
             cluster,
-            OneWayCut(ways=tuple(directions if rng.random() < 0.5 else [(other, node) for node, other in directions])),
+            OneWayCut(
+                directions=tuple(directions if rng.random() < 0.5 else [(other, node) for node, other in directions])
+            ),
         )
-    yield int(_failover_ns(cluster) * rng.choice((0.2, 0.5, 0.8, 1.2, 3)) * rng.uniform(0.8, 1.2))
+    yield int(_max_failover_ns(cluster) * rng.choice((0.2, 0.5, 0.8, 1.2, 3)) * rng.uniform(0.8, 1.2))
     _heal(cluster)
 
 
-def calm_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def calm_cut(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Wait for a period without faults, then split the cluster in half. The fence device may fail for a moment."""
     yield 11 * SECOND
     if rng.random() < 0.5:
         _inject(
             cluster,
-            DeviceTrouble(fail=1.0, ns=cluster.plan.token_ms * MILLISECOND + _random_duration_ns(rng, 300, 2_000)),
+            FenceDeviceTrouble(
+                fail_probability=1.0,
+                duration_ns=cluster.plan.token_ms * MILLISECOND + _random_duration_ns(rng, 300, 2_000),
+            ),
         )
     _inject(cluster, Partition.isolating(cluster, _pick_half_with(cluster, rng, _pick_serving_node(cluster, rng))))
-    yield _failover_ns(cluster)
+    yield _max_failover_ns(cluster)
     _heal(cluster)
 
 
-def slow_stop(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def slow_stop(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Make stops slow or time out while the serving node is cut off."""
     _inject(cluster, SlowStops(stop_ns=rng.choice((4, 12, 19, 19, 60)) * SECOND))
     yield from long_cut(cluster, rng)
     cluster.agent_faults.stop_ns = 0
 
 
-def option_while_lost(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def option_while_lost(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Isolate the serving node while its promise is weak. Then, on another node, set an option that asks for a stronger
     promise. Sometimes all other nodes reboot too.
     """
@@ -200,21 +205,25 @@ def option_while_lost(cluster: PlannedCluster, rng: random.Random) -> Steps:
     _isolate(cluster, node)
     yield _random_duration_ns(rng, 0, 15_000)
     _set_option(cluster, _pick_other_node(cluster, rng, node), name, stronger, node)
-    for other in sorted(cluster.nodes.keys() - {node}) if rng.random() < 0.2 else ():
+    for other_node in sorted(cluster.nodes.keys() - {node}) if rng.random() < 0.2 else ():
         yield _random_duration_ns(rng, 1_000, 8_000)
-        _reboot(cluster, rng, other)
-    yield _failover_ns(cluster) + _random_duration_ns(rng, 0, 40_000)
+        _reboot(cluster, rng, other_node)
+    yield _max_failover_ns(cluster) + _random_duration_ns(rng, 0, 40_000)
     _heal(cluster)
 
 
-def option_at_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def option_at_cut(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Toggle an option, often on slow disks, and cut off the serving node right before or after a change."""
     node, (name, *values) = _pick_serving_node(cluster, rng), _draw_option(rng)
     longest_ms = rng.choice((10, 300, 2_500))
     if longest_ms > 10:
         _inject(
             cluster,
-            SlowDisk(nodes=tuple(cluster.nodes), write_ns=(MILLISECOND, longest_ms * MILLISECOND // 4), ns=15 * SECOND),
+            SlowDisk(
+                nodes=tuple(cluster.nodes),
+                write_time_range_ns=(MILLISECOND, longest_ms * MILLISECOND // 4),
+                duration_ns=15 * SECOND,
+            ),
         )
     change_count = rng.randint(1, 4)
     cut_before = rng.randint(change_count - 1, change_count)
@@ -230,46 +239,48 @@ def option_at_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
                 node,
             )
             yield rng.randint(0, longest_ms * MILLISECOND)
-    yield _failover_ns(cluster) + _random_duration_ns(rng, 0, 5_000)
+    yield _max_failover_ns(cluster) + _random_duration_ns(rng, 0, 5_000)
     _heal(cluster)
 
 
-def option_alone(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def option_alone(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Set an option that weakens promises just as a partition loses the arbiter. That partition has quorum only with
     the arbiter's vote.
     """
     node, (name, weaker, _) = _pick_serving_node(cluster, rng), _draw_option(rng)
     half = _pick_half_with(cluster, rng, node)
     _inject(cluster, Partition.isolating(cluster, half))
-    yield _failover_ns(cluster)
+    yield _max_failover_ns(cluster)
     is_cut_first = rng.random() < 0.6
     if is_cut_first:
         _cut_from_arbiters(cluster, *half)
     _set_option(cluster, node, name, weaker, node)
     yield _random_duration_ns(rng, 0, 100)
     _cut_from_arbiters(cluster, *half)
-    yield _failover_ns(cluster) + _random_duration_ns(rng, 0, 5_000)
+    yield _max_failover_ns(cluster) + _random_duration_ns(rng, 0, 5_000)
     _heal(cluster)
 
 
-def grant_swings(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def grant_swings(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Keep the heartbeats cut, and move the grant back and forth between the two halves. Stops are slow."""
     half = _pick_half_with(cluster, rng, _pick_serving_node(cluster, rng))
     halves = (half, sorted(cluster.nodes.keys() - set(half)))
     _inject(cluster, SlowStops(stop_ns=rng.choice((1, 12, 19)) * SECOND))
     _inject(cluster, Partition.isolating(cluster, half))
     for turn in range(rng.randint(2, 3)):
-        yield int(_failover_ns(cluster) * rng.choice((0.5, 1, 1, 1)))
+        yield int(_max_failover_ns(cluster) * rng.choice((0.5, 1, 1, 1)))
         _cut_from_arbiters(cluster, *halves[turn % 2])
         if rng.random() < 0.2:
             node = rng.choice(sorted(cluster.nodes))
-            _inject(cluster, KillManager(node=node) if rng.random() < 0.5 else PowerCut(node=node, ns=2 * SECOND))
-    yield _failover_ns(cluster)
+            _inject(
+                cluster, KillManager(node=node) if rng.random() < 0.5 else PowerCut(node=node, duration_ns=2 * SECOND)
+            )
+    yield _max_failover_ns(cluster)
     cluster.agent_faults.stop_ns = 0
     _heal(cluster)
 
 
-def rival_lineages(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def rival_lineages(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Create two rival histories of the configuration.
 
     One half changes the configuration, and the arbiter never learns of it. The other half fails over and enters
@@ -282,34 +293,34 @@ def rival_lineages(cluster: PlannedCluster, rng: random.Random) -> Steps:
     for _ in range(rng.randint(0, 3)):  # each new view has a higher epoch
         yield 3 * SECOND
         _inject(cluster, KillManager(node=node))
-    yield _failover_ns(cluster)
+    yield _max_failover_ns(cluster)
     _cut_from_arbiters(cluster, *half)
-    cluster.request_change(node)
-    yield _failover_ns(cluster) + 2 * SECOND
+    cluster.request_new_option(node)
+    yield _max_failover_ns(cluster) + 2 * SECOND
     _set_option(cluster, other_nodes[0], "maintenance-mode", "true", node)
     yield 3 * SECOND
     _cut_from_arbiters(cluster, *other_nodes)
-    yield LEASE_NS + _failover_ns(cluster)
+    yield LEASE_NS + _max_failover_ns(cluster)
     _heal(cluster)
 
 
-def arbiter_moves(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def arbiter_moves(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Move the arbiter to another location, and cut the heartbeats before, during or after that change."""
     node = rng.choice(sorted(cluster.nodes))
     half, is_cut_first = _pick_half_with(cluster, rng, node), rng.random() < 0.3
     if is_cut_first:
         _inject(cluster, Partition.isolating(cluster, half))
-        yield rng.randint(0, _failover_ns(cluster))
+        yield rng.randint(0, _max_failover_ns(cluster))
     manager = cluster.nodes[node].manager
-    agreed = agreed_settings(manager.state.cib) if manager is not None else None
-    if agreed is not None and agreed.arbiters:
+    settings = agreed_settings(manager.state.cib) if manager is not None else None
+    if settings is not None and settings.arbiters:
         moved_arbiters = tuple(
-            msgspec.structs.replace(arbiter, options=location_options(arbiter.kind, rng.randint(2, 3)))
-            for arbiter in agreed.arbiters
+            msgspec.structs.replace(arbiter, options=arbiter_location_options(arbiter.kind, rng.randint(2, 3)))
+            for arbiter in settings.arbiters
         )
         cluster.world.note("admin", f"the arbiter moves to {moved_arbiters[0].options} through {node}")
-        cluster.excuse()
-        cluster.change_settings(node, msgspec.structs.replace(agreed, arbiters=moved_arbiters))
+        cluster.allow_fencing()
+        cluster.change_settings(node, msgspec.structs.replace(settings, arbiters=moved_arbiters))
     yield rng.randint(0, rng.choice((1, 20, 200, 2_000)) * MILLISECOND)
     _inject(cluster, Partition.isolating(cluster, half))
     for _ in range(2):
@@ -318,12 +329,12 @@ def arbiter_moves(cluster: PlannedCluster, rng: random.Random) -> Steps:
             cluster.world.note(
                 "fault", f"{' '.join(sorted(model.cut_off_nodes)) or 'no node'} is cut from {model.arbiter.name}"
             )
-        cluster.excuse()
-        yield _failover_ns(cluster)
+        cluster.allow_fencing()
+        yield _max_failover_ns(cluster)
     _heal(cluster)
 
 
-def pause(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def pause(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Pause a machine, usually the serving one. Its watchdog and its clock either keep running or stop too."""
     node = _pick_serving_node(cluster, rng) if rng.random() < 0.8 else rng.choice(sorted(cluster.nodes))
     with_watchdog = rng.random() < 0.6
@@ -332,72 +343,82 @@ def pause(cluster: PlannedCluster, rng: random.Random) -> Steps:
         (
             _random_duration_ns(rng, 300, 4_000),
             _random_duration_ns(rng, 4_000, 10_000),
-            _failover_ns(cluster),
-            2 * _failover_ns(cluster),
+            _max_failover_ns(cluster),
+            2 * _max_failover_ns(cluster),
         )
     )
-    _inject(cluster, SlowStops(stop_ns=rng.choice((0, 19)) * SECOND, ns=duration + 20 * SECOND))
-    _inject(cluster, Pause(node=node, ns=duration, with_watchdog=with_watchdog, with_clock=with_clock))
+    _inject(cluster, SlowStops(stop_ns=rng.choice((0, 19)) * SECOND, duration_ns=duration + 20 * SECOND))
+    _inject(
+        cluster, MachinePause(node=node, duration_ns=duration, pauses_watchdog=with_watchdog, pauses_clock=with_clock)
+    )
     yield duration + _random_duration_ns(rng, 0, 20_000)
 
 
-def pause_and_reboots(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def pause_and_reboots(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Pause the serving virtual machine together with its clock. The others fail over, and they all reboot before it
     resumes.
     """
-    node, failover_ns = _pick_serving_node(cluster, rng), _failover_ns(cluster)
+    node, failover_ns = _pick_serving_node(cluster, rng), _max_failover_ns(cluster)
     duration = failover_ns + rng.choice((5 * SECOND, failover_ns + 10 * SECOND))
-    _inject(cluster, SlowStops(stop_ns=19 * SECOND, ns=duration + 20 * SECOND))
-    _inject(cluster, Pause(node=node, ns=duration, with_watchdog=True, with_clock=cluster.plan.engine != "corosync"))
+    _inject(cluster, SlowStops(stop_ns=19 * SECOND, duration_ns=duration + 20 * SECOND))
+    _inject(
+        cluster,
+        MachinePause(
+            node=node, duration_ns=duration, pauses_watchdog=True, pauses_clock=cluster.plan.engine != "corosync"
+        ),
+    )
     yield failover_ns
-    for other in sorted(cluster.nodes.keys() - {node}):
-        _reboot(cluster, rng, other)
+    for other_node in sorted(cluster.nodes.keys() - {node}):
+        _reboot(cluster, rng, other_node)
     yield duration - failover_ns + 10 * SECOND
 
 
-def watchdog_missing(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def watchdog_missing(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Boot a node without its watchdog and move the service to it. Then pause it or cut it off."""
     node = _pick_other_node(cluster, rng, _pick_serving_node(cluster, rng))
     other_nodes = sorted(cluster.nodes.keys() - {node})
-    _inject(cluster, WatchdogMissing(node=node, ns=20 * SECOND))
+    _inject(cluster, WatchdogMissing(node=node, duration_ns=20 * SECOND))
     _reboot(cluster, rng, node)
-    for other in other_nodes:
-        cluster.set_standby(other_nodes[0], other, "on")
+    for other_node in other_nodes:
+        cluster.set_standby(other_nodes[0], other_node, "on")
     if rng.random() < 0.5:
-        _inject(cluster, SlowDisk(nodes=tuple(other_nodes), ns=15 * SECOND))
+        _inject(cluster, SlowDisk(nodes=tuple(other_nodes), duration_ns=15 * SECOND))
     yield _random_duration_ns(rng, 3_000, 15_000)
-    for other in other_nodes:
-        cluster.set_standby(other_nodes[0], other, "off")
+    for other_node in other_nodes:
+        cluster.set_standby(other_nodes[0], other_node, "off")
     yield _random_duration_ns(rng, 0, 2_000)
     if rng.random() < 0.5:
-        _inject(cluster, Pause(node=node, ns=_failover_ns(cluster)))
+        _inject(cluster, MachinePause(node=node, duration_ns=_max_failover_ns(cluster)))
     else:
         _isolate(cluster, node)
-    yield _failover_ns(cluster)
+    yield _max_failover_ns(cluster)
     _heal(cluster)
 
 
-def hung_manager(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def hung_manager(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Hang the serving node's manager while its engine keeps running. The hang outlasts both the manager's grace period
     and the time in which the node has promised to reset itself.
     """
-    duration = 25 * SECOND + int(_failover_ns(cluster) * rng.uniform(0.3, 1.5))
+    duration = 25 * SECOND + int(_max_failover_ns(cluster) * rng.uniform(0.3, 1.5))
     _inject(
-        cluster, StopProcess(node=_pick_serving_node(cluster, rng), which="manager", ns=duration, is_killable=False)
+        cluster,
+        StopProcess(
+            node=_pick_serving_node(cluster, rng), process_name="manager", duration_ns=duration, is_killable=False
+        ),
     )
     yield duration
 
 
-def late_start(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def late_start(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Hang a manager after it has decided to start the service, but before it runs the start. Its node is then cut off,
     and the manager resumes after the failover.
     """
-    serving_node, duration = _pick_serving_node(cluster, rng), int(_failover_ns(cluster) * rng.uniform(0.5, 2))
+    serving_node, duration = _pick_serving_node(cluster, rng), int(_max_failover_ns(cluster) * rng.uniform(0.5, 2))
 
     def hang(node: str) -> None:
-        for other in cluster.nodes.values():
-            other.before_start = None
-        _inject(cluster, StopProcess(node=node, which="manager", ns=duration, is_killable=False))
+        for cluster_node in cluster.nodes.values():
+            cluster_node.before_start = None
+        _inject(cluster, StopProcess(node=node, process_name="manager", duration_ns=duration, is_killable=False))
         cluster.set_standby(serving_node, serving_node, "off")
         cluster.world.after(100 * MILLISECOND, lambda: _isolate(cluster, node) if cluster.in_fault_phase else None)
 
@@ -408,7 +429,7 @@ def late_start(cluster: PlannedCluster, rng: random.Random) -> Steps:
     _heal(cluster)
 
 
-def leave_serving(cluster: PlannedCluster, rng: random.Random) -> Steps:
+def leave_serving(cluster: PlannedCluster, rng: random.Random) -> ScriptDelays:
     """Make the service unmanaged, and then stop the cluster software on the serving node.
 
     The node is cut off from the other nodes and the arbiters before, between or after those two actions.
@@ -416,7 +437,7 @@ def leave_serving(cluster: PlannedCluster, rng: random.Random) -> Steps:
     node, cut_step = _pick_serving_node(cluster, rng), rng.choice(("before", "between", "after"))
     if rng.random() < 0.5:
         _inject(cluster, Partition.isolating(cluster, _pick_half_with(cluster, rng, node)))
-        yield _failover_ns(cluster)
+        yield _max_failover_ns(cluster)
     for step in ("before", "between", "after"):
         if step == cut_step:
             _isolate(cluster, node)
@@ -425,9 +446,9 @@ def leave_serving(cluster: PlannedCluster, rng: random.Random) -> Steps:
             cluster.world.note("admin", f"{SERVICE} becomes unmanaged through {node}, which is then asked to stop")
             cluster.set_managed(node, SERVICE, "false")
         elif step == "between":
-            cluster.excuse(node)
+            cluster.allow_fencing(node)
             cluster.nodes[node].ask_to_stop()
-    yield _failover_ns(cluster)
+    yield _max_failover_ns(cluster)
     _heal(cluster)
     cluster.nodes[node].start_software()
 
@@ -475,7 +496,7 @@ _ORDINARY_FAULTS = (
 KINDS = (*SCRIPTS, *_ORDINARY_FAULTS)  # the values that `--faults` accepts
 
 
-def fitting_recipes(sizes: Sequence[int], names: Sequence[str]) -> list[Recipe]:
+def recipes_for_sizes(sizes: Sequence[int], names: Sequence[str]) -> list[DefenceRecipe]:
     """Return the recipes that support one of these sizes: those in `names`, or all if it is empty."""
     return [
         recipe
@@ -484,12 +505,12 @@ def fitting_recipes(sizes: Sequence[int], names: Sequence[str]) -> list[Recipe]:
     ]
 
 
-def plan_for(
+def draw_seed_plan(
     seed: int, sizes: Sequence[int], kinds: Sequence[str], engine: str = "both", recipes: Sequence[str] = ()
 ) -> SeedPlan:
     """Return the plan of a seed. Small and new clusters are drawn more often, because their runs are short."""
     rng = random.Random(f"self-fencing/{seed}")
-    candidates = fitting_recipes(sizes, recipes)
+    candidates = recipes_for_sizes(sizes, recipes)
     (recipe,) = rng.choices(
         candidates, [4 if candidate.self_fences and candidate.sizes != (4,) else 1 for candidate in candidates]
     )
@@ -506,10 +527,10 @@ def plan_for(
     )
     return SeedPlan(
         recipe=recipe.name,
-        size=size,
+        node_count=size,
         fault_phase_ns=0,
-        kinds=tuple(rounds),
-        rounds=len(rounds),
+        fault_kinds=tuple(rounds),
+        self_fencing_rounds=len(rounds),
         two_node=recipe.two_node,
         no_quorum_policy="stop",
         stonith=recipe.stonith,
@@ -525,25 +546,25 @@ def run_rounds(cluster: PlannedCluster) -> None:
     # If true, other clusters take fencing tokens from the same counter, so this cluster's tokens have gaps.
     cluster.arbiters.shares_tokens = rng.random() < 0.3
     cluster.in_fault_phase = True
-    for kind in cluster.plan.kinds:
+    for kind in cluster.plan.fault_kinds:
         world.run_until(world.now + _random_duration_ns(rng, 0, 3_000))
         if kind in SCRIPTS:
             world.note("fault", kind)
-            cluster.outcome.faults[kind] += 1
+            cluster.outcome.fault_counts[kind] += 1
             cluster.active_scenario_count += 1
             _advance_script(cluster, SCRIPTS[kind](cluster, rng))
         else:
             inject_fault(cluster, kind)
-        end = world.now + rng.choice((0, _random_duration_ns(rng, 0, 20_000), 1_000 * SECOND))
-        while cluster.active_scenario_count and world.now < end:
-            world.run_until(min(end, world.now + SECOND))
-    world.run_until(world.now + (0 if cluster.plan.kinds[-1] in SCRIPTS else _failover_ns(cluster)))
+        next_round_at = world.now + rng.choice((0, _random_duration_ns(rng, 0, 20_000), 1_000 * SECOND))
+        while cluster.active_scenario_count and world.now < next_round_at:
+            world.run_until(min(next_round_at, world.now + SECOND))
+    world.run_until(world.now + (0 if cluster.plan.fault_kinds[-1] in SCRIPTS else _max_failover_ns(cluster)))
     while cluster.active_scenario_count:
         world.run_until(world.now + SECOND)
     cluster.in_fault_phase = False
 
 
-def _advance_script(cluster: PlannedCluster, steps: Steps) -> None:
+def _advance_script(cluster: PlannedCluster, steps: ScriptDelays) -> None:
     """Run the next step of a script, and schedule the one after it."""
     delay = next(steps, None)
     if delay is None:

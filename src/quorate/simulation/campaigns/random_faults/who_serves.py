@@ -16,59 +16,61 @@ from collections.abc import Callable, Sequence
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import AUTO
 from quorate.simulation.faults.nodes import PowerCut, StopProcess
-from quorate.simulation.faults.surroundings import ArbiterCut, ArbiterDown, DeviceTrouble, Partition
+from quorate.simulation.faults.surroundings import ArbiterCut, ArbiterDown, FenceDeviceTrouble, Partition
 
-from .campaign import Progress
+from .campaign import ProgressDisplay
 from .cluster import PlannedCluster
-from .pairs import plan_of
+from .pairs import plan_for_script
 from .plan import RECIPES, single_service_configuration
 
 SERVICE = "service1"
 SEEDS = 10
 BOTH_OFF = "both go down"
-SLOW_MS = 4_000  # the latency of a slow fence device, as a BMC may have
+SLOW_FENCE_DEVICE_MS = 4_000  # the latency of a slow fence device, as a BMC may have
 # The wait before the fault. Some arbiters always give their vote to one node; by this time, that is the serving node.
-SETTLED_S = 10
+SETTLE_TIME_S = 10
 OBSERVATION_S = 120
 STEP_NS = 200 * MILLISECOND
 
 
-def _split(cluster: PlannedCluster, serving: str) -> None:
+def _cut_heartbeats(cluster: PlannedCluster, serving_node: str) -> None:
     Partition.isolating_all(cluster).inject(cluster)
 
 
-def _split_without_arbiters(cluster: PlannedCluster, serving: str) -> None:
-    _split(cluster, serving)
+def _split_without_arbiters(cluster: PlannedCluster, serving_node: str) -> None:
+    _cut_heartbeats(cluster, serving_node)
     for arbiter in cluster.arbiters.models:
         ArbiterDown(arbiter=arbiter).inject(cluster)
 
 
-def _isolate(cluster: PlannedCluster, serving: str) -> None:
+def _isolate(cluster: PlannedCluster, serving_node: str) -> None:
     """Cut the serving node off from its peer and from all arbiters."""
-    _split(cluster, serving)
+    _cut_heartbeats(cluster, serving_node)
     for arbiter in cluster.arbiters.models:
-        ArbiterCut(arbiter=arbiter, node=serving).inject(cluster)
+        ArbiterCut(arbiter=arbiter, node=serving_node).inject(cluster)
 
 
-def _cut_power(cluster: PlannedCluster, serving: str) -> None:
-    PowerCut(node=serving, is_cord_out=True).inject(cluster)  # The power cord is pulled.
+def _cut_power(cluster: PlannedCluster, serving_node: str) -> None:
+    PowerCut(node=serving_node, is_unplugged=True).inject(cluster)  # The power cord is pulled.
 
 
-def _cut_power_and_device(cluster: PlannedCluster, serving: str) -> None:
-    DeviceTrouble(fail=1.0).inject(cluster)
-    _cut_power(cluster, serving)
+def _cut_power_and_device(cluster: PlannedCluster, serving_node: str) -> None:
+    FenceDeviceTrouble(fail_probability=1.0).inject(cluster)
+    _cut_power(cluster, serving_node)
 
 
-def _hang(cluster: PlannedCluster, serving: str) -> None:
+def _hang_other_manager(cluster: PlannedCluster, serving_node: str) -> None:
     """Hang the other node's manager, as if it waited for a disk. It cannot be killed, and its engine keeps running."""
-    other = next(name for name in sorted(cluster.nodes) if name != serving)
-    StopProcess(node=other, which="manager", ns=OBSERVATION_S * SECOND, is_killable=False).inject(cluster)
+    other_node = next(name for name in sorted(cluster.nodes) if name != serving_node)
+    StopProcess(node=other_node, process_name="manager", duration_ns=OBSERVATION_S * SECOND, is_killable=False).inject(
+        cluster
+    )
 
 
-def _cut_all(cluster: PlannedCluster, serving: str) -> None:
+def _cut_all_networks(cluster: PlannedCluster, serving_node: str) -> None:
     """Cut all networks. Both nodes can still reach the fence device, which is slow."""
-    cluster.fence_device.duration_range_ns = (50 * MILLISECOND, SLOW_MS * MILLISECOND)
-    _split(cluster, serving)
+    cluster.fence_device.duration_range_ns = (50 * MILLISECOND, SLOW_FENCE_DEVICE_MS * MILLISECOND)
+    _cut_heartbeats(cluster, serving_node)
     for arbiter, node in itertools.product(cluster.arbiters.models, cluster.nodes):
         ArbiterCut(arbiter=arbiter, node=node).inject(cluster)
 
@@ -76,11 +78,11 @@ def _cut_all(cluster: PlannedCluster, serving: str) -> None:
 SITUATIONS: dict[str, Callable[[PlannedCluster, str], None]] = {
     "the active node loses its power": _cut_power,
     "the active node loses its power, and the fence device does not work": _cut_power_and_device,
-    "the heartbeats are cut": _split,
+    "the heartbeats are cut": _cut_heartbeats,
     "the heartbeats are cut, and no arbiter answers": _split_without_arbiters,
     "the active node loses all networks": _isolate,
-    "the manager of the other node hangs": _hang,
-    "all networks are cut, and the fence device is slow": _cut_all,
+    "the manager of the other node hangs": _hang_other_manager,
+    "all networks are cut, and the fence device is slow": _cut_all_networks,
 }
 
 
@@ -89,27 +91,27 @@ def run_situation(recipe: str, situation: str, seed: int) -> tuple[str, int]:
 
     At least one of the two nodes should stay up; otherwise the result is `BOTH_OFF`.
     """
-    cluster = PlannedCluster(seed, plan_of((recipe, ())))
+    cluster = PlannedCluster(seed, plan_for_script((recipe, ())))
     cluster.configuration = single_service_configuration(
         sorted(cluster.nodes), stonith=RECIPES[recipe].stonith, failover_time=AUTO
     )
     cluster.form()
     cluster.in_fault_phase = True
-    cluster.world.run_until(cluster.world.now + SETTLED_S * SECOND)
+    cluster.world.run_until(cluster.world.now + SETTLE_TIME_S * SECOND)
     (initial_owner,) = cluster.owners(SERVICE)
     started_at = cluster.world.now
-    boots = {name: node.machine.boot for name, node in cluster.nodes.items()}
+    boots = {name: node.machine.boot_count for name, node in cluster.nodes.items()}
     SITUATIONS[situation](cluster, initial_owner)
     last_owner, last_served_at, outage_ns = initial_owner, started_at, 0
     while cluster.world.now < started_at + OBSERVATION_S * SECOND:
-        cluster.excuse()  # no fencing counts as needless here
+        cluster.allow_fencing()  # no fencing counts as needless here
         cluster.world.run_until(cluster.world.now + STEP_NS)
         owners = cluster.owners(SERVICE)
         if owners:
             if last_owner != owners[0] or cluster.world.now - last_served_at > 2 * STEP_NS:
                 outage_ns += cluster.world.now - last_served_at
             last_owner, last_served_at = owners[0], cluster.world.now
-    if all(node.machine.boot != boots[name] or not node.machine.is_on for name, node in cluster.nodes.items()):
+    if all(node.machine.boot_count != boots[name] or not node.machine.is_on for name, node in cluster.nodes.items()):
         return BOTH_OFF, 0
     if cluster.world.now - last_served_at > 2 * STEP_NS:
         return "nobody", 0
@@ -141,7 +143,7 @@ def format_table(recipes: Sequence[str] = (), seeds: int = SEEDS) -> str:
     """Format the whole table as Markdown."""
     names = [name for name, recipe in RECIPES.items() if 2 in recipe.sizes and (not recipes or name in recipes)]
     lines = [f"| Defence | {' | '.join(SITUATIONS)} |", "|---" * (len(SITUATIONS) + 1) + "|"]
-    progress = Progress(len(names) * len(SITUATIONS), "cells")
+    progress = ProgressDisplay(len(names) * len(SITUATIONS), "cells")
     for name in names:
         cells = []
         for situation in SITUATIONS:

@@ -7,8 +7,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from quorate.simulation.campaigns.runner import (
-    Bug,
-    Totals,
+    CampaignTotals,
+    ScenarioMutant,
     bug_applied,
     format_counts,
     parse_options,
@@ -17,15 +17,15 @@ from quorate.simulation.campaigns.runner import (
 )
 
 from .mutants import BUGS
-from .run import Pair, StorageOutcome
+from .run import ControllerPair, StorageOutcome
 from .scenarios import SCENARIOS
 
 DESCRIPTION = "Two controllers that serve one volume, in virtual time: takeovers, and a fault at any step of them."
 
 
-def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> StorageOutcome:
+def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: ScenarioMutant | None = None) -> StorageOutcome:
     with bug_applied(bug):
-        return Pair(seed, kinds).run(SCENARIOS)
+        return ControllerPair(seed, kinds).run(SCENARIOS)
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -35,7 +35,7 @@ def main(arguments: Sequence[str]) -> int:
 
 def _print_report(outcomes: Iterable[StorageOutcome], trace_lines: int, option_text: str) -> int:
     """Print the violations and the totals, and return the exit status."""
-    totals, writes = Totals(), 0
+    totals, writes = CampaignTotals(), 0
     for outcome in outcomes:
         writes += outcome.writes
         is_first = totals.add(outcome)

@@ -5,7 +5,7 @@ defaults in their most dangerous combination: the client pings after 5 s of sile
 after the last ping that reached the controller. `docs/decisions/0170-storage-fronts.md` explains why that limit
 matters.
 
-`Shelf` models the shared disks. `KernelState` is the state of a controller's volume export, which is the device between
+`DiskShelf` models the shared disks. `KernelState` is the state of a controller's volume export, which is the device between
 the volume and its clients.
 """
 
@@ -19,9 +19,9 @@ from quorate.core.volume_export.interface import KernelState
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Computer, World
 
-from .shelf import BLOCKS, Shelf
+from .shelf import BLOCK_COUNT, DiskShelf
 
-PING_NS, GIVE_UP_NS = 5 * SECOND, 7 * SECOND
+PING_AFTER_NS, PATH_TIMEOUT_NS = 5 * SECOND, 7 * SECOND
 NETWORK_DELAY_NS = MILLISECOND // 2
 LOGIN_RETRY_NS = SECOND  # the interval between two login attempts
 
@@ -29,7 +29,7 @@ LOGIN_RETRY_NS = SECOND  # the interval between two login attempts
 class Kernel(Protocol):
     """The part of a controller that accepts requests."""
 
-    facts: KernelState
+    export_state: KernelState
     connections: list[Connection]
 
     def submit(self, write: Write, path: Connection | None, reply: Callable[[bool], None]) -> None: ...
@@ -58,18 +58,18 @@ class Connection:
     def __init__(self, client: Client, controller: Controller) -> None:
         self.client = client
         self.controller = controller
-        self.number = client.next_number()
+        self.connection_id = client.next_connection_id()
         self.is_up = True  # as the client sees it
-        self.is_known_lost = False  # the controller knows that one of the two ends has closed it
+        self.is_close_known_to_controller = False  # the controller knows that one of the two ends has closed it
         # when the controller last heard from the client; None while it is healthy
         self.last_contact_at: int | None = None
-        self.frozen_ns = 0  # the controller's total frozen time when the contact was lost
+        self.frozen_ns_at_last_contact = 0  # the controller's total frozen time when the contact was lost
 
     def silent_ns(self, now: int) -> int:
         return (
             0
             if self.last_contact_at is None
-            else now - self.last_contact_at - (self.controller.frozen_ns - self.frozen_ns)
+            else now - self.last_contact_at - (self.controller.frozen_ns - self.frozen_ns_at_last_contact)
         )
 
 
@@ -84,7 +84,7 @@ class Write:
 class Client:
     """A client with a path to each controller."""
 
-    def __init__(self, world: World, shelf: Shelf, rng: random.Random) -> None:
+    def __init__(self, world: World, shelf: DiskShelf, rng: random.Random) -> None:
         self.world, self.shelf, self.rng = world, shelf, rng
         self.controllers: Mapping[str, Controller] = {}  # by name
         # controllers whose cable to the client is unplugged; used for membership tests only
@@ -92,19 +92,19 @@ class Client:
         self.connections: dict[str, Connection] = {}
         self.pending_writes: dict[int, Write] = {}  # the unacknowledged write of each block
         self.acknowledged_count = 0
-        self._last_connection_number = 0
+        self._last_connection_id = 0
 
-    def next_number(self) -> int:
-        self._last_connection_number += 1
-        return self._last_connection_number
+    def next_connection_id(self) -> int:
+        self._last_connection_id += 1
+        return self._last_connection_id
 
     def start(self) -> None:
-        for block in range(BLOCKS):
+        for block in range(BLOCK_COUNT):
             self.world.after(self.rng.randint(0, SECOND), lambda block=block: self._write(block))  # type: ignore[misc]
         self._log_in()
 
     def _write(self, block: int) -> None:
-        write = self.pending_writes[block] = Write(block, self.shelf.acknowledged[block] + 1)
+        write = self.pending_writes[block] = Write(block, self.shelf.acknowledged_numbers[block] + 1)
         self._send(write)
 
     def _send(self, write: Write) -> None:
@@ -115,7 +115,9 @@ class Client:
             return
         path = min(
             paths,
-            key=lambda connection: connection.controller.kernel.facts.preferred_node != connection.controller.name,
+            key=lambda connection: (
+                connection.controller.kernel.export_state.preferred_node != connection.controller.name
+            ),
         )
         write.path = path
         self._transmit(
@@ -163,7 +165,7 @@ class Client:
                 not is_connected
                 and name not in self.unplugged_controllers
                 and controller.is_responsive
-                and controller.kernel.facts.is_open
+                and controller.kernel.export_state.is_open
             ):
                 self.connections[name] = connection = Connection(self, controller)
                 controller.kernel.connections.append(connection)
@@ -178,17 +180,23 @@ class Client:
         if path is None or not path.is_up or path.last_contact_at is not None:
             return
         now = self.world.now
-        path.frozen_ns = path.controller.frozen_ns
-        path.last_contact_at = now if self.rng.random() < 0.3 else now - self.rng.randint(0, PING_NS)
-        wait = GIVE_UP_NS if path.last_contact_at == now else path.last_contact_at + PING_NS + GIVE_UP_NS - now
-        self.world.after(wait, lambda: self._give_up(path))
+        path.frozen_ns_at_last_contact = path.controller.frozen_ns
+        path.last_contact_at = now if self.rng.random() < 0.3 else now - self.rng.randint(0, PING_AFTER_NS)
+        timeout_ns = (
+            PATH_TIMEOUT_NS
+            if path.last_contact_at == now
+            else path.last_contact_at + PING_AFTER_NS + PATH_TIMEOUT_NS - now
+        )
+        self.world.after(timeout_ns, lambda: self._on_path_timeout(path))
 
     def on_controller_back(self, name: str) -> None:
         """Resume or close the connection to a controller that may be reachable again."""
         path = self.connections.get(name)
         if path is None or name in self.unplugged_controllers or not path.controller.is_responsive:
             return
-        if path.is_up and path.is_known_lost:  # the controller answers a packet of a closed connection with a reset
+        if (
+            path.is_up and path.is_close_known_to_controller
+        ):  # the controller answers a packet of a closed connection with a reset
             self.disconnect(path)
         elif path.is_up:
             path.last_contact_at = None
@@ -197,9 +205,9 @@ class Client:
 
     def _notify_close(self, path: Connection) -> None:
         if path.controller.name not in self.unplugged_controllers and path.controller.is_responsive:
-            path.is_known_lost = True
+            path.is_close_known_to_controller = True
 
-    def _give_up(self, path: Connection) -> None:
+    def _on_path_timeout(self, path: Connection) -> None:
         if path.last_contact_at is not None:
             self.disconnect(path)
 

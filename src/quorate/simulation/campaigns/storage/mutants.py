@@ -20,12 +20,12 @@ from quorate.core.volume_export import machine, steps
 from quorate.core.volume_export.interface import CloseSessions, KernelState
 from quorate.core.volume_export.machine import VolumeExport
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.runner import Bug, register
+from quorate.simulation.campaigns.runner import ScenarioMutant, register_mutant
 
 from .controller import Controller
 
-BUGS: dict[str, Bug] = {}
-bug = functools.partial(register, BUGS)
+BUGS: dict[str, ScenarioMutant] = {}
+bug = functools.partial(register_mutant, BUGS)
 
 
 @bug("queued requests are forwarded although a client was lost meanwhile", "long-hold")
@@ -40,7 +40,7 @@ def hold_without_end() -> list[Any]:
 
 @bug("an export that was remote waits for a move that was cancelled", "called-off")
 def nobody_says() -> list[Any]:
-    return [mock.patch.object(machine, "RETURN_NS", 3600 * SECOND)]
+    return [mock.patch.object(machine, "OWNER_RECHECK_DELAY_NS", 3600 * SECOND)]
 
 
 @bug("a node that was frozen continues as if nothing had happened", "still-hold")
@@ -78,12 +78,15 @@ def queue_trusted() -> list[Any]:
 def left_overs_kept() -> list[Any]:
     original = steps._closing_step
 
-    def to_close(facts: Any) -> Any:
-        step = original(facts)
+    def closing_step(state: Any) -> Any:
+        step = original(state)
         return step if isinstance(step, CloseSessions) else None
 
-    closed = property(lambda self: not self.is_open)
-    return [mock.patch.object(steps, "_closing_step", to_close), mock.patch.object(KernelState, "is_closed", closed)]
+    is_closed = property(lambda self: not self.is_open)
+    return [
+        mock.patch.object(steps, "_closing_step", closing_step),
+        mock.patch.object(KernelState, "is_closed", is_closed),
+    ]
 
 
 @bug("a remote export keeps lending the volume", "move")
@@ -96,13 +99,13 @@ def lends_on() -> list[Any]:
         mock.patch.object(
             steps,
             "_step_towards_hold",
-            lambda me, owner, facts, known: _original_to_hold(me, owner, _without_lending(facts), known),
+            lambda me, owner, facts, known: _original_step_towards_hold(me, owner, _without_lending(facts), known),
         ),
     ]
 
 
-_original_to_hold = steps._step_towards_hold
+_original_step_towards_hold = steps._step_towards_hold
 
 
-def _without_lending(facts: Any) -> Any:
-    return msgspec.structs.replace(facts, is_lending=False)
+def _without_lending(state: Any) -> Any:
+    return msgspec.structs.replace(state, is_lending=False)

@@ -20,7 +20,7 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
-from quorate.core.volume_export.interface import State
+from quorate.core.volume_export.interface import ExportState
 from quorate.core.volume_export.machine import HOLD_LIMIT_NS
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Violation, World, format_violation
@@ -28,19 +28,19 @@ from quorate.simulation.world import Violation, World, format_violation
 from .client import Client
 from .controller import Controller
 from .scheduler import Scheduler
-from .shelf import Shelf
+from .shelf import DiskShelf
 
 FORMATION_TIMEOUT_NS, SETTLE_TIMEOUT_NS = 30 * SECOND, 120 * SECOND
 # added to the hold limit, for a hung step or for a dead holder process that the next monitor restarts
-HOLD_SLACK_S = 12
-MIRROR_SLACK_S = 5  # how long the journal may stay in write-back mode with only one copy
-NEEDLESS_HOLD_S = 10  # the longest hold after a move was cancelled
+HOLD_MARGIN_S = 12
+MAX_SINGLE_COPY_S = 5  # how long the journal may stay in write-back mode with only one copy
+MAX_NEEDLESS_HOLD_S = 10  # the longest hold after a move was cancelled
 # the steps of a move, in order
-STEPS = ("pre-demote", "demote", "stop-set", "start-set", "promote", "post-promote")
+MOVE_STEPS = ("pre-demote", "demote", "stop-set", "start-set", "promote", "post-promote")
 
 
 class StorageOutcome(msgspec.Struct):
-    """The result of one seed. `acts` counts the scenarios that ran, by name."""
+    """The result of one seed. `scenario_counts` counts the scenarios that ran, by name."""
 
     seed: int
     nodes: int = 2
@@ -48,18 +48,18 @@ class StorageOutcome(msgspec.Struct):
     digest: int = 0
     violation: str = ""
     writes: int = 0
-    acts: Counter[str] = msgspec.field(default_factory=Counter)
+    scenario_counts: Counter[str] = msgspec.field(default_factory=Counter)
     trace: tuple[str, ...] = ()
 
 
-class Pair:
+class ControllerPair:
     """Two controllers with their disks, a client and a scheduler. `run()` executes the seed."""
 
     def __init__(self, seed: int, kinds: tuple[str, ...] = ()) -> None:
         self.seed = seed
         self.rng = random.Random(f"{seed}/storage")
         # the virtual clock and event queue, and the shared disks
-        self.world, self.shelf = World(seed), Shelf()
+        self.world, self.shelf = World(seed), DiskShelf()
         self.client = Client(self.world, self.shelf, self.rng)
         self.controllers = {
             name: Controller(name, self.world, self.shelf, self.client, self.rng) for name in ("c1", "c2")
@@ -70,7 +70,7 @@ class Pair:
         self.scheduler = Scheduler(self.world, self.controllers, self.shelf, self.rng, fences=self.rng.random() < 0.8)
         self.outcome = StorageOutcome(seed=seed)
         self.faults_disabled = False  # no new fault may be injected
-        self._kinds = kinds
+        self._scenario_names = kinds
         # for how many seconds each controller has been holding requests
         self._held_s = dict.fromkeys(self.controllers, 0)
         # for how many seconds each controller has held requests although its peer serves and lends
@@ -78,21 +78,21 @@ class Pair:
         # for how many seconds the journal has been in write-back mode with one copy
         self._single_copy_s = 0
 
-    def run(self, scenarios: Mapping[str, Callable[[Pair], str]]) -> StorageOutcome:
+    def run(self, scenarios: Mapping[str, Callable[[ControllerPair], str]]) -> StorageOutcome:
         try:
             self.client.start()
             self.scheduler.poll()
             self._check_limits()
-            self._settle("the pair does not form", FORMATION_TIMEOUT_NS)
+            self._wait_until_settled("the pair does not form", FORMATION_TIMEOUT_NS)
             for _ in range(self.rng.randint(3, 6)):
-                name = self.rng.choice(self._kinds or tuple(scenarios))
+                name = self.rng.choice(self._scenario_names or tuple(scenarios))
                 self.faults_disabled = False
                 summary = scenarios[name](self)
-                self.outcome.acts[name] += 1
+                self.outcome.scenario_counts[name] += 1
                 self.world.note("act", f"{name}: {summary}")
                 self.world.run_until(self.world.now + self.rng.randint(0, 25) * SECOND)
                 self._heal()
-                self._settle(f"after {name}: {summary}", SETTLE_TIMEOUT_NS)
+                self._wait_until_settled(f"after {name}: {summary}", SETTLE_TIMEOUT_NS)
         except Exception as error:
             self.outcome.violation = format_violation(error)
         self.outcome.virtual_s, self.outcome.digest = self.world.now / SECOND, self.world.digest
@@ -109,14 +109,14 @@ class Pair:
     def standby_controller(self) -> Controller:
         return next(controller for controller in self.controllers.values() if controller is not self.serving_controller)
 
-    def schedule_at_random_step(self, fail: Callable[[], None]) -> str:
+    def schedule_at_random_step(self, inject_fault: Callable[[], None]) -> str:
         """Schedule a fault for a random step of the next transition, or soon after it. Return a description of that
         moment.
         """
-        step = self.rng.choice(STEPS)
+        step = self.rng.choice(MOVE_STEPS)
         delay = self.rng.choice((0, self.rng.randint(0, 100), self.rng.randint(0, 3_000))) * MILLISECOND
 
-        self.schedule_at_step(step, lambda: self.world.after(delay, fail))
+        self.schedule_at_step(step, lambda: self.world.after(delay, inject_fault))
         return f"at {step} + {delay // MILLISECOND} ms"
 
     def schedule_at_step(self, target_step: str, action: Callable[[], object]) -> None:
@@ -134,39 +134,42 @@ class Pair:
         self.scheduler.on_step = lambda name: None
         self.client.unplugged_controllers.clear()
         self.controllers["c1"].kernel.wires["between"] = True  # Restore the cable between the controllers.
-        self.shelf.copies = 2
+        self.shelf.journal_copies = 2
         for controller in self.controllers.values():
             controller.steps_to_fail = controller.slow_until = 0
             controller.thaw()
             self.client.on_controller_back(controller.name)
 
-    def _settle(self, context: str, longest_ns: int) -> None:
-        end = self.world.now + longest_ns
-        baseline = dict(enumerate(self.shelf.acknowledged))
+    def _wait_until_settled(self, context: str, timeout_ns: int) -> None:
+        deadline = self.world.now + timeout_ns
+        baseline = dict(enumerate(self.shelf.acknowledged_numbers))
         while reason := self._unsettled_reason(baseline):
-            if self.world.now >= end:
+            if self.world.now >= deadline:
                 raise Violation("no-rest", f"{context}: {reason}")
             self.world.run_until(self.world.now + SECOND)
             for controller in self.controllers.values():
                 if not controller.computer.is_on:
                     controller.boot()
-        self.shelf.check()
+        self.shelf.check_no_lost_writes()
 
     def _unsettled_reason(self, baseline: dict[int, int]) -> str:
         """Return why the pair has not settled yet, or "" if it has.
 
         `baseline` maps each block to its last acknowledged write when the wait began. Every block must get a newer one.
         """
-        states = {name: controller.kernel.facts.state for name, controller in self.controllers.items()}
+        states = {name: controller.kernel.export_state.state for name, controller in self.controllers.items()}
         if sorted(state.value for state in states.values()) != ["real", "remote"]:
             return " and ".join(f"{name} is {state.value}" for name, state in states.items())
-        if states.get(self.scheduler.preferred_node) is not State.REAL:
+        if states.get(self.scheduler.preferred_node) is not ExportState.LOCAL:
             return f"the set is not on {self.scheduler.preferred_node}"
         if any(
-            not controller.kernel.facts.is_open or controller.kernel.queue for controller in self.controllers.values()
+            not controller.kernel.export_state.is_open or controller.kernel.queue
+            for controller in self.controllers.values()
         ):
             return "requests wait"
-        stalled_blocks = [block for block, number in baseline.items() if self.shelf.acknowledged[block] <= number]
+        stalled_blocks = [
+            block for block, number in baseline.items() if self.shelf.acknowledged_numbers[block] <= number
+        ]
         return f"no write to block {stalled_blocks[0]}" if stalled_blocks else ""
 
     def _is_holding_needlessly(self, controller: Controller) -> bool:
@@ -183,8 +186,8 @@ class Pair:
         ):
             return False
         return (
-            kernel.facts.state is State.HELD
-            and lender.facts.state is State.REAL
+            kernel.export_state.state is ExportState.HELD
+            and lender.export_state.state is ExportState.LOCAL
             and bool(lender.export_id)
             and lender.table_loaded_at < kernel.table_loaded_at
         )
@@ -201,7 +204,7 @@ class Pair:
             )
             is_counted = controller.export is not None or self.world.now >= self.scheduler.down_until
             self._held_s[name] = self._held_s[name] + is_counted if is_holding else 0
-            if self._held_s[name] > HOLD_LIMIT_NS // SECOND + HOLD_SLACK_S:
+            if self._held_s[name] > HOLD_LIMIT_NS // SECOND + HOLD_MARGIN_S:
                 raise Violation("held-too-long", f"requests have waited on {name} for {self._held_s[name]} s")
             is_needless = (
                 self._is_holding_needlessly(controller)
@@ -209,15 +212,15 @@ class Pair:
                 and self.world.now >= controller.slow_until
             )
             self._needless_hold_s[name] = self._needless_hold_s[name] + 1 if is_needless else 0
-            if self._needless_hold_s[name] > NEEDLESS_HOLD_S:
+            if self._needless_hold_s[name] > MAX_NEEDLESS_HOLD_S:
                 raise Violation("held-in-vain", f"{name} waits for a move that was cancelled")
         has_single_copy = (
             self.shelf.write_back
-            and self.shelf.copies < 2
+            and self.shelf.journal_copies < 2
             and self.serving_controller.is_responsive
             and self.serving_controller.export is not None
         )
         self._single_copy_s = self._single_copy_s + 1 if has_single_copy else 0
-        if self._single_copy_s > MIRROR_SLACK_S:
+        if self._single_copy_s > MAX_SINGLE_COPY_S:
             raise Violation("write-back-alone", f"for {self._single_copy_s} s the journal has answered from one copy")
         self.world.after(SECOND, self._check_limits)

@@ -2,7 +2,7 @@
 it. The client has a path to each controller.
 
 Terms:
-- move: a switchover of the set to the other controller. Its steps are listed in `run.STEPS`.
+- move: a switchover of the set to the other controller. Its steps are listed in `run.MOVE_STEPS`.
 - hold: a controller queues the client's requests, for example during a move.
 - holder process: the process that drives the export of the volume on a controller. Scenario names and trace messages
   call it the keeper.
@@ -18,22 +18,22 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from quorate.core.volume_export.interface import Notice
+from quorate.core.volume_export.interface import CloneNotification
 from quorate.model.ids import SECOND
 
 from .controller import Controller
-from .run import Pair
+from .run import ControllerPair
 
-SCENARIOS: dict[str, Callable[[Pair], str]] = {}
+SCENARIOS: dict[str, Callable[[ControllerPair], str]] = {}
 
 
-def register_scenario(run: Callable[[Pair], str]) -> Callable[[Pair], str]:
+def register_scenario(run: Callable[[ControllerPair], str]) -> Callable[[ControllerPair], str]:
     """Register a function as a scenario."""
     SCENARIOS[run.__name__.replace("_", "-")] = run
     return run
 
 
-def _schedule_fault(pair: Pair) -> str:
+def _schedule_second_fault(pair: ControllerPair) -> str:
     """Usually schedule a fault on a random controller at a step of the next transition. Return its description."""
     if pair.rng.random() < 0.3:
         return "and nothing else"
@@ -50,76 +50,76 @@ def _schedule_fault(pair: Pair) -> str:
     }
     kind = pair.rng.choice(tuple(faults))
 
-    def fail() -> None:
+    def inject() -> None:
         if not pair.faults_disabled:
             pair.world.note("fault", f"{kind} {controller.name}")
             faults[kind]()
 
-    return f"{kind} of {controller.name} {pair.schedule_at_random_step(fail)}"
+    return f"{kind} of {controller.name} {pair.schedule_at_random_step(inject)}"
 
 
-def _freeze(pair: Pair, controller: Controller, seconds: int) -> None:
+def _freeze(pair: ControllerPair, controller: Controller, seconds: int) -> None:
     if controller.is_responsive:
         controller.freeze()
         pair.world.after(seconds * SECOND, controller.thaw)
 
 
-def _unplug_client(pair: Pair, controller: Controller) -> None:
+def _unplug_client(pair: ControllerPair, controller: Controller) -> None:
     pair.client.unplugged_controllers.add(controller.name)
     pair.client.on_controller_silent(controller.name)
 
 
-def _plug_in_client(pair: Pair, controller: Controller) -> None:
+def _plug_in_client(pair: ControllerPair, controller: Controller) -> None:
     pair.client.unplugged_controllers.discard(controller.name)
     pair.client.on_controller_back(controller.name)
 
 
-def _cut_interconnect(pair: Pair) -> None:
+def _cut_interconnect(pair: ControllerPair) -> None:
     # "between" is the cable between the two controllers.
     pair.controllers["c1"].kernel.wires["between"] = False
 
 
 @register_scenario
-def move(pair: Pair) -> str:
+def move(pair: ControllerPair) -> str:
     """Move the set to the other controller while the client writes (as in D3, and when a set is given back in D4)."""
     pair.scheduler.preferred_node = pair.standby_controller.name
-    return f"to {pair.scheduler.preferred_node}, {_schedule_fault(pair)}"
+    return f"to {pair.scheduler.preferred_node}, {_schedule_second_fault(pair)}"
 
 
 @register_scenario
-def power(pair: Pair) -> str:
+def power(pair: ControllerPair) -> str:
     """Cut the power of the serving controller (D2) or of its peer. That controller later comes back without the set
     (D4).
     """
     controller = pair.rng.choice((pair.serving_controller, pair.serving_controller, pair.standby_controller))
     pair.scheduler.preferred_node = next(name for name in pair.controllers if name != controller.name)
-    fault = _schedule_fault(pair)
+    fault = _schedule_second_fault(pair)
     controller.power_off()
     return f"of {controller.name} is cut, {fault}"
 
 
 @register_scenario
-def port(pair: Pair) -> str:
+def port(pair: ControllerPair) -> str:
     """Unplug the client's cable to the serving controller, and move the set because of that (D3)."""
     controller = pair.serving_controller
     _unplug_client(pair, controller)
     pair.scheduler.preferred_node = pair.standby_controller.name
-    return f"of {controller.name} is cut, {_schedule_fault(pair)}"
+    return f"of {controller.name} is cut, {_schedule_second_fault(pair)}"
 
 
 @register_scenario
-def freeze(pair: Pair) -> str:
+def freeze(pair: ControllerPair) -> str:
     """Freeze a controller, sometimes while the set moves."""
     controller, seconds = pair.rng.choice(tuple(pair.controllers.values())), pair.rng.randint(1, 30)
     if pair.rng.random() < 0.5:
         pair.scheduler.preferred_node = pair.standby_controller.name
-    fault = _schedule_fault(pair)
+    fault = _schedule_second_fault(pair)
     _freeze(pair, controller, seconds)
     return f"{controller.name} stands still for {seconds} s, {fault}"
 
 
 @register_scenario
-def called_off(pair: Pair) -> str:
+def called_off(pair: ControllerPair) -> str:
     """Cancel a move: notify the peer that the set will move, and then leave the set where it is.
 
     This happens when the serving controller is lost for a moment.
@@ -128,7 +128,7 @@ def called_off(pair: Pair) -> str:
     peer.run_action(
         "notify",
         lambda code: None,
-        notice=Notice(is_before=True, operation="demote", nodes=(owner.name,)),
+        notice=CloneNotification(is_before=True, operation="demote", nodes=(owner.name,)),
         successor=peer.name,
     )
     pair.world.run_until(pair.world.now + 15 * SECOND)
@@ -136,7 +136,7 @@ def called_off(pair: Pair) -> str:
 
 
 @register_scenario
-def long_hold(pair: Pair) -> str:
+def long_hold(pair: ControllerPair) -> str:
     """Make the demoted controller hold requests for a long time, by losing the DC in the middle of a move.
 
     Meanwhile the client's cable to that controller is unplugged and plugged in again. Sometimes the controller's holder
@@ -152,7 +152,7 @@ def long_hold(pair: Pair) -> str:
         pair.world.after(SECOND, lambda: _unplug_client(pair, old_owner))
         pair.world.after((seconds + 1) * SECOND, lambda: _plug_in_client(pair, old_owner))
         if loses_holder:
-            pair.world.after(3 * SECOND, lambda: old_owner.kill_holder(is_guarded=False))
+            pair.world.after(3 * SECOND, lambda: old_owner.kill_holder(guardian_survives=False))
 
     pair.schedule_at_step("stop-set", inject)
     pair.world.run_until(pair.world.now + (seconds + 10) * SECOND)
@@ -160,7 +160,7 @@ def long_hold(pair: Pair) -> str:
 
 
 @register_scenario
-def still_hold(pair: Pair) -> str:
+def still_hold(pair: ControllerPair) -> str:
     """Freeze the demoted controller while it holds requests. No node is fenced.
 
     The freeze lasts long enough for the other controller to take the disks. It does not always last long enough for the
@@ -183,7 +183,7 @@ def still_hold(pair: Pair) -> str:
 
 
 @register_scenario
-def far_path(pair: Pair) -> str:
+def far_path(pair: ControllerPair) -> str:
     """Let the client use the indirect path, through the controller that does not own the set. Then freeze that
     controller while it has requests in its memory.
 
@@ -204,16 +204,16 @@ def far_path(pair: Pair) -> str:
 
 
 @register_scenario
-def between(pair: Pair) -> str:
+def between(pair: ControllerPair) -> str:
     """Cut the cable between the controllers. The cluster's other links keep working."""
     _cut_interconnect(pair)
     if pair.rng.random() < 0.5:
         pair.scheduler.preferred_node = pair.standby_controller.name
-    return f"cut, {_schedule_fault(pair)}"
+    return f"cut, {_schedule_second_fault(pair)}"
 
 
 @register_scenario
-def keeper(pair: Pair) -> str:
+def keeper(pair: ControllerPair) -> str:
     """Kill the holder process on one controller."""
     controller = pair.rng.choice(tuple(pair.controllers.values()))
     controller.kill_holder()
@@ -221,10 +221,10 @@ def keeper(pair: Pair) -> str:
 
 
 @register_scenario
-def mirror(pair: Pair) -> str:
+def mirror(pair: ControllerPair) -> str:
     """Lose one of the journal's two copies.
 
     No second fault is added. The journal is not guaranteed to survive another fault within seconds of losing a copy.
     """
-    pair.shelf.copies = 1
+    pair.shelf.journal_copies = 1
     return "one copy"

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from quorate.simulation.world import Violation
 
-BLOCKS = 6
+BLOCK_COUNT = 6
 
 
-class Shelf:
+class DiskShelf:
     """The disk shelf that both controllers see."""
 
     def __init__(self) -> None:
@@ -20,9 +20,9 @@ class Shelf:
         # The controllers that have the volume active, including one that lost its reservation while it was frozen. Used
         # for membership tests only.
         self.active_controllers: set[str] = set()
-        self.copies = 2  # the number of good copies of the write journal
-        self.blocks = [0] * BLOCKS  # the sequence number that each block holds
-        self.acknowledged = [0] * BLOCKS  # the highest acknowledged sequence number of each block
+        self.journal_copies = 2  # the number of good copies of the write journal
+        self.blocks = [0] * BLOCK_COUNT  # the sequence number that each block holds
+        self.acknowledged_numbers = [0] * BLOCK_COUNT  # the highest acknowledged sequence number of each block
         self.write_back = False
         self._on_disk_content: dict[
             int, int
@@ -63,13 +63,13 @@ class Shelf:
             return False
         if number < self.blocks[block]:
             raise Violation("ghost-write", f"{name} writes {number} over {self.blocks[block]} in block {block}")
-        if self.write_back and self.copies < 2:
+        if self.write_back and self.journal_copies < 2:
             self._on_disk_content.setdefault(block, self.blocks[block])
         self.blocks[block] = number
         return True
 
     def acknowledge(self, block: int, number: int) -> None:
-        self.acknowledged[block] = max(self.acknowledged[block], number)
+        self.acknowledged_numbers[block] = max(self.acknowledged_numbers[block], number)
         if self.blocks[block] < number:
             raise Violation(
                 "lost-write", f"block {block} was acknowledged with {number} and holds {self.blocks[block]}"
@@ -80,9 +80,9 @@ class Shelf:
         if not on:
             self._on_disk_content.clear()
 
-    def check(self) -> None:
+    def check_no_lost_writes(self) -> None:
         """Check that every block holds at least its last acknowledged write."""
-        for block, number in enumerate(self.acknowledged):
+        for block, number in enumerate(self.acknowledged_numbers):
             if self.blocks[block] < number:
                 raise Violation(
                     "lost-write", f"block {block} holds {self.blocks[block]}, and {number} was acknowledged"

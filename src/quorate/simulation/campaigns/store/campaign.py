@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from quorate.simulation.campaigns.runner import (
-    Bug,
-    Totals,
+    CampaignTotals,
+    ScenarioMutant,
     bug_applied,
     format_counts,
     parse_options,
@@ -15,7 +15,7 @@ from quorate.simulation.campaigns.runner import (
 )
 
 from .mutants import BUGS
-from .run import Pair, StoreOutcome
+from .run import StoreOutcome, StorePair
 from .scenarios import SCENARIOS, SINGLE_FAULTS
 
 DESCRIPTION = (
@@ -23,9 +23,9 @@ DESCRIPTION = (
 )
 
 
-def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> StoreOutcome:
+def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: ScenarioMutant | None = None) -> StoreOutcome:
     with bug_applied(bug):
-        return Pair(seed, kinds).run(SCENARIOS, SINGLE_FAULTS)
+        return StorePair(seed, kinds).run(SCENARIOS, SINGLE_FAULTS)
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -35,7 +35,7 @@ def main(arguments: Sequence[str]) -> int:
 
 def _print_report(outcomes: Iterable[StoreOutcome], trace_lines: int, option_text: str) -> int:
     """Print the violations and the totals, and return the exit status."""
-    totals, changes, refusals = Totals(), 0, 0
+    totals, changes, refusals = CampaignTotals(), 0, 0
     for outcome in outcomes:
         changes, refusals = changes + outcome.changes, refusals + outcome.refusals
         is_first = totals.add(outcome)

@@ -34,24 +34,24 @@ Invariants:
 
 from __future__ import annotations
 
-from quorate.core.store.machine import Mode, Store
+from quorate.core.store.machine import Store, StoreMode
 from quorate.model.ids import SECOND
-from quorate.model.store.entries import Event
+from quorate.model.store.entries import KeyEvent
 from quorate.simulation.world import Violation
 
-from .interfaces import Node, Pair
+from .interfaces import Node, StorePair
 
 # How long a lease that is not renewed may outlive its deadline. This allows for a restarted store process, which counts
 # the whole TTL again, and for a paused one.
-LEASE_NS = 12 * SECOND
+MAX_LEASE_OVERRUN_NS = 12 * SECOND
 
 
 class StoreChecker:
     """Checks the invariants above, and raises `Violation` if one is broken."""
 
-    def __init__(self, pair: Pair) -> None:
+    def __init__(self, pair: StorePair) -> None:
         self._pair = pair
-        self.events_by_revision: dict[int, tuple[Event, ...]] = {}  # the events of each revision
+        self.events_by_revision: dict[int, tuple[KeyEvent, ...]] = {}  # the events of each revision
         self.acknowledged_count = 0  # the number of acknowledged log entries
         self.highest_revision = 0  # the highest revision that any client has seen
         self._watched_revisions: dict[str, int | None] = {}  # the last revision that each node's watcher has seen
@@ -63,7 +63,7 @@ class StoreChecker:
         self._writable_since: dict[str, int] = {}  # since when each node can accept changes
         self.lease_deadlines: dict[int, int] = {}  # the earliest time at which each lease may expire
         self.lease_owners: dict[int, tuple[Node, str]] = {}  # the node and the boot that own each lease
-        self.lease_of: dict[bytes, int] = {}  # the lease to which a key is attached
+        self.lease_by_key: dict[bytes, int] = {}  # the lease to which a key is attached
 
     def on_process_started(self, node: Node) -> None:
         self._watched_revisions[node.name] = None
@@ -89,7 +89,7 @@ class StoreChecker:
     def on_watch_reset(self, node: Node) -> None:
         self._watched_revisions[node.name] = None
 
-    def on_changed(self, node: Node, events: tuple[Event, ...]) -> None:
+    def on_changed(self, node: Node, events: tuple[KeyEvent, ...]) -> None:
         """Check the events of one revision that a node reports to its watchers."""
         revision = events[0].revision
         if self.events_by_revision.setdefault(revision, events) != events:
@@ -106,14 +106,14 @@ class StoreChecker:
             raise Violation("follower", f"{node.name} reports revision {revision} after {last_revision}")
         self._watched_revisions[node.name] = revision
         for event in events:
-            lease = self.lease_of.get(event.key)
+            lease = self.lease_by_key.get(event.key)
             if (
                 event.row is None
                 and lease is not None
                 and (early_ns := self.lease_deadlines.get(lease, 0) - self._pair.world.now) > 0
             ):
                 owner, boot = self.lease_owners[lease]
-                if owner.is_on and owner.boot == boot:
+                if owner.is_on and owner.boot_id == boot:
                     raise Violation("lease-ended", f"{event.key!r} is gone {early_ns / SECOND:.1f} s too early")
 
     def check_node(self, node: Node) -> None:
@@ -134,7 +134,7 @@ class StoreChecker:
             self.barred_disks.discard(store.disk)
         peer_store = node.peer.store
         # `is_released`: the node was notified that it has left the store.
-        if store.is_released and peer_store is not None and store.disk in peer_store.log.replica_set.disks:
+        if store.is_withdrawal_confirmed and peer_store is not None and store.disk in peer_store.log.replica_set.disks:
             raise Violation(
                 "released",
                 f"{node.name} was told that {node.peer.name} continues without it, but it is still in {peer_store.log.replica_set}",
@@ -158,18 +158,22 @@ class StoreChecker:
                 "replicas-differ",
                 f"{node.name} and {node.peer.name} have different values after {store.log.committed_count} entries",
             )
-        if store.mode is Mode.ALONE and peer_store is not None and peer_store.is_open:
+        if store.mode is StoreMode.ALONE and peer_store is not None and peer_store.is_open:
             raise Violation("both-open", f"{node.name} continues alone while {node.peer.name} is open")
 
     def _check_leases(self, node: Node, store: Store) -> None:
         now = self._pair.world.now
-        if not store.is_open or store.write_refusal() or node.last_fault_at > now:
+        if not store.is_open or store.reason_to_refuse_writes() or node.last_fault_at > now:
             self._writable_since.pop(node.name, None)
             return
-        since = self._writable_since.setdefault(node.name, now)
-        for lease in store.log.table.leases.values() if now - since > LEASE_NS else ():
-            is_own = (lease.node, lease.boot) == (node.name, node.boot)
-            if is_own and lease.ttl_ms and now - max(since, self.lease_deadlines.get(lease.number, now)) > LEASE_NS:
+        writable_since = self._writable_since.setdefault(node.name, now)
+        for lease in store.log.table.leases.values() if now - writable_since > MAX_LEASE_OVERRUN_NS else ():
+            is_own = (lease.node, lease.boot_id) == (node.name, node.boot_id)
+            if (
+                is_own
+                and lease.ttl_ms
+                and now - max(writable_since, self.lease_deadlines.get(lease.number, now)) > MAX_LEASE_OVERRUN_NS
+            ):
                 raise Violation(
                     "lease-stays",
                     f"{node.name} keeps the lease {lease.number}, which has not been renewed for a long time",

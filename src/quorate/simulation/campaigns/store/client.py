@@ -17,17 +17,17 @@ from quorate.model.store import requests as rq
 from quorate.model.store.entries import Compare, Put, RestorePart, Transaction
 from quorate.simulation.world import Violation
 
-from .interfaces import Node, Pair
+from .interfaces import Node, StorePair
 
 CLAIM_NAMES = ("backup", "report", "sync")
 TTL_MS = 6000
-STEADY_NS = 10 * SECOND  # for this long after a fault of its own, a node may refuse a renewal
+FAULT_GRACE_NS = 10 * SECOND  # for this long after a fault of its own, a node may refuse a renewal
 
 
-class Question(msgspec.Struct, frozen=True):
+class PendingRequest(msgspec.Struct, frozen=True):
     """A client request that awaits its reply."""
 
-    request: rq.Request
+    request: rq.StoreRequest
     min_revision: int  # the highest revision that any client had seen when it was sent
     sent_at: int
 
@@ -35,13 +35,13 @@ class Question(msgspec.Struct, frozen=True):
 class Client:
     """Sends random requests to the store of one node, and checks the replies."""
 
-    def __init__(self, node: Node, pair: Pair, rng: random.Random) -> None:
+    def __init__(self, node: Node, pair: StorePair, rng: random.Random) -> None:
         self.node, self._pair, self._rng, self._world = node, pair, rng, pair.world
         self._last_request_number = 0
-        self._pending_requests: dict[int, Question] = {}
+        self._pending_requests: dict[int, PendingRequest] = {}
         self.claims: dict[str, str] = {}  # the claims that were granted to this node -> its boot at that time
         self._last_revision = 0  # the last revision that this node has returned
-        self._lease = 0
+        self._lease_id = 0
         self._expired_leases: set[int] = set()
         self.change_count = 0  # the number of acknowledged changes
         self.refusal_count = 0
@@ -49,10 +49,10 @@ class Client:
     def on_process_started(self) -> None:
         """Start with a new store process. The outcome of the requests to the previous process is unknown."""
         self._pending_requests.clear()
-        self._lease = 0
-        self.claims = {name: boot for name, boot in self.claims.items() if boot == self.node.boot}
+        self._lease_id = 0
+        self.claims = {name: boot for name, boot in self.claims.items() if boot == self.node.boot_id}
         self._send_random_request(self.node.process_generation)
-        self._renew(self.node.process_generation)
+        self._renew_lease(self.node.process_generation)
 
     def _send_random_request(self, process_generation: int) -> None:
         if self.node.process_generation != process_generation:
@@ -61,26 +61,30 @@ class Client:
         if draw < 0.45:
             key = b"k%d" % self._rng.randrange(3)
             self._send_request(
-                # `rq.Do` is the request to run a transaction.
-                rq.Do(Transaction((), (Put(key, b"%s-%d" % (self.node.boot.encode(), self._last_request_number)),)))
+                # `rq.TransactionRequest` is the request to run a transaction.
+                rq.TransactionRequest(
+                    Transaction((), (Put(key, b"%s-%d" % (self.node.boot_id.encode(), self._last_request_number)),))
+                )
             )
         elif draw < 0.7:
-            self._send_request(rq.Read(b"k", b"l", is_fresh=self._rng.random() < 0.7))
+            self._send_request(rq.ReadRequest(b"k", b"l", is_linearizable=self._rng.random() < 0.7))
         elif draw < 0.9:
-            self._send_request(rq.Claim(self._rng.choice(CLAIM_NAMES)))
+            self._send_request(rq.ClaimRequest(self._rng.choice(CLAIM_NAMES)))
         elif self.claims:
             name = self._rng.choice(sorted(self.claims))
             del self.claims[name]
-            self._send_request(rq.Release(name))
+            self._send_request(rq.ReleaseClaimRequest(name))
         self._world.after(
             self._rng.randint(20, 700) * MILLISECOND, lambda: self._send_random_request(process_generation)
         )
 
-    def write_burst(self, times: int) -> None:
+    def write_burst(self, count: int) -> None:
         """Send a burst of writes."""
-        for _ in range(times if self.node.is_running else 0):
+        for _ in range(count if self.node.is_running else 0):
             self._send_request(
-                rq.Do(Transaction((), (Put(b"k0", b"%s-%d" % (self.node.boot.encode(), self._last_request_number)),)))
+                rq.TransactionRequest(
+                    Transaction((), (Put(b"k0", b"%s-%d" % (self.node.boot_id.encode(), self._last_request_number)),))
+                )
             )
 
     def restore(self) -> None:
@@ -88,40 +92,44 @@ class Client:
         number = self._rng.randrange(1 << 40)
         for part in range(3 if self.node.is_running else 0):
             rows = ((b"k%d" % part, b"restored-%d" % number),)
-            self._send_request(rq.Restore(RestorePart(number, rows, part, is_last=part == 2)))
+            self._send_request(rq.RestoreRequest(RestorePart(number, rows, part, is_last=part == 2)))
 
     def forget_lease(self) -> None:
         """Forget the lease, so that the client requests a new one."""
-        self._lease = 0
+        self._lease_id = 0
 
-    def _renew(self, process_generation: int) -> None:
+    def _renew_lease(self, process_generation: int) -> None:
         """Renew the lease periodically. Sometimes the renewal comes too late, and the client then requests a new lease."""
         if self.node.process_generation != process_generation:
             return
-        # `rq.Grant` requests a new lease.
-        self._send_request(rq.Renew(self._lease) if self._lease else rq.Grant(TTL_MS))
+        # `rq.GrantLeaseRequest` requests a new lease.
+        self._send_request(rq.RenewLeaseRequest(self._lease_id) if self._lease_id else rq.GrantLeaseRequest(TTL_MS))
         pause = 9 * SECOND if self._rng.random() < 0.06 else SECOND
-        self._world.after(pause + self._rng.randint(0, 900) * MILLISECOND, lambda: self._renew(process_generation))
+        self._world.after(
+            pause + self._rng.randint(0, 900) * MILLISECOND, lambda: self._renew_lease(process_generation)
+        )
 
-    def _send_request(self, request: rq.Request) -> None:
+    def _send_request(self, request: rq.StoreRequest) -> None:
         self._last_request_number += 1
-        self._pending_requests[self._last_request_number] = Question(
-            request, self._pair.checks.highest_revision, self._world.now
+        self._pending_requests[self._last_request_number] = PendingRequest(
+            request, self._pair.checker.highest_revision, self._world.now
         )
         self.node.deliver(ev.ClientRequest(self._last_request_number, request))
 
-    def on_answer(self, effect: fx.Answer) -> None:
-        pending = self._pending_requests.pop(effect.number, None)
+    def on_answer(self, effect: fx.AnswerClient) -> None:
+        pending = self._pending_requests.pop(effect.request_number, None)
         if pending is None:
             return
-        answer, request, checks = effect.answer, pending.request, self._pair.checks
-        if isinstance(answer, rq.Unavailable):
+        answer, request, checks = effect.reply, pending.request, self._pair.checker
+        if isinstance(answer, rq.UnavailableReply):
             self.refusal_count += 1
             self._on_refused(request, answer)
             return
         match answer:
             case rq.TransactionDone() | rq.ReadResult():
-                is_fresh = isinstance(answer, rq.TransactionDone) or (isinstance(request, rq.Read) and request.is_fresh)
+                is_fresh = isinstance(answer, rq.TransactionDone) or (
+                    isinstance(request, rq.ReadRequest) and request.is_linearizable
+                )
                 if is_fresh and answer.revision < pending.min_revision:
                     raise Violation(
                         "stale",
@@ -136,50 +144,54 @@ class Client:
                 checks.highest_revision = max(checks.highest_revision, answer.revision)
                 if isinstance(answer, rq.TransactionDone):
                     self._on_acknowledged()
-            case rq.Claimed(is_mine=True) if isinstance(request, rq.Claim):
-                if not any(other.request == rq.Release(request.name) for other in self._pending_requests.values()):
+            case rq.ClaimStatus(is_held_by_requester=True) if isinstance(request, rq.ClaimRequest):
+                if not any(
+                    queued.request == rq.ReleaseClaimRequest(request.name) for queued in self._pending_requests.values()
+                ):
                     self._on_claimed(request.name)
-            case rq.Claimed():
+            case rq.ClaimStatus():
                 self._on_acknowledged()
-            case rq.Granted():
-                self._on_granted(request, answer, pending.sent_at)
+            case rq.LeaseReply():
+                self._on_lease_reply(request, answer, pending.sent_at)
 
     def _on_acknowledged(self) -> None:
         self.change_count += 1
         assert self.node.store is not None
-        self._pair.checks.acknowledged_count = max(
-            self._pair.checks.acknowledged_count, self.node.store.log.committed_count
+        self._pair.checker.acknowledged_count = max(
+            self._pair.checker.acknowledged_count, self.node.store.log.committed_count
         )
 
     def _on_claimed(self, name: str) -> None:
         peer_client = self._pair.clients[self.node.peer.name]
-        if peer_client.claims.get(name) == self.node.peer.boot and self.node.peer.is_on:
+        if peer_client.claims.get(name) == self.node.peer.boot_id and self.node.peer.is_on:
             raise Violation("two-holders", f"{self.node.name} gets the claim {name}, which {self.node.peer.name} has")
-        self.claims[name] = self.node.boot
+        self.claims[name] = self.node.boot_id
 
-    def _on_granted(self, request: rq.Request, answer: rq.Granted, sent_at: int) -> None:
-        checks = self._pair.checks
+    def _on_lease_reply(self, request: rq.StoreRequest, answer: rq.LeaseReply, sent_at: int) -> None:
+        checks = self._pair.checker
         if answer.ttl_ms < 0:  # The lease does not exist or has expired.
             if self._world.now < checks.lease_deadlines.get(answer.lease, 0):
                 raise Violation(
                     "lease-ended", f"{self.node.name} does not renew the lease {answer.lease} before its expiry"
                 )
             self._expired_leases.add(answer.lease)
-            self._lease = 0
+            self._lease_id = 0
             return
         if answer.lease in self._expired_leases:
             raise Violation("lease-returns", f"{self.node.name} renews the lease {answer.lease}, which was gone")
         checks.lease_deadlines[answer.lease] = self._world.now + answer.ttl_ms * MILLISECOND
-        if isinstance(request, rq.Grant):
-            self._lease = answer.lease
-            checks.lease_owners[answer.lease] = (self.node, self.node.boot)
+        if isinstance(request, rq.GrantLeaseRequest):
+            self._lease_id = answer.lease
+            checks.lease_owners[answer.lease] = (self.node, self.node.boot_id)
             key = b"leader/%s/%d" % (self.node.name.encode(), answer.lease)
-            checks.lease_of[key] = answer.lease
-            self._send_request(rq.Do(Transaction((Compare(key, "created", 0),), (Put(key, b"", answer.lease),))))
+            checks.lease_by_key[key] = answer.lease
+            self._send_request(
+                rq.TransactionRequest(Transaction((Compare(key, "created", 0),), (Put(key, b"", answer.lease),)))
+            )
 
-    def _on_refused(self, request: rq.Request, answer: rq.Unavailable) -> None:
-        is_calm = not self.node.has_fault and self._world.now - self.node.last_fault_at > STEADY_NS
-        if isinstance(request, rq.Renew) and answer.code != "lease-ending" and is_calm:
+    def _on_refused(self, request: rq.StoreRequest, answer: rq.UnavailableReply) -> None:
+        is_node_healthy = not self.node.has_fault and self._world.now - self.node.last_fault_at > FAULT_GRACE_NS
+        if isinstance(request, rq.RenewLeaseRequest) and answer.code != "lease-ending" and is_node_healthy:
             raise Violation(
                 "renewal-refused",
                 f"{self.node.name} does not renew a lease ({answer.code}), though only its peer was lost",

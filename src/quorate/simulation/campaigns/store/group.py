@@ -16,17 +16,17 @@ from __future__ import annotations
 import functools
 import random
 
-from quorate.core.store.events import MessageDelivered, NotSent, ViewStarted
+from quorate.core.store.events import MessageDelivered, ProposalDeliveryUnknown, ViewStarted
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.store.peer_messages import Message, Proposed, decode, encode
+from quorate.model.store.peer_messages import EntryProposal, StorePeerMessage, decode, encode
 from quorate.simulation.world import World
 
 from .interfaces import Node
 
-TOKEN_NS = SECOND  # the time after which a lost node is noticed
+TOKEN_TIMEOUT_NS = SECOND  # the time after which a lost node is noticed
 
 
-class Group:
+class GroupLayer:
     """Orders and delivers the messages of the two nodes, and forms their views."""
 
     def __init__(self, world: World, rng: random.Random) -> None:
@@ -35,15 +35,15 @@ class Group:
         self.is_linked = True  # whether the cable between the nodes works
         self.sequencer_index = 0  # the index of the node that orders the messages
         self._view_counter = 0
-        self._is_together = False
+        self._were_both_in_last_view = False
 
-    def send(self, sender: Node, message: Message) -> None:
+    def send(self, sender: Node, message: StorePeerMessage) -> None:
         view, process_generation, data = sender.view, sender.process_generation, encode(message)
         self._world.after(
-            self._rng.randint(1, 4) * MILLISECOND, lambda: self._order(sender, view, process_generation, data)
+            self._rng.randint(1, 4) * MILLISECOND, lambda: self._order_message(sender, view, process_generation, data)
         )
 
-    def _order(self, sender: Node, view: int, process_generation: int, data: bytes) -> None:
+    def _order_message(self, sender: Node, view: int, process_generation: int, data: bytes) -> None:
         if sender.process_generation != process_generation:
             return
         if sender.view != view:  # the view in which it was sent is over
@@ -59,7 +59,7 @@ class Group:
                 self._deliver_message(peer, sender, data)  # held back while the cable is cut
             return
         self._world.after(
-            TOKEN_NS, lambda: self._order(sender, view, process_generation, data)
+            TOKEN_TIMEOUT_NS, lambda: self._order_message(sender, view, process_generation, data)
         )  # it waits for the next view
 
     def _resend_or_drop(self, sender: Node, data: bytes) -> None:
@@ -67,8 +67,8 @@ class Group:
         message = decode(data)
         if self._rng.random() < 0.5:
             self.send(sender, message)
-        elif isinstance(message, Proposed):  # a proposed log entry, whose sender is notified of the loss
-            self._deliver(sender, NotSent(message.number))
+        elif isinstance(message, EntryProposal):  # a proposed log entry, whose sender is notified of the loss
+            self._deliver(sender, ProposalDeliveryUnknown(message.number))
 
     def _deliver_message(self, receiver: Node, sender: Node, data: bytes) -> None:
         self._deliver(
@@ -78,23 +78,27 @@ class Group:
         )
 
     def _deliver(
-        self, node: Node, event: MessageDelivered | ViewStarted | NotSent, *, crosses_cable: bool = False
+        self,
+        node: Node,
+        event: MessageDelivered | ViewStarted | ProposalDeliveryUnknown,
+        *,
+        crosses_cable: bool = False,
     ) -> None:
         """Deliver an event after the earlier ones. If it `crosses_cable`, it may be lost when the cable is cut."""
         node.last_arrival_at = at = max(node.last_arrival_at, self._world.now + self._rng.randint(0, 3_000_000))
-        process_generation, number = node.process_generation, node.next_arrival()
+        process_generation, arrival_number = node.process_generation, node.next_arrival_number()
 
         def arrive() -> None:
             if node.process_generation != process_generation:
                 return
-            if crosses_cable and (node.held_events or number >= node.first_held_arrival):
+            if crosses_cable and (node.held_events or arrival_number >= node.first_held_arrival):
                 node.held_events.append(event)  # it is resent if the cable is restored before the cut is noticed
             else:
                 node.deliver(event)
 
         self._world.at(at, arrive)
 
-    def on_change(self, *, is_noticed_at_once: bool = False) -> None:
+    def on_connectivity_change(self, *, is_noticed_at_once: bool = False) -> None:
         """React when a process has started or exited, or the cable was cut or restored.
 
         The exit of a process is noticed at once. The loss of a node is noticed only after the token timeout.
@@ -104,7 +108,7 @@ class Group:
             follower.first_held_arrival = min(
                 follower.first_held_arrival, follower.arrival_count - self._rng.randint(0, 2)
             )
-        delay = 2 * MILLISECOND if is_noticed_at_once else TOKEN_NS
+        delay = 2 * MILLISECOND if is_noticed_at_once else TOKEN_TIMEOUT_NS
         for node in self.nodes:
             jitter_ns = self._rng.randint(0, 300) * MILLISECOND * (not self.is_linked)
             self._world.after(delay + jitter_ns, functools.partial(self._update_view, node))
@@ -113,13 +117,13 @@ class Group:
         if not node.is_running:
             return
         peer = node.peer
-        is_both = self.is_linked and peer.is_running
-        if is_both:
+        are_connected = self.is_linked and peer.is_running
+        if are_connected:
             if not (node.has_peer_in_view and peer.has_peer_in_view and node.view == peer.view):
                 self._view_counter += 1
                 self.sequencer_index = self._rng.randint(0, 1)
                 for member in self.nodes:
-                    self._install_view(member, is_both=True)
+                    self._install_view(member, has_both_nodes=True)
             else:
                 for member in self.nodes:
                     # `1 << 60` means that no events are held back.
@@ -128,9 +132,9 @@ class Group:
                         member.deliver(event)
         elif node.has_peer_in_view or not node.view:
             self._view_counter += 1
-            self._install_view(node, is_both=False)
+            self._install_view(node, has_both_nodes=False)
 
-    def _install_view(self, node: Node, *, is_both: bool) -> None:
-        node.view, node.has_peer_in_view = self._view_counter, is_both
+    def _install_view(self, node: Node, *, has_both_nodes: bool) -> None:
+        node.view, node.has_peer_in_view = self._view_counter, has_both_nodes
         node.first_held_arrival, node.held_events = 1 << 60, []
-        self._deliver(node, ViewStarted((node.view,), is_both))
+        self._deliver(node, ViewStarted((node.view,), has_both_nodes))

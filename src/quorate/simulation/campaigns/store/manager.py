@@ -14,15 +14,15 @@ from quorate.core.store.events import ManagerReport
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import World
 
-from .interfaces import Node, Pair
+from .interfaces import Node, StorePair
 
-DETECTION_NS = 1500 * MILLISECOND
+DETECTION_DELAY_NS = 1500 * MILLISECOND
 
 
 class Managers:
     """The managers of both nodes, as far as the store needs them."""
 
-    def __init__(self, pair: Pair, world: World, rng: random.Random, *, waits_for_all: bool) -> None:
+    def __init__(self, pair: StorePair, world: World, rng: random.Random, *, waits_for_all: bool) -> None:
         self._pair, self._world, self._rng = pair, world, rng
         self._waits_for_all = waits_for_all
         self.is_fence_device_working = True  # False while the fence device is broken
@@ -31,27 +31,27 @@ class Managers:
         self.reboot_delay_range_ns = (4 * SECOND, 20 * SECOND)
         self.reboots_after_fencing = True
 
-    def on_change(self) -> None:
+    def on_connectivity_change(self) -> None:
         """React when a node was powered on or off, or the cable was cut or restored."""
         for node in self._pair.nodes:
             node.call_later(
-                DETECTION_NS + self._rng.randint(0, 500) * MILLISECOND, functools.partial(self._check_peer, node)
+                DETECTION_DELAY_NS + self._rng.randint(0, 500) * MILLISECOND, functools.partial(self._check_peer, node)
             )
 
-    def on_left(self, node: Node) -> None:
+    def on_node_left(self, node: Node) -> None:
         """Record that a node has stopped its services and left cleanly. It is not fenced."""
         peer = node.peer
         if peer.is_on and self._pair.group.is_linked:
-            self._update_report(peer, ManagerReport(boot=node.boot, has_left=True, may_take_over=True))
+            self._update_report(peer, ManagerReport(boot=node.boot_id, has_left=True, may_fail_over=True))
 
     def confirm_peer_off(self, node: Node) -> None:
         """Confirm on this node, as an operator, that its peer is off."""
         if not self._is_barred(node):
-            self._update_report(node, ManagerReport(boot=node.manager_report.boot, is_off=True, may_take_over=True))
+            self._update_report(node, ManagerReport(boot=node.manager_report.boot, is_off=True, may_fail_over=True))
 
     def _is_barred(self, node: Node) -> bool:
         """Return whether an operator has accepted the loss of this node's disk. Such a node may not serve alone."""
-        return node.store is not None and node.store.disk in self._pair.checks.barred_disks
+        return node.store is not None and node.store.disk in self._pair.checker.barred_disks
 
     def _reaches_peer(self, node: Node) -> bool:
         return self._pair.group.is_linked and node.is_on and node.peer.is_on
@@ -59,13 +59,13 @@ class Managers:
     def _check_peer(self, node: Node) -> None:
         peer = node.peer
         if self._reaches_peer(node):
-            self._seen_peer_boots[node.boot] = peer.boot
-            self._update_report(node, ManagerReport(boot=peer.boot, has_left=peer.has_left, may_take_over=True))
+            self._seen_peer_boots[node.boot_id] = peer.boot_id
+            self._update_report(node, ManagerReport(boot=peer.boot_id, has_left=peer.has_left, may_fail_over=True))
             return
         report = node.manager_report
-        if report.is_off and (not peer.is_on or report.boot != peer.boot):
+        if report.is_off and (not peer.is_on or report.boot != peer.boot_id):
             return  # the peer has already been fenced
-        seen_boot = self._seen_peer_boots.get(node.boot, "")
+        seen_boot = self._seen_peer_boots.get(node.boot_id, "")
         if self._waits_for_all and not seen_boot:
             return
         if report.has_left:
@@ -85,12 +85,12 @@ class Managers:
             return
         self._world.note("device", f"cuts the power of {target.name} for {fencing_node.name}")
         target.power_off()
-        boot = self._seen_peer_boots.get(fencing_node.boot, "")
-        self._update_report(fencing_node, ManagerReport(boot=boot, is_off=True, may_take_over=True))
+        boot = self._seen_peer_boots.get(fencing_node.boot_id, "")
+        self._update_report(fencing_node, ManagerReport(boot=boot, is_off=True, may_fail_over=True))
         if self.reboots_after_fencing:
             self._world.after(self._rng.randint(*self.reboot_delay_range_ns), target.switch_on)
 
     def _update_report(self, node: Node, report: ManagerReport) -> None:
         if report != node.manager_report:
             node.manager_report = report
-            node.send_manager_state()
+            node.send_manager_report()

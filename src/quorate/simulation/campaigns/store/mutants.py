@@ -24,46 +24,46 @@ from unittest import mock
 import msgspec
 
 from quorate.core.store import leases
-from quorate.core.store import replica_set as crew
+from quorate.core.store import replica_set as replica_rules
 from quorate.core.store.disabled import DisabledStore
-from quorate.core.store.effects import Changed, SetUnbrokenMark, StateReplaced
+from quorate.core.store.effects import ChangesCommitted, SetUnbrokenMark, StateReplaced
 from quorate.core.store.events import LeaveRequested, ManagerReport
-from quorate.core.store.leases import Leases
+from quorate.core.store.leases import LeaseTracker
 from quorate.core.store.log import StoreLog
-from quorate.core.store.machine import Mode, Store
+from quorate.core.store.machine import Store, StoreMode
 from quorate.core.store.table import KeyTable
 from quorate.model.ids import SECOND
-from quorate.model.store.entries import Event, Image, ReplicaSet, RestorePart, UnbrokenMark, encode
-from quorate.model.store.peer_messages import JoinerReady, Message
-from quorate.model.store.requests import Claim, Refused, Release
-from quorate.simulation.campaigns.runner import Bug, register
+from quorate.model.store.entries import ContinuityMarker, KeyEvent, ReplicaSet, RestorePart, StoreSnapshot, encode
+from quorate.model.store.peer_messages import JoinerReady, StorePeerMessage
+from quorate.model.store.requests import ClaimRequest, RefusedReply, ReleaseClaimRequest
+from quorate.simulation.campaigns.runner import ScenarioMutant, register_mutant
 
 from . import scenarios
 from .manager import Managers
 from .node import InjectedFault
 
-BUGS: dict[str, Bug] = {}
-bug = functools.partial(register, BUGS)
+BUGS: dict[str, ScenarioMutant] = {}
+bug = functools.partial(register_mutant, BUGS)
 
 
 @bug("a node that has booted continues alone when its peer is off", "stays-off power-both")
 def confirmed_is_enough() -> list[Any]:
     return [
         mock.patch.object(
-            crew, "can_continue_alone", lambda disk, replica_set, *, is_unbroken: disk in replica_set.disks
+            replica_rules, "can_continue_alone", lambda disk, replica_set, *, is_unbroken: disk in replica_set.disks
         )
     ]
 
 
 @bug("a node continues alone before its peer is known to be off", "cable no-fencing")
 def opens_unsettled() -> list[Any]:
-    def may_continue(self: Store) -> bool:
+    def can_continue_alone(self: Store) -> bool:
         return (
-            crew.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
-            and not self.has_stepped_aside
+            replica_rules.can_continue_alone(self.disk, self.log.replica_set, is_unbroken=self.is_unbroken)
+            and not self.has_withdrawn
         )
 
-    return [mock.patch.object(Store, "_can_continue_alone", may_continue)]
+    return [mock.patch.object(Store, "_can_continue_alone", can_continue_alone)]
 
 
 @bug("a change is committed when one disk has it", "power cable")
@@ -81,7 +81,7 @@ def one_disk() -> list[Any]:
 def generation_not_raised() -> list[Any]:
     return [
         mock.patch.object(
-            crew, "solo_replica_set", lambda disk, replica_set: ReplicaSet(replica_set.generation, (disk,))
+            replica_rules, "solo_replica_set", lambda disk, replica_set: ReplicaSet(replica_set.generation, (disk,))
         )
     ]
 
@@ -93,31 +93,33 @@ def generation_not_raised() -> list[Any]:
 def overtakes_a_crew() -> list[Any]:
     original = Store._can_continue_alone
 
-    def may_continue(self: Store) -> bool:
+    def can_continue_alone(self: Store) -> bool:
         with mock.patch.object(StoreLog, "is_saving_replica_set", False):
             return original(self)
 
-    return [mock.patch.object(Store, "_can_continue_alone", may_continue)]
+    return [mock.patch.object(Store, "_can_continue_alone", can_continue_alone)]
 
 
 @bug("a node that steps aside keeps its unbroken mark", "leave stays-off cable")
 def left_is_off() -> list[Any]:
-    original = Store._step_aside
+    original = Store._withdraw
 
-    def step_aside(self: Store, why: str, now: int) -> None:
-        mark = UnbrokenMark(boot=self.boot, generation=self.log.replica_set.generation, peer_boot=self._peer_boot)
-        original(self, why, now)
+    def step_aside(self: Store, reason: str, now: int) -> None:
+        mark = ContinuityMarker(
+            boot_id=self.boot, generation=self.log.replica_set.generation, peer_boot=self._peer_boot
+        )
+        original(self, reason, now)
         self._effects.append(SetUnbrokenMark(mark))
 
-    return [mock.patch.object(Store, "_step_aside", step_aside)]
+    return [mock.patch.object(Store, "_withdraw", step_aside)]
 
 
 @bug("the longer log wins, whatever the generation", "short-reign")
 def longest_log_wins() -> list[Any]:
     return [
         mock.patch.object(
-            crew,
-            "_rank",
+            replica_rules,
+            "_source_rank",
             lambda hello: (bool(hello.replica_set.disks), hello.length, hello.replica_set.generation, hello.node),
         )
     ]
@@ -125,32 +127,34 @@ def longest_log_wins() -> list[Any]:
 
 @bug("a new, empty disk counts as a member", "swapped-disk")
 def empty_disk_counts() -> list[Any]:
-    return [mock.patch.object(crew, "has_all_changes", lambda hello, other: True)]
+    return [mock.patch.object(replica_rules, "has_all_changes", lambda hello, other: True)]
 
 
 @bug("a node still counts as having stepped aside after the two have synchronised again", "leave hang no-fencing")
 def aside_for_ever() -> list[Any]:
     original = Store._on_hellos_exchanged
 
-    def meet(self: Store, now: int) -> None:
-        was_gone = self._is_peer_gone
+    def on_hellos_exchanged(self: Store, now: int) -> None:
+        was_peer_gone = self._is_peer_withdrawn_or_off
         original(self, now)
-        self._is_peer_gone |= was_gone
+        self._is_peer_withdrawn_or_off |= was_peer_gone
 
-    def on_manager_state(self: Store, report: ManagerReport) -> None:
-        self.manager_report = msgspec.structs.replace(report, may_take_over=True)
+    def on_manager_report(self: Store, report: ManagerReport) -> None:
+        self.manager_report = msgspec.structs.replace(report, may_fail_over=True)
 
     return [
-        mock.patch.object(Store, "_on_hellos_exchanged", meet),
-        mock.patch.object(Store, "_on_manager_report", on_manager_state),
+        mock.patch.object(Store, "_on_hellos_exchanged", on_hellos_exchanged),
+        mock.patch.object(Store, "_on_manager_report", on_manager_report),
     ]
 
 
 @bug("a device that only fences the disk counts as power fencing", "cable")
 def disk_fence_is_off() -> list[Any]:
-    def fence(self: Managers, by: Any) -> None:
-        if not self._reaches_peer(by) and not by.manager_report.is_off:
-            self._update_report(by, ManagerReport(boot=by.manager_report.boot, is_off=True, may_take_over=True))
+    def fence(self: Managers, fencing_node: Any) -> None:
+        if not self._reaches_peer(fencing_node) and not fencing_node.manager_report.is_off:
+            self._update_report(
+                fencing_node, ManagerReport(boot=fencing_node.manager_report.boot, is_off=True, may_fail_over=True)
+            )
 
     return [mock.patch.object(Managers, "_fence", fence)]
 
@@ -159,35 +163,37 @@ def disk_fence_is_off() -> list[Any]:
 def broken_by_a_moment_without_rights() -> list[Any]:
     original = Store._on_manager_report
 
-    def on_manager_state(self: Store, report: ManagerReport) -> None:
+    def on_manager_report(self: Store, report: ManagerReport) -> None:
         original(self, report)
-        if not report.may_take_over:
+        if not report.may_fail_over:
             self._set_unbroken(False)
 
-    return [mock.patch.object(Store, "_on_manager_report", on_manager_state)]
+    return [mock.patch.object(Store, "_on_manager_report", on_manager_report)]
 
 
 @bug("the joiner writes the joint replica set before the source has it", "broken-meeting")
 def joiner_first() -> list[Any]:
     original = Store._confirm_joined
 
-    def on_joined(self: Store) -> None:
+    def confirm_joined(self: Store) -> None:
         if self.log.replica_set.disks != self._disk_pair():
-            hellos = self._hellos[self.node], self._hellos[self.other]
+            hellos = self._hellos[self.node], self._hellos[self.peer_name]
             self._effects.append(
-                self.log.save_replica_set(crew.joint_replica_set(*hellos, self.log.replica_set), self.leases._seen_at)
+                self.log.save_replica_set(
+                    replica_rules.joint_replica_set(*hellos, self.log.replica_set), self.leases._clock_advanced_at
+                )
             )
         original(self)
 
-    return [mock.patch.object(Store, "_confirm_joined", on_joined)]
+    return [mock.patch.object(Store, "_confirm_joined", confirm_joined)]
 
 
 @bug("of two disks with one generation, the one that is not in its replica set may be the source", "broken-meeting")
 def outsider_as_source() -> list[Any]:
     return [
         mock.patch.object(
-            crew,
-            "_rank",
+            replica_rules,
+            "_source_rank",
             lambda hello: (bool(hello.replica_set.disks), hello.replica_set.generation, hello.length, hello.node),
         )
     ]
@@ -197,14 +203,14 @@ def outsider_as_source() -> list[Any]:
 def unbroken_is_enough() -> list[Any]:
     original = Store._confirm_joined
 
-    def on_joined(self: Store) -> None:
+    def confirm_joined(self: Store) -> None:
         self._set_unbroken(True)
         original(self)
 
     return [
-        mock.patch.object(Store, "_confirm_joined", on_joined),
+        mock.patch.object(Store, "_confirm_joined", confirm_joined),
         mock.patch.object(
-            crew,
+            replica_rules,
             "can_continue_alone",
             lambda disk, replica_set, *, is_unbroken: is_unbroken or replica_set.disks == (disk,),
         ),
@@ -215,11 +221,11 @@ def unbroken_is_enough() -> list[Any]:
 def raises_each_time() -> list[Any]:
     original = Store._on_message
 
-    def on_message(self: Store, message: Message, is_own: bool, now: int) -> None:
-        is_meeting = self.mode is Mode.SYNCING and len(self._hellos) == 2 and message.view == self._view
+    def on_message(self: Store, message: StorePeerMessage, is_own: bool, now: int) -> None:
+        is_synchronising = self.mode is StoreMode.SYNCING and len(self._hellos) == 2 and message.view == self._view
         generation = max((hello.replica_set.generation for hello in self._hellos.values()), default=0)
         if not (
-            is_meeting
+            is_synchronising
             and isinstance(message, JoinerReady)
             and message.replica_set == ReplicaSet(generation, self._disk_pair())
         ):
@@ -234,11 +240,11 @@ def raises_each_time() -> list[Any]:
 def newer_boot_is_not_off() -> list[Any]:
     original = Store._on_manager_report
 
-    def on_manager_state(self: Store, report: ManagerReport) -> None:
+    def on_manager_report(self: Store, report: ManagerReport) -> None:
         self._manager_saw_peer_boot = False
         original(self, report)
 
-    return [mock.patch.object(Store, "_on_manager_report", on_manager_state)]
+    return [mock.patch.object(Store, "_on_manager_report", on_manager_report)]
 
 
 @bug("a node that has stepped aside is unbroken again as soon as its disk answers", "hang-cut")
@@ -246,9 +252,9 @@ def hung_process_wakes_unbroken() -> list[Any]:
     original = Store._on_saved
 
     def on_saved(self: Store, number: int, now: int) -> None:
-        was_aside = self.has_stepped_aside
+        was_aside = self.has_withdrawn
         original(self, number, now)
-        if was_aside and not self.has_stepped_aside:
+        if was_aside and not self.has_withdrawn:
             self._set_unbroken(True)
 
     return [mock.patch.object(Store, "_on_saved", on_saved)]
@@ -263,54 +269,60 @@ def retries_fsync() -> list[Any]:
 def reads_uncommitted() -> list[Any]:
     original = Store._append_entry
 
-    def log(self: Store, *args: Any) -> None:
+    def append_and_commit(self: Store, *args: Any) -> None:
         original(self, *args)
         self._commit(self.log.length)
 
-    return [mock.patch.object(Store, "_append_entry", log)]
+    return [mock.patch.object(Store, "_append_entry", append_and_commit)]
 
 
 @bug("a lease expires although it was renewed", "flap")
 def ends_renewed_lease() -> list[Any]:
-    return [mock.patch.object(Leases, "renew", lambda self, number: self.tracked.get(number))]
+    return [mock.patch.object(LeaseTracker, "renew", lambda self, number: self.tracked_by_id.get(number))]
 
 
 @bug("leases are timed by the wall clock, which can jump", "flap")
 def lease_by_wall_clock() -> list[Any]:
-    original = Leases.advance_clock
+    original = LeaseTracker.advance_clock
 
-    def pass_time(self: Leases, now: int) -> None:
+    def advance_clock(self: LeaseTracker, now: int) -> None:
         original(self, now + 3600 * SECOND * (now > 20 * SECOND))
 
-    return [mock.patch.object(Leases, "advance_clock", pass_time), mock.patch.object(leases, "STEP_NS_MAX", 10**18)]
+    return [
+        mock.patch.object(LeaseTracker, "advance_clock", advance_clock),
+        mock.patch.object(leases, "CLOCK_STEP_NS_MAX", 10**18),
+    ]
 
 
 @bug("a node that has stepped aside renews leases", "hang")
 def renews_when_aside() -> list[Any]:
-    renewable = property(lambda self: True)
-    closed = property(lambda self: "")
-    return [mock.patch.object(Store, "is_renewable", renewable), mock.patch.object(Store, "closed_reason", closed)]
+    is_renewable = property(lambda self: True)
+    closed_reason = property(lambda self: "")
+    return [
+        mock.patch.object(Store, "is_renewable", is_renewable),
+        mock.patch.object(Store, "closed_reason", closed_reason),
+    ]
 
 
 @bug("a watcher is not notified that the values were replaced by those of the peer", "hang")
 def watch_skips_snapshot() -> list[Any]:
     original = Store._on_state_replaced
 
-    def on_adopted(self: Store, *args: Any) -> None:
+    def on_state_replaced(self: Store, *args: Any) -> None:
         original(self, *args)
         self._effects = [effect for effect in self._effects if not isinstance(effect, StateReplaced)]
 
-    return [mock.patch.object(Store, "_on_state_replaced", on_adopted)]
+    return [mock.patch.object(Store, "_on_state_replaced", on_state_replaced)]
 
 
 @bug("a watcher is notified of a change before it is committed", "short-reign")
 def watch_before_commit() -> list[Any]:
     original_handle, original_append = Store.handle, Store._append_entry
 
-    class UncommittedChange(Changed, frozen=True):
+    class UncommittedChange(ChangesCommitted, frozen=True):
         pass
 
-    def log_and_notify(self: Store, *args: Any) -> None:
+    def append_and_notify(self: Store, *args: Any) -> None:
         original_append(self, *args)
         table = KeyTable(self.log.image())
         events = [table.apply(entry)[1] for entry in self.log.uncommitted_entries()][-1]
@@ -323,7 +335,7 @@ def watch_before_commit() -> list[Any]:
         Each report follows a `StateReplaced`, so the checker does not complain about skipped revisions. It can then
         detect only a reported change that is never committed.
         """
-        effects = [effect for effect in original_handle(self, event, now) if type(effect) is not Changed]
+        effects = [effect for effect in original_handle(self, event, now) if type(effect) is not ChangesCommitted]
         return [
             output
             for effect in effects
@@ -331,7 +343,7 @@ def watch_before_commit() -> list[Any]:
         ]
 
     return [
-        mock.patch.object(Store, "_append_entry", log_and_notify),
+        mock.patch.object(Store, "_append_entry", append_and_notify),
         mock.patch.object(Store, "handle", handle_without_gaps),
     ]
 
@@ -340,26 +352,26 @@ def watch_before_commit() -> list[Any]:
 def frees_too_soon() -> list[Any]:
     original = Store._on_manager_report
 
-    def on_manager_state(self: Store, report: ManagerReport) -> None:
+    def on_manager_report(self: Store, report: ManagerReport) -> None:
         original(self, report)
-        self._left_since = self._aside_since
+        self._peer_left_at = self._peer_withdrew_at
 
-    return [mock.patch.object(Store, "_on_manager_report", on_manager_state)]
+    return [mock.patch.object(Store, "_on_manager_report", on_manager_report)]
 
 
 @bug("a change is accepted while the other joins", "process flap power")
 def accepts_change_while_joining() -> list[Any]:
-    original = Store._advance
+    original = Store._do_pending_work
 
     def advance(self: Store, now: int) -> None:
         original(self, now)
-        if self.mode is Mode.SYNCING and len(self._hellos) == 2 and self.is_unbroken:
-            while self.clients.waiting:
-                request = self.clients.waiting.popleft()
+        if self.mode is StoreMode.SYNCING and len(self._hellos) == 2 and self.is_unbroken:
+            while self.clients.queued_changes:
+                request = self.clients.queued_changes.popleft()
                 self._append_entry(request, encode(request.entry), now)
                 self._commit(self.log.length)
 
-    return [mock.patch.object(Store, "_advance", advance)]
+    return [mock.patch.object(Store, "_do_pending_work", advance)]
 
 
 @bug("an operator starts a node alone although its values were given up", "found-disk")
@@ -377,36 +389,36 @@ def given_up_disk_alone() -> list[Any]:
 def accept_loss_adds_one() -> list[Any]:
     original = StoreLog.replace_state
 
-    def join(self: StoreLog, image: Image, now: int) -> Any:
-        if image.loss_accepted_generation == image.replica_set.generation != self.accepted:
+    def replace_state(self: StoreLog, image: StoreSnapshot, now: int) -> Any:
+        if image.loss_accepted_generation == image.replica_set.generation != self.loss_accepted_generation:
             generation = self.replica_set.generation + 1
             image = msgspec.structs.replace(
                 image, replica_set=ReplicaSet(generation, image.replica_set.disks), loss_accepted_generation=generation
             )
         return original(self, image, now)
 
-    return [mock.patch.object(StoreLog, "replace_state", join)]
+    return [mock.patch.object(StoreLog, "replace_state", replace_state)]
 
 
 @bug("each part of a restore is applied at once", "restore")
 def restores_in_parts() -> list[Any]:
     original = KeyTable._apply_restore_part
 
-    def refill(self: KeyTable, part: RestorePart, events: list[Event]) -> str:
+    def apply_restore_part(self: KeyTable, part: RestorePart, events: list[KeyEvent]) -> str:
         return original(self, msgspec.structs.replace(part, index=0, is_last=True), events)
 
-    return [mock.patch.object(KeyTable, "_apply_restore_part", refill)]
+    return [mock.patch.object(KeyTable, "_apply_restore_part", apply_restore_part)]
 
 
 @bug("a node that leaves the store does not wait until its peer continues alone", "leave-store")
 def leaves_at_once() -> list[Any]:
-    original = Store._step_aside
+    original = Store._withdraw
 
     def step_aside(self: Store, *args: Any) -> None:
         original(self, *args)
-        self.is_released = self.has_stepped_aside
+        self.is_withdrawal_confirmed = self.has_withdrawn
 
-    return [mock.patch.object(Store, "_step_aside", step_aside)]
+    return [mock.patch.object(Store, "_withdraw", step_aside)]
 
 
 @bug("a node that wants to leave while it is alone has forgotten it when its peer returns", "leave-alone")
@@ -414,27 +426,27 @@ def forgets_to_leave() -> list[Any]:
     original = Store.handle
 
     def handle(self: Store, event: Any, now: int) -> list[Any]:
-        return [] if isinstance(event, LeaveRequested) and self.mode is Mode.ALONE else original(self, event, now)
+        return [] if isinstance(event, LeaveRequested) and self.mode is StoreMode.ALONE else original(self, event, now)
 
     return [mock.patch.object(Store, "handle", handle)]
 
 
 @bug("the expiry of a lease is forgotten while the disk is failing", "hang-alone")
 def forgets_an_end() -> list[Any]:
-    original = Store._advance
+    original = Store._do_pending_work
 
     def advance(self: Store, now: int) -> None:
-        if self.is_open and self.write_refusal():
+        if self.is_open and self.reason_to_refuse_writes():
             for number in self.leases.expired_leases():
                 self.leases.mark_ending(number)
         original(self, now)
 
-    return [mock.patch.object(Store, "_advance", advance)]
+    return [mock.patch.object(Store, "_do_pending_work", advance)]
 
 
 @bug("an operator can give up the values of a node that is just joining", "late-word")
 def accepts_loss_while_joining() -> list[Any]:
-    return [mock.patch.object(Store, "accept_loss_refusal", lambda self: "is-open" if self.is_open else "")]
+    return [mock.patch.object(Store, "reason_to_refuse_data_loss", lambda self: "is-open" if self.is_open else "")]
 
 
 @bug("a replica skips an entry that it has failed to apply", "exception")
@@ -446,7 +458,7 @@ def skips_a_failed_entry() -> list[Any]:
         try:
             return original(self)
         except InjectedFault:
-            return entry, Refused(code="full"), []
+            return entry, RefusedReply(code="full"), []
 
     return [mock.patch.object(StoreLog, "commit", commit)]
 
@@ -456,6 +468,8 @@ def releases_before_the_job_stops() -> list[Any]:
     original = DisabledStore._on_request
 
     def on_request(self: DisabledStore, number: int, request: Any, now: int) -> Any:
-        return original(self, number, Release(request.name) if isinstance(request, Claim) else request, now)
+        return original(
+            self, number, ReleaseClaimRequest(request.name) if isinstance(request, ClaimRequest) else request, now
+        )
 
     return [mock.patch.object(DisabledStore, "_on_request", on_request)]

@@ -1,7 +1,7 @@
 """One of the two simulated nodes of the replicated key-value store: its power, its disk, the store process, and what
 its cluster manager reports.
 
-The node also holds the `UnbrokenMark`, which records that it has missed no acknowledged change. That marker is in the
+The node also holds the `ContinuityMarker`, which records that it has missed no acknowledged change. That marker is in the
 run directory, so it survives a restart of the process but not a reboot.
 
 If the store raises an exception, the process leaves a crash record. The next process finds that record, and runs a
@@ -20,32 +20,32 @@ import msgspec
 from quorate.core.store import effects as fx
 from quorate.core.store import events as ev
 from quorate.core.store.disabled import DisabledStore
-from quorate.core.store.effects import Replace, Save
-from quorate.core.store.events import NotSaved, Saved
-from quorate.core.store.machine import TICK_NS, Mode, Store
+from quorate.core.store.effects import AppendToJournal, RewriteStoreFiles
+from quorate.core.store.events import WriteCompleted, WriteFailed
+from quorate.core.store.machine import TICK_NS, Store, StoreMode
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.store.entries import Image, Record, ReplicaSet, UnbrokenMark, replay_journal
+from quorate.model.store.entries import ContinuityMarker, JournalRecord, ReplicaSet, StoreSnapshot, replay_journal
 from quorate.simulation.world import World
 
 from . import interfaces
-from .interfaces import Pair
+from .interfaces import StorePair
 
 # Called with the result of a disk write. A write in flight is either kept whole or lost, and all later writes are lost
 # with it.
 
 
-WriteCallback = Callable[[Saved | NotSaved], None]
+WriteCallback = Callable[[WriteCompleted | WriteFailed], None]
 
 
 class StoreFile(msgspec.Struct):
     """A full snapshot, and the records that were appended to it."""
 
-    image: Image = Image()
-    records: list[Record] = msgspec.field(default_factory=list)
+    image: StoreSnapshot = StoreSnapshot()
+    records: list[JournalRecord] = msgspec.field(default_factory=list)
 
 
-# `Save` appends records to the file, and `Replace` rewrites it with a snapshot.
-Write = tuple[Save | Replace, StoreFile, WriteCallback]
+# `AppendToJournal` appends records to the file, and `RewriteStoreFiles` rewrites it with a snapshot.
+PendingWrite = tuple[AppendToJournal | RewriteStoreFiles, StoreFile, WriteCallback]
 
 
 class Disk:
@@ -57,25 +57,27 @@ class Disk:
         self.writes_to_fail = 0  # this many of the next writes fail
         self.hangs_until = 0  # no write completes before this time
         self._is_torn = False  # set after an error, until the whole file is rewritten
-        self._in_flight: list[Write] = []
+        self._in_flight: list[PendingWrite] = []
 
-    def load(self) -> Image:
+    def load(self) -> StoreSnapshot:
         return replay_journal(self.file.image, self.file.records)
 
-    def write(self, effect: Save | Replace, callback: WriteCallback) -> None:
-        file = StoreFile(effect.image) if isinstance(effect, Replace) else self._newest_file()
+    def write(self, effect: AppendToJournal | RewriteStoreFiles, callback: WriteCallback) -> None:
+        file = StoreFile(effect.image) if isinstance(effect, RewriteStoreFiles) else self._newest_file()
         self._in_flight.append((effect, file, callback))
         if len(self._in_flight) == 1:
             self._start_next_write(self._rng.randint(1, 12) * MILLISECOND)
 
     def _newest_file(self) -> StoreFile:
-        return next((file for effect, file, _ in reversed(self._in_flight) if isinstance(effect, Replace)), self.file)
+        return next(
+            (file for effect, file, _ in reversed(self._in_flight) if isinstance(effect, RewriteStoreFiles)), self.file
+        )
 
     def _start_next_write(self, duration: int) -> None:
         write = self._in_flight[0]
         self._world.after(duration, lambda: self._finish_write(write))
 
-    def _finish_write(self, write: Write) -> None:
+    def _finish_write(self, write: PendingWrite) -> None:
         if not self._in_flight or self._in_flight[0] is not write:
             return  # the process that wrote it has exited
         if self._world.now < self.hangs_until:
@@ -85,16 +87,16 @@ class Disk:
         effect, file, callback = self._in_flight.pop(0)
         if self._in_flight:
             self._start_next_write(self._rng.randint(1, 12) * MILLISECOND)
-        if self.writes_to_fail > 0 or (self._is_torn and isinstance(effect, Save)):
+        if self.writes_to_fail > 0 or (self._is_torn and isinstance(effect, AppendToJournal)):
             self.writes_to_fail -= self.writes_to_fail > 0
             self._is_torn = True
-            callback(NotSaved(effect.number, "the simulated disk gives an error"))
+            callback(WriteFailed(effect.write_number, "the simulated disk gives an error"))
             return
         self._persist(effect, file)
-        callback(Saved(effect.number))
+        callback(WriteCompleted(effect.write_number))
 
-    def _persist(self, effect: Save | Replace, file: StoreFile) -> None:
-        if isinstance(effect, Replace):
+    def _persist(self, effect: AppendToJournal | RewriteStoreFiles, file: StoreFile) -> None:
+        if isinstance(effect, RewriteStoreFiles):
             self.file, self._is_torn = file, False
         else:
             file.records += effect.records
@@ -109,9 +111,9 @@ class Disk:
         self._is_torn = False
 
 
-BOOT_NS = (3 * SECOND, 8 * SECOND)  # the shortest and the longest time until a node that is off boots again
-NOTHING_LOST = 1 << 60  # the value of `Node.first_held_arrival` while no events are held back
-RESTART_NS = 300 * MILLISECOND
+BOOT_DELAY_RANGE_NS = (3 * SECOND, 8 * SECOND)  # the shortest and the longest time until a node that is off boots again
+NO_HELD_ARRIVAL = 1 << 60  # the value of `Node.first_held_arrival` while no events are held back
+RESTART_DELAY_NS = 300 * MILLISECOND
 
 
 class InjectedFault(Exception):
@@ -129,7 +131,7 @@ class Node:
     maintained by `group.Group`, and described in `interfaces.Node`.
     """
 
-    def __init__(self, name: str, pair: Pair) -> None:
+    def __init__(self, name: str, pair: StorePair) -> None:
         self.name, self._pair, self._world = name, pair, pair.world
         self._rng = pair.rng
         self.disk = Disk(f"disk-{name}", pair.world, pair.rng)
@@ -139,13 +141,13 @@ class Node:
             0  # `process_generation` changes whenever a process starts or exits
         )
         self.store: Store | None = None
-        self.unbroken_mark: UnbrokenMark | None = None
+        self.unbroken_mark: ContinuityMarker | None = None
         self.manager_report = ev.ManagerReport()  # what the manager knows about the peer
         self.has_left = self._is_boot_scheduled = False
         self.last_fault_at = 0  # the time of its last fault other than the loss of its peer
         self.has_fault = True  # whether that fault still lasts; it ends when the node serves requests again
         self.arrival_count = self.last_arrival_at = 0
-        self.first_held_arrival = NOTHING_LOST
+        self.first_held_arrival = NO_HELD_ARRIVAL
         self.held_events: list[ev.Event] = []
         self.view, self.has_peer_in_view = 0, False
         self._backlog: list[ev.Event] = []
@@ -159,10 +161,10 @@ class Node:
         return second if self is first else first
 
     @property
-    def boot(self) -> str:
+    def boot_id(self) -> str:
         return f"{self.name}.{self.boot_number}"
 
-    def next_arrival(self) -> int:
+    def next_arrival_number(self) -> int:
         self.arrival_count += 1
         return self.arrival_count
 
@@ -174,7 +176,7 @@ class Node:
         self.boot_number += 1
         self._crash_record = None
         self.manager_report = ev.ManagerReport()
-        self._pair.manager.on_change()
+        self._pair.manager.on_connectivity_change()
         self.start_process()
 
     def switch_on_later(self, delay: int) -> None:
@@ -188,8 +190,8 @@ class Node:
             self._world.note(self.name, "loses its power")
             self.stop_process()
             self.is_on, self.unbroken_mark = False, None
-            self._pair.group.on_change()
-            self._pair.manager.on_change()
+            self._pair.group.on_connectivity_change()
+            self._pair.manager.on_connectivity_change()
 
     def start_process(self) -> None:
         """Start the store process."""
@@ -206,7 +208,7 @@ class Node:
             self.store = Store(
                 self.name,
                 peer_name,
-                self.boot,
+                self.boot_id,
                 self.disk.identity,
                 self.disk.load(),
                 self.unbroken_mark,
@@ -214,13 +216,13 @@ class Node:
                 now,
             )
         else:
-            self.store, self.unbroken_mark = DisabledStore(self.name, peer_name, self.boot, *crash_record, now), None
+            self.store, self.unbroken_mark = DisabledStore(self.name, peer_name, self.boot_id, *crash_record, now), None
         self.store.log.journal_bytes_max = 2000
-        self._pair.checks.on_process_started(self)
+        self._pair.checker.on_process_started(self)
         self._tick(self.process_generation)
-        self._pair.manager.on_change()
-        self.send_manager_state()
-        self._pair.group.on_change(is_noticed_at_once=True)
+        self._pair.manager.on_connectivity_change()
+        self.send_manager_report()
+        self._pair.group.on_connectivity_change(is_noticed_at_once=True)
         self._pair.clients[self.name].on_process_started()
 
     def stop_process(self) -> None:
@@ -230,10 +232,10 @@ class Node:
             self.disk.abort_writes()
             self.last_fault_at = self._world.now
 
-    def replace_process(self) -> None:
+    def restart_process(self) -> None:
         self.stop_process()
-        self._pair.group.on_change(is_noticed_at_once=True)
-        self.call_later(RESTART_NS, self.start_process)
+        self._pair.group.on_connectivity_change(is_noticed_at_once=True)
+        self.call_later(RESTART_DELAY_NS, self.start_process)
 
     def call_later(self, delay: int, action: Callable[[], None]) -> None:
         """Call `action` after a delay, unless the node loses power meanwhile."""
@@ -256,7 +258,7 @@ class Node:
                 self.deliver(ev.Tick())
             self._world.after(TICK_NS, lambda: self._tick(process_generation))
 
-    def send_manager_state(self) -> None:
+    def send_manager_report(self) -> None:
         """Pass what the manager knows to the store, after a short delay."""
         process_generation = self.process_generation
         delay = self._rng.randint(1, 400) * MILLISECOND
@@ -294,28 +296,28 @@ class Node:
         except InjectedFault:
             self._world.note(self.name, "its store raises an exception")
             self._crash_record, self.failure_point = (self.store.disk, self.store.log.replica_set), ""
-            self.replace_process()
+            self.restart_process()
             return
         for effect in effects:
             self._execute(effect)
         # The node has stopped serving, so that its peer may continue alone.
-        if self.store is not None and self.store.has_stepped_aside:
+        if self.store is not None and self.store.has_withdrawn:
             self.has_fault = True
         if self.store is not None and self.store.mode is not previous_mode:
             self.has_fault &= not self.is_serving
             self._world.note(
                 self.name,
-                f"{self.store.mode.value} {self.store.write_refusal()} {self.store.log.replica_set} of {self.store.log.length}",
+                f"{self.store.mode.value} {self.store.reason_to_refuse_writes()} {self.store.log.replica_set} of {self.store.log.length}",
             )
-        self._pair.checks.check_node(self)
+        self._pair.checker.check_node(self)
 
     def _inject_fault(self, store: Store) -> contextlib.AbstractContextManager[object]:
         if not self.failure_point or self.is_disabled:
             return contextlib.nullcontext()
-        owner, method = (
+        patch_target, method_name = (
             (store.log.table, "apply") if self.failure_point == "entry" else (store.clients, "answer_due_requests")
         )
-        return mock.patch.object(owner, method, _raise_fault)
+        return mock.patch.object(patch_target, method_name, _raise_fault)
 
     @property
     def is_disabled(self) -> bool:
@@ -325,13 +327,13 @@ class Node:
         """Install a release without the bug and reload, as an operator does."""
         self.failure_point, self._crash_record = "", None
         if self.is_disabled:
-            self.replace_process()
+            self.restart_process()
 
     def _execute(self, effect: fx.Effect) -> None:
         match effect:
-            case fx.Send():
+            case fx.SendStoreMessage():
                 self._pair.group.send(self, effect.message)
-            case fx.Save() | fx.Replace():
+            case fx.AppendToJournal() | fx.RewriteStoreFiles():
                 process_generation = self.process_generation
                 self.disk.write(
                     effect,
@@ -339,20 +341,20 @@ class Node:
                 )
             case fx.SetUnbrokenMark():
                 self.unbroken_mark = effect.mark
-            case fx.Rejoin():
+            case fx.RejoinGroup():
                 self.view = 0
-                self._pair.group.on_change(is_noticed_at_once=True)
-            case fx.Changed():
-                self._pair.checks.on_changed(self, effect.events)
+                self._pair.group.on_connectivity_change(is_noticed_at_once=True)
+            case fx.ChangesCommitted():
+                self._pair.checker.on_changed(self, effect.events)
             case fx.StateReplaced():
-                self._pair.checks.on_watch_reset(self)
+                self._pair.checker.on_watch_reset(self)
             case fx.BackUpValues():
-                self._pair.checks.on_values_discarded(self)
+                self._pair.checker.on_values_discarded(self)
             case fx.LogLine():
                 self._world.note(self.name, f"{effect.code} {effect.fields}")
-            case fx.Answer():
+            case fx.AnswerClient():
                 self._pair.clients[self.name].on_answer(effect)
 
     @property
     def is_serving(self) -> bool:
-        return self.store is not None and self.store.mode in (Mode.REPLICATING, Mode.ALONE)
+        return self.store is not None and self.store.mode in (StoreMode.REPLICATING, StoreMode.ALONE)

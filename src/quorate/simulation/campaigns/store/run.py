@@ -17,16 +17,16 @@ from quorate.simulation.world import Violation, World, format_violation
 
 from .checks import StoreChecker
 from .client import Client
-from .group import Group
+from .group import GroupLayer
 from .manager import Managers
-from .node import BOOT_NS, NOTHING_LOST, Node
+from .node import BOOT_DELAY_RANGE_NS, NO_HELD_ARRIVAL, Node
 
 OPEN_TIMEOUT_NS = 10 * SECOND
 FAILOVER_TIMEOUT_NS = 25 * SECOND  # time to notice the loss, to fence, and to boot
 
 
 class StoreOutcome(msgspec.Struct):
-    """The result of one seed. `acts` counts the scenarios that ran, by name."""
+    """The result of one seed. `scenario_counts` counts the scenarios that ran, by name."""
 
     seed: int
     virtual_s: float = 0.0
@@ -34,27 +34,27 @@ class StoreOutcome(msgspec.Struct):
     violation: str = ""
     changes: int = 0  # the number of acknowledged changes
     refusals: int = 0  # the number of requests that the store refused
-    acts: Counter[str] = msgspec.field(default_factory=Counter)
+    scenario_counts: Counter[str] = msgspec.field(default_factory=Counter)
     trace: tuple[str, ...] = ()
 
 
 Scenario = Callable[["Pair", Node], str]
 
 
-class Pair:
+class StorePair:
     """Two store nodes with their group layer, managers, clients and checker."""
 
     def __init__(self, seed: int, kinds: tuple[str, ...] = ()) -> None:
         self.world, self.rng = World(seed), random.Random(f"{seed}/store")
-        self.group = Group(self.world, self.rng)
+        self.group = GroupLayer(self.world, self.rng)
         self.nodes = (Node("n1", self), Node("n2", self))
         self.group.nodes = self.nodes
         self.waits_for_all = self.rng.random() < 0.8
         self.manager = Managers(self, self.world, self.rng, waits_for_all=self.waits_for_all)
-        self.checks = StoreChecker(self)
+        self.checker = StoreChecker(self)
         self.clients = {node.name: Client(node, self, self.rng) for node in self.nodes}
         self.outcome = StoreOutcome(seed=seed)
-        self._kinds = kinds
+        self._scenario_names = kinds
         self._round = 0
 
     def run(self, scenarios: Mapping[str, Scenario], single_faults: frozenset[str]) -> StoreOutcome:
@@ -62,12 +62,15 @@ class Pair:
         try:
             for node in self.nodes:
                 self.world.after(self.rng.randint(0, 3000) * MILLISECOND, node.switch_on)
-            self._settle("at the beginning")
+            self._wait_until_open("at the beginning")
             for _ in range(self.rng.randint(3, 6)):
-                names = [self.rng.choice(self._kinds or tuple(scenarios)) for _ in range(self.rng.choice((1, 1, 2, 3)))]
+                names = [
+                    self.rng.choice(self._scenario_names or tuple(scenarios))
+                    for _ in range(self.rng.choice((1, 1, 2, 3)))
+                ]
                 for name in names:
                     node = self.rng.choice(self.nodes)
-                    self.outcome.acts[name] += 1
+                    self.outcome.scenario_counts[name] += 1
                     self.world.note("act", f"{name} {node.name}: {scenarios[name](self, node)}")
                     if len(names) > 1:
                         self.world.run_until(self.world.now + self.rng.randint(0, 9000) * MILLISECOND)
@@ -77,10 +80,10 @@ class Pair:
                     and self.manager.is_fence_device_working
                     and self.waits_for_all
                 ):
-                    self._check_serving(names[0])
+                    self._check_one_node_serves(names[0])
                 self.world.run_until(self.world.now + self.rng.randint(0, 15) * SECOND)
                 self._heal()
-                self._settle(f"after {' and '.join(names)}")
+                self._wait_until_open(f"after {' and '.join(names)}")
         except Exception as error:
             self.outcome.violation = format_violation(error)
         self.outcome.virtual_s, self.outcome.digest = self.world.now / SECOND, self.world.digest
@@ -90,18 +93,18 @@ class Pair:
             self.outcome.trace = tuple(self.world.trace)
         return self.outcome
 
-    def _check_serving(self, scenario: str) -> None:
-        end = self.world.now + FAILOVER_TIMEOUT_NS
+    def _check_one_node_serves(self, scenario: str) -> None:
+        deadline = self.world.now + FAILOVER_TIMEOUT_NS
         self.world.run_until(self.world.now + SECOND)
         while not any(node.is_serving for node in self.nodes):
-            if self.world.now >= end:
+            if self.world.now >= deadline:
                 raise Violation("closed-by-one", f"after {scenario} alone, no node is open: {self._format_states()}")
             self.world.run_until(self.world.now + SECOND)
 
     def schedule_step(self, delay: int, action: Callable[[], None]) -> None:
         """Schedule a later step of a scenario. It is dropped if the faults are healed before then."""
-        number = self._round
-        self.world.after(delay, lambda: action() if self._round == number else None)
+        scheduled_round = self._round
+        self.world.after(delay, lambda: action() if self._round == scheduled_round else None)
 
     def _heal(self) -> None:
         self._round += 1
@@ -112,10 +115,10 @@ class Pair:
             node.enable_store()
         if not self.group.is_linked:
             self.group.is_linked = True
-            self.group.on_change()
-            self.manager.on_change()
+            self.group.on_connectivity_change()
+            self.manager.on_connectivity_change()
 
-    def _settle(self, context: str) -> None:
+    def _wait_until_open(self, context: str) -> None:
         """Wait until the store is open on both nodes.
 
         The time limit starts only when both nodes are up and no fencing is in flight.
@@ -124,21 +127,21 @@ class Pair:
         while True:
             states = [node.store.mode.value if node.store is not None else "" for node in self.nodes]
             is_healed = all(
-                node.manager_report.boot == node.peer.boot and node.first_held_arrival == NOTHING_LOST
+                node.manager_report.boot == node.peer.boot_id and node.first_held_arrival == NO_HELD_ARRIVAL
                 for node in self.nodes
             )
-            is_informed = all(
+            have_stores_got_reports = all(
                 node.store is not None and node.store.manager_report == node.manager_report for node in self.nodes
             )
             is_healed &= not any(node.manager_report.has_left for node in self.nodes)
-            # "both" is the value of `Mode.REPLICATING`.
-            if states == ["both", "both"] and is_healed and is_informed:
+            # "both" is the value of `StoreMode.REPLICATING`.
+            if states == ["both", "both"] and is_healed and have_stores_got_reports:
                 return
             if not all(node.is_running and not node.is_paused for node in self.nodes):
                 up_since = self.world.now
                 for node in self.nodes:
                     if not node.is_on:
-                        node.switch_on_later(self.rng.randint(*BOOT_NS))
+                        node.switch_on_later(self.rng.randint(*BOOT_DELAY_RANGE_NS))
                     elif not node.is_running and node.has_left:
                         node.start_process()
             # The two extra seconds give the nodes time to notice that their last view has ended.
@@ -155,7 +158,7 @@ class Pair:
                 + (
                     "is down"
                     if store is None
-                    else f"{store.mode.value} ({store.write_refusal()}) {store.log.replica_set}"
+                    else f"{store.mode.value} ({store.reason_to_refuse_writes()}) {store.log.replica_set}"
                 )
             )
         return ", ".join(states)

@@ -17,27 +17,27 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorate.core.store.events import AcceptLoss, LeaveRequested
-from quorate.core.store.machine import Mode
+from quorate.core.store.events import DataLossAccepted, LeaveRequested
+from quorate.core.store.machine import StoreMode
 from quorate.model.ids import MILLISECOND, SECOND
 
 from .node import Disk, StoreFile
 
 if TYPE_CHECKING:
     from .node import Node
-    from .run import Pair, Scenario
+    from .run import Scenario, StorePair
 
 # a command may keep running under a claim for this long after its node has left (`tools/store/holding`)
 COMMAND_GRACE_NS = 10 * SECOND
 
 
-def power(pair: Pair, node: Node) -> str:
+def power(pair: StorePair, node: Node) -> str:
     """Cut the power of the node."""
     node.power_off()
     return "loses its power"
 
 
-def power_both(pair: Pair, node: Node) -> str:
+def power_both(pair: StorePair, node: Node) -> str:
     """Cut the power of both nodes. One of them comes back, and the other perhaps much later."""
     gap_ms = pair.rng.choice((0, 50, 2000, 6000))
     node.power_off()
@@ -47,13 +47,13 @@ def power_both(pair: Pair, node: Node) -> str:
     return f"both lose their power within {gap_ms} ms, {returning_node.name} comes back"
 
 
-def cable(pair: Pair, node: Node) -> str:
+def cable(pair: StorePair, node: Node) -> str:
     """Cut the cable between the nodes."""
     _cut_cable(pair)
     return "the cable is cut"
 
 
-def flap(pair: Pair, node: Node) -> str:
+def flap(pair: StorePair, node: Node) -> str:
     """Cut the cable several times, each time too briefly for a node to be fenced."""
     delay_ns = 0
     cut_count = pair.rng.randint(1, 4)
@@ -65,20 +65,20 @@ def flap(pair: Pair, node: Node) -> str:
     return f"the cable is cut {cut_count} times for a moment"
 
 
-def process(pair: Pair, node: Node) -> str:
+def process(pair: StorePair, node: Node) -> str:
     """Restart the store process of one node."""
-    node.replace_process()
+    node.restart_process()
     return "the store's process is replaced"
 
 
-def processes(pair: Pair, node: Node) -> str:
+def processes(pair: StorePair, node: Node) -> str:
     """Restart the store processes of both nodes at almost the same time."""
-    node.replace_process()
-    pair.schedule_step(pair.rng.randint(0, 900) * MILLISECOND, node.peer.replace_process)
+    node.restart_process()
+    pair.schedule_step(pair.rng.randint(0, 900) * MILLISECOND, node.peer.restart_process)
     return "the store's processes are replaced"
 
 
-def hang(pair: Pair, node: Node, seconds: int = 0) -> str:
+def hang(pair: StorePair, node: Node, seconds: int = 0) -> str:
     """Hang the node's disk for `seconds`, or for a random time."""
     seconds = seconds or pair.rng.randint(1, 15)
     node.disk.hangs_until = pair.world.now + seconds * SECOND
@@ -86,28 +86,28 @@ def hang(pair: Pair, node: Node, seconds: int = 0) -> str:
     return f"its disk hangs for {seconds} s"
 
 
-def disk_error(pair: Pair, node: Node) -> str:
+def disk_error(pair: StorePair, node: Node) -> str:
     """Make the next few writes to the node's disk fail."""
     node.disk.writes_to_fail = pair.rng.randint(1, 4)
     node.last_fault_at = pair.world.now + 20 * SECOND
     return f"its disk gives {node.disk.writes_to_fail} errors"
 
 
-def freeze(pair: Pair, node: Node) -> str:
+def freeze(pair: StorePair, node: Node) -> str:
     """Pause the node's store process for less than 3 s."""
     pause_ms = pair.rng.randint(500, 2900)
     node.pause(pause_ms * MILLISECOND)
     return f"its process stands still for {pause_ms} ms"
 
 
-def hang_killed(pair: Pair, node: Node) -> str:
+def hang_killed(pair: StorePair, node: Node) -> str:
     """Hang the store process. The supervisor kills it after 3 s."""
     node.pause(60 * SECOND)
-    node.call_later(3 * SECOND, node.replace_process)
+    node.call_later(3 * SECOND, node.restart_process)
     return "its process hangs"
 
 
-def leave(pair: Pair, node: Node) -> str:
+def leave(pair: StorePair, node: Node) -> str:
     """Let a node leave the cluster. It stays up, and its services have stopped.
 
     This is skipped if the node's store process is paused. That process would not announce the departure in time, and
@@ -121,30 +121,30 @@ def leave(pair: Pair, node: Node) -> str:
     return "leaves the cluster"
 
 
-def leave_store(pair: Pair, node: Node) -> str:
+def leave_store(pair: StorePair, node: Node) -> str:
     """Take a node out of the store as an operator does. It rejoins later in the same boot."""
     if node.is_paused:
         return "cannot leave the store"
     node.deliver(LeaveRequested(is_store_only=True))
     node.last_fault_at = pair.world.now
-    node.call_later(pair.rng.randint(500, 9000) * MILLISECOND, node.replace_process)
+    node.call_later(pair.rng.randint(500, 9000) * MILLISECOND, node.restart_process)
     return "leaves the store"
 
 
-def restore(pair: Pair, node: Node) -> str:
+def restore(pair: StorePair, node: Node) -> str:
     """Restore a backup during normal operation. Another scenario may overlap with it."""
     pair.clients[node.name].restore()
     return "restores a backup"
 
 
-def no_fencing(pair: Pair, node: Node) -> str:
+def no_fencing(pair: StorePair, node: Node) -> str:
     """Break the fence device and cut the cable."""
     pair.manager.is_fence_device_working = False
     _cut_cable(pair)
     return "the cable is cut, and the fence device does not work"
 
 
-def stays_off(pair: Pair, node: Node) -> str:
+def stays_off(pair: StorePair, node: Node) -> str:
     """Cut the power of a node, and later that of its peer. Only the first node comes back, with stale data."""
     pair.manager.reboots_after_fencing = False
     node.power_off()
@@ -154,14 +154,14 @@ def stays_off(pair: Pair, node: Node) -> str:
     return "loses its power, later its peer does, and it comes back alone"
 
 
-def new_disk(pair: Pair, node: Node) -> str:
+def new_disk(pair: StorePair, node: Node) -> str:
     """Cut the power of a node and give it an empty disk.
 
     The disk is replaced only if the peer is serving alone by then. Otherwise the data would be lost with the disk.
     """
     node.power_off()
 
-    def replace() -> None:
+    def replace_disk_and_boot() -> None:
         if (
             not node.is_on
             and node.peer.is_serving
@@ -174,11 +174,11 @@ def new_disk(pair: Pair, node: Node) -> str:
         node.switch_on()
 
     pair.manager.reboots_after_fencing = False
-    pair.schedule_step(12 * SECOND, replace)
+    pair.schedule_step(12 * SECOND, replace_disk_and_boot)
     return "loses its power, and gets a new disk"
 
 
-def swapped_disk(pair: Pair, node: Node) -> str:
+def swapped_disk(pair: StorePair, node: Node) -> str:
     """Let the node continue alone, then replace its disk with an empty one. Only the peer's older disk is left.
 
     Later the original disk is put back, unless the empty one has joined the store by then. The scenario is skipped if
@@ -189,24 +189,24 @@ def swapped_disk(pair: Pair, node: Node) -> str:
     lost_disk, replacement = node.disk, Disk(f"disk-{node.name}-{pair.world.now}", pair.world, pair.rng)
     pair.manager.reboots_after_fencing = False
 
-    def swap(disk: Disk) -> None:
+    def reboot_with_disk(disk: Disk) -> None:
         node.power_off()
         node.disk = disk
         pair.schedule_step(SECOND, node.switch_on)
 
-    def put_back() -> None:
+    def restore_original_disk() -> None:
         if not replacement.load().replica_set.disks:
-            swap(lost_disk)
+            reboot_with_disk(lost_disk)
 
     node.peer.power_off()
-    pair.schedule_step(10 * SECOND, lambda: swap(replacement))
+    pair.schedule_step(10 * SECOND, lambda: reboot_with_disk(replacement))
     pair.schedule_step(11 * SECOND, node.peer.switch_on)
-    pair.schedule_step(20 * SECOND, put_back)
+    pair.schedule_step(20 * SECOND, restore_original_disk)
     pair.world.run_until(pair.world.now + 22 * SECOND)
     return "its disk is lost after it has gone on alone, and found again"
 
 
-def short_reign(pair: Pair, node: Node) -> str:
+def short_reign(pair: StorePair, node: Node) -> str:
     """Cut the cable while many changes are in flight on this node. The peer continues alone for a moment, and then
     loses power.
     """
@@ -226,28 +226,28 @@ def short_reign(pair: Pair, node: Node) -> str:
     return "the other goes on alone, and loses its power at once"
 
 
-def leave_alone(pair: Pair, node: Node) -> str:
+def leave_alone(pair: StorePair, node: Node) -> str:
     """Let a node that is alone leave the cluster. Its services are still stopping when the peer comes back."""
     _power_off_peer(pair, node)
     node.deliver(LeaveRequested())
     node.peer.switch_on()
     node.last_fault_at = pair.world.now
-    _wait(pair, 6)
+    _run_for_seconds(pair, 6)
     if node.is_running:
         _complete_leave(pair, node)
     return "leaves the cluster, and the other one comes back meanwhile"
 
 
-def hang_alone(pair: Pair, node: Node) -> str:
+def hang_alone(pair: StorePair, node: Node) -> str:
     """Hang the disk of a node that is alone, for longer than the leases of its clients last."""
     _power_off_peer(pair, node)
     pair.clients[node.name].forget_lease()
     summary = hang(pair, node, 15)
-    _wait(pair, 50)
+    _run_for_seconds(pair, 50)
     return f"is alone, and {summary}"
 
 
-def late_word(pair: Pair, node: Node) -> str:
+def late_word(pair: StorePair, node: Node) -> str:
     """Let an operator accept the loss of the peer's values too late, just as the peer comes back.
 
     First the peer continues alone, and then it loses power too. This node boots first. The operator acts when the peer
@@ -257,22 +257,22 @@ def late_word(pair: Pair, node: Node) -> str:
     _power_off_peer(pair, peer)
     peer.power_off()
     node.switch_on()
-    _wait(pair, 4)
+    _run_for_seconds(pair, 4)
     peer.switch_on()
     for _ in range(2000):
         pair.world.run_until(pair.world.now + 5 * MILLISECOND)
         store = node.store
-        if store is not None and store.mode is Mode.SYNCING and node.disk.hangs_until < pair.world.now:
+        if store is not None and store.mode is StoreMode.SYNCING and node.disk.hangs_until < pair.world.now:
             # make the meeting last long enough for an operator to act
             node.disk.hangs_until = pair.world.now + 4 * SECOND
             node.last_fault_at = node.disk.hangs_until
-        if store is not None and store.mode is Mode.SYNCING and store.manager_report.may_take_over:
-            node.deliver(AcceptLoss(at_ms=_time_ms(pair)))
+        if store is not None and store.mode is StoreMode.SYNCING and store.manager_report.may_fail_over:
+            node.deliver(DataLossAccepted(at_ms=_wall_clock_ms(pair)))
             break
     return "is told to give up the values of the other one, which has just come back"
 
 
-def leave_meeting(pair: Pair, node: Node) -> str:
+def leave_meeting(pair: StorePair, node: Node) -> str:
     """Let a node leave the cluster while the two stores synchronise.
 
     First the peer continues alone. When this node returns, the peer's disk hangs while it saves the new replica set,
@@ -283,21 +283,21 @@ def leave_meeting(pair: Pair, node: Node) -> str:
     node.switch_on()
     for _ in range(2000):
         pair.world.run_until(pair.world.now + MILLISECOND)
-        if peer.store is not None and peer.store.mode is Mode.SYNCING and peer.store.log.is_saving_replica_set:
+        if peer.store is not None and peer.store.mode is StoreMode.SYNCING and peer.store.log.is_saving_replica_set:
             hang(pair, peer, 3)
-            _wait(pair, 1)
+            _run_for_seconds(pair, 1)
             return f"comes back, and {leave(pair, node)} while the two meet"
     return "comes back"
 
 
-def lost_disk(pair: Pair, node: Node) -> str:
+def lost_disk(pair: StorePair, node: Node) -> str:
     """Power off both nodes and lose the peer's disk for good. An operator accepts the loss."""
     peer = _peer_of(pair, node)
     pair.manager.reboots_after_fencing = False
     node.power_off()
     peer.power_off()
     node.switch_on()
-    _wait(pair, 4)
+    _run_for_seconds(pair, 4)
     if not _try_accept_loss(pair, node):
         return "has lost nothing"
     if not peer.is_on and node.store is not None and node.store.log.replica_set.disks == (node.disk.identity,):
@@ -305,44 +305,44 @@ def lost_disk(pair: Pair, node: Node) -> str:
     return "the disk of the other one is lost, and a person accepts it"
 
 
-def found_disk(pair: Pair, node: Node) -> str:
+def found_disk(pair: StorePair, node: Node) -> str:
     """Lose the peer after it has continued alone. An operator gives up its values, but later it comes back anyway."""
     peer = _peer_of(pair, node)
     _power_off_peer(pair, peer)
     peer.power_off()
     node.switch_on()
-    _wait(pair, 4)
+    _run_for_seconds(pair, 4)
     is_blank = (
         node.store is not None and not node.store.log.replica_set.disks
     )  # a blank disk would begin a new store, which never joins the first one
     if is_blank or not _try_accept_loss(pair, node):
         return "has lost nothing"
-    _wait(pair, 2)
+    _run_for_seconds(pair, 2)
     boot_abandoned_node(pair, peer)
-    _wait(pair, 4)
+    _run_for_seconds(pair, 4)
     return "a person gives up the newer values of the other one, which comes back later"
 
 
-def boot_abandoned_node(pair: Pair, abandoned_node: Node) -> None:
+def boot_abandoned_node(pair: StorePair, abandoned_node: Node) -> None:
     """Boot the node whose values were given up. Its peer is running, as `quorate store accept-loss` requires."""
     abandoned_node.switch_on()
 
 
-def _try_accept_loss(pair: Pair, node: Node) -> bool:
+def _try_accept_loss(pair: StorePair, node: Node) -> bool:
     """Try to accept the loss of the peer's values as an operator does. Return whether the store allows it."""
     peer = _peer_of(pair, node)
     if not peer.is_on:
         pair.manager.confirm_peer_off(node)
-    _wait(pair, 1)
-    if peer.is_on or node.store is None or node.store.accept_loss_refusal():
+    _run_for_seconds(pair, 1)
+    if peer.is_on or node.store is None or node.store.reason_to_refuse_data_loss():
         return False
-    pair.checks.on_loss_accepted(node, peer.disk.identity)
-    node.deliver(AcceptLoss(at_ms=_time_ms(pair)))
-    _wait(pair, 1)
+    pair.checker.on_loss_accepted(node, peer.disk.identity)
+    node.deliver(DataLossAccepted(at_ms=_wall_clock_ms(pair)))
+    _run_for_seconds(pair, 1)
     return True
 
 
-def broken_meeting(pair: Pair, node: Node) -> str:
+def broken_meeting(pair: StorePair, node: Node) -> str:
     """Interrupt a synchronisation: cut the power of this node just when a new replica set has been written to a disk.
 
     The peer continues alone if it may. Then the peer loses power, and this node comes back alone.
@@ -352,38 +352,38 @@ def broken_meeting(pair: Pair, node: Node) -> str:
         _power_off_peer(pair, node)
         peer.switch_on()
         peer.stop_process()  # let the cluster managers see each other before the stores do
-        _wait(pair, 3)
+        _run_for_seconds(pair, 3)
         peer.start_process()
     else:
-        peer.replace_process()
+        peer.restart_process()
     if pair.rng.random() < 0.5:
         _await_replica_set_changes(pair, 1)
-        node.replace_process()
+        node.restart_process()
     _await_replica_set_changes(pair, pair.rng.randint(1, 2))
     pair.manager.reboots_after_fencing = False
     node.power_off()
-    _wait(pair, 9)
+    _run_for_seconds(pair, 9)
     peer.power_off()
     node.switch_on()
-    _wait(pair, 3)
+    _run_for_seconds(pair, 3)
     if not peer.is_on:
         pair.manager.confirm_peer_off(node)
     return "loses its power while the two meet, and comes back when the other is off"
 
 
-def _await_replica_set_changes(pair: Pair, changes: int) -> None:
+def _await_replica_set_changes(pair: StorePair, change_count: int) -> None:
     """Wait until the nodes' replica sets have changed this many times, but for at most 2 s."""
     replica_sets = {node.name: node.disk.load().replica_set for node in pair.nodes}
     for _ in range(2000):
         pair.world.run_until(pair.world.now + MILLISECOND)
         for node in pair.nodes:
             if node.store is not None and node.store.log.replica_set != replica_sets[node.name]:
-                replica_sets[node.name], changes = node.store.log.replica_set, changes - 1
-        if changes <= 0:
+                replica_sets[node.name], change_count = node.store.log.replica_set, change_count - 1
+        if change_count <= 0:
             return
 
 
-def quick_boot(pair: Pair, node: Node) -> str:
+def quick_boot(pair: StorePair, node: Node) -> str:
     """Reboot a node before it can be fenced, so that no fence device will ever report that it was off."""
     node.power_off()
     node.switch_on()
@@ -392,70 +392,70 @@ def quick_boot(pair: Pair, node: Node) -> str:
     return "boots at once, and its store starts much later"
 
 
-def hang_cut(pair: Pair, node: Node) -> str:
+def hang_cut(pair: StorePair, node: Node) -> str:
     """Hang a node's disk, and cut the cable when the peer has already continued without it."""
     summary = hang(pair, node, 8)
     pair.schedule_step(pair.rng.randint(6500, 8500) * MILLISECOND, lambda: _cut_cable(pair))
-    _wait(pair, 9)
+    _run_for_seconds(pair, 9)
     return f"{summary}, and at their end the cable is cut"
 
 
-def hang_leave(pair: Pair, node: Node) -> str:
+def hang_leave(pair: StorePair, node: Node) -> str:
     """Hang a node's disk and let the node leave. Its commands have kept running under their claims meanwhile."""
     summary = hang(pair, node, 35)
-    _wait(pair, 22)
+    _run_for_seconds(pair, 22)
     return f"{summary}; it {leave(pair, node)}"
 
 
-def exception(pair: Pair, node: Node) -> str:
+def exception(pair: StorePair, node: Node) -> str:
     """Make the store raise an exception while it applies an entry, or at the end of an event. The node's jobs then stop
     and release their claims.
     """
     failure_point = node.failure_point = pair.rng.choice(("entry", "entry", "event"))
-    _wait(pair, pair.rng.choice((0, 5, 25)))
+    _run_for_seconds(pair, pair.rng.choice((0, 5, 25)))
     return f"its store fails in the next {failure_point}"
 
 
-def _peer_of(pair: Pair, node: Node) -> Node:
-    first, other = pair.nodes
-    return other if node is first else first
+def _peer_of(pair: StorePair, node: Node) -> Node:
+    first, second = pair.nodes
+    return second if node is first else first
 
 
-def _power_off_peer(pair: Pair, node: Node) -> None:
+def _power_off_peer(pair: StorePair, node: Node) -> None:
     pair.manager.reboots_after_fencing = False
     node.peer.power_off()
-    _wait(pair, 10)
+    _run_for_seconds(pair, 10)
 
 
-def _wait(pair: Pair, seconds: int) -> None:
+def _run_for_seconds(pair: StorePair, seconds: int) -> None:
     pair.world.run_until(pair.world.now + seconds * SECOND)
 
 
-def _time_ms(pair: Pair) -> int:
+def _wall_clock_ms(pair: StorePair) -> int:
     """Return the wall clock time in milliseconds."""
     return 1_700_000_000_000 + pair.world.now // MILLISECOND
 
 
-def _cut_cable(pair: Pair) -> None:
+def _cut_cable(pair: StorePair) -> None:
     if pair.group.is_linked:
         pair.group.is_linked = False
-        pair.group.on_change()
-        pair.manager.on_change()
+        pair.group.on_connectivity_change()
+        pair.manager.on_connectivity_change()
 
 
-def _restore_cable(pair: Pair) -> None:
+def _restore_cable(pair: StorePair) -> None:
     if not pair.group.is_linked:
         pair.group.is_linked = True
-        pair.group.on_change(is_noticed_at_once=pair.rng.random() < 0.5)
-        pair.manager.on_change()
+        pair.group.on_connectivity_change(is_noticed_at_once=pair.rng.random() < 0.5)
+        pair.manager.on_connectivity_change()
 
 
-def _complete_leave(pair: Pair, node: Node) -> None:
+def _complete_leave(pair: StorePair, node: Node) -> None:
     node.stop_process()
     node.has_left = True
     node.call_later(COMMAND_GRACE_NS, pair.clients[node.name].claims.clear)
-    pair.group.on_change(is_noticed_at_once=True)
-    pair.manager.on_left(node)
+    pair.group.on_connectivity_change(is_noticed_at_once=True)
+    pair.manager.on_node_left(node)
 
 
 SCENARIOS: dict[str, Scenario] = {

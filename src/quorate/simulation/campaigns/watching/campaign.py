@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from quorate.simulation.campaigns.runner import (
-    Bug,
-    Totals,
+    CampaignTotals,
+    ScenarioMutant,
     bug_applied,
     format_counts,
     parse_options,
@@ -16,12 +16,12 @@ from quorate.simulation.campaigns.runner import (
 
 from .mutants import BUGS
 from .plan import SCENARIOS, draw_plan
-from .run import ServicesOutcome, run_both
+from .run import ServicesOutcome, run_with_and_without_events
 
 
-def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> ServicesOutcome:
+def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: ScenarioMutant | None = None) -> ServicesOutcome:
     with bug_applied(bug):
-        return run_both(seed, draw_plan(seed, kinds))
+        return run_with_and_without_events(seed, draw_plan(seed, kinds))
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -31,7 +31,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _print_outcomes(outcomes: Iterable[ServicesOutcome], trace_lines: int, options: str) -> int:
-    totals = Totals()
+    totals = CampaignTotals()
     for outcome in outcomes:
         is_first = totals.add(outcome)
         if outcome.violation:

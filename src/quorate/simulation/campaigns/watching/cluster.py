@@ -18,7 +18,7 @@ from quorate.core import events as ev
 from quorate.core import leftovers
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.ids import MILLISECOND
-from quorate.simulation.agent_runner import AgentNode, SimulatedRunner
+from quorate.simulation.agent_runner import AgentNode, SimulatedAgentRunner
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.ground_truth import RunningAction, RunningService
 from quorate.simulation.observers import Observer
@@ -28,15 +28,15 @@ from quorate.simulation.world import Violation, World
 from .plan import SERVER, Plan
 from .processes import HELPER_PID, OWN_PROGRAMS, ServerProcesses
 
-ACTION_NS = {
+ACTION_DURATIONS_NS = {
     "monitor": 40 * MILLISECOND,
     "promote": 900 * MILLISECOND,
     # Action durations are fixed, so that the two runs of a seed (with events, and with polling only) stay in phase.
 }
-DEFAULT_ACTION_NS = 200 * MILLISECOND
+DEFAULT_ACTION_DURATION_NS = 200 * MILLISECOND
 
 
-class WatchedCluster(SimulatedCluster, Observer):
+class ServiceEventCluster(SimulatedCluster, Observer):
     """The cluster of one run of `quorate simulate --services`."""
 
     def __init__(self, world: World, plan: Plan) -> None:
@@ -44,24 +44,24 @@ class WatchedCluster(SimulatedCluster, Observer):
         self.servers: dict[str, ServerProcesses] = {}  # the server's processes, by node
         # (node, resource, operation) -> exit code during a gap
         self.gap_exit_codes: dict[tuple[str, str, str], int] = {}
-        nodes = tuple((name, number + 1, 1) for number, name in enumerate(plan.names))
-        is_pair = plan.size == 2
+        nodes = tuple((name, number + 1, 1) for number, name in enumerate(plan.node_names))
+        is_pair = plan.node_count == 2
         settings = [
             ManagerConfiguration(
                 cluster="daily", node=name, nodes=nodes, two_node=is_pair, wait_for_all=is_pair, settings_digest="daily"
             )
-            for name in plan.names
+            for name in plan.node_names
         ]
         super().__init__(world, settings, plan.build_cib())
-        self.agents = _Agents(self.between, self)
+        self.agents = _Agents(self.random_between, self)
         self.observers.append(self)
 
-    def runner_for(self, node: AgentNode) -> SimulatedRunner:
+    def runner_for(self, node: AgentNode) -> SimulatedAgentRunner:
         return _Runner(node, self)
 
     def on_service_started(self, node: str, resource: str) -> None:
         if resource == SERVER:
-            self.servers[node] = ServerProcesses.start(self.plan.shape, has_helper=self.plan.has_helper)
+            self.servers[node] = ServerProcesses.start(self.plan.process_layout, has_helper=self.plan.has_helper)
 
     def on_power_lost(self, node: str) -> None:
         self.servers.pop(node, None)
@@ -78,17 +78,17 @@ class WatchedCluster(SimulatedCluster, Observer):
         machine = self.nodes[node].machine
         if resource not in machine.services:
             self.world.note(node, f"{resource} is started by hand")
-            machine.services[resource] = msgspec.structs.replace(previous_service, since=self.world.now)
+            machine.services[resource] = msgspec.structs.replace(previous_service, started_at=self.world.now)
             self.notify(lambda observer: observer.on_service_started(node, resource))
 
 
 class _Agents(SimulatedAgents):
-    def __init__(self, between: Callable[[int, int], int], cluster: WatchedCluster) -> None:
-        super().__init__(between)
+    def __init__(self, random_between: Callable[[int, int], int], cluster: ServiceEventCluster) -> None:
+        super().__init__(random_between)
         self._cluster = cluster
 
     def outcome(self, node: str, effect: fx.RunAgent, service: RunningService | None) -> SimulatedResult:
-        duration_ns = ACTION_NS.get(effect.operation, DEFAULT_ACTION_NS)
+        duration_ns = ACTION_DURATIONS_NS.get(effect.operation, DEFAULT_ACTION_DURATION_NS)
         if (rc := self._cluster.gap_exit_codes.get((node, effect.resource, effect.operation))) is not None:
             return SimulatedResult(rc, duration_ns)
         server = self._cluster.servers.get(node) if effect.resource == SERVER and service is not None else None
@@ -99,13 +99,13 @@ class _Agents(SimulatedAgents):
         return SimulatedResult(super().outcome(node, effect, service).rc, duration_ns)
 
 
-class _Runner(SimulatedRunner):
-    def __init__(self, node: AgentNode, cluster: WatchedCluster) -> None:
+class _Runner(SimulatedAgentRunner):
+    def __init__(self, node: AgentNode, cluster: ServiceEventCluster) -> None:
         super().__init__(node, cluster)
         self._cluster = cluster
 
     def _on_action_end(self, effect: fx.RunAgent, action: RunningAction, boot: int, outcome: SimulatedResult) -> None:
-        server = self._cluster.servers.get(self._name) if effect.resource == SERVER else None
+        server = self._cluster.servers.get(self._node_name) if effect.resource == SERVER else None
         if (
             server is not None
             and effect.operation == "stop"
@@ -126,15 +126,17 @@ class _Runner(SimulatedRunner):
         pids = leftovers.service_pids(list(server.processes.values()), OWN_PROGRAMS)
         server.kill(*pids)
         if had_helper and HELPER_PID not in server.processes:
-            raise Violation("helper-killed", f"the stop on {self._name} has killed a helper that other programs use")
+            raise Violation(
+                "helper-killed", f"the stop on {self._node_name} has killed a helper that other programs use"
+            )
         if any(pid in server.processes and not server.processes[pid].has_exited for pid in pids):
             return OCF_ERROR
         if server.is_alive:
-            raise Violation("survived-stop", f"the stop on {self._name} counts as done, and the server is alive")
-        del self._cluster.servers[self._name]
+            raise Violation("survived-stop", f"the stop on {self._node_name} counts as done, and the server is alive")
+        del self._cluster.servers[self._node_name]
         return OCF_OK
 
     def _exit_event(self, action: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
-        server = self._cluster.servers.get(self._name) if action.resource == SERVER else None
+        server = self._cluster.servers.get(self._node_name) if action.resource == SERVER else None
         is_recovering = server is not None and server.is_recovering
         return msgspec.structs.replace(super()._exit_event(action, rc, timed_out), is_recovering=is_recovering)

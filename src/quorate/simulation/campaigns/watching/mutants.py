@@ -5,7 +5,7 @@ Each decorator gives a description and the disturbances that expose the bug.
 
 Terms:
 - event: a report from the kernel that a service, an address or a mount may have stopped (`ServiceStopHint`).
-- gap: a period in which a service is down on purpose, for example during a manual restart. `Gaps` has the rules for it.
+- gap: a period in which a service is down on purpose, for example during a manual restart. `ServiceGapTracker` has the rules for it.
 - hold: during a gap, the node waits before it reports a failed monitor as a failure.
 - supervisor: a service's own parent process that restarts its child, such as mysqld_safe.
 """
@@ -21,20 +21,20 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core import leftovers
 from quorate.core.executor import gaps
-from quorate.core.executor.gaps import Gaps
+from quorate.core.executor.gaps import ServiceGapTracker
 from quorate.core.leftovers import ServiceProcess
 from quorate.core.manager import Manager
 from quorate.model.cib import recovery
 from quorate.model.entries import ActionRequest
-from quorate.simulation.campaigns.runner import Bug, register
+from quorate.simulation.campaigns.runner import ScenarioMutant, register_mutant
 
-BUGS: dict[str, Bug] = {}
-bug = functools.partial(register, BUGS)
+BUGS: dict[str, ScenarioMutant] = {}
+bug = functools.partial(register_mutant, BUGS)
 
 
 @bug("the first failed monitor after an event counts as a failure", "restart")
 def nothing_held() -> list[Any]:
-    return [mock.patch.object(Gaps, "update_hold", lambda *_: False)]
+    return [mock.patch.object(ServiceGapTracker, "update_hold", lambda *_: False)]
 
 
 @bug("earlier failures are not counted towards the threshold", "restart")
@@ -44,23 +44,23 @@ def failcount_ignored() -> list[Any]:
 
 @bug("a crash is mistaken for an intended gap", "crash")
 def crash_held() -> list[Any]:
-    original = Gaps.open
+    original = ServiceGapTracker.record_stop_hint
 
-    def open_gap(self: Gaps, event: ev.ServiceStopHint, *rest: Any) -> None:
-        original(self, ev.ServiceStopHint(about=event.about, name=event.name), *rest)
+    def open_gap(self: ServiceGapTracker, event: ev.ServiceStopHint, *rest: Any) -> None:
+        original(self, ev.ServiceStopHint(subject_kind=event.subject_kind, name=event.name), *rest)
 
-    return [mock.patch.object(Gaps, "open", open_gap)]
+    return [mock.patch.object(ServiceGapTracker, "record_stop_hint", open_gap)]
 
 
 @bug("the node does not wait for a supervisor that has a new child", "slow-recovery")
 def recovery_ignored() -> list[Any]:
-    original = Gaps._find_end_of_hold
-    return [mock.patch.object(Gaps, "_find_end_of_hold", lambda *args: original(*args[:4], False))]  # type: ignore[call-arg]
+    original = ServiceGapTracker._find_end_of_hold
+    return [mock.patch.object(ServiceGapTracker, "_find_end_of_hold", lambda *args: original(*args[:4], False))]  # type: ignore[call-arg]
 
 
 @bug("the agent of a promoted instance is called during the gap", "primary-restart")
 def primary_asked() -> list[Any]:
-    return [mock.patch.object(Gaps, "can_monitor_early", lambda *_: True)]
+    return [mock.patch.object(ServiceGapTracker, "can_monitor_early", lambda *_: True)]
 
 
 @bug("a stop during the gap fails at once", "remount")
@@ -74,12 +74,12 @@ def start_not_retried() -> list[Any]:
 
 
 def _skip_retries(operation: str) -> Any:
-    original = Gaps.should_retry
+    original = ServiceGapTracker.should_retry
 
-    def retries(self: Gaps, request: ActionRequest, *rest: Any) -> bool:
+    def should_retry(self: ServiceGapTracker, request: ActionRequest, *rest: Any) -> bool:
         return request.operation != operation and original(self, request, *rest)
 
-    return mock.patch.object(Gaps, "should_retry", retries)
+    return mock.patch.object(ServiceGapTracker, "should_retry", should_retry)
 
 
 @bug("a start that fails in a long gap bans all nodes", "interface-restart")
@@ -89,22 +89,22 @@ def all_nodes_banned() -> list[Any]:
 
 @bug("the ban of a start that failed in a gap stays", "crash-and-failed-start")
 def ban_stays() -> list[Any]:
-    return [mock.patch.object(Gaps, "lift_ban", lambda *_: None)]
+    return [mock.patch.object(ServiceGapTracker, "lift_ban", lambda *_: None)]
 
 
 @bug("the node is not probed after the service has left it", "restart")
 def no_probe() -> list[Any]:
-    return [mock.patch.object(Gaps, "find_monitor_to_probe", lambda *_: None)]
+    return [mock.patch.object(ServiceGapTracker, "find_monitor_to_probe", lambda *_: None)]
 
 
 @bug("the stop removes a mount that has come back unnoticed", "remount")
 def no_last_probe() -> list[Any]:
-    return [mock.patch.object(Gaps, "take_last_probe", lambda *_: None)]
+    return [mock.patch.object(ServiceGapTracker, "take_pre_stop_probe", lambda *_: None)]
 
 
 @bug("a failure stays although the monitor has found the mount again", "remount")
 def failure_not_refuted() -> list[Any]:
-    return [mock.patch.object(Gaps, "refutes_failure", lambda *_: False)]
+    return [mock.patch.object(ServiceGapTracker, "refutes_failure", lambda *_: False)]
 
 
 @bug("a stop kills only what a dead main process has left", "lost-pid-file slow-recovery")
@@ -136,7 +136,7 @@ def failed_write_stops() -> list[Any]:
 
     def handle(self: Manager, event: ev.Outer, now: int) -> list[fx.Effect]:
         effects = original(self, event, now)
-        if isinstance(event, ev.Saved) and event.shortage:
+        if isinstance(event, ev.SaveFinished) and event.disk_space_warning:
             effects = [*effects, *self.executor.stop_all(now)]
         return effects
 

@@ -11,7 +11,7 @@ import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.campaigns.daily.configuration import (
-    Piece,
+    ConfigurationPiece,
     format_cib,
     format_nvset,
     format_operation,
@@ -20,7 +20,7 @@ from quorate.simulation.campaigns.daily.configuration import (
 
 ADDRESS, MOUNT, SERVER = "address", "mount", "server"
 GROUP = (ADDRESS, MOUNT, SERVER)
-IP, DIRECTORY = "10.0.0.100", "/srv"
+VIRTUAL_IP, MOUNT_POINT = "10.0.0.100", "/srv"
 PREFERRED_NODE = "n1"
 # The disturbances that take a service down on purpose for a while (a "gap").
 GAP_SCENARIOS = ("restart", "upgrade", "interface-restart", "remount", "primary-restart")
@@ -34,32 +34,32 @@ SCENARIOS = (
     "unkillable",
     "failing-writes",
 )
-SHAPES = ("daemon", "wrapper", "supervised", "interpreter")
+PROCESS_LAYOUTS = ("daemon", "wrapper", "supervised", "interpreter")
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """The random choices of one seed."""
 
     act: str  # its name, from `SCENARIOS`
-    size: int
-    shape: str  # how the server's processes are arranged (see `processes.py`)
+    node_count: int = msgspec.field(name="size")
+    process_layout: str = msgspec.field(name="shape")  # how the server's processes are arranged (see `processes.py`)
     has_helper: bool  # the server starts a helper process that other programs use too
     interval_s: int
-    threshold: int  # 0 means none
+    migration_threshold: int = msgspec.field(name="threshold")  # 0 means none
     on_fail: str
     is_sticky: bool  # the resources have a resource-stickiness of 100, instead of 0
     has_failed_before: bool  # the server has already crashed once
     knows_exits: bool  # the kernel reveals how a process has exited
     event_delays: tuple[int, ...]  # one delay for each copy of an event; empty if events are lost
-    phase_ns: int  # the time from the idle cluster to the disturbance
+    disturbance_delay_ns: int = msgspec.field(name="phase_ns")  # the time from the idle cluster to the disturbance
     gap_ns: int  # the duration of the disturbance
-    full_ns: int  # how long the directories of the serving node are full
-    # the disk space that the node has reserved for its state is enough for all of `full_ns`
+    disk_full_ns: int = msgspec.field(name="full_ns")  # how long the directories of the serving node are full
+    # the disk space that the node has reserved for its state is enough for all of `disk_full_ns`
     has_reserve: bool
 
     @property
-    def names(self) -> list[str]:
-        return [f"n{number + 1}" for number in range(self.size)]
+    def node_names(self) -> list[str]:
+        return [f"n{number + 1}" for number in range(self.node_count)]
 
     @property
     def is_promotable(self) -> bool:
@@ -70,24 +70,29 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         return bool(self.event_delays) and min(self.event_delays) < SECOND
 
     def build_cib(self) -> bytes:
-        meta = {"migration-threshold": str(self.threshold or "INFINITY")}
+        meta = {"migration-threshold": str(self.migration_threshold or "INFINITY")}
         monitor = {"on_fail": self.on_fail} if self.on_fail else {}
         if self.is_promotable:
-            promoted = format_operation(SERVER, "monitor", self.interval_s - 1, 20, role="Promoted", **monitor)
-            server = format_primitive(SERVER, "Database", meta=meta, monitor_s=self.interval_s, operations=promoted)
+            promoted_monitor = format_operation(SERVER, "monitor", self.interval_s - 1, 20, role="Promoted", **monitor)
+            server = format_primitive(
+                SERVER, "Database", meta=meta, monitor_interval_s=self.interval_s, operations=promoted_monitor
+            )
             xml = f'<clone id="site">{format_nvset("site", "meta_attributes", {"promotable": "true"})}{server}</clone>'
         else:
-            parameters = {ADDRESS: {"ip": IP}, MOUNT: {"setting": DIRECTORY}, SERVER: {}}
+            parameters = {ADDRESS: {"ip": VIRTUAL_IP}, MOUNT: {"setting": MOUNT_POINT}, SERVER: {}}
             members = (
                 format_primitive(name, "Service", parameters[name], meta, self.interval_s, "", **monitor)
                 for name in GROUP
             )
             xml = f'<group id="site">{"".join(members)}</group>'
-        home = Piece(
+        site_resource = ConfigurationPiece(
             id="site", xml=xml, constraints=f'<rsc_location id="home" rsc="site" node="{PREFERRED_NODE}" score="50"/>'
         )
         return format_cib(
-            self.names, [home], {"stonith-enabled": "true", "dc-deadtime": "10s"}, 100 if self.is_sticky else 0
+            self.node_names,
+            [site_resource],
+            {"stonith-enabled": "true", "dc-deadtime": "10s"},
+            100 if self.is_sticky else 0,
         )
 
 
@@ -100,11 +105,11 @@ def draw_plan(seed: int, scenarios: Sequence[str] = ()) -> Plan:
     writes_fail = scenario == "failing-writes" or rng.random() < 0.15
     plan = Plan(
         act=scenario,
-        size=rng.choice((2, 2, 3)),
-        shape="supervised" if scenario == "slow-recovery" else rng.choice(SHAPES),
+        node_count=rng.choice((2, 2, 3)),
+        process_layout="supervised" if scenario == "slow-recovery" else rng.choice(PROCESS_LAYOUTS),
         has_helper=rng.random() < 0.4,
         interval_s=interval_s,
-        threshold=threshold,
+        migration_threshold=threshold,
         on_fail=rng.choice(("",) * 9 + ("fence", "standby", "block")),
         is_sticky=rng.random() < 0.7,
         has_failed_before=threshold != 1 and scenario != "primary-restart" and rng.random() < 0.3,
@@ -112,12 +117,12 @@ def draw_plan(seed: int, scenarios: Sequence[str] = ()) -> Plan:
         event_delays=rng.choice(
             ((prompt_delay,),) * 6 + ((prompt_delay, late_delay), (prompt_delay, prompt_delay), (late_delay,), ())
         ),
-        phase_ns=rng.randint(0, interval_s * 1_000) * MILLISECOND,
+        disturbance_delay_ns=rng.randint(0, interval_s * 1_000) * MILLISECOND,
         gap_ns=gap_ms * MILLISECOND,
-        full_ns=rng.randint(2, 70) * SECOND if writes_fail else 0,
+        disk_full_ns=rng.randint(2, 70) * SECOND if writes_fail else 0,
         has_reserve=not writes_fail or scenario == "failing-writes" or rng.random() < 0.6,
     )
     # After an event, a node waits a limited time for the service to return. A gap can outlast that wait only if the
     # monitor interval is long, so some seeds get a long interval and a longer gap.
-    is_slow = rng.random() < 0.1
-    return msgspec.structs.replace(plan, interval_s=120, gap_ns=2 * plan.gap_ns) if is_slow else plan
+    has_long_interval = rng.random() < 0.1
+    return msgspec.structs.replace(plan, interval_s=120, gap_ns=2 * plan.gap_ns) if has_long_interval else plan

@@ -26,18 +26,18 @@ class ServerProcesses(msgspec.Struct, kw_only=True):
     but serves other programs too.
     """
 
-    shape: str
+    process_layout: str
     processes: dict[int, ServiceProcess]
     is_visible: bool = True  # the agent finds the server by its pid file
     is_recovering: bool = False
     is_unkillable: bool = False
 
     @classmethod
-    def start(cls, shape: str, *, has_helper: bool) -> ServerProcesses:
-        main, child, helper = _PROGRAMS[shape]
+    def start(cls, process_layout: str, *, has_helper: bool) -> ServerProcesses:
+        main, child, helper = _PROGRAMS[process_layout]
         processes = [
             ServiceProcess(pid=MAIN_PID, session=MAIN_PID, program=main, is_main=True, has_pid_file=True),
-            ServiceProcess(pid=CHILD_PID, parent=MAIN_PID, session=MAIN_PID, program=child),
+            ServiceProcess(pid=CHILD_PID, parent_pid=MAIN_PID, session=MAIN_PID, program=child),
         ]
         if has_helper:
             processes.append(
@@ -45,7 +45,7 @@ class ServerProcesses(msgspec.Struct, kw_only=True):
                     pid=HELPER_PID, session=HELPER_PID, program=helper, is_main=True, has_pid_file=helper != "rpcbind"
                 )
             )
-        return cls(shape=shape, processes={process.pid: process for process in processes})
+        return cls(process_layout=process_layout, processes={process.pid: process for process in processes})
 
     @property
     def is_alive(self) -> bool:
@@ -71,9 +71,9 @@ class ServerProcesses(msgspec.Struct, kw_only=True):
             self.is_visible = self.is_recovering = False
             self.processes[MAIN_PID] = replace(self.processes[MAIN_PID], has_exited=True, has_pid_file=False)
             if CHILD_PID in self.processes:
-                self.processes[CHILD_PID] = replace(self.processes[CHILD_PID], parent=1)
+                self.processes[CHILD_PID] = replace(self.processes[CHILD_PID], parent_pid=1)
 
     def run_stop(self) -> None:
         """Do what the agent's stop does, which always reports success."""
         if self.is_visible:
-            self.kill(*((MAIN_PID,) if self.shape == "wrapper" else (MAIN_PID, CHILD_PID)))
+            self.kill(*((MAIN_PID,) if self.process_layout == "wrapper" else (MAIN_PID, CHILD_PID)))

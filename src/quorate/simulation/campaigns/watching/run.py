@@ -15,7 +15,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core.scheduler import unpack
 from quorate.model.cib.clearing import find_failcounts
-from quorate.model.cib.recovery import EVENT_OPTION
+from quorate.model.cib.recovery import MONITOR_ON_EVENT_META
 from quorate.model.cib.status import INFINITY
 from quorate.model.entries import HistoryCleared
 from quorate.model.ids import MILLISECOND, SECOND
@@ -26,16 +26,16 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation, World, format_violation
 
 from . import disturbances
-from .cluster import WatchedCluster
+from .cluster import ServiceEventCluster
 from .plan import GAP_SCENARIOS, GROUP, PREFERRED_NODE, SERVER, Plan
 
 POLL_NS = 500 * MILLISECOND
 FORMATION_TIMEOUT_NS = 60 * SECOND
-HEAL_NS = 110 * SECOND  # how long a run continues after the gap and one more monitor interval
+RECOVERY_TIME_NS = 110 * SECOND  # how long a run continues after the gap and one more monitor interval
 SHORT_GAP_NS = 18 * SECOND  # an address or a mount that is back by then must stay on its node
 SHORT_RESTART_NS = 58 * SECOND  # a server that is back by then must stay on its node
-DUPLICATE_NS = 15 * SECOND  # the time for the cluster to stop a second copy that was started by hand
-CRASH_NS = 6 * SECOND  # the longest time from a crash until the service is available again
+MAX_DUPLICATE_NS = 15 * SECOND  # the time for the cluster to stop a second copy that was started by hand
+MAX_CRASH_OUTAGE_NS = 6 * SECOND  # the longest time from a crash until the service is available again
 EVENT_SLACK_NS = 8 * SECOND  # how much slower than polling the run with events may be
 
 
@@ -51,13 +51,13 @@ class Damage(enum.IntEnum):
 
 
 class ServicesOutcome(msgspec.Struct):
-    """The result of one seed. `acts` counts the disturbances by name."""
+    """The result of one seed. `scenario_counts` counts the disturbances by name."""
 
     seed: int
     virtual_s: float = 0.0
     digest: int = 0
     violation: str = ""
-    acts: Counter[str] = msgspec.field(default_factory=Counter)
+    scenario_counts: Counter[str] = msgspec.field(default_factory=Counter)
     trace: tuple[str, ...] = ()
 
 
@@ -69,7 +69,7 @@ class ServiceRun(Observer):
     def __init__(self, seed: int, plan: Plan, *, has_events: bool) -> None:
         self.plan, self.has_events = plan, has_events
         self.world = World(seed)
-        self.cluster = WatchedCluster(self.world, plan)
+        self.cluster = ServiceEventCluster(self.world, plan)
         self.cluster.observers.append(self)
         self.damage = Damage.NONE
         self.outage_ns: int | None = None
@@ -82,14 +82,14 @@ class ServiceRun(Observer):
         node = self._prepare()
         self._disturbed_at = self.world.now
         self.world.note("act", f"{plan.act} on {node}, {'with events' if self.has_events else 'polling only'}: {plan}")
-        if plan.full_ns:
+        if plan.disk_full_ns:
             disturbances.fail_writes(cluster, node)
         disturbances.DISTURBANCES[plan.act](cluster, node)
-        end = self._disturbed_at + max(plan.gap_ns, plan.full_ns) + plan.interval_s * SECOND + HEAL_NS
-        while self.world.now < end:
+        end_at = self._disturbed_at + max(plan.gap_ns, plan.disk_full_ns) + plan.interval_s * SECOND + RECOVERY_TIME_NS
+        while self.world.now < end_at:
             self.world.run_until(self.world.now + POLL_NS)
             self._check_owners()
-            if self.outage_ns is None and self._find_server() is not None:
+            if self.outage_ns is None and self._find_serving_node() is not None:
                 self.outage_ns = self.world.now - self._disturbed_at
         self.damage = self._assess_damage(node)
 
@@ -100,19 +100,19 @@ class ServiceRun(Observer):
             self.world.after(number * MILLISECOND, node.boot)
         self._await_service()
         if self.plan.has_failed_before and not self.plan.on_fail:
-            disturbances.crash(cluster, PREFERRED_NODE)
+            disturbances.crash_server(cluster, PREFERRED_NODE)
             self._await_service()
-        defaults = format_nvset("rsc", "meta_attributes", {EVENT_OPTION: str(self.has_events).lower()})
+        defaults = format_nvset("rsc", "meta_attributes", {MONITOR_ON_EVENT_META: str(self.has_events).lower()})
         disturbances.change_cib(cluster, PREFERRED_NODE, "rsc_defaults", f"<rsc_defaults>{defaults}</rsc_defaults>")
         self.world.run_until(
-            self.world.now + 16 * SECOND + self.plan.phase_ns
+            self.world.now + 16 * SECOND + self.plan.disturbance_delay_ns
         )  # late events of the first crash have arrived by then
         return self._await_service()
 
     def _await_service(self) -> str:
-        end = self.world.now + FORMATION_TIMEOUT_NS + self.plan.interval_s * SECOND
-        while (node := self._find_server()) is None or idle.busy_reason(self.cluster):
-            if self.world.now > end:
+        deadline = self.world.now + FORMATION_TIMEOUT_NS + self.plan.interval_s * SECOND
+        while (node := self._find_serving_node()) is None or idle.busy_reason(self.cluster):
+            if self.world.now > deadline:
                 raise Violation("no-start", "the service does not come up")
             self.world.run_until(self.world.now + POLL_NS)
         return node
@@ -124,7 +124,7 @@ class ServiceRun(Observer):
             name for name in owners if not self.plan.is_promotable or nodes[name].machine.services[resource].is_promoted
         ]
 
-    def _find_server(self) -> str | None:
+    def _find_serving_node(self) -> str | None:
         """Return the node on which all parts of the service work."""
         for node in self._list_owners(SERVER):
             services, server = self.cluster.nodes[node].machine.services, self.cluster.servers.get(node)
@@ -134,7 +134,7 @@ class ServiceRun(Observer):
         return None
 
     def _assess_damage(self, original_node: str) -> Damage:
-        node = self._find_server()
+        node = self._find_serving_node()
         if any(len(self._list_owners(resource)) > 1 for resource in GROUP):
             return Damage.TWICE
         if node is None:
@@ -151,13 +151,13 @@ class ServiceRun(Observer):
         cib = dc.state.cib
         for resource in GROUP:
             counts = find_failcounts(cib, HistoryCleared(request="", node=node, resource=resource))
-            total = sum(
+            fail_count = sum(
                 parse_score(pair.get("value")) or 0 for pair in counts if pair.get("name", "").startswith("fail-count")
             )
-            if total >= (self.plan.threshold or INFINITY):
+            if fail_count >= (self.plan.migration_threshold or INFINITY):
                 return True
         return any(
-            entry.name == node and entry.standby for entry in unpack(cib.root, self.cluster.nodes[node].wall).nodes
+            entry.name == node and entry.standby for entry in unpack(cib.root, self.cluster.nodes[node].wall_time).nodes
         )
 
     def on_power_lost(self, node: str) -> None:
@@ -184,7 +184,7 @@ class ServiceRun(Observer):
         must_detect = (
             self.has_events and self.plan.has_prompt_events and self.plan.has_reserve and self.plan.on_fail != "block"
         )
-        if must_detect and self.world.now - self._duplicate_since > DUPLICATE_NS:
+        if must_detect and self.world.now - self._duplicate_since > MAX_DUPLICATE_NS:
             raise Violation(
                 "twice-unnoticed", f"{duplicate} keeps running on {' and '.join(self._list_owners(duplicate))}"
             )
@@ -192,10 +192,10 @@ class ServiceRun(Observer):
 
 def compare_runs(plan: Plan, event_run: ServiceRun, polling_run: ServiceRun) -> None:
     """Raise `Violation` if the run with events has ended worse than the run without them."""
-    short_ns = SHORT_RESTART_NS if plan.act in ("restart", "upgrade") else SHORT_GAP_NS
+    short_gap_ns = SHORT_RESTART_NS if plan.act in ("restart", "upgrade") else SHORT_GAP_NS
     is_known_stop = plan.act in ("restart", "upgrade") and plan.knows_exits
     may_move = (
-        plan.gap_ns > short_ns and not (plan.is_promotable or is_known_stop) or plan.act == "crash-and-failed-start"
+        plan.gap_ns > short_gap_ns and not (plan.is_promotable or is_known_stop) or plan.act == "crash-and-failed-start"
     )
     allowed_damage = (
         Damage.FENCED if not plan.has_reserve else Damage.MOVED if may_move else Damage.NONE
@@ -219,14 +219,16 @@ def compare_runs(plan: Plan, event_run: ServiceRun, polling_run: ServiceRun) -> 
             f"served after {event_run.outage_ns / SECOND} s, with polling {polling_run.outage_ns / SECOND} s",
         )
     is_plain_crash = plan.act.startswith("crash") and plan.knows_exits and plan.has_prompt_events and not plan.on_fail
-    if is_plain_crash and event_run.outage_ns > CRASH_NS:
+    if is_plain_crash and event_run.outage_ns > MAX_CRASH_OUTAGE_NS:
         raise Violation(
             "crash-awaited", f"the server has crashed, and is served again only after {event_run.outage_ns / SECOND} s"
         )
 
 
-def run_both(seed: int, plan: Plan) -> ServicesOutcome:
-    outcome = ServicesOutcome(seed=seed, acts=Counter([plan.act, *(["with failing writes"] if plan.full_ns else [])]))
+def run_with_and_without_events(seed: int, plan: Plan) -> ServicesOutcome:
+    outcome = ServicesOutcome(
+        seed=seed, scenario_counts=Counter([plan.act, *(["with failing writes"] if plan.disk_full_ns else [])])
+    )
     polling_run, event_run = ServiceRun(seed, plan, has_events=False), ServiceRun(seed, plan, has_events=True)
     traced_run = polling_run
     try:
@@ -234,7 +236,7 @@ def run_both(seed: int, plan: Plan) -> ServicesOutcome:
         traced_run = event_run
         event_run.run()
         compare_runs(plan, event_run, polling_run)
-        outcome.acts["better than polling"] += event_run.damage < polling_run.damage
+        outcome.scenario_counts["better than polling"] += event_run.damage < polling_run.damage
     except Exception as error:
         outcome.violation, outcome.trace = format_violation(error), tuple(traced_run.world.trace)
     outcome.virtual_s = (polling_run.world.now + event_run.world.now) / SECOND

@@ -26,7 +26,7 @@ from .entries import (
     primitive_name,
 )
 
-Service = tuple[str, bool]
+ServiceKey = tuple[str, bool]
 """A primitive, and whether its promoted role is meant."""
 
 
@@ -56,24 +56,24 @@ class TrackedInterruption(msgspec.Struct, eq=False):
 
     interruption: Interruption  # the interruption as it is known so far
     stop_action_key: str = ""  # the key of the action that stopped the last instance
-    is_void: bool = False  # it turned out that there was no interruption
+    is_retracted: bool = False  # it turned out that there was no interruption
 
     @property
     def is_open(self) -> bool:
-        return self.interruption.until is None and not self.is_void
+        return self.interruption.until is None and not self.is_retracted
 
     def update(self, **values: int | str) -> None:
         self.interruption = msgspec.structs.replace(self.interruption, **values)
 
 
-def interruptions(facts: Iterable[Fact]) -> list[Interruption]:
+def find_interruptions(facts: Iterable[Fact]) -> list[Interruption]:
     """Return all interruptions that the facts show, in time order."""
     tracker = AvailabilityTracker()
     gaps = [gap for fact in facts for gap in tracker.apply_fact(fact)]
-    return sort_interruptions(gap.interruption for gap in gaps if not gap.is_void)
+    return sort_interruptions(gap.interruption for gap in gaps if not gap.is_retracted)
 
 
-def stays(facts: Iterable[Fact]) -> list[RunPeriod]:
+def find_run_periods(facts: Iterable[Fact]) -> list[RunPeriod]:
     """Return the periods in which each instance ran on each node."""
     tracker = AvailabilityTracker()
     for fact in facts:
@@ -81,18 +81,20 @@ def stays(facts: Iterable[Fact]) -> list[RunPeriod]:
     return tracker.run_periods
 
 
-def sort_interruptions(unsorted: Iterable[Interruption]) -> list[Interruption]:
+def sort_interruptions(interruptions_to_sort: Iterable[Interruption]) -> list[Interruption]:
     """Return the interruptions sorted by start time.
 
     For a resource that was promoted, keep only the periods without a promoted instance. They include the periods
     without any instance.
     """
-    candidates = list(unsorted)
-    promoted = {interruption.resource for interruption in candidates if interruption.is_promoted}
-    relevant = [
-        interruption for interruption in candidates if interruption.is_promoted or interruption.resource not in promoted
+    candidates = list(interruptions_to_sort)
+    promoted_resources = {interruption.resource for interruption in candidates if interruption.is_promoted}
+    relevant_interruptions = [
+        interruption
+        for interruption in candidates
+        if interruption.is_promoted or interruption.resource not in promoted_resources
     ]
-    return sorted(relevant, key=lambda interruption: (interruption.since, interruption.resource))
+    return sorted(relevant_interruptions, key=lambda interruption: (interruption.since, interruption.resource))
 
 
 class AvailabilityTracker:
@@ -100,24 +102,24 @@ class AvailabilityTracker:
 
     def __init__(self) -> None:
         self._configuration: ConfigurationSummary | None = None
-        self._running_instances: dict[Service, dict[Placement, int]] = {}  # the start time of each running instance
-        self._gaps: dict[Service, TrackedInterruption] = {}
-        self._last_ok_at: dict[Service, int] = {}  # when a stopped instance was last known to work
-        self._instances_on_lost_nodes: dict[str, list[tuple[Service, Placement, int]]] = {}  # what ran on lost nodes
+        self._running_instances: dict[ServiceKey, dict[Placement, int]] = {}  # the start time of each running instance
+        self._open_gaps: dict[ServiceKey, TrackedInterruption] = {}
+        self._last_ok_at: dict[ServiceKey, int] = {}  # when a stopped instance was last known to work
+        self._instances_on_lost_nodes: dict[str, list[tuple[ServiceKey, Placement, int]]] = {}  # what ran on lost nodes
         self._migration_sent_at: dict[str, int] = {}  # when each migrating resource left its source node
         self._new_gaps: list[TrackedInterruption] = []  # the gaps that the current fact has opened
         self.run_periods: list[RunPeriod] = []
-        self._open_periods: dict[tuple[Service, Placement], RunPeriod] = {}
+        self._open_periods: dict[tuple[ServiceKey, Placement], RunPeriod] = {}
 
-    def is_wanted(self, resource: str) -> bool:
+    def should_run(self, resource: str) -> bool:
         """Return whether the configuration says that the resource should run."""
-        return self._configuration is None or primitive_name(resource) in self._configuration.wanted
+        return self._configuration is None or primitive_name(resource) in self._configuration.enabled_primitives
 
-    def is_ignored(self, fact: Fact) -> bool:
+    def is_failure_ignored(self, fact: Fact) -> bool:
         """Return whether the configuration says to ignore this failure."""
         return (
             self._configuration is not None
-            and (primitive_name(fact.resource), fact.operation) in self._configuration.ignored
+            and (primitive_name(fact.resource), fact.operation) in self._configuration.ignored_failures
         )
 
     def duplicate_nodes(self, fact: Fact) -> tuple[str, ...]:
@@ -143,51 +145,51 @@ class AvailabilityTracker:
         """Update the state with a fact, and return the gaps that it opens."""
         self._new_gaps = []
         match fact.kind:
-            case FactKind.CONFIGURED if fact.configured is not None:
-                self._on_configured(fact.configured, fact.at)
-            case FactKind.LOST if not fact.is_alive:
+            case FactKind.CONFIGURATION if fact.configuration is not None:
+                self._on_configured(fact.configuration, fact.at)
+            case FactKind.NODE_LOST if not fact.is_alive:
                 self._instances_on_lost_nodes[fact.node] = self._instances_on(fact.node)
                 silent_at = fact.last_healthy_at or fact.at
                 self._mark_all_stopped(self._instances_on_lost_nodes[fact.node], silent_at, silent_at)
-            case FactKind.FENCED | FactKind.CONFIRMED:
+            case FactKind.FENCED | FactKind.CONFIRMED_OFF:
                 self._mark_all_stopped(self._instances_on(fact.node), fact.at, fact.at)
                 self._instances_on_lost_nodes.pop(fact.node, None)
-            case FactKind.REJOINED:
-                self._on_node_back(fact)
-            case FactKind.SEEN if not fact.is_device:
+            case FactKind.NODE_REJOINED:
+                self._on_node_rejoined(fact)
+            case FactKind.MONITOR_RESULT if not fact.is_device:
                 self._on_monitor_result(fact)
-            case FactKind.BEGUN | FactKind.DONE | FactKind.FAILED if not fact.is_device:
+            case FactKind.ACTION_STARTED | FactKind.ACTION_COMPLETED | FactKind.ACTION_FAILED if not fact.is_device:
                 self._on_action(fact)
             case _:
                 pass
         return self._new_gaps
 
-    def _on_configured(self, configured: ConfigurationSummary, at: int) -> None:
-        self._configuration = configured
-        for service, gap in list(self._gaps.items()):
-            if service[0] not in configured.wanted:
+    def _on_configured(self, configuration: ConfigurationSummary, at: int) -> None:
+        self._configuration = configuration
+        for service, gap in list(self._open_gaps.items()):
+            if service[0] not in configuration.enabled_primitives:
                 gap.update(until=at)
-                del self._gaps[service]
-        if configured.placements is not None:
+                del self._open_gaps[service]
+        if configuration.placements is not None:
             self._running_instances = {}
-            for placement in configured.placements:
-                for service in _services(placement.resource, is_promoted=placement.is_promoted):
+            for placement in configuration.placements:
+                for service in _service_keys(placement.resource, is_promoted=placement.is_promoted):
                     self._running_instances.setdefault(service, {})[_without_role(placement)] = at
                     self._open_run_period(service, _without_role(placement), None)
 
-    def _on_node_back(self, fact: Fact) -> None:
+    def _on_node_rejoined(self, fact: Fact) -> None:
         """Handle a node that rejoined, with or without a reboot."""
         lost_instances = self._instances_on_lost_nodes.pop(fact.node, [])
-        if fact.is_booted:
+        if fact.has_rebooted:
             self._mark_all_stopped(self._instances_on(fact.node), fact.last_healthy_at, fact.at)
             return
         for service, placement, since in lost_instances:
-            gap = self._gaps.pop(service, None)
+            gap = self._open_gaps.pop(service, None)
             if gap is not None:
-                gap.is_void = True
+                gap.is_retracted = True
             self._running_instances.setdefault(service, {})[placement] = since
 
-    def _instances_on(self, node: str) -> list[tuple[Service, Placement, int]]:
+    def _instances_on(self, node: str) -> list[tuple[ServiceKey, Placement, int]]:
         return [
             (service, placement, since)
             for service, placements in self._running_instances.items()
@@ -196,13 +198,13 @@ class AvailabilityTracker:
         ]
 
     def _mark_all_stopped(
-        self, instances: Iterable[tuple[Service, Placement, int]], last_ok_at: int, noticed: int
+        self, instances: Iterable[tuple[ServiceKey, Placement, int]], last_ok_at: int, noticed_at: int
     ) -> None:
         for service, placement, _ in instances:
-            self._mark_stopped(service, placement, last_ok_at, noticed)
+            self._mark_stopped(service, placement, last_ok_at, noticed_at)
 
     def _on_monitor_result(self, fact: Fact) -> None:
-        services = _services(fact.resource, is_promoted=fact.rc == RC_RUNNING_PROMOTED)
+        services = _service_keys(fact.resource, is_promoted=fact.rc == RC_RUNNING_PROMOTED)
         placement = Placement(fact.resource, fact.node)
         if fact.rc == RC_NOT_RUNNING:
             self._mark_instance_stopped(fact, last_ok_at=0)
@@ -213,33 +215,33 @@ class AvailabilityTracker:
     def _on_action(self, fact: Fact) -> None:
         placement, name = Placement(fact.resource, fact.node), primitive_name(fact.resource)
         match fact.kind, fact.operation:
-            case FactKind.BEGUN, "stop":
+            case FactKind.ACTION_STARTED, "stop":
                 self._mark_instance_stopped(fact, last_ok_at=fact.at)
-            case FactKind.BEGUN, "demote":
+            case FactKind.ACTION_STARTED, "demote":
                 self._mark_stopped((name, True), placement, fact.at, fact.at, fact.key)
-            case ((FactKind.DONE | FactKind.FAILED), ("stop" | "demote")):
-                for service in _services(fact.resource, is_promoted=True):
+            case ((FactKind.ACTION_COMPLETED | FactKind.ACTION_FAILED), ("stop" | "demote")):
+                for service in _service_keys(fact.resource, is_promoted=True):
                     self._correct_gap_start(service, fact)
-            case FactKind.DONE, "start":
+            case FactKind.ACTION_COMPLETED, "start":
                 self._mark_running((name, False), placement, fact.at)
-            case FactKind.DONE, "promote":
+            case FactKind.ACTION_COMPLETED, "promote":
                 self._mark_running((name, True), placement, fact.at)
-            case FactKind.DONE, "migrate_to":
+            case FactKind.ACTION_COMPLETED, "migrate_to":
                 self._migration_sent_at[fact.resource] = fact.at
-            case FactKind.DONE, "migrate_from":
+            case FactKind.ACTION_COMPLETED, "migrate_from":
                 self._mark_running((name, False), placement, fact.at)
                 self._on_migration_finished(fact)
-            case FactKind.FAILED, "migrate_from":
+            case FactKind.ACTION_FAILED, "migrate_from":
                 self._on_migration_finished(fact)
-            case FactKind.FAILED, "start" if not self._running_instances.get((name, False)):
+            case FactKind.ACTION_FAILED, "start" if not self._running_instances.get((name, False)):
                 self._open_gap((name, False), fact.at - fact.duration_ns, fact.at)
-            case FactKind.FAILED, "monitor" if fact.interval and not self.is_ignored(fact):
+            case FactKind.ACTION_FAILED, "monitor" if fact.interval_ns and not self.is_failure_ignored(fact):
                 # A monitor that fails with RC_RUNNING has found an instance unpromoted that should be promoted, so only
                 # the promoted role is down. The service is not down before the time at which another instance was last
                 # known to work.
-                for service in ((name, True),) if fact.rc == RC_RUNNING else _services(name, is_promoted=True):
-                    noticed = min(fact.at, max(fact.failed_at, self._last_ok_at.get(service, 0)))
-                    self._mark_stopped(service, placement, fact.last_healthy_at, noticed, fact.key)
+                for service in ((name, True),) if fact.rc == RC_RUNNING else _service_keys(name, is_promoted=True):
+                    noticed_at = min(fact.at, max(fact.failed_at, self._last_ok_at.get(service, 0)))
+                    self._mark_stopped(service, placement, fact.last_healthy_at, noticed_at, fact.key)
             case _:
                 return
 
@@ -256,23 +258,23 @@ class AvailabilityTracker:
             self._mark_stopped((primitive_name(fact.resource), False), placement, sent_at, fact.at)
 
     def _mark_instance_stopped(self, fact: Fact, last_ok_at: int) -> None:
-        for service in _services(fact.resource, is_promoted=True):
+        for service in _service_keys(fact.resource, is_promoted=True):
             self._mark_stopped(service, Placement(fact.resource, fact.node), last_ok_at, fact.at, fact.key)
 
-    def _mark_running(self, service: Service, placement: Placement, at: int) -> None:
+    def _mark_running(self, service: ServiceKey, placement: Placement, at: int) -> None:
         if placement not in self._running_instances.setdefault(service, {}):
             self._running_instances[service][placement] = at
             self._open_run_period(service, placement, at)
-        gap = self._gaps.pop(service, None)
+        gap = self._open_gaps.pop(service, None)
         if gap is not None:
             gap.update(until=at, node=placement.node)
 
-    def _open_run_period(self, service: Service, placement: Placement, since: int | None) -> None:
+    def _open_run_period(self, service: ServiceKey, placement: Placement, since: int | None) -> None:
         period = self._open_periods[service, placement] = RunPeriod(service[0], placement.node, service[1], since)
         self.run_periods.append(period)
 
     def _mark_stopped(
-        self, service: Service, placement: Placement, last_ok_at: int, noticed: int, key: str = ""
+        self, service: ServiceKey, placement: Placement, last_ok_at: int, noticed_at: int, action_key: str = ""
     ) -> None:
         """Record that a service stopped on a node. `last_ok_at` is when it was last known to work."""
         placements = self._running_instances.get(service, {})
@@ -280,26 +282,26 @@ class AvailabilityTracker:
             return
         started_at = placements.pop(placement)
         if (period := self._open_periods.pop((service, placement), None)) is not None:
-            period.until = noticed
+            period.until = noticed_at
         self._last_ok_at[service] = max(self._last_ok_at.get(service, last_ok_at), last_ok_at, started_at)
         if not placements:
-            self._open_gap(service, min(self._last_ok_at[service], noticed), noticed, key)
+            self._open_gap(service, min(self._last_ok_at[service], noticed_at), noticed_at, action_key)
 
-    def _open_gap(self, service: Service, since: int, noticed: int, key: str = "") -> None:
-        if service not in self._gaps and self.is_wanted(service[0]):
-            interruption = Interruption(resource=service[0], is_promoted=service[1], since=since, noticed=noticed)
-            self._gaps[service] = gap = TrackedInterruption(interruption, key)
+    def _open_gap(self, service: ServiceKey, since: int, noticed_at: int, action_key: str = "") -> None:
+        if service not in self._open_gaps and self.should_run(service[0]):
+            interruption = Interruption(resource=service[0], is_promoted=service[1], since=since, noticed=noticed_at)
+            self._open_gaps[service] = gap = TrackedInterruption(interruption, action_key)
             self._new_gaps.append(gap)
 
-    def _correct_gap_start(self, service: Service, fact: Fact) -> None:
+    def _correct_gap_start(self, service: ServiceKey, fact: Fact) -> None:
         """Move the start of a gap to when its action really began, because the action may have been queued first."""
-        gap = self._gaps.get(service)
+        gap = self._open_gaps.get(service)
         if gap is not None and fact.key and gap.stop_action_key == fact.key:
             started_at = max(gap.interruption.since, fact.at - fact.duration_ns)
             gap.update(since=started_at, noticed=max(gap.interruption.noticed, started_at))
 
 
-def _services(resource: str, *, is_promoted: bool) -> tuple[Service, ...]:
+def _service_keys(resource: str, *, is_promoted: bool) -> tuple[ServiceKey, ...]:
     name = primitive_name(resource)
     return ((name, False), (name, True)) if is_promoted else ((name, False),)
 

@@ -18,11 +18,11 @@ from quorate.core.scheduler.working_set import ResourceVariant, Role, WorkingSet
 from quorate.model import entries
 from quorate.model.cib import CibError
 from quorate.model.cib.document import parse_fragment
-from quorate.model.cib.status import COMPLETE, TIMEOUT, effective_rc, has_failed
+from quorate.model.cib.status import COMPLETE, TIMEOUT, effective_rc, is_failed_result
 from quorate.model.ids import MILLISECOND
 from quorate.model.masked_urls import mask_urls
-from quorate.model.options import CLUSTER_BY_NAME
-from quorate.model.sentences import Said, say
+from quorate.model.options import CLUSTER_OPTIONS_BY_NAME
+from quorate.model.sentences import LocalizedText, say
 from quorate.model.state.fencings import SELF_FENCING_DEVICE
 from quorate.model.words import message_or_fallback
 from quorate.tools.monitor.formatting import RC_TEXT, result_message
@@ -46,12 +46,16 @@ class Placement(msgspec.Struct, frozen=True, order=True):
 class ConfigurationSummary(msgspec.Struct, frozen=True, kw_only=True):
     """A summary of the configuration. Primitives are identified by name."""
 
-    wanted: frozenset[str] = frozenset()  # Primitives that should run.
+    enabled_primitives: frozenset[str] = msgspec.field(
+        default=frozenset(), name="wanted"
+    )  # Primitives that should run.
     single_instance: frozenset[str] = msgspec.field(
         default=frozenset(), name="lonely"
     )  # Primitives that may run on only one node.
     promotable: frozenset[str] = frozenset()
-    ignored: frozenset[tuple[str, str]] = frozenset()  # (primitive, operation) pairs with on-fail=ignore.
+    ignored_failures: frozenset[tuple[str, str]] = msgspec.field(
+        default=frozenset(), name="ignored"
+    )  # (primitive, operation) pairs with on-fail=ignore.
     placements: frozenset[Placement] | None = msgspec.field(
         default=None, name="runs"
     )  # What runs where; None if that is to be derived from the facts.
@@ -70,16 +74,18 @@ def summarize_configuration(ws: WorkingSet, *, with_placements: bool = True) -> 
                 single_instance.add(name)
             if top_resource.promotable:
                 promotable.add(name)
-            ignored |= {(name, op.name or "") for op in primitive.configured if op.xml.get("on-fail") == "ignore"}
+            ignored |= {
+                (name, op.name or "") for op in primitive.configured_operations if op.xml.get("on-fail") == "ignore"
+            }
             placements |= {
                 Placement(primitive.history_id, node.name, primitive.role is Role.PROMOTED)
                 for node in primitive.running_on
             }
     return ConfigurationSummary(
-        wanted=frozenset(enabled),
+        enabled_primitives=frozenset(enabled),
         single_instance=frozenset(single_instance),
         promotable=frozenset(promotable),
-        ignored=frozenset(ignored),
+        ignored_failures=frozenset(ignored),
         placements=frozenset(placements) if with_placements else None,
     )
 
@@ -117,26 +123,26 @@ _ATTRIBUTE_CHANGE_TAGS = frozenset(
 class FactKind(enum.Enum):
     """The kinds of fact."""
 
-    FAILED = "failed"
-    REPORTED = "reported"  # the kernel or systemd reported an event; occurs only as the `onset` of a failure
-    DONE = "done"
-    BEGUN = "begun"
-    SEEN = "seen"  # a monitor found that a resource runs, or that it does not
+    ACTION_FAILED = "failed"
+    SERVICE_EVENT = "reported"  # the kernel or systemd reported an event; occurs only as the `onset` of a failure
+    ACTION_COMPLETED = "done"
+    ACTION_STARTED = "begun"
+    MONITOR_RESULT = "seen"  # a monitor found that a resource runs, or that it does not
     MULTIPLE_ACTIVE = "twice"  # a resource that may run only once was found here and elsewhere
-    LOST = "lost"
-    REJOINED = "back"
+    NODE_LOST = "lost"
+    NODE_REJOINED = "back"
     LINK_SILENT = "unheard"  # a node went silent on one link
-    FENCING = "fencing"
+    FENCING_REQUESTED = "fencing"
     FENCED = "fenced"
-    NOT_FENCED = "not-fenced"
-    CONFIRMED = "confirmed"  # an operator confirmed that a node is off
+    FENCING_FAILED = "not-fenced"
+    CONFIRMED_OFF = "confirmed"  # an operator confirmed that a node is off
     FAILOVER_DECISION = "word"  # an operator's decision about the failover from a lost node
     WAIT_EXPIRED = "lapsed"  # the wait for a lost node, or for its manager, expired
     SHUTDOWN_REQUESTED = "leaves"  # a node was asked to shut down
     COMMAND = "command"  # a user changed the configuration
     ATTRIBUTE = "attribute"  # an agent or a user changed a node attribute
-    CONFIGURED = "configured"  # what should run from now on, and what runs
-    UNRECORDED = "unrecorded"  # the reporting node recorded nothing for a while
+    CONFIGURATION = "configured"  # what should run from now on, and what runs
+    RECORDING_GAP = "unrecorded"  # the reporting node recorded nothing for a while
 
 
 class Fact(msgspec.Struct, frozen=True, kw_only=True):
@@ -147,20 +153,20 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
     node: str = ""
     resource: str = ""
     operation: str = ""
-    why: str = ""  # From the cluster or the agent.
+    reason_text: str = msgspec.field(default="", name="why")  # From the cluster or the agent.
     # The reason as a localized message, with its code.
-    why_message: Said = msgspec.field(default="", name="told")
+    reason_message: LocalizedText = msgspec.field(default="", name="told")
     agent_output: str = msgspec.field(default="", name="said")  # The agent's output.
-    by: str = ""  # The user, node or fence device that acted.
+    actor: str = msgspec.field(default="", name="by")  # The user, node or fence device that acted.
     duration_ns: int = msgspec.field(default=0, name="took")  # The duration of an action, in ns.
     key: str = ""  # An id that links the start of something to its result.
     is_device: bool = False  # The resource is a fence device, so it provides no service.
     rc: int = 0
     is_timed_out: bool = msgspec.field(default=False, name="is_cut_off")  # The action timed out.
-    delay: int = 0
+    fencing_delay_ns: int = msgspec.field(default=0, name="delay")
     # The log entry behind a COMMAND or ATTRIBUTE fact.
     change: entries.Change | entries.AttributeUpdate | None = None
-    interval: int = 0  # The interval of a recurring monitor.
+    interval_ns: int = msgspec.field(default=0, name="interval")  # The interval of a recurring monitor.
     last_healthy_at: int = msgspec.field(
         default=0, name="well_at"
     )  # When the service or node was last known to be healthy; 0 if unknown.
@@ -168,16 +174,20 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
         # Only the lost node's cluster daemons exited: its services still run, and it is not known to be stopped.
         False
     )
-    is_booted: bool = False  # The returning node has rebooted, so nothing runs on it.
+    has_rebooted: bool = msgspec.field(
+        default=False, name="is_booted"
+    )  # The returning node has rebooted, so nothing runs on it.
     nodes: tuple[str, ...] = ()  # The nodes on which a service that may run only once was found.
-    configured: ConfigurationSummary | None = None  # Set in a fact of the kind `CONFIGURED`.
+    configuration: ConfigurationSummary | None = msgspec.field(
+        default=None, name="configured"
+    )  # Set in a fact of the kind `CONFIGURED`.
     onset: Fact | None = None  # The event with which the failure of a monitor began.
     event: entries.ServiceEvent | None = None  # Set in a fact of the kind `REPORTED`.
     signal: entries.StopSignal | None = None  # The signal that made a node leave.
 
     @property
-    def reason(self) -> Said:
-        return self.why_message or self.why
+    def reason(self) -> LocalizedText:
+        return self.reason_message or self.reason_text
 
     @property
     def failed_at(self) -> int:
@@ -186,49 +196,53 @@ class Fact(msgspec.Struct, frozen=True, kw_only=True):
         return onset.at if onset is not None and onset.event is not None and onset.event.is_confirmed else self.at
 
     @property
-    def is_promise_expired(self) -> bool:
+    def is_self_fencing_wait_over(self) -> bool:
         """Return whether a lost node counts as stopped because it must have self-fenced by now.
 
         This applies with or without fencing enabled.
         """
         # "lapse": the wait for the node to self-fence
-        return (self.kind is FactKind.WAIT_EXPIRED and self.why == "lapse") or (
-            self.kind is FactKind.FENCED and self.by == SELF_FENCING_DEVICE
+        return (self.kind is FactKind.WAIT_EXPIRED and self.reason_text == "lapse") or (
+            self.kind is FactKind.FENCED and self.actor == SELF_FENCING_DEVICE
         )
 
 
-def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None = None) -> Iterator[Fact]:
+def facts_of_entry(at: int, message: entries.Message, node_names: Mapping[str, str] | None = None) -> Iterator[Fact]:
     """Yield the facts in a log entry. `node_names` maps node ids to node names."""
     match message:
         case entries.ActionRequest():
             if not message.interval_ms and message.operation in STATE_CHANGING_OPERATIONS:
-                yield _action_fact(at, message, FactKind.BEGUN)
+                yield _action_fact(at, message, FactKind.ACTION_STARTED)
         case entries.ActionResult():
             yield from _result_facts(at, message)
         case entries.FenceRequest(action="off" | "reboot"):
             yield Fact(
                 at=at,
-                kind=FactKind.FENCING,
+                kind=FactKind.FENCING_REQUESTED,
                 node=message.target,
-                by=message.executor,
+                actor=message.executor,
                 operation=message.action,
-                why=message.cause,
-                why_message=message.why,
+                reason_text=message.cause,
+                reason_message=message.why,
                 key=message.id,
-                delay=message.delay_ms * MILLISECOND,
+                fencing_delay_ns=message.delay_ms * MILLISECOND,
             )
         case entries.FenceResult(action="off" | "reboot"):
             kind = (
-                FactKind.CONFIRMED if message.by_hand else FactKind.FENCED if message.confirmed else FactKind.NOT_FENCED
+                FactKind.CONFIRMED_OFF
+                if message.by_hand
+                else FactKind.FENCED
+                if message.confirmed
+                else FactKind.FENCING_FAILED
             )
             yield Fact(
                 at=at,
                 kind=kind,
                 node=message.target,
-                by=message.device,
+                actor=message.device,
                 operation=message.action,
-                why=message.reason,
-                why_message=message.why,
+                reason_text=message.reason,
+                reason_message=message.why,
                 key=message.id,
             )
         case entries.ManagerLapsed():  # The grace period for a node's absent manager has expired.
@@ -236,30 +250,32 @@ def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None 
                 at=at,
                 kind=FactKind.WAIT_EXPIRED,
                 node=message.node,
-                why="its manager did not come back in time",
+                reason_text="its manager did not come back in time",
                 is_alive=True,
             )
         case entries.PeerLapsed():  # An absent node's permission to run resources has expired.
-            yield Fact(at=at, kind=FactKind.WAIT_EXPIRED, node=message.node, why=message.cause)
+            yield Fact(at=at, kind=FactKind.WAIT_EXPIRED, node=message.node, reason_text=message.cause)
         case entries.TakeoverWord():  # An operator has allowed or forbidden the failover from a lost node.
-            yield Fact(at=at, kind=FactKind.FAILOVER_DECISION, node=message.node, by=message.user, why=message.word)
+            yield Fact(
+                at=at, kind=FactKind.FAILOVER_DECISION, node=message.node, actor=message.user, reason_text=message.word
+            )
         case entries.ShutdownAsked():
             yield Fact(
                 at=at,
                 kind=FactKind.SHUTDOWN_REQUESTED,
                 node=message.node,
-                by=message.user or "",
+                actor=message.user or "",
                 signal=message.signal or None,
             )
         case entries.Change() if not message.is_of_status and (message.command or message.user):
-            yield from _change_facts(at, message, names or {})
+            yield from _change_facts(at, message, node_names or {})
         case entries.AttributeUpdate() if not message.name.startswith(_DERIVED_ATTRIBUTE_PREFIXES):
             yield Fact(
                 at=at,
                 kind=FactKind.ATTRIBUTE,
                 node=message.node,
-                why=_format_attribute(message.name, message.value),
-                by=message.user,
+                reason_text=_format_attribute(message.name, message.value),
+                actor=message.user,
                 operation=message.name,
                 change=message,
             )
@@ -290,7 +306,7 @@ def _action_fact(at: int, message: entries.ActionRequest | entries.ActionResult,
         operation=message.operation,
         key=message.key,
         is_device=message.agent_class == "stonith",
-        interval=message.interval_ms * MILLISECOND,
+        interval_ns=message.interval_ms * MILLISECOND,
     )
 
 
@@ -298,31 +314,33 @@ def _result_facts(at: int, message: entries.ActionResult) -> Iterator[Fact]:
     rc = effective_rc(message.rc)
     duration_ns = message.execution_ms * MILLISECOND
     is_conclusive = message.status == COMPLETE and rc in (RC_RUNNING, RC_NOT_RUNNING, RC_RUNNING_PROMOTED)
-    is_failure = has_failed(rc, message.status, message.key)
+    is_failure = is_failed_result(rc, message.status, message.key)
     if (
         message.operation == "monitor"
         and is_conclusive
         and not (is_failure and (message.interval_ms or rc == RC_NOT_RUNNING))
     ):
         # a probe that finds the resource running has not failed
-        yield msgspec.structs.replace(_action_fact(at, message, FactKind.SEEN), rc=rc, duration_ns=duration_ns)
+        yield msgspec.structs.replace(
+            _action_fact(at, message, FactKind.MONITOR_RESULT), rc=rc, duration_ns=duration_ns
+        )
     elif is_failure:
         queued_at = at - duration_ns - message.queue_ms * MILLISECOND
         onset = _onset_fact(at, message)
         previous_run_at = queued_at - message.interval_ms * MILLISECOND if message.interval_ms else 0
         yield msgspec.structs.replace(
-            _action_fact(at, message, FactKind.FAILED),
+            _action_fact(at, message, FactKind.ACTION_FAILED),
             duration_ns=duration_ns,
             rc=rc,
             is_timed_out=message.status == TIMEOUT,
             agent_output=message.output,
-            why=message.reason or f"{RC_TEXT.get(message.rc, 'an unknown code')} (exit code {message.rc})",
-            why_message=_failure_message(message),
+            reason_text=message.reason or f"{RC_TEXT.get(message.rc, 'an unknown code')} (exit code {message.rc})",
+            reason_message=_failure_message(message),
             onset=onset,
             last_healthy_at=previous_run_at if onset is None else onset.at,
         )
     elif message.operation in STATE_CHANGING_OPERATIONS:
-        yield msgspec.structs.replace(_action_fact(at, message, FactKind.DONE), duration_ns=duration_ns)
+        yield msgspec.structs.replace(_action_fact(at, message, FactKind.ACTION_COMPLETED), duration_ns=duration_ns)
 
 
 def _onset_fact(at: int, message: entries.ActionResult) -> Fact | None:
@@ -331,20 +349,20 @@ def _onset_fact(at: int, message: entries.ActionResult) -> Fact | None:
         return None
     return Fact(
         at=at - event.age_ms * MILLISECOND,
-        kind=FactKind.REPORTED,
+        kind=FactKind.SERVICE_EVENT,
         node=message.node,
         resource=message.resource,
         event=event,
     )
 
 
-def _failure_message(message: entries.ActionResult) -> Said:
+def _failure_message(message: entries.ActionResult) -> LocalizedText:
     return message_or_fallback(message.said, message.reason) or say(
         "reasons.said-code", why=result_message(message.rc, 0), code=message.rc
     )
 
 
-def _change_facts(at: int, message: entries.Change, names: Mapping[str, str]) -> Iterator[Fact]:
+def _change_facts(at: int, message: entries.Change, node_names: Mapping[str, str]) -> Iterator[Fact]:
     """Yield the facts for a configuration change.
 
     A change that only sets node attributes, or properties that are not cluster options, may come from an agent:
@@ -354,16 +372,18 @@ def _change_facts(at: int, message: entries.Change, names: Mapping[str, str]) ->
     if attributes is None:
         if message.command:
             author = f"{message.user or 'root'}@{message.origin}"
-            yield Fact(at=at, kind=FactKind.COMMAND, by=author, why=mask_urls(message.command), change=message)
+            yield Fact(
+                at=at, kind=FactKind.COMMAND, actor=author, reason_text=mask_urls(message.command), change=message
+            )
         return
     for index, (node, name, value) in enumerate(attributes):
         change = None if index else message
         yield Fact(
             at=at,
             kind=FactKind.ATTRIBUTE,
-            node=names.get(node, node),
+            node=node_names.get(node, node),
             operation=name,
-            why=_format_attribute(name, value),
+            reason_text=_format_attribute(name, value),
             change=change,
         )
 
@@ -392,7 +412,9 @@ def _is_operator_setting(name: str) -> bool:
 
     `name` is its name or, for a deletion, its id, which ends with the name.
     """
-    return any(name == setting or name.endswith(f"-{setting}") for setting in (*_OPERATOR_ATTRIBUTES, *CLUSTER_BY_NAME))
+    return any(
+        name == setting or name.endswith(f"-{setting}") for setting in (*_OPERATOR_ATTRIBUTES, *CLUSTER_OPTIONS_BY_NAME)
+    )
 
 
 def _node_of(pair: etree._Element) -> str:

@@ -16,32 +16,32 @@ from lxml import etree
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model import entries
 from quorate.model.cib.copies import multiple_active_findings
-from quorate.model.cib.failures import failed_resource, is_requested
+from quorate.model.cib.failures import failed_resource, is_fencing_requested
 from quorate.model.cib.status import PENDING
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.messages.protocol import FenceRecord, Loss, StatusReply
+from quorate.model.messages.protocol import FenceRecord, NodeLoss, StatusReply
 from quorate.model.state.fencings import MANUAL_DEVICE
 
-from .entries import STATE_CHANGING_OPERATIONS, Fact, FactKind, Placement, facts_of, summarize_configuration
+from .entries import STATE_CHANGING_OPERATIONS, Fact, FactKind, Placement, facts_of_entry, summarize_configuration
 from .grouping import LOSS_RESOLVED_KINDS
 
 FAILOVER_WINDOW_NS = 120 * SECOND  # a start on another node this soon after a node's loss is part of the failover
 # operations that imply that the resource was running
 _OPERATIONS_ON_RUNNING = frozenset({"stop", "demote", "monitor"})
 # The order of facts that have the same time.
-_ORDER = (
-    FactKind.LOST,
-    FactKind.FENCING,
-    FactKind.REJOINED,
+_SAME_TIME_ORDER = (
+    FactKind.NODE_LOST,
+    FactKind.FENCING_REQUESTED,
+    FactKind.NODE_REJOINED,
     FactKind.MULTIPLE_ACTIVE,
-    FactKind.FAILED,
-    FactKind.BEGUN,
-    FactKind.DONE,
+    FactKind.ACTION_FAILED,
+    FactKind.ACTION_STARTED,
+    FactKind.ACTION_COMPLETED,
 )
 
 
-def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
+def facts_from_status(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
     """Return the facts that the status still holds, in time order, with the configuration first.
 
     The `key` of a fact about a node's loss is the node's boot id.
@@ -57,7 +57,7 @@ def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
     latest_at = max((fact.at for fact in all_facts), default=0)
     all_facts = [fact if fact.at else msgspec.structs.replace(fact, at=latest_at) for fact in all_facts]
     resolved_seconds = {fact.at // SECOND for fact in all_facts if fact.kind in LOSS_RESOLVED_KINDS}
-    loss_seconds = {fact.at // SECOND for fact in all_facts if fact.kind is FactKind.LOST} - resolved_seconds
+    loss_seconds = {fact.at // SECOND for fact in all_facts if fact.kind is FactKind.NODE_LOST} - resolved_seconds
     all_facts.sort(key=lambda fact: _sort_key(fact, loss_seconds))
     summary = summarize_configuration(ws, with_placements=False)
     initial_summary = msgspec.structs.replace(
@@ -66,7 +66,11 @@ def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
         placements=frozenset(_initial_placements(all_facts, summary.single_instance)),
     )
     return [
-        Fact(at=min((fact.at for fact in all_facts), default=0), kind=FactKind.CONFIGURED, configured=initial_summary),
+        Fact(
+            at=min((fact.at for fact in all_facts), default=0),
+            kind=FactKind.CONFIGURATION,
+            configuration=initial_summary,
+        ),
         *all_facts,
     ]
 
@@ -78,8 +82,13 @@ def _sort_key(fact: Fact, loss_seconds: set[int]) -> tuple[int, bool, int, int]:
     No failover can begin in such a second, so its actions are sorted before the loss.
     """
     second = fact.at // SECOND
-    is_later = not (second in loss_seconds and fact.resource)
-    return second, is_later, fact.at, _ORDER.index(fact.kind) if fact.kind in _ORDER else len(_ORDER)
+    sorts_last_in_second = not (second in loss_seconds and fact.resource)
+    return (
+        second,
+        sorts_last_in_second,
+        fact.at,
+        _SAME_TIME_ORDER.index(fact.kind) if fact.kind in _SAME_TIME_ORDER else len(_SAME_TIME_ORDER),
+    )
 
 
 def _history_facts(cib: etree._Element) -> Iterator[Fact]:
@@ -96,13 +105,13 @@ def _history_facts(cib: etree._Element) -> Iterator[Fact]:
                 is_pending = state.get("crmd") == "online" and record.get("op-status") == str(PENDING)
                 if (started_at or is_pending) and operation_id not in seen_operations:
                     seen_operations.add(operation_id)
-                    yield from _action_facts(started_at, _result(record, resource, state.get("uname") or ""))
+                    yield from _action_facts(started_at, _action_result(record, resource, state.get("uname") or ""))
 
 
 def _action_facts(started_at: int, result: entries.ActionResult) -> Iterator[Fact]:
     start_fact = Fact(
         at=started_at,
-        kind=FactKind.BEGUN,
+        kind=FactKind.ACTION_STARTED,
         node=result.node,
         resource=result.resource,
         operation=result.operation,
@@ -112,10 +121,10 @@ def _action_facts(started_at: int, result: entries.ActionResult) -> Iterator[Fac
     if result.operation in STATE_CHANGING_OPERATIONS and not result.interval_ms:
         yield start_fact
     if result.status != PENDING:
-        yield from facts_of(started_at + result.execution_ms * MILLISECOND, result)
+        yield from facts_of_entry(started_at + result.execution_ms * MILLISECOND, result)
 
 
-def _result(record: etree._Element, resource: etree._Element, node: str) -> entries.ActionResult:
+def _action_result(record: etree._Element, resource: etree._Element, node: str) -> entries.ActionResult:
     """Convert an `lrm_rsc_op` record of the status section to an action result."""
     return entries.ActionResult(
         key=record.get("transition-key") or "",
@@ -150,7 +159,7 @@ def _duplicate_facts(cib: etree._Element) -> Iterator[Fact]:
         yield Fact(
             at=at,
             kind=FactKind.MULTIPLE_ACTIVE,
-            node=duplicate.holders[0],
+            node=duplicate.recording_nodes[0],
             resource=duplicate.resource,
             operation="monitor",
             nodes=duplicate.nodes,
@@ -174,7 +183,7 @@ def _fencing_facts(fences: Iterable[FenceRecord]) -> Iterator[Fact]:
             at=fence.began_at,
             said=entries.localized_field(fence.cause_message),
         )
-        yield from facts_of(fence.began_at * SECOND, request)
+        yield from facts_of_entry(fence.began_at * SECOND, request)
         if fence.ended_at:
             result = entries.FenceResult(
                 id=fence.id,
@@ -189,14 +198,14 @@ def _fencing_facts(fences: Iterable[FenceRecord]) -> Iterator[Fact]:
                 at=fence.ended_at,
                 said=entries.localized_field(fence.failure_message),
             )
-            yield from facts_of(fence.ended_at * SECOND, result)
+            yield from facts_of_entry(fence.ended_at * SECOND, result)
 
 
 def _node_facts(reply: StatusReply) -> Iterator[Fact]:
     boot_ids = {node.name: node.boot_id for node in reply.nodes}
     reported_losses = {(loss.node, loss.boot_id) for loss in reply.losses}
     for loss in reply.losses:
-        yield from _loss_facts(loss, is_booted=boot_ids.get(loss.node) != loss.boot_id)
+        yield from _loss_facts(loss, has_rebooted=boot_ids.get(loss.node) != loss.boot_id)
     for node in reply.nodes:
         if node.lost_at and (node.name, node.boot_id) not in reported_losses:
             reported_losses.add((node.name, node.boot_id))
@@ -205,7 +214,9 @@ def _node_facts(reply: StatusReply) -> Iterator[Fact]:
     # time.
     for fence in reply.fences:
         is_after_loss = (
-            fence.action != "on" and not is_requested(fence.cause_message) and not failed_resource(fence.cause_message)
+            fence.action != "on"
+            and not is_fencing_requested(fence.cause_message)
+            and not failed_resource(fence.cause_message)
         )
         if is_after_loss and (fence.target, fence.boot_id) not in reported_losses:
             reported_losses.add((fence.target, fence.boot_id))
@@ -216,7 +227,7 @@ def _rejoin_facts(reply: StatusReply, actions: list[Fact]) -> Iterator[Fact]:
     """Yield a fact for each fenced node that rejoined. The rejoin is not recorded, so it is inferred from the first
     later action there.
     """
-    reported_rejoins = {(loss.node, loss.boot_id) for loss in reply.losses if loss.back_at}
+    reported_rejoins = {(loss.node, loss.boot_id) for loss in reply.losses if loss.returned_at}
     for fence in reply.fences:
         if fence.action != "on" and fence.state == "success" and (fence.target, fence.boot_id) not in reported_rejoins:
             off_at = fence.ended_at * SECOND
@@ -225,33 +236,37 @@ def _rejoin_facts(reply: StatusReply, actions: list[Fact]) -> Iterator[Fact]:
             )
             if rejoined_at is not None:
                 yield Fact(
-                    at=rejoined_at, kind=FactKind.REJOINED, node=fence.target, is_booted=True, last_healthy_at=off_at
+                    at=rejoined_at,
+                    kind=FactKind.NODE_REJOINED,
+                    node=fence.target,
+                    has_rebooted=True,
+                    last_healthy_at=off_at,
                 )
 
 
 def _lost_fact(node: str, boot_id: str, at: int) -> Fact:
-    return Fact(at=at * SECOND, kind=FactKind.LOST, node=node, key=boot_id)
+    return Fact(at=at * SECOND, kind=FactKind.NODE_LOST, node=node, key=boot_id)
 
 
-def _loss_facts(loss: Loss, *, is_booted: bool) -> Iterator[Fact]:
+def _loss_facts(loss: NodeLoss, *, has_rebooted: bool) -> Iterator[Fact]:
     yield _lost_fact(loss.node, loss.boot_id, loss.lost_at)
     if loss.decision:
         decision = entries.TakeoverWord(  # an operator's decision to allow or forbid the failover
             request="", node=loss.node, boot_id=loss.boot_id, word=loss.decision, user=loss.decided_by
         )
-        yield from facts_of(loss.decided_at * SECOND, decision)
+        yield from facts_of_entry(loss.decided_at * SECOND, decision)
     if loss.presumed_off_at:
-        yield from facts_of(
+        yield from facts_of_entry(
             # the node is presumed to be off
             loss.presumed_off_at * SECOND,
             entries.PeerLapsed(node=loss.node, boot_id=loss.boot_id, cause=""),
         )
-    if loss.back_at:
+    if loss.returned_at:
         yield Fact(
-            at=loss.back_at * SECOND,
-            kind=FactKind.REJOINED,
+            at=loss.returned_at * SECOND,
+            kind=FactKind.NODE_REJOINED,
             node=loss.node,
-            is_booted=is_booted,
+            has_rebooted=has_rebooted,
             last_healthy_at=loss.lost_at * SECOND,
         )
 
@@ -269,14 +284,14 @@ def _initial_placements(all_facts: list[Fact], single_instance: frozenset[str]) 
     running_placements = {
         placement
         for placement, fact in first_facts.items()
-        if fact.operation in _OPERATIONS_ON_RUNNING and fact.kind in (FactKind.BEGUN, FactKind.FAILED)
+        if fact.operation in _OPERATIONS_ON_RUNNING and fact.kind in (FactKind.ACTION_STARTED, FactKind.ACTION_FAILED)
     }
     yield from (Placement(resource, node) for resource, node in running_placements)
-    node_losses = [fact for fact in all_facts if fact.kind in (FactKind.LOST, FactKind.FENCED)]
+    node_losses = [fact for fact in all_facts if fact.kind in (FactKind.NODE_LOST, FactKind.FENCED)]
     starts = [
         fact
         for fact in all_facts
-        if fact.kind is FactKind.DONE and fact.operation == "start" and fact.resource in single_instance
+        if fact.kind is FactKind.ACTION_COMPLETED and fact.operation == "start" and fact.resource in single_instance
     ]
     for start in starts:
         loss = next(

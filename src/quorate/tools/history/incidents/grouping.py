@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Sequence
 
 import msgspec
 
-from quorate.model.cib.failures import is_requested
+from quorate.model.cib.failures import is_fencing_requested
 from quorate.model.ids import SECOND
 from quorate.tools.monitor.formatting import RC_TEXT
 
@@ -32,36 +32,36 @@ from .entries import (
     primitive_name,
 )
 
-SAME_COMMAND_NS = 3 * SECOND  # changes this close together count as one command
+SAME_COMMAND_WINDOW_NS = 3 * SECOND  # changes this close together count as one command
 PROBLEM_KINDS = frozenset(
     {
-        FactKind.FAILED,
-        FactKind.LOST,
-        FactKind.FENCING,
+        FactKind.ACTION_FAILED,
+        FactKind.NODE_LOST,
+        FactKind.FENCING_REQUESTED,
         FactKind.WAIT_EXPIRED,
         FactKind.MULTIPLE_ACTIVE,
-        FactKind.UNRECORDED,
+        FactKind.RECORDING_GAP,
     }
 )
 LOSS_RESOLVED_KINDS = frozenset(
-    {FactKind.FENCED, FactKind.CONFIRMED, FactKind.WAIT_EXPIRED, FactKind.REJOINED}
+    {FactKind.FENCED, FactKind.CONFIRMED_OFF, FactKind.WAIT_EXPIRED, FactKind.NODE_REJOINED}
 )  # the facts that resolve the loss of a node
-_NODE_LOSS_KINDS = frozenset({FactKind.LOST, FactKind.WAIT_EXPIRED, FactKind.FENCING})
+_NODE_LOSS_KINDS = frozenset({FactKind.NODE_LOST, FactKind.WAIT_EXPIRED, FactKind.FENCING_REQUESTED})
 _LEAVING_OPERATIONS = frozenset({"stop", "demote", "migrate_to"})
 
 
 class IncidentCause(enum.Enum):
     """The kinds of first cause of an incident."""
 
-    SERVICE = "service-failed"  # a service failed by itself, and its monitor noticed
+    SERVICE_FAILED = "service-failed"  # a service failed by itself, and its monitor noticed
     MULTIPLE_ACTIVE = "found-twice"  # a service that may run only once was found on several nodes
-    NODE = "node-lost"
+    NODE_LOST = "node-lost"
     USER_REQUEST = "ordered"  # a user's request or a command
     NODE_REJOINED = "node-back"
-    ATTRIBUTE = "attribute"  # a node attribute changed, regardless of who set it
+    ATTRIBUTE_CHANGED = "attribute"  # a node attribute changed, regardless of who set it
     FENCING = "fenced"  # the reason is in the fencing request
-    ACTION = "action-failed"
-    UNRECORDED = "unrecorded"  # the reporting node recorded nothing for a while
+    ACTION_FAILED = "action-failed"
+    RECORDING_GAP = "unrecorded"  # the reporting node recorded nothing for a while
     UNKNOWN = "unknown"  # the cause left no trace, as with a date-based rule
 
 
@@ -69,8 +69,8 @@ def _is_spontaneous(fact: Fact) -> bool:
     """Return whether a node went silent, or a recurring monitor found that its service had stopped."""
     return (
         fact.kind is FactKind.LINK_SILENT
-        or (fact.kind is FactKind.LOST and not fact.is_alive)
-        or (fact.kind is FactKind.FAILED and bool(fact.interval))
+        or (fact.kind is FactKind.NODE_LOST and not fact.is_alive)
+        or (fact.kind is FactKind.ACTION_FAILED and bool(fact.interval_ns))
     )
 
 
@@ -79,7 +79,7 @@ def _is_trigger(fact: Fact) -> bool:
     rejoins.
     """
     return fact.kind in (
-        FactKind.REJOINED,
+        FactKind.NODE_REJOINED,
         FactKind.SHUTDOWN_REQUESTED,
         FactKind.COMMAND,
         FactKind.ATTRIBUTE,
@@ -100,35 +100,35 @@ def _first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
         first_fact.kind in _NODE_LOSS_KINDS
         and (loss_index := _loss_start_index(facts[: first_index + 1], first_fact.node)) is not None
     ):
-        return loss_index, IncidentCause.NODE
-    if (cause := _own_cause(first_fact)) is not None:
+        return loss_index, IncidentCause.NODE_LOST
+    if (cause := _inherent_cause(first_fact)) is not None:
         return first_index, cause
     for is_cause, cause in _TRIGGERS:
-        if triggers := [index for index in range(first_index) if is_cause(facts[index])]:
-            while len(triggers) > 1 and _is_same_command(facts[triggers[-2]], facts[triggers[-1]]):
-                triggers.pop()
-            return triggers[-1], cause
+        if trigger_indexes := [index for index in range(first_index) if is_cause(facts[index])]:
+            while len(trigger_indexes) > 1 and _is_same_command(facts[trigger_indexes[-2]], facts[trigger_indexes[-1]]):
+                trigger_indexes.pop()
+            return trigger_indexes[-1], cause
     return (
         first_index,
-        IncidentCause.ACTION
-        if first_fact.kind is FactKind.FAILED
+        IncidentCause.ACTION_FAILED
+        if first_fact.kind is FactKind.ACTION_FAILED
         else IncidentCause.FENCING
-        if first_fact.kind is FactKind.FENCING
+        if first_fact.kind is FactKind.FENCING_REQUESTED
         else IncidentCause.UNKNOWN,
     )
 
 
 _TRIGGERS = (  # (predicate, cause) for each kind of trigger, in order of precedence
     (is_operator_request, IncidentCause.USER_REQUEST),
-    (lambda fact: fact.kind is FactKind.REJOINED, IncidentCause.NODE_REJOINED),
-    (lambda fact: fact.kind is FactKind.ATTRIBUTE, IncidentCause.ATTRIBUTE),
+    (lambda fact: fact.kind is FactKind.NODE_REJOINED, IncidentCause.NODE_REJOINED),
+    (lambda fact: fact.kind is FactKind.ATTRIBUTE, IncidentCause.ATTRIBUTE_CHANGED),
 )
 
 
 def is_problem(fact: Fact) -> bool:
     """Return whether a fact is a problem. A node whose daemons restart at once, as with `quorate reload`, is not one."""
     # `is_alive`: only the node's cluster daemons have exited.
-    return fact.kind in PROBLEM_KINDS and not (fact.kind is FactKind.LOST and fact.is_alive)
+    return fact.kind in PROBLEM_KINDS and not (fact.kind is FactKind.NODE_LOST and fact.is_alive)
 
 
 def _loss_start_index(facts: Sequence[Fact], node: str) -> int | None:
@@ -136,62 +136,62 @@ def _loss_start_index(facts: Sequence[Fact], node: str) -> int | None:
     indexes = [
         index
         for index, fact in enumerate(facts)
-        if fact.node == node and fact.kind in (FactKind.LOST, FactKind.LINK_SILENT)
+        if fact.node == node and fact.kind in (FactKind.NODE_LOST, FactKind.LINK_SILENT)
     ]
-    return indexes[0] if any(facts[index].kind is FactKind.LOST for index in indexes) else None
+    return indexes[0] if any(facts[index].kind is FactKind.NODE_LOST for index in indexes) else None
 
 
-def _own_cause(fact: Fact) -> IncidentCause | None:
+def _inherent_cause(fact: Fact) -> IncidentCause | None:
     """Return the kind of cause that a fact is in itself, or None if it must follow from something else."""
     match fact.kind:
-        case FactKind.LOST | FactKind.WAIT_EXPIRED:
-            return IncidentCause.NODE
+        case FactKind.NODE_LOST | FactKind.WAIT_EXPIRED:
+            return IncidentCause.NODE_LOST
         case FactKind.MULTIPLE_ACTIVE:
             return IncidentCause.MULTIPLE_ACTIVE
-        case FactKind.UNRECORDED:
-            return IncidentCause.UNRECORDED
-        case FactKind.FAILED if fact.interval or fact.operation == "monitor":
-            return IncidentCause.SERVICE
-        case FactKind.FENCING if is_requested(fact.reason):
+        case FactKind.RECORDING_GAP:
+            return IncidentCause.RECORDING_GAP
+        case FactKind.ACTION_FAILED if fact.interval_ns or fact.operation == "monitor":
+            return IncidentCause.SERVICE_FAILED
+        case FactKind.FENCING_REQUESTED if is_fencing_requested(fact.reason):
             return IncidentCause.USER_REQUEST
         case _:
             return None
 
 
 def _is_leaving_action(fact: Fact) -> bool:
-    return fact.kind is FactKind.BEGUN and fact.operation in _LEAVING_OPERATIONS and not fact.is_device
+    return fact.kind is FactKind.ACTION_STARTED and fact.operation in _LEAVING_OPERATIONS and not fact.is_device
 
 
 def _is_same_command(earlier: Fact, later: Fact) -> bool:
     return (
         earlier.kind is later.kind
-        and (earlier.by, earlier.why, earlier.node) == (later.by, later.why, later.node)
-        and later.at - earlier.at < SAME_COMMAND_NS
+        and (earlier.actor, earlier.reason_text, earlier.node) == (later.actor, later.reason_text, later.node)
+        and later.at - earlier.at < SAME_COMMAND_WINDOW_NS
     )
 
 
-QUIET_NS = 15 * SECOND  # after this long without activity, the next fact has its own cause
+QUIET_PERIOD_NS = 15 * SECOND  # after this long without activity, the next fact has its own cause
 IN_FLIGHT_MAX_NS = 600 * SECOND  # how long an action counts as in flight; its result may have been lost
 _EXTERNAL_KINDS = frozenset(
     {
-        FactKind.LOST,
+        FactKind.NODE_LOST,
         FactKind.MULTIPLE_ACTIVE,
-        FactKind.UNRECORDED,
+        FactKind.RECORDING_GAP,
         FactKind.COMMAND,
         FactKind.SHUTDOWN_REQUESTED,
-        FactKind.REJOINED,
+        FactKind.NODE_REJOINED,
         FactKind.ATTRIBUTE,
         FactKind.LINK_SILENT,
     }
 )
 _BACKGROUND_KINDS = frozenset(
-    {FactKind.ATTRIBUTE, FactKind.CONFIGURED, FactKind.SEEN, FactKind.LINK_SILENT}
+    {FactKind.ATTRIBUTE, FactKind.CONFIGURATION, FactKind.MONITOR_RESULT, FactKind.LINK_SILENT}
 )  # these do not count as activity, because they can occur at any time
 _ARRIVING_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
 _LATE_REPORTED_KINDS = frozenset(
-    {FactKind.LOST, FactKind.UNRECORDED}
+    {FactKind.NODE_LOST, FactKind.RECORDING_GAP}
 )  # these began some time before they were reported
-_FENCING = "fencing"
+_FENCING_OPERATION = "fencing"
 
 
 class Incident(msgspec.Struct, frozen=True, kw_only=True):
@@ -228,7 +228,7 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
         return timeline
 
     @property
-    def last_at(self) -> int:
+    def last_activity_at(self) -> int:
         return max(self.ended_at or 0, self.facts[-1].at)
 
     @property
@@ -242,7 +242,7 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-def incidents(facts: Iterable[Fact]) -> list[Incident]:
+def group_into_incidents(facts: Iterable[Fact]) -> list[Incident]:
     """Group facts into incidents, and return these in the order in which they begin."""
     builder = _IncidentBuilder()
     for fact in facts:
@@ -262,13 +262,13 @@ def select_incident(candidates: Sequence[Incident], at: int | None) -> Incident 
         candidates,
         key=lambda incident: (
             0
-            if incident.started_at <= at <= incident.last_at
-            else min(abs(incident.started_at - at), abs(incident.last_at - at))
+            if incident.started_at <= at <= incident.last_activity_at
+            else min(abs(incident.started_at - at), abs(incident.last_activity_at - at))
         ),
     )
 
 
-class _Draft:
+class _IncidentDraft:
     """An incident that is still collecting facts."""
 
     def __init__(self) -> None:
@@ -281,36 +281,38 @@ class _Draft:
         self.stopped_nodes: set[str] = set()  # nodes known to be stopped, whose silence is therefore no new loss
         self.failed_devices: set[str] = set()  # fence devices that have failed
 
-    def add(self, fact: Fact, gaps: Sequence[TrackedInterruption]) -> None:
+    def add_fact(self, fact: Fact, gaps: Sequence[TrackedInterruption]) -> None:
         self.facts.append(fact)
         self.gaps += gaps
         if fact.kind not in _BACKGROUND_KINDS:
             self.last_activity_at = fact.at
         match fact.kind:
-            case FactKind.BEGUN:
+            case FactKind.ACTION_STARTED:
                 self.in_flight[primitive_name(fact.resource), fact.node, fact.operation] = fact.at
-            case FactKind.DONE | FactKind.FAILED:
+            case FactKind.ACTION_COMPLETED | FactKind.ACTION_FAILED:
                 self.in_flight.pop((primitive_name(fact.resource), fact.node, fact.operation), None)
-            case FactKind.FENCING:
-                self.in_flight["", fact.node, _FENCING] = fact.at
-            case FactKind.NOT_FENCED:
-                self.in_flight.pop(("", fact.node, _FENCING), None)
-            case FactKind.LOST if fact.node not in self.stopped_nodes:
+            case FactKind.FENCING_REQUESTED:
+                self.in_flight["", fact.node, _FENCING_OPERATION] = fact.at
+            case FactKind.FENCING_FAILED:
+                self.in_flight.pop(("", fact.node, _FENCING_OPERATION), None)
+            case FactKind.NODE_LOST if fact.node not in self.stopped_nodes:
                 self.lost_nodes.add(fact.node)
             case _ if fact.kind in LOSS_RESOLVED_KINDS and not (fact.kind is FactKind.WAIT_EXPIRED and fact.is_alive):
                 self.lost_nodes.discard(fact.node)
-                (self.stopped_nodes.discard if fact.kind is FactKind.REJOINED else self.stopped_nodes.add)(fact.node)
-        is_node_down = fact.kind is FactKind.LOST and not fact.is_alive
+                (self.stopped_nodes.discard if fact.kind is FactKind.NODE_REJOINED else self.stopped_nodes.add)(
+                    fact.node
+                )
+        is_node_down = fact.kind is FactKind.NODE_LOST and not fact.is_alive
         # no result will come from that node
-        if is_node_down or fact.kind in (FactKind.FENCED, FactKind.CONFIRMED):
+        if is_node_down or fact.kind in (FactKind.FENCED, FactKind.CONFIRMED_OFF):
             self.in_flight = {
                 key: at
                 for key, at in self.in_flight.items()
-                if key[1] != fact.node or (is_node_down and key[2] == _FENCING)
+                if key[1] != fact.node or (is_node_down and key[2] == _FENCING_OPERATION)
             }
-        if fact.is_device and fact.kind is FactKind.FAILED:
+        if fact.is_device and fact.kind is FactKind.ACTION_FAILED:
             self.failed_devices.add(fact.resource)
-        elif fact.is_device and fact.kind is FactKind.DONE:
+        elif fact.is_device and fact.kind is FactKind.ACTION_COMPLETED:
             self.failed_devices.discard(fact.resource)
 
     def has_work_in_flight(self, now: int) -> bool:
@@ -325,9 +327,9 @@ class _Draft:
         )
 
     def is_recent(self, now: int) -> bool:
-        return bool(self.facts) and now - (self.last_activity_at or self.facts[-1].at) <= QUIET_NS
+        return bool(self.facts) and now - (self.last_activity_at or self.facts[-1].at) <= QUIET_PERIOD_NS
 
-    def is_about(self, fact: Fact) -> bool:
+    def is_related_to(self, fact: Fact) -> bool:
         """Return whether a fact concerns a resource or node that keeps this incident open."""
         name = primitive_name(fact.resource)
         if name:
@@ -336,7 +338,8 @@ class _Draft:
             )
             return is_open or any(name == key[0] for key in self.in_flight)
         return bool(fact.node) and (
-            fact.node in self.lost_nodes or any(fact.node == key[1] for key in self.in_flight if key[2] == _FENCING)
+            fact.node in self.lost_nodes
+            or any(fact.node == key[1] for key in self.in_flight if key[2] == _FENCING_OPERATION)
         )
 
     def is_completed_request(self, now: int) -> bool:
@@ -354,39 +357,41 @@ class _IncidentBuilder:
 
     def __init__(self) -> None:
         self._availability = AvailabilityTracker()
-        self._drafts: list[_Draft] = []
+        self._drafts: list[_IncidentDraft] = []
         self._incidents: list[Incident] = []
         self._now = 0
 
     def add_fact(self, fact: Fact) -> None:
         self._now = max(self._now, fact.at)
-        if fact.kind is FactKind.UNRECORDED:
-            self._finish(lambda draft: True, is_truncated=True)
+        if fact.kind is FactKind.RECORDING_GAP:
+            self._finish_drafts(lambda draft: True, is_truncated=True)
             self._availability = AvailabilityTracker()
         else:
-            self._finish(lambda draft: draft.is_over(fact.at) and not draft.is_recent(fact.at))
+            self._finish_drafts(lambda draft: draft.is_over(fact.at) and not draft.is_recent(fact.at))
         if (
-            fact.kind is FactKind.SEEN
+            fact.kind is FactKind.MONITOR_RESULT
             and fact.rc in (RC_RUNNING, RC_RUNNING_PROMOTED)
             and (other_nodes := self._availability.duplicate_nodes(fact))
         ):
             nodes = tuple(sorted((*other_nodes, fact.node)))
-            fact = msgspec.structs.replace(fact, kind=FactKind.MULTIPLE_ACTIVE, why=_format_nodes(nodes), nodes=nodes)
+            fact = msgspec.structs.replace(
+                fact, kind=FactKind.MULTIPLE_ACTIVE, reason_text=_format_nodes(nodes), nodes=nodes
+            )
         gaps = self._availability.apply_fact(fact)
-        if fact.kind is FactKind.SEEN and gaps:  # it stopped while no monitor was watching
-            fact = msgspec.structs.replace(fact, kind=FactKind.FAILED, why=RC_TEXT[RC_NOT_RUNNING])
-        if fact.kind not in (FactKind.CONFIGURED, FactKind.SEEN):
-            self._draft_for(fact).add(fact, gaps)
+        if fact.kind is FactKind.MONITOR_RESULT and gaps:  # it stopped while no monitor was watching
+            fact = msgspec.structs.replace(fact, kind=FactKind.ACTION_FAILED, reason_text=RC_TEXT[RC_NOT_RUNNING])
+        if fact.kind not in (FactKind.CONFIGURATION, FactKind.MONITOR_RESULT):
+            self._draft_for(fact).add_fact(fact, gaps)
 
     def finish_all(self) -> list[Incident]:
-        self._finish(lambda draft: True)
+        self._finish_drafts(lambda draft: True)
         return self._incidents
 
-    def _draft_for(self, fact: Fact) -> _Draft:
+    def _draft_for(self, fact: Fact) -> _IncidentDraft:
         """Return the draft that a fact belongs to: the one about its service or node, else a recent one, else a new
         one.
         """
-        related_draft = next((draft for draft in reversed(self._drafts) if draft.is_about(fact)), None)
+        related_draft = next((draft for draft in reversed(self._drafts) if draft.is_related_to(fact)), None)
         recent_draft = next((draft for draft in reversed(self._drafts) if draft.is_recent(fact.at)), None)
         if related_draft is not None:
             if (
@@ -403,11 +408,11 @@ class _IncidentBuilder:
         elif recent_draft is None and not _is_external(fact):
             recent_draft = next((draft for draft in reversed(self._drafts) if draft.has_work_in_flight(fact.at)), None)
         if recent_draft is None:
-            recent_draft = _Draft()
+            recent_draft = _IncidentDraft()
             self._drafts.append(recent_draft)
         return recent_draft
 
-    def _finish(self, is_due: Callable[[_Draft], bool], *, is_truncated: bool = False) -> None:
+    def _finish_drafts(self, is_due: Callable[[_IncidentDraft], bool], *, is_truncated: bool = False) -> None:
         for draft in [draft for draft in self._drafts if is_due(draft)]:
             self._drafts.remove(draft)
             if (incident := _build_incident(draft, self._now)) is not None:
@@ -424,14 +429,14 @@ def _format_nodes(nodes: Sequence[str]) -> str:
 
 def _is_external(fact: Fact) -> bool:
     """Return whether a fact originates outside the cluster's own actions."""
-    return fact.kind in _EXTERNAL_KINDS or (fact.kind is FactKind.FAILED and bool(fact.interval))
+    return fact.kind in _EXTERNAL_KINDS or (fact.kind is FactKind.ACTION_FAILED and bool(fact.interval_ns))
 
 
-def _build_incident(draft: _Draft, now: int) -> Incident | None:
+def _build_incident(draft: _IncidentDraft, now: int) -> Incident | None:
     """Build the incident from a draft. Return None if nothing went wrong and nothing moved."""
     facts = draft.facts
-    gaps = [gap.interruption for gap in draft.gaps if not gap.is_void]
-    if not (any(map(is_problem, facts)) or _has_moved(facts) or any(gap.until is None for gap in gaps)):
+    all_interruptions = [gap.interruption for gap in draft.gaps if not gap.is_retracted]
+    if not (any(map(is_problem, facts)) or _has_moved(facts) or any(gap.until is None for gap in all_interruptions)):
         return None
     first_index, cause = _first_cause(facts)
     facts = facts[first_index:]
@@ -440,7 +445,7 @@ def _build_incident(draft: _Draft, now: int) -> Incident | None:
         default=facts[0].at,
     )
     started_at = min(started_at, facts[0].at, *(fact.onset.at for fact in facts if fact.onset is not None))
-    interruptions = tuple(sort_interruptions(gap for gap in gaps if gap.noticed >= started_at))
+    interruptions = tuple(sort_interruptions(gap for gap in all_interruptions if gap.noticed >= started_at))
     is_busy = draft.has_work_in_flight(now)
     is_over = not (
         is_busy or draft.lost_nodes or draft.failed_devices or any(gap.until is None for gap in interruptions)
@@ -457,7 +462,7 @@ def _build_incident(draft: _Draft, now: int) -> Incident | None:
 
 
 def _has_moved(facts: Sequence[Fact]) -> bool:
-    completed_actions = [fact for fact in facts if fact.kind is FactKind.DONE]
+    completed_actions = [fact for fact in facts if fact.kind is FactKind.ACTION_COMPLETED]
     departures = {(fact.resource, fact.node) for fact in completed_actions if fact.operation in ("stop", "migrate_to")}
     arrivals = [(fact.resource, fact.node) for fact in completed_actions if fact.operation in _ARRIVING_OPERATIONS]
     return any(
@@ -472,17 +477,19 @@ def _end_time(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> i
     """
     end_time, rebooted_nodes, stopped_nodes = facts[0].at, set(), set()
     for fact in facts:
-        if fact.kind is FactKind.REJOINED:
+        if fact.kind is FactKind.NODE_REJOINED:
             is_relevant = fact.node not in stopped_nodes
             stopped_nodes.discard(fact.node)
-            if fact.is_booted:
+            if fact.has_rebooted:
                 rebooted_nodes.add(fact.node)
         elif fact.kind in LOSS_RESOLVED_KINDS:
             is_relevant = True
             stopped_nodes.add(fact.node)
-        elif fact.kind is FactKind.DONE:
+        elif fact.kind is FactKind.ACTION_COMPLETED:
             is_relevant = not fact.is_device and fact.node not in rebooted_nodes
         else:
-            is_relevant = fact.kind in PROBLEM_KINDS and not (fact.kind is FactKind.LOST and fact.node in stopped_nodes)
+            is_relevant = fact.kind in PROBLEM_KINDS and not (
+                fact.kind is FactKind.NODE_LOST and fact.node in stopped_nodes
+            )
         end_time = fact.at if is_relevant else end_time
     return max([end_time, *(interruption.until for interruption in interruptions if interruption.until is not None)])

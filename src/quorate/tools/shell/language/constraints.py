@@ -20,8 +20,8 @@ from quorate.model.values import boolean
 
 from .kinds import Element
 from .lexer import TokenCursor
-from .resources import set_id
-from .sets import ParseContext, pair_of, parse_rule, score_value
+from .resources import parse_id_into
+from .sets import ParseContext, parse_rule, parse_score_attribute, split_pair
 
 ROLES = ("Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave")
 ACTIONS = ("start", "stop", "promote", "demote")
@@ -81,7 +81,7 @@ def _parse_sets(cursor: TokenCursor, tokens: list[str], attribute: str, allowed:
             if current_set is None:
                 raise cursor.error("a resource set is empty", near=text)
             open_bracket, current_set = "", None
-        elif (pair := pair_of(text)) is not None:
+        elif (pair := split_pair(text)) is not None:
             if current_set is None or pair[0] not in _SET_ATTRIBUTES or _normalize_boolean(pair[1]) is None:
                 raise cursor.error(
                     "is not an attribute of a resource set",
@@ -120,18 +120,18 @@ def _set_element(resource_set: _ResourceSet, attribute: str) -> Element:
     return element
 
 
-def _is_simple(tokens: list[str], count: int) -> bool:
+def _is_plain_resource_list(tokens: list[str], count: int) -> bool:
     """Return whether the tokens are exactly `count` resources, without set syntax."""
-    return len(tokens) == count and not any(t in ("(", ")", "[", "]") or pair_of(t) for t in tokens)
+    return len(tokens) == count and not any(token in ("(", ")", "[", "]") or split_pair(token) for token in tokens)
 
 
 def parse_location(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID RESOURCE|/PATTERN/|{ SET } [role=...] SCORE: NODE | rule ...")
     element = etree.Element("rsc_location")
-    set_id(element, cursor)
+    parse_id_into(element, cursor)
     _parse_location_target(cursor, element)
     while (text := cursor.peek()) is not None:
-        pair = pair_of(text.removeprefix("$"))
+        pair = split_pair(text.removeprefix("$"))
         if pair is None or pair[0] not in ("role", "resource-discovery"):
             break
         cursor.take("an attribute")
@@ -144,7 +144,7 @@ def parse_location(cursor: TokenCursor, context: ParseContext) -> Element:
         score = cursor.take_if(lambda word: _SCORE_TOKEN.fullmatch(word) is not None)
         if score is None:
             raise cursor.error("expected SCORE: NODE or rule ...", near=cursor.peek())
-        kind, value = score_value(score[:-1])
+        kind, value = parse_score_attribute(score[:-1])
         if kind != "score":
             raise cursor.error(
                 "is not a score", near=score, remedy="a number, inf or -inf; in a rule also an attribute"
@@ -174,17 +174,17 @@ def _parse_location_target(cursor: TokenCursor, element: Element) -> None:
 def parse_colocation(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID SCORE: RESOURCE[:ROLE] WITH-RESOURCE[:ROLE] | SETS [node-attribute=...]")
     element = etree.Element("rsc_colocation")
-    set_id(element, cursor)
+    parse_id_into(element, cursor)
     score = cursor.take_if(lambda word: _SCORE_TOKEN.fullmatch(word) is not None and word[-1] == ":")
     if score is None:
         raise cursor.error("expected SCORE:", near=cursor.peek(), remedy="write inf: for always, -inf: for never")
-    kind, value = score_value(score[:-1])
+    kind, value = parse_score_attribute(score[:-1])
     if kind != "score":
         raise cursor.error("is not a score", near=score, remedy="a number, inf or -inf")
     element.set(kind, value)
     tokens = _split_brackets(cursor.take_rest())
     _take_trailing_attributes(cursor, tokens, element, {"node-attribute": None, "influence": ("true", "false")})
-    if _is_simple(tokens, 2):
+    if _is_plain_resource_list(tokens, 2):
         for text, attribute in zip(tokens, ("rsc", "with-rsc"), strict=True):
             name, role = _split_suffix(cursor, text, ROLES, "a role")
             element.set(attribute, name)
@@ -206,13 +206,13 @@ def parse_order(cursor: TokenCursor, context: ParseContext) -> Element:
         2, "ID [Mandatory:|Optional:|Serialize:] FIRST[:ACTION] THEN[:ACTION] | SETS [symmetrical=...]"
     )
     element = etree.Element("rsc_order")
-    set_id(element, cursor)
+    parse_id_into(element, cursor)
     kind = cursor.take_if(lambda word: word.endswith(":") and word not in (":",))
     if kind is not None:
         element.set("kind", _order_kind(cursor, kind[:-1]))
     tokens = _split_brackets(cursor.take_rest())
     _take_trailing_attributes(cursor, tokens, element, {"symmetrical": ("true", "false")})
-    if _is_simple(tokens, 2):
+    if _is_plain_resource_list(tokens, 2):
         for text, attribute in zip(tokens, ("first", "then"), strict=True):
             name, action = _split_suffix(cursor, text, ACTIONS, "an action")
             element.set(attribute, name)
@@ -232,7 +232,7 @@ def _order_kind(cursor: TokenCursor, text: str) -> str:
     for kind in ORDER_KINDS:
         if kind.lower() == text.lower():
             return kind
-    attribute, value = score_value(text)
+    attribute, value = parse_score_attribute(text)
     if attribute != "score":
         raise cursor.error("is not an ordering kind", near=f"{text}:", remedy=f"one of {', '.join(ORDER_KINDS)}")
     return "Optional" if value.strip("+-") == "0" else "Mandatory"
@@ -241,7 +241,7 @@ def _order_kind(cursor: TokenCursor, text: str) -> str:
 def parse_ticket(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID TICKET: RESOURCE[:ROLE] [...] [loss-policy=stop|demote|fence|freeze]")
     element = etree.Element("rsc_ticket")
-    set_id(element, cursor)
+    parse_id_into(element, cursor)
     name = cursor.take("a ticket")
     if not name.endswith(":") or len(name) < 2:
         raise cursor.error("expected the name of a ticket and a colon", near=name)
@@ -250,7 +250,7 @@ def parse_ticket(cursor: TokenCursor, context: ParseContext) -> Element:
     _take_trailing_attributes(cursor, tokens, element, {"loss-policy": LOSS_POLICIES})
     if not tokens:
         raise cursor.error("expected a resource, or sets of them")
-    if _is_simple(tokens, 1):
+    if _is_plain_resource_list(tokens, 1):
         rsc, role = _split_suffix(cursor, tokens[0], ROLES, "a role")
         element.set("rsc", rsc)
         if role:
@@ -267,7 +267,7 @@ def _take_trailing_attributes(
 
     `allowed` maps each attribute name to its possible values, or to None if any value is allowed.
     """
-    while tokens and (pair := pair_of(tokens[-1])) is not None and pair[0] in allowed:
+    while tokens and (pair := split_pair(tokens[-1])) is not None and pair[0] in allowed:
         values = allowed[pair[0]]
         value = pair[1]
         if values is not None:

@@ -154,7 +154,7 @@ REFERENCE_TAGS = frozenset({"resource_ref", "obj_ref", "role", "role_ref"})
 _INVALID_ID_CHARACTER = lazy_pattern(r"[^\w.-]")
 
 
-def taken_ids(root: Element) -> set[str]:
+def ids_in_use(root: Element) -> set[str]:
     """Return the ids in use under `root`, ignoring elements that only refer to other elements."""
     return {
         element.get("id", "")
@@ -166,17 +166,17 @@ def taken_ids(root: Element) -> set[str]:
 class UsedIds:
     """The ids that are in use: those in a document's index, plus those assigned since."""
 
-    __slots__ = ("_given", "_known")
+    __slots__ = ("_assigned_ids", "_document_ids")
 
     def __init__(self, document_ids: Container[str], *assigned_ids: str) -> None:
-        self._known = document_ids
-        self._given = set(assigned_ids)
+        self._document_ids = document_ids
+        self._assigned_ids = set(assigned_ids)
 
     def __contains__(self, id: object) -> bool:
-        return id in self._given or id in self._known
+        return id in self._assigned_ids or id in self._document_ids
 
     def add(self, id: str) -> None:
-        self._given.add(id)
+        self._assigned_ids.add(id)
 
 
 def unique_id(base: str, used_ids: Container[str]) -> str:
@@ -194,7 +194,7 @@ def assign_ids(element: Element, used_ids: set[str] | UsedIds) -> None:
     prefix = element.get("uname") if element.tag == "node" else element.get("id")
     if element.tag == "fencing-topology":
         prefix = "fencing"
-    _assign_children(element, prefix or str(element.tag), used_ids)
+    _assign_child_ids(element, prefix or str(element.tag), used_ids)
 
 
 def has_generated_id(element: Element, shown_ids: Container[str]) -> bool:
@@ -214,7 +214,7 @@ def has_generated_id(element: Element, shown_ids: Container[str]) -> bool:
     return parent.get("id") in shown_ids or has_generated_id(parent, shown_ids)
 
 
-def _assign_children(parent: Element, prefix: str, used_ids: set[str] | UsedIds) -> None:
+def _assign_child_ids(parent: Element, prefix: str, used_ids: set[str] | UsedIds) -> None:
     counts: dict[str, int] = {}
     for child in parent.iterchildren(etree.Element):
         tag = str(child.tag)
@@ -228,7 +228,7 @@ def _assign_children(parent: Element, prefix: str, used_ids: set[str] | UsedIds)
             child.set("id", child_id)
         if child_id is not None:
             used_ids.add(child_id)
-        _assign_children(child, child_id or prefix, used_ids)
+        _assign_child_ids(child, child_id or prefix, used_ids)
 
 
 def _base_id(child: Element, prefix: str, number: int) -> str:

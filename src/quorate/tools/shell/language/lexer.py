@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import msgspec
 
-from quorate.model.escaping import invisible_names, replace_invisible
+from quorate.model.escaping import invisible_character_names, replace_invisible
 from quorate.model.patterns import lazy_pattern
 
 LINE_CHARS_MAX = 1 << 20
@@ -54,7 +54,7 @@ class LanguageError(Exception):
         self.remedy = remedy
 
 
-class Line(msgspec.Struct, frozen=True, kw_only=True):
+class LogicalLine(msgspec.Struct, frozen=True, kw_only=True):
     """A logical line, with its continuation lines joined."""
 
     number: int  # the number of its first physical line
@@ -73,12 +73,12 @@ def normalize_typography(text: str) -> tuple[str, str]:
     notes = ["typographic quotation marks were read as plain ones"] if plain_text != visible_text else []
     if visible_text != text:
         notes.append(
-            f"characters that nobody can see were read as spaces or left out: {', '.join(invisible_names(text))}"
+            f"characters that nobody can see were read as spaces or left out: {', '.join(invisible_character_names(text))}"
         )
     return plain_text, "; ".join(notes)
 
 
-def split(text: str, *, is_argument: bool = False) -> list[str]:
+def split_line(text: str, *, is_argument: bool = False) -> list[str]:
     """Split a line into tokens. Raises LanguageError if a quote is not closed.
 
     `is_argument` means that the text is a command-line argument, which a Unix shell has already processed. A backslash
@@ -126,19 +126,19 @@ def tokenize_arguments(arguments: Sequence[str]) -> list[str]:
     tokens: list[str] = []
     for argument in arguments:
         text, _ = normalize_typography(argument)
-        if not text or not _BLANKS.isdisjoint(argument) or _XPATH.match(text) or _is_apostrophe(text):
+        if not text or not _BLANKS.isdisjoint(argument) or _XPATH.match(text) or _has_lone_apostrophe(text):
             tokens.append(text)
         else:
-            tokens += split(text, is_argument=True)
+            tokens += split_line(text, is_argument=True)
     return tokens
 
 
-def _is_apostrophe(text: str) -> bool:
+def _has_lone_apostrophe(text: str) -> bool:
     """Return whether the text's only quotation mark is inside a word, as in `password=it's`."""
     return len(_QUOTES.findall(text)) == 1 and _QUOTE_INSIDE_WORD.search(text) is not None
 
 
-def check_length(text: str) -> None:
+def check_line_count(text: str) -> None:
     """Raise LanguageError if the text has too many lines to be a script. Call this before any other processing of the
     text.
     """
@@ -148,13 +148,13 @@ def check_length(text: str) -> None:
         )
 
 
-def lines_of(text: str) -> Iterator[Line]:
+def logical_lines(text: str) -> Iterator[LogicalLine]:
     """Yield the non-empty logical lines. Comments are attached to the line that follows them; those at the end are
     dropped.
     """
     comments: list[str] = []
     pieces: list[str] = []
-    start = 0
+    first_line_number = 0
     for number, raw_line in enumerate(text.splitlines(), 1):
         line = raw_line.rstrip()
         if not pieces:
@@ -163,7 +163,7 @@ def lines_of(text: str) -> Iterator[Line]:
             if line.lstrip().startswith("#"):
                 comments.append(line.strip())
                 continue
-            start = number
+            first_line_number = number
         if line.endswith("\\"):
             content = line.rstrip("\\")
             pieces.append(content.rstrip() if not pieces else content.strip())
@@ -171,11 +171,11 @@ def lines_of(text: str) -> Iterator[Line]:
         pieces.append(line if not pieces else line.strip())
         logical_line = " ".join(piece for piece in pieces if piece)
         if logical_line:
-            yield Line(number=start, text=logical_line, comments=tuple(comments))
+            yield LogicalLine(number=first_line_number, text=logical_line, comments=tuple(comments))
         comments, pieces = [], []
     logical_line = " ".join(piece for piece in pieces if piece)
     if logical_line:
-        yield Line(number=start, text=logical_line, comments=tuple(comments))
+        yield LogicalLine(number=first_line_number, text=logical_line, comments=tuple(comments))
 
 
 def quote_value(value: str) -> str:
@@ -189,8 +189,6 @@ def quote_value(value: str) -> str:
 def quote_if_needed(text: str) -> str:
     """Return a token that is not a value (such as an id or a pattern) for display, quoted only if necessary."""
     return quote_value(text) if not text or any(c.isspace() or c in "\"'\\" for c in text) else text
-
-
 
 
 class TokenCursor:

@@ -16,12 +16,12 @@ from quorate.model.secrets import permission_xpath
 
 from .kinds import Element
 from .lexer import TokenCursor
-from .resources import bare_id, parse_description, set_id
-from .sets import ParseContext, nvpair, pair_of, parse_attribute_set, parse_pair, parse_rule
+from .resources import bare_id, parse_description, parse_id_into
+from .sets import ParseContext, nvpair, parse_attribute_set, parse_pair, parse_rule, split_pair
 
-PROPERTY_SET, RSC_DEFAULTS_SET, OP_DEFAULTS_SET = "cib-bootstrap-options", "rsc-options", "op-options"
+PROPERTY_SET_ID, RSC_DEFAULTS_SET_ID, OP_DEFAULTS_SET_ID = "cib-bootstrap-options", "rsc-options", "op-options"
 NODE_TYPES = ("normal", "member", "ping", "remote")
-RIGHTS = ("read", "write", "deny")
+ACL_RIGHTS = ("read", "write", "deny")
 _SET_ID = lazy_pattern(r"(?:\$id=(\S+)|([^\s=:]+):)")
 _NODE = lazy_pattern(r"([^\s:=]+)(?::([^\s:=]+))?")
 
@@ -29,7 +29,7 @@ _NODE = lazy_pattern(r"([^\s:=]+)(?::([^\s:=]+))?")
 # it.
 SECRETS_SHORTCUT = "secrets"
 # ACL shortcuts: name -> the XPath for zero, one and two arguments ({0}, {1}); None if that number is not allowed
-SHORTCUTS: dict[str, tuple[str | None, str | None, str | None]] = {
+ACL_SHORTCUTS: dict[str, tuple[str | None, str | None, str | None]] = {
     "cib": ("/cib", None, None),
     "status": ("/cib/status", None, None),
     "property": (
@@ -60,21 +60,21 @@ SHORTCUTS: dict[str, tuple[str | None, str | None, str | None]] = {
 
 
 def parse_property_set(cursor: TokenCursor, context: ParseContext) -> Element:
-    return _parse_option_set(cursor, context, "cluster_property_set", PROPERTY_SET)
+    return _parse_option_set(cursor, context, "cluster_property_set", PROPERTY_SET_ID)
 
 
 def parse_rsc_defaults(cursor: TokenCursor, context: ParseContext) -> Element:
-    return _parse_option_set(cursor, context, "meta_attributes", RSC_DEFAULTS_SET)
+    return _parse_option_set(cursor, context, "meta_attributes", RSC_DEFAULTS_SET_ID)
 
 
 def parse_op_defaults(cursor: TokenCursor, context: ParseContext) -> Element:
-    return _parse_option_set(cursor, context, "meta_attributes", OP_DEFAULTS_SET)
+    return _parse_option_set(cursor, context, "meta_attributes", OP_DEFAULTS_SET_ID)
 
 
 _SECTION_BY_SET_ID = {
-    PROPERTY_SET: "crm_config",
-    RSC_DEFAULTS_SET: "rsc_defaults",
-    OP_DEFAULTS_SET: "op_defaults",
+    PROPERTY_SET_ID: "crm_config",
+    RSC_DEFAULTS_SET_ID: "rsc_defaults",
+    OP_DEFAULTS_SET_ID: "op_defaults",
 }  # the values of crm_attribute's --type
 
 
@@ -93,7 +93,7 @@ def _parse_option_set(cursor: TokenCursor, context: ParseContext, tag: str, defa
             cursor.take("a pair")
             element.append(shared_pair)
             continue
-        name_value = pair_of(text)
+        name_value = split_pair(text)
         if name_value is None:
             break
         if name_value[0] == "id":
@@ -142,7 +142,7 @@ def parse_fencing_topology(cursor: TokenCursor, nodes: Sequence[str]) -> Element
     """Parse a fencing topology. Levels without a target apply to all of `nodes`."""
     element = etree.Element("fencing-topology")
     target: dict[str, str] | None = None
-    counts: dict[str, int] = {}
+    level_count_by_target: dict[str, int] = {}
     untargeted_levels: list[str] = []
     while (text := cursor.peek()) is not None:
         cursor.take("a device")
@@ -162,9 +162,11 @@ def parse_fencing_topology(cursor: TokenCursor, nodes: Sequence[str]) -> Element
             if target is None:
                 untargeted_levels.append(text)
             else:
-                _add_level(element, target, text, counts)
+                _add_level(element, target, text, level_count_by_target)
     for position, node in enumerate(name for name in nodes for _ in untargeted_levels):
-        level = _add_level(element, {"target": node}, untargeted_levels[position % len(untargeted_levels)], counts)
+        level = _add_level(
+            element, {"target": node}, untargeted_levels[position % len(untargeted_levels)], level_count_by_target
+        )
         element.insert(position, level)
     return element
 
@@ -174,11 +176,13 @@ def _check_devices(cursor: TokenCursor, text: str) -> None:
         raise cursor.error("expected devices, separated by commas only", near=text)
 
 
-def _add_level(element: Element, target: dict[str, str], devices: str, counts: dict[str, int]) -> Element:
+def _add_level(
+    element: Element, target: dict[str, str], devices: str, level_count_by_target: dict[str, int]
+) -> Element:
     key = next(iter(target.values()))
-    counts[key] = counts.get(key, 0) + 1
+    level_count_by_target[key] = level_count_by_target.get(key, 0) + 1
     level = etree.SubElement(element, "fencing-level")
-    for name, value in {**target, "index": str(counts[key]), "devices": devices}.items():
+    for name, value in {**target, "index": str(level_count_by_target[key]), "devices": devices}.items():
         level.set(name, value)
     return level
 
@@ -196,12 +200,12 @@ def parse_tag(cursor: TokenCursor, context: ParseContext) -> Element:
 def parse_role(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID RIGHT SPECIFICATION [RIGHT SPECIFICATION ...]")
     element = etree.Element("acl_role")
-    set_id(element, cursor)
+    parse_id_into(element, cursor)
     parse_description(cursor, element)
     while cursor.peek() is not None:
-        access = cursor.take_keyword(*RIGHTS)
+        access = cursor.take_keyword(*ACL_RIGHTS)
         if access is None:
-            raise cursor.error(f"expected {', '.join(RIGHTS)}", near=cursor.peek())
+            raise cursor.error(f"expected {', '.join(ACL_RIGHTS)}", near=cursor.peek())
         for permission in _parse_permissions(cursor, access):
             element.append(permission)
     return element
@@ -209,7 +213,7 @@ def parse_role(cursor: TokenCursor, context: ParseContext) -> Element:
 
 def _parse_permissions(cursor: TokenCursor, access: str) -> list[Element]:
     spec: dict[str, str] = {}
-    while (text := cursor.peek()) is not None and text.lower() not in RIGHTS:
+    while (text := cursor.peek()) is not None and text.lower() not in ACL_RIGHTS:
         prefix, colon, rest = text.partition(":")
         spec_key = {
             "xpath": "xpath",
@@ -225,13 +229,13 @@ def _parse_permissions(cursor: TokenCursor, access: str) -> list[Element]:
             spec[spec_key] = rest
         elif text == SECRETS_SHORTCUT:
             spec["xpath"] = permission_xpath()
-        elif prefix in SHORTCUTS:
+        elif prefix in ACL_SHORTCUTS:
             spec["xpath"] = _expand_shortcut(cursor, prefix, rest.split(":") if colon else [])
         else:
             raise cursor.error(
                 "is not a specification of what may be accessed",
                 near=text,
-                remedy=f"xpath:, ref:, type:, attribute: or one of {', '.join((*SHORTCUTS, SECRETS_SHORTCUT))}",
+                remedy=f"xpath:, ref:, type:, attribute: or one of {', '.join((*ACL_SHORTCUTS, SECRETS_SHORTCUT))}",
             )
         cursor.take("a specification")
     selectors = [name for name in ("xpath", "reference", "object-type") if name in spec]
@@ -248,7 +252,7 @@ def _parse_permissions(cursor: TokenCursor, access: str) -> list[Element]:
 
 
 def _expand_shortcut(cursor: TokenCursor, shortcut: str, arguments: list[str]) -> str:
-    forms = SHORTCUTS[shortcut]
+    forms = ACL_SHORTCUTS[shortcut]
     form = forms[len(arguments)] if len(arguments) < 3 else None
     if form is None:
         raise cursor.error(f"{shortcut} takes a different number of arguments", near=cursor.peek())
@@ -266,7 +270,7 @@ def parse_acl_group(cursor: TokenCursor, context: ParseContext) -> Element:
 def _parse_acl_subject(cursor: TokenCursor, tag: str) -> Element:
     cursor.require_tokens(2, "NAME ROLE [ROLE ...]")
     element = etree.Element(tag)
-    set_id(element, cursor)
+    parse_id_into(element, cursor)
     for name in cursor.take_rest():
         etree.SubElement(element, "role", id=name)
     return element
@@ -280,12 +284,12 @@ def parse_user(cursor: TokenCursor, context: ParseContext) -> Element:
             "this configuration's schema does not support legacy ACL users", remedy="use acl_target NAME ROLE"
         )
     element = etree.Element("acl_user")
-    set_id(element, cursor)
+    parse_id_into(element, cursor)
     while (text := cursor.peek()) is not None:
         if text.startswith("role:"):
             etree.SubElement(element, "role_ref", id=cursor.take("a role")[5:])
             continue
-        access = cursor.take_keyword(*RIGHTS)
+        access = cursor.take_keyword(*ACL_RIGHTS)
         if access is None:
             raise cursor.error("expected role:ROLE or a right", near=text)
         for permission in _parse_permissions(cursor, access):
@@ -301,7 +305,7 @@ def parse_user(cursor: TokenCursor, context: ParseContext) -> Element:
 def parse_alert(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID PATH [attributes ...] [meta ...] [select ...] [to { RECIPIENT ... }]")
     element = etree.Element("alert")
-    set_id(element, cursor)
+    parse_id_into(element, cursor)
     element.set("path", cursor.take("the path of the program"))
     parse_description(cursor, element)
     _parse_alert_sets(cursor, element, context)
@@ -317,8 +321,8 @@ def parse_alert(cursor: TokenCursor, context: ParseContext) -> Element:
 
 
 def _parse_alert_sets(cursor: TokenCursor, element: Element, context: ParseContext) -> None:
-    while (part := cursor.take_keyword("attributes", "meta")) is not None:
-        tag = "meta_attributes" if part == "meta" else "instance_attributes"
+    while (section_keyword := cursor.take_keyword("attributes", "meta")) is not None:
+        tag = "meta_attributes" if section_keyword == "meta" else "instance_attributes"
         element.append(parse_attribute_set(cursor, tag, context, ("attributes", "meta", "to", "select")))
 
 

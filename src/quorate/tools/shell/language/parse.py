@@ -1,6 +1,6 @@
 """Parse one line of the crm configuration language into the CIB element that it describes.
 
-`parse` dispatches on the first token, using the table `PARSERS`. It generates no ids for elements that the user did not
+`parse` dispatches on the first token, using the table `PARSER_BY_KEYWORD`. It generates no ids for elements that the user did not
 name. The functions are pure: what they need to know about the configuration is passed in a `ParseContext`.
 """
 
@@ -19,7 +19,7 @@ from .sets import ParseContext
 
 _UNDECODABLE = lazy_pattern("[\udc80-\udcff]")  # surrogate escapes for bytes that could not be decoded
 Parser = Callable[[TokenCursor, ParseContext], Element]
-PARSERS: dict[str, Parser] = {
+PARSER_BY_KEYWORD: dict[str, Parser] = {
     "node": others.parse_node,
     "rsc_template": resources.parse_template,
     "primitive": resources.parse_primitive,
@@ -42,13 +42,13 @@ PARSERS: dict[str, Parser] = {
     "acl_group": others.parse_acl_group,
     "alert": others.parse_alert,
 }
-ALIASES = {"master": "ms", "collocation": "colocation"}
+KEYWORD_ALIASES = {"master": "ms", "collocation": "colocation"}
 
 
 def keyword_of(token: str) -> str | None:
     """Return the canonical keyword for the first token of a line, or None if the token does not begin an object."""
-    name = ALIASES.get(token, token).replace("-", "_")
-    return name if name in PARSERS or name in ("fencing_topology", "xml") else None
+    name = KEYWORD_ALIASES.get(token, token).replace("-", "_")
+    return name if name in PARSER_BY_KEYWORD or name in ("fencing_topology", "xml") else None
 
 
 def parse(tokens: Sequence[str], context: ParseContext, *, nodes: Sequence[str] = ()) -> Element:
@@ -59,24 +59,26 @@ def parse(tokens: Sequence[str], context: ParseContext, *, nodes: Sequence[str] 
     """
     if not tokens:
         raise LanguageError("the line is empty")
-    name = keyword_of(tokens[0])
-    if name is None:
+    keyword = keyword_of(tokens[0])
+    if keyword is None:
         raise LanguageError(f"{tokens[0]!r} does not begin a configuration object")
-    undecodable = next((word for word in tokens if _UNDECODABLE.search(word)), None)
-    if undecodable is not None:
-        raise LanguageError(f"{name}: a character is not UTF-8", near=undecodable, remedy="save the file as UTF-8")
-    cursor = TokenCursor([name, *tokens[1:]])
+    undecodable_token = next((word for word in tokens if _UNDECODABLE.search(word)), None)
+    if undecodable_token is not None:
+        raise LanguageError(
+            f"{keyword}: a character is not UTF-8", near=undecodable_token, remedy="save the file as UTF-8"
+        )
+    cursor = TokenCursor([keyword, *tokens[1:]])
     try:
-        if name == "fencing_topology":
+        if keyword == "fencing_topology":
             return others.parse_fencing_topology(cursor, nodes)
-        if name == "xml":
+        if keyword == "xml":
             return parse_xml(" ".join(tokens[1:]))
-        return PARSERS[name](cursor, context)
+        return PARSER_BY_KEYWORD[keyword](cursor, context)
     except ValueError as error:  # raised by lxml for control characters and invalid names
-        raise LanguageError(f"{name}: {error}") from None
+        raise LanguageError(f"{keyword}: {error}") from None
 
 
-def kind_for(tokens: Sequence[str], element: Element) -> ObjectKind:
+def parsed_object_kind(tokens: Sequence[str], element: Element) -> ObjectKind:
     """Return the kind of the object that `parse` built from `tokens`."""
     if element.tag == "meta_attributes":
         parent = element.getparent()

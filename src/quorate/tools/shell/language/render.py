@@ -19,51 +19,54 @@ from quorate.model.values import parse_digits
 
 from . import render_sets
 from .kinds import RESOURCE_TAGS, ConfigObject, Element, members
-from .lexer import LanguageError, lines_of, quote_if_needed, quote_value, split
-from .others import SHORTCUTS
-from .parse import kind_for, parse
+from .lexer import LanguageError, logical_lines, quote_if_needed, quote_value, split_line
+from .others import ACL_SHORTCUTS
+from .parse import parse, parsed_object_kind
 from .render_sets import RenderOptions
-from .resources import CONTAINER_ENGINES, MEMBER
+from .resources import CONTAINER_ENGINES, MEMBER_PLACEHOLDER_TAG
 from .sets import ParseContext
 
 HIDDEN_VALUE = "******"
 
 
-def render(obj: ConfigObject, rendering: RenderOptions, *, single_line: bool = False) -> str:
+def render(obj: ConfigObject, options: RenderOptions, *, single_line: bool = False) -> str:
     """Return the object's text, without a final newline."""
-    plain_rendering = RenderOptions(referenced_ids=rendering.referenced_ids, nodes=rendering.nodes)
+    plain_options = RenderOptions(referenced_ids=options.referenced_ids, nodes=options.nodes)
     nested_rule = obj.element.find(".//rule//rule") if obj.element.tag != "rule" else None
     is_lossless = nested_rule is None and (
-        not rendering.checks_round_trip
-        or _is_round_trip_safe(obj, _format_lines(obj, plain_rendering), rendering.nodes)
+        not options.checks_round_trip or _is_round_trip_safe(obj, _format_lines(obj, plain_options), options.nodes)
     )
-    lines = _format_lines(obj, rendering) if is_lossless else [_format_xml(obj.element, rendering)]
-    if is_lossless and not rendering.checks_round_trip:
+    lines = _format_lines(obj, options) if is_lossless else [_format_xml(obj.element, options)]
+    if is_lossless and not options.checks_round_trip:
         lines = [escape_one_line(line) for line in lines]
     joiner = " " if single_line else " \\\n\t"
     text = joiner.join(line for line in lines if line)
-    comments = [line.strip() for c in obj.element.iterchildren(etree.Comment) for line in (c.text or "").splitlines()]
+    comments = [
+        line.strip()
+        for comment in obj.element.iterchildren(etree.Comment)
+        for line in (comment.text or "").splitlines()
+    ]
     return "\n".join(
         [*(escape_one_line(line if line.startswith("#") else f"# {line}") for line in comments if line), text]
     )
 
 
-def is_xml(rendered: str) -> bool:
+def is_rendered_as_xml(text: str) -> bool:
     """Return whether a rendered object had to fall back to XML."""
-    return any(line.startswith("xml ") for line in rendered.split("\n"))
+    return any(line.startswith("xml ") for line in text.split("\n"))
 
 
-def mask_secrets(root: Element, rendering: RenderOptions) -> None:
+def mask_secrets(root: Element, options: RenderOptions) -> None:
     """Mask the secrets under an element, in place."""
     for element in root.iter("nvpair", "recipient"):
         if (value := element.get("value")) is not None:
-            is_hidden = element.tag == "nvpair" and rendering.is_hidden(element.get("name") or "")
-            element.set("value", HIDDEN_VALUE if is_hidden else rendering.display_value(value))
+            is_hidden = element.tag == "nvpair" and options.is_hidden(element.get("name") or "")
+            element.set("value", HIDDEN_VALUE if is_hidden else options.display_value(value))
 
 
-def _format_xml(element: Element, rendering: RenderOptions) -> str:
+def _format_xml(element: Element, options: RenderOptions) -> str:
     element_copy = etree.fromstring(etree.tostring(element, with_tail=False))
-    mask_secrets(element_copy, rendering)
+    mask_secrets(element_copy, options)
     # only the parent element shows whether these are rsc_defaults or op_defaults
     if element_copy.tag == "meta_attributes":
         wrapper = etree.Element(str(getattr(element.getparent(), "tag", "rsc_defaults")))
@@ -73,15 +76,15 @@ def _format_xml(element: Element, rendering: RenderOptions) -> str:
     return "xml " + " \\\n".join(escape_xml(text).splitlines())
 
 
-def _format_lines(obj: ConfigObject, rendering: RenderOptions) -> list[str]:
-    head, body = _RENDERERS[obj.keyword](obj.element, rendering)
-    keyword = rendering.style.highlight("keyword", obj.keyword)
+def _format_lines(obj: ConfigObject, options: RenderOptions) -> list[str]:
+    head, body = _RENDERERS[obj.keyword](obj.element, options)
+    keyword = options.style.highlight("keyword", obj.keyword)
     lines = [f"{keyword} {head}".rstrip(), *body]
     return lines
 
 
-def _format_id(element: Element, rendering: RenderOptions) -> str:
-    return rendering.style.highlight("id", quote_if_needed(element.get("id") or ""))
+def _format_id(element: Element, options: RenderOptions) -> str:
+    return options.style.highlight("id", quote_if_needed(element.get("id") or ""))
 
 
 def _format_description(element: Element) -> list[str]:
@@ -89,7 +92,7 @@ def _format_description(element: Element) -> list[str]:
     return [] if text is None else [f"description={quote_value(text)}"]
 
 
-def _format_primitive(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
+def _format_primitive(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
     if element.get("template") is not None:
         agent = f"@{element.get('template')}"
     else:
@@ -97,10 +100,10 @@ def _format_primitive(element: Element, rendering: RenderOptions) -> tuple[str, 
     body = _format_description(element)
     for child in element.iterchildren(etree.Element):
         if child.tag == "operations":
-            body += _format_operations(child, element, rendering)
+            body += _format_operations(child, element, options)
         else:
-            body.append(render_sets.format_attribute_set(child, rendering))
-    return f"{_format_id(element, rendering)} {agent}", body
+            body.append(render_sets.format_attribute_set(child, options))
+    return f"{_format_id(element, options)} {agent}", body
 
 
 def agent_name(element: Element) -> str:
@@ -111,7 +114,7 @@ def agent_name(element: Element) -> str:
     return ":".join(part for part in (standard, provider, agent_type) if part)
 
 
-def _format_operations(operations: Element, owner: Element, rendering: RenderOptions) -> list[str]:
+def _format_operations(operations: Element, owner: Element, options: RenderOptions) -> list[str]:
     lines = []
     own_id, reference = operations.get("id"), operations.get("id-ref")
     if reference is not None:
@@ -120,30 +123,30 @@ def _format_operations(operations: Element, owner: Element, rendering: RenderOpt
         lines.append(f"operations $id={own_id}")
     for op in operations.iterchildren("op"):
         pairs = [
-            render_sets.format_pair(str(name), str(value), rendering)
+            render_sets.format_pair(str(name), str(value), options)
             for name, value in op.attrib.items()
             if name not in ("id", "name")
         ]
         lines.append(" ".join(["op", op.get("name") or "", *pairs]))
         for child in op.iterchildren("instance_attributes", "meta_attributes"):
-            text = render_sets.format_attribute_set(child, rendering)
-            lines.append(re.sub(r"^(\S*?)(params|meta)", r"op_\2", text) if not rendering.style.color else "op_" + text)
+            text = render_sets.format_attribute_set(child, options)
+            lines.append(re.sub(r"^(\S*?)(params|meta)", r"op_\2", text) if not options.style.color else "op_" + text)
     return lines
 
 
-def _format_container(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
+def _format_container(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
     names = " ".join(
-        rendering.style.highlight("id", quote_if_needed(member.get("id") or "")) for member in members(element)
+        options.style.highlight("id", quote_if_needed(member.get("id") or "")) for member in members(element)
     )
     body = _format_description(element)
     body += [
-        render_sets.format_attribute_set(child, rendering)
+        render_sets.format_attribute_set(child, options)
         for child in element.iterchildren("instance_attributes", "meta_attributes")
     ]
-    return f"{_format_id(element, rendering)} {names}", body
+    return f"{_format_id(element, options)} {names}", body
 
 
-def _format_bundle(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
+def _format_bundle(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
     body = _format_description(element)
     order = (*CONTAINER_ENGINES, "network", "storage", *RESOURCE_TAGS)
     children = sorted(
@@ -152,39 +155,39 @@ def _format_bundle(element: Element, rendering: RenderOptions) -> tuple[str, lis
     for child in children:
         tag = str(child.tag)
         if tag in CONTAINER_ENGINES or tag in ("network", "storage"):
-            tokens = [tag, *_format_xml_attributes(child, rendering)]
+            tokens = [tag, *_format_xml_attributes(child, options)]
             for mapping in child.iterchildren("port-mapping", "storage-mapping"):
-                tokens += [str(mapping.tag), *_format_xml_attributes(mapping, rendering)]
+                tokens += [str(mapping.tag), *_format_xml_attributes(mapping, options)]
             body.append(" ".join(tokens))
         elif tag in RESOURCE_TAGS:
             body.append(f"primitive {quote_if_needed(child.get('id') or '')}")
         else:
-            body.append(render_sets.format_attribute_set(child, rendering))
-    return _format_id(element, rendering), body
+            body.append(render_sets.format_attribute_set(child, options))
+    return _format_id(element, options), body
 
 
-def _format_xml_attributes(element: Element, rendering: RenderOptions) -> list[str]:
-    return [render_sets.format_pair(str(name), str(value), rendering) for name, value in element.attrib.items()]
+def _format_xml_attributes(element: Element, options: RenderOptions) -> list[str]:
+    return [render_sets.format_pair(str(name), str(value), options) for name, value in element.attrib.items()]
 
 
-def _format_node(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
+def _format_node(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
     name, id, kind = element.get("uname") or "", element.get("id") or "", element.get("type")
-    name_text = rendering.style.highlight("id", quote_if_needed(name)) + (f":{kind}" if kind else "")
+    name_text = options.style.highlight("id", quote_if_needed(name)) + (f":{kind}" if kind else "")
     head = name_text if id == name else f"{id}: {name_text}"
     body = _format_description(element)
     for child in element.iterchildren("instance_attributes", "utilization"):
-        body.append(render_sets.format_attribute_set(child, rendering, params="attributes"))
+        body.append(render_sets.format_attribute_set(child, options, instance_keyword="attributes"))
     return head, body
 
 
-def _format_option_set(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
-    body = [render_sets.format_rule(child, rendering) for child in element.iterchildren("rule")]
-    body += [render_sets.format_nvpair(child, rendering) for child in element.iterchildren("nvpair")]
-    return f"{_format_id(element, rendering)}:", body
+def _format_option_set(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
+    body = [render_sets.format_rule(child, options) for child in element.iterchildren("rule")]
+    body += [render_sets.format_nvpair(child, options) for child in element.iterchildren("nvpair")]
+    return f"{_format_id(element, options)}:", body
 
 
-def _format_topology(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
-    targets: dict[str, list[tuple[int, str]]] = {}
+def _format_topology(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
+    levels_by_target: dict[str, list[tuple[int, str]]] = {}
     for level in element.iterchildren("fencing-level"):
         if level.get("target") is not None:
             key = f"{level.get('target')}:"
@@ -193,27 +196,33 @@ def _format_topology(element: Element, rendering: RenderOptions) -> tuple[str, l
         else:
             key = f"attr:{level.get('target-attribute')}={level.get('target-value')}"
         index = level.get("index") or "1"
-        targets.setdefault(key, []).append(
+        levels_by_target.setdefault(key, []).append(
             (parse_digits(index) if index.isdecimal() else 0, level.get("devices") or "")
         )
-    rows = {key: " ".join(devices for _, devices in sorted(levels)) for key, levels in targets.items()}
-    if len(rows) > 1 and len(set(rows.values())) == 1 and [f"{name}:" for name in rendering.nodes] == list(rows):
-        return next(iter(rows.values())), []
-    return "", [f"{quote_if_needed(key)} {devices}" for key, devices in rows.items()]
+    devices_by_target = {
+        key: " ".join(devices for _, devices in sorted(levels)) for key, levels in levels_by_target.items()
+    }
+    if (
+        len(devices_by_target) > 1
+        and len(set(devices_by_target.values())) == 1
+        and [f"{name}:" for name in options.nodes] == list(devices_by_target)
+    ):
+        return next(iter(devices_by_target.values())), []
+    return "", [f"{quote_if_needed(key)} {devices}" for key, devices in devices_by_target.items()]
 
 
-def _format_tag(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
+def _format_tag(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
     names = " ".join(
-        rendering.style.highlight("id", quote_if_needed(reference.get("id") or ""))
+        options.style.highlight("id", quote_if_needed(reference.get("id") or ""))
         for reference in element.iterchildren("obj_ref")
     )
-    return f"{_format_id(element, rendering)} {names}", []
+    return f"{_format_id(element, options)} {names}", []
 
 
-def _format_role(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
+def _format_role(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
     body = _format_description(element)
     for permission in element.iterchildren("acl_permission"):
-        tokens = [rendering.style.highlight("right", permission.get("kind") or "")]
+        tokens = [options.style.highlight("right", permission.get("kind") or "")]
         if permission.get("attribute") is not None:
             tokens.append(f"attr:{permission.get('attribute')}")
         if permission.get("xpath") is not None:
@@ -223,12 +232,12 @@ def _format_role(element: Element, rendering: RenderOptions) -> tuple[str, list[
         if permission.get("object-type") is not None:
             tokens.append(f"type:{permission.get('object-type')}")
         body.append(" ".join(tokens))
-    return _format_id(element, rendering), body
+    return _format_id(element, options), body
 
 
 def _shortcut_of(xpath: str) -> str:
     """Return the ACL shortcut for a well-known XPath, or else the XPath with the prefix `xpath:`."""
-    for name, forms in SHORTCUTS.items():
+    for name, forms in ACL_SHORTCUTS.items():
         for form in forms:
             if form is None:
                 continue
@@ -244,25 +253,27 @@ def _shortcut_of(xpath: str) -> str:
     return f'xpath:"{xpath}"' if '"' not in xpath else f"xpath:{quote_value(xpath)}"
 
 
-def _format_acl_subject(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
-    return _format_id(element, rendering), [
+def _format_acl_subject(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
+    return _format_id(element, options), [
         quote_if_needed(role.get("id") or "") for role in element.iterchildren("role")
     ]
 
 
-def _format_user(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
+def _format_user(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
     body = []
     for child in element.iterchildren(etree.Element):
         if child.tag == "role_ref":
             body.append(f"role:{child.get('id')}")
             continue
         names = {"xpath": "xpath", "ref": "ref", "tag": "tag", "attribute": "attr"}
-        specs = [f"{names[str(n)]}:{quote_value(str(v))}" for n, v in child.attrib.items() if n in names]
+        specs = [
+            f"{names[str(name)]}:{quote_value(str(value))}" for name, value in child.attrib.items() if name in names
+        ]
         body.append(" ".join([str(child.tag), *specs]))
-    return _format_id(element, rendering), body
+    return _format_id(element, options), body
 
 
-def _format_alert(element: Element, rendering: RenderOptions) -> tuple[str, list[str]]:
+def _format_alert(element: Element, options: RenderOptions) -> tuple[str, list[str]]:
     body = _format_description(element)
     for child in element.iterchildren(etree.Element):
         if child.tag == "select":
@@ -271,18 +282,18 @@ def _format_alert(element: Element, rendering: RenderOptions) -> tuple[str, list
             )
         elif child.tag == "recipient":
             sets = [
-                render_sets.format_attribute_set(attribute_set, rendering, params="attributes")
+                render_sets.format_attribute_set(attribute_set, options, instance_keyword="attributes")
                 for attribute_set in child.iterchildren(etree.Element)
             ]
             tokens = [
-                _format_path(rendering.display_value(child.get("value") or "")),
+                _format_path(options.display_value(child.get("value") or "")),
                 *_format_description(child),
                 *sets,
             ]
             body.append(f"to {' '.join(tokens)}")
         else:
-            body.append(render_sets.format_attribute_set(child, rendering, params="attributes"))
-    return f"{_format_id(element, rendering)} {_format_path(element.get('path') or '')}", body
+            body.append(render_sets.format_attribute_set(child, options, instance_keyword="attributes"))
+    return f"{_format_id(element, options)} {_format_path(element.get('path') or '')}", body
 
 
 def _format_path(text: str) -> str:
@@ -335,14 +346,14 @@ def _is_round_trip_safe(obj: ConfigObject, lines: list[str], nodes: Sequence[str
         return False
     context = ParseContext(find_element=lambda id: None, resolve_agent=_agent_as_written, has_legacy_acls=True)
     try:
-        texts = list(lines_of(" ".join(lines)))
+        texts = list(logical_lines(" ".join(lines)))
         if len(texts) != 1:
             return False
-        tokens = split(texts[0].text)
+        tokens = split_line(texts[0].text)
         reparsed = parse(tokens, context, nodes=nodes)
     except LanguageError:
         return False
-    return kind_for(tokens, reparsed) == obj.kind and canonical_form(reparsed) == canonical_form(obj.element)
+    return parsed_object_kind(tokens, reparsed) == obj.kind and canonical_form(reparsed) == canonical_form(obj.element)
 
 
 def _agent_as_written(spec: str) -> tuple[str, str | None, str]:
@@ -365,7 +376,14 @@ def canonical_form(element: Element) -> tuple[object, ...]:
 def _canonical_form(element: Element, *, is_top_level: bool) -> tuple[object, ...]:
     tag = str(element.tag)
     attributes = {str(name): str(value) for name, value in element.attrib.items()}
-    if not is_top_level and tag not in ("resource_ref", "obj_ref", "role", "role_ref", MEMBER, *RESOURCE_TAGS):
+    if not is_top_level and tag not in (
+        "resource_ref",
+        "obj_ref",
+        "role",
+        "role_ref",
+        MEMBER_PLACEHOLDER_TAG,
+        *RESOURCE_TAGS,
+    ):
         attributes.pop("id", None)
     if tag == "rule":
         if attributes.get("score") == "INFINITY":
@@ -380,8 +398,8 @@ def _canonical_form(element: Element, *, is_top_level: bool) -> tuple[object, ..
                 del attributes[name]
     if tag == "rsc_order" and "score" in attributes and "kind" not in attributes:
         attributes["kind"] = "Optional" if attributes.pop("score").strip("+-") == "0" else "Mandatory"
-    if not is_top_level and tag in (MEMBER, *RESOURCE_TAGS):
-        return (MEMBER, attributes.get("id"))
+    if not is_top_level and tag in (MEMBER_PLACEHOLDER_TAG, *RESOURCE_TAGS):
+        return (MEMBER_PLACEHOLDER_TAG, attributes.get("id"))
     relevant_children = [child for child in element.iterchildren(etree.Element) if not _is_empty_operations(child)]
     children = sorted(
         (_canonical_form(child, is_top_level=False) for child in relevant_children), key=lambda form: str(form[0])

@@ -12,9 +12,9 @@ from lxml import etree
 
 from .kinds import Element
 from .lexer import LanguageError, TokenCursor, did_you_mean
-from .sets import ParseContext, nvpair, pair_of, parse_attribute_set, parse_pair, resolve_set_id
+from .sets import ParseContext, nvpair, parse_attribute_set, parse_pair, resolve_set_id, split_pair
 
-MEMBER = "member"
+MEMBER_PLACEHOLDER_TAG = "member"
 CONTAINER_ENGINES = ("docker", "podman", "rkt")
 OP_ATTRIBUTES = (
     "interval",
@@ -41,7 +41,7 @@ _LIST_END_KEYWORDS = (
 def parse_primitive(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID [CLASS:[PROVIDER:]]TYPE|@TEMPLATE [params ...] [meta ...] [op ...]")
     element = etree.Element("primitive")
-    set_id(element, cursor)
+    parse_id_into(element, cursor)
     spec = cursor.take("an agent")
     if spec.startswith("@"):
         element.set("template", spec[1:])
@@ -54,7 +54,7 @@ def parse_primitive(cursor: TokenCursor, context: ParseContext) -> Element:
 def parse_template(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID [CLASS:[PROVIDER:]]TYPE [params ...] [meta ...] [op ...]")
     element = etree.Element("template")
-    set_id(element, cursor)
+    parse_id_into(element, cursor)
     spec = cursor.take("an agent")
     if spec.startswith("@"):
         raise cursor.error("a template cannot be based on a template", near=spec)
@@ -63,7 +63,7 @@ def parse_template(cursor: TokenCursor, context: ParseContext) -> Element:
     return element
 
 
-def set_id(element: Element, cursor: TokenCursor) -> None:
+def parse_id_into(element: Element, cursor: TokenCursor) -> None:
     element.set("id", bare_id(cursor.take("an id")))
 
 
@@ -120,16 +120,23 @@ def _move_requires_to_meta(element: Element) -> None:
             continue
         del op.attrib["requires"]
         if element.find("meta_attributes/nvpair[@name='requires']") is None:
-            meta = next((m for m in element.iterchildren("meta_attributes") if m.get("id-ref") is None), None)
+            meta = next(
+                (
+                    attribute_set
+                    for attribute_set in element.iterchildren("meta_attributes")
+                    if attribute_set.get("id-ref") is None
+                ),
+                None,
+            )
             if meta is None:
                 meta = etree.SubElement(element, "meta_attributes")
             meta.append(nvpair("requires", value))
 
 
 def _parse_operations_ids(
-    cursor: TokenCursor, element: Element, existing: Element | None, context: ParseContext
+    cursor: TokenCursor, element: Element, existing_operations: Element | None, context: ParseContext
 ) -> Element:
-    operations = existing if existing is not None else etree.SubElement(element, "operations")
+    operations = existing_operations if existing_operations is not None else etree.SubElement(element, "operations")
     id_token = cursor.take_if(lambda word: word.startswith(("$id=", "id=")))
     if id_token is not None:
         operations.set("id", id_token.partition("=")[2])
@@ -142,7 +149,7 @@ def _parse_operations_ids(
 def parse_operation(cursor: TokenCursor, context: ParseContext) -> Element:
     """Parse what follows `op`: the operation's name and attributes. Unknown attributes become its instance attributes."""
     name = cursor.take("the name of an operation")
-    if pair_of(name) or name.startswith("$"):
+    if split_pair(name) or name.startswith("$"):
         raise cursor.error("expected the name of an operation", near=name)
     element = etree.Element("op", name=name)
     id_token = cursor.take_if(lambda word: word.startswith("$id="))
@@ -180,7 +187,7 @@ def parse_operation(cursor: TokenCursor, context: ParseContext) -> Element:
 def _parse_operation_pairs(cursor: TokenCursor, element: Element, extra_attributes: Element) -> None:
     stop_keywords = (*_SECTION_KEYWORDS, *_OP_SECTION_KEYWORDS)
     while (text := cursor.peek()) is not None and text.lower().removesuffix(":") not in stop_keywords:
-        name_value = pair_of(text)
+        name_value = split_pair(text)
         if name_value is None or name_value[0] not in OP_ATTRIBUTES:
             shared_pair = parse_pair(text, cursor) if text.startswith(("$", "@")) else None
             cursor.take("a pair")
@@ -193,14 +200,14 @@ def _parse_operation_pairs(cursor: TokenCursor, element: Element, extra_attribut
 def parse_group(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID MEMBER [MEMBER ...] [description=...] [meta ...]")
     element = etree.Element("group")
-    set_id(element, cursor)
+    parse_id_into(element, cursor)
     member_names: set[str] = set()
-    while (name := cursor.peek()) is not None and not pair_of(name) and name.lower() not in ("params", "meta"):
+    while (name := cursor.peek()) is not None and not split_pair(name) and name.lower() not in ("params", "meta"):
         cursor.take("a member")
         if name in member_names:
             raise cursor.error("is named twice in the group", near=name)
         member_names.add(name)
-        etree.SubElement(element, MEMBER, id=name)
+        etree.SubElement(element, MEMBER_PLACEHOLDER_TAG, id=name)
     if not member_names:
         raise cursor.error("a group needs a member")
     _parse_container_body(cursor, element, context)
@@ -230,8 +237,8 @@ def parse_promotable(cursor: TokenCursor, context: ParseContext) -> Element:
 def _parse_clone_as(cursor: TokenCursor, context: ParseContext, tag: str) -> Element:
     cursor.require_tokens(2, "ID RESOURCE [description=...] [meta ...]")
     element = etree.Element(tag)
-    set_id(element, cursor)
-    etree.SubElement(element, MEMBER, id=cursor.take("a resource"))
+    parse_id_into(element, cursor)
+    etree.SubElement(element, MEMBER_PLACEHOLDER_TAG, id=cursor.take("a resource"))
     _parse_container_body(cursor, element, context)
     return element
 
@@ -257,7 +264,7 @@ def _parse_container_body(cursor: TokenCursor, element: Element, context: ParseC
 def parse_bundle(cursor: TokenCursor, context: ParseContext) -> Element:
     cursor.require_tokens(2, "ID docker|podman IMAGE... [network ...] [storage ...] [primitive RESOURCE] [meta ...]")
     element = etree.Element("bundle")
-    set_id(element, cursor)
+    parse_id_into(element, cursor)
     parse_description(cursor, element)
     engine = cursor.take_keyword(*CONTAINER_ENGINES)
     if engine is None:
@@ -274,7 +281,7 @@ def parse_bundle(cursor: TokenCursor, context: ParseContext) -> Element:
             _parse_xml_attributes(cursor, etree.SubElement(storage, "storage-mapping"))
     while (section_keyword := cursor.take_keyword("primitive", "meta", "params")) is not None:
         if section_keyword == "primitive":
-            etree.SubElement(element, MEMBER, id=cursor.take("a resource"))
+            etree.SubElement(element, MEMBER_PLACEHOLDER_TAG, id=cursor.take("a resource"))
         else:
             element.append(
                 parse_attribute_set(
@@ -286,7 +293,7 @@ def parse_bundle(cursor: TokenCursor, context: ParseContext) -> Element:
 
 
 def _parse_xml_attributes(cursor: TokenCursor, element: Element) -> None:
-    while (text := cursor.peek()) is not None and (name_value := pair_of(text)) is not None:
+    while (text := cursor.peek()) is not None and (name_value := split_pair(text)) is not None:
         cursor.take("a pair")
         try:
             element.set(*name_value)

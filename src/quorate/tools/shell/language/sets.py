@@ -65,7 +65,7 @@ class ParseContext(msgspec.Struct, frozen=True, kw_only=True):
     )  # whether the schema has the legacy ACL syntax
 
 
-def score_value(text: str) -> tuple[str, str]:
+def parse_score_attribute(text: str) -> tuple[str, str]:
     """Return the XML attribute name and value for a score, which is a number, INFINITY, or the name of a node
     attribute.
     """
@@ -78,7 +78,7 @@ def score_value(text: str) -> tuple[str, str]:
     return ("score", named_score) if named_score is not None else ("score-attribute", text)
 
 
-def pair_of(text: str) -> tuple[str, str] | None:
+def split_pair(text: str) -> tuple[str, str] | None:
     """Split `name=value` into (name, value), or return None if the text is not a pair."""
     match = _PAIR.fullmatch(text)
     return (match[1], match[2]) if match else None
@@ -92,10 +92,12 @@ def parse_attribute_set(
     _parse_ids(cursor, element, tag, context)
     if element.get("id-ref") is not None:
         return element
-    score = cursor.take_if(lambda w: _SCORE.fullmatch(w) is not None and w[:-1].lower() not in stop_keywords)
+    score = cursor.take_if(
+        lambda token: _SCORE.fullmatch(token) is not None and token[:-1].lower() not in stop_keywords
+    )
     if score is not None:
-        kind, value = score_value(score[:-1])
-        if kind != "score":
+        score_attribute, value = parse_score_attribute(score[:-1])
+        if score_attribute != "score":
             raise cursor.error("a score is a number or inf", near=score)
         element.set("score", value)
     while cursor.take_keyword("rule"):
@@ -105,10 +107,10 @@ def parse_attribute_set(
 
 
 def _parse_ids(cursor: TokenCursor, element: Element, tag: str, context: ParseContext) -> None:
-    id_token = cursor.take_if(lambda w: _ID.fullmatch(w) is not None)
+    id_token = cursor.take_if(lambda token: _ID.fullmatch(token) is not None)
     if id_token is not None:
         element.set("id", id_token[4:])
-    reference = cursor.take_if(lambda w: _REFERENCE.fullmatch(w) is not None)
+    reference = cursor.take_if(lambda token: _REFERENCE.fullmatch(token) is not None)
     if reference is not None:
         element.set("id-ref", resolve_set_id(reference[8:], tag, context))
 
@@ -158,7 +160,7 @@ def parse_pair(text: str, cursor: TokenCursor) -> Element | None:
         element = nvpair(id_match[2] or id_match[1], id_match[3])
         element.set("id", id_match[1])
         return element
-    name_value = pair_of(text)
+    name_value = split_pair(text)
     if name_value is not None:
         return nvpair(*name_value)
     if text in ("{", "}", "(", ")", "[", "]") or text.endswith(":"):
@@ -183,12 +185,12 @@ def parse_rule(cursor: TokenCursor, context: ParseContext) -> Element:
     _parse_ids(cursor, element, "rule", context)
     if element.get("id-ref") is not None:
         return element
-    role = cursor.take_if(lambda w: w.startswith(("$role=", "role=")))
+    role = cursor.take_if(lambda token: token.startswith(("$role=", "role=")))
     if role is not None:
         element.set("role", role.partition("=")[2])
-    score = cursor.take_if(lambda w: _SCORE.fullmatch(w) is not None)
-    kind, value = score_value(score[:-1]) if score is not None else ("score", "INFINITY")
-    element.set(kind, value)
+    score = cursor.take_if(lambda token: _SCORE.fullmatch(token) is not None)
+    score_attribute, value = parse_score_attribute(score[:-1]) if score is not None else ("score", "INFINITY")
+    element.set(score_attribute, value)
     boolean_op: str | None = None
     while True:
         element.append(_parse_expression(cursor))
@@ -208,10 +210,10 @@ def parse_rule(cursor: TokenCursor, context: ParseContext) -> Element:
 def _parse_expression(cursor: TokenCursor) -> Element:
     if cursor.take_keyword("date"):
         return _parse_date_expression(cursor)
-    unary = cursor.take_keyword("defined", "not_defined")
+    unary_operator = cursor.take_keyword("defined", "not_defined")
     element = etree.Element("expression")
-    if unary is not None:
-        element.set("operation", unary)
+    if unary_operator is not None:
+        element.set("operation", unary_operator)
         element.set("attribute", _take_attribute_name(cursor))
         return element
     attribute = _take_attribute_name(cursor)
@@ -238,15 +240,15 @@ def _take_attribute_name(cursor: TokenCursor) -> str:
 
 def _parse_date_expression(cursor: TokenCursor) -> Element:
     operation = cursor.take("a date expression (in, gt, lt, spec)")
-    name = _DATE_OPERATIONS.get(operation.lower())
-    if name is None:
+    canonical_operation = _DATE_OPERATIONS.get(operation.lower())
+    if canonical_operation is None:
         raise cursor.error("expected in, gt, lt or spec after date", near=operation)
-    element = etree.Element("date_expression", operation=name)
-    if name == "date_spec":
+    element = etree.Element("date_expression", operation=canonical_operation)
+    if canonical_operation == "date_spec":
         spec = etree.SubElement(element, "date_spec")
         if not _parse_date_pairs(cursor, {**dict.fromkeys(DATE_PARTS, spec)}):
             raise cursor.error("expected parts of a date, such as hours=9-16", near=cursor.peek())
-    elif name == "in_range":
+    elif canonical_operation == "in_range":
         duration = etree.Element("duration")
         element_by_name = {"start": element, "end": element, **dict.fromkeys(DATE_PARTS, duration)}
         if _parse_date_pairs(cursor, element_by_name) < 2:
@@ -255,9 +257,9 @@ def _parse_date_expression(cursor: TokenCursor) -> Element:
             element.append(duration)
     else:
         text = cursor.take("a date")
-        name_value = pair_of(text)
+        name_value = split_pair(text)
         element.set(
-            "end" if name == "lt" else "start",
+            "end" if canonical_operation == "lt" else "start",
             name_value[1] if name_value and name_value[0] in ("start", "end") else text,
         )
     return element
@@ -267,7 +269,7 @@ def _parse_date_pairs(cursor: TokenCursor, element_by_name: dict[str, Element]) 
     """Parse pairs while their names are in `element_by_name`, set each on its element, and return their number."""
     count = 0
     while (text := cursor.peek()) is not None:
-        name_value = pair_of(text)
+        name_value = split_pair(text)
         if name_value is None or name_value[0] not in element_by_name:
             break
         cursor.take("a pair")

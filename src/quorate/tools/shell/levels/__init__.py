@@ -16,7 +16,7 @@ or 1 on failure. To abort, it raises `CommandFailed`; the shell then prints the 
         ),
     )
 
-`LEVELS` maps each level's name to its module. A level that is not reachable from the top is entered through its
+`MODULE_BY_LEVEL` maps each level's name to its module. A level that is not reachable from the top is entered through its
 parent's `sublevels`. The top-level commands (`crm status`, `crm verify`) belong to the level `root`.
 """
 
@@ -61,7 +61,7 @@ class Level(msgspec.Struct, frozen=True, kw_only=True):
     summary: str
     commands: tuple[Command, ...]
     aliases: tuple[str, ...] = ()
-    sublevels: tuple[str, ...] = ()  # keys of `LEVELS` that can be entered from this level
+    sublevels: tuple[str, ...] = ()  # keys of `MODULE_BY_LEVEL` that can be entered from this level
     # runs on entering the level, before the first command; returns an exit code
     on_enter: Callable[[Session], int] | None = None
     # runs on leaving the level, also at the end of the input; returns an exit code
@@ -69,9 +69,9 @@ class Level(msgspec.Struct, frozen=True, kw_only=True):
 
     def find(self, typed_name: str) -> Command | None:
         """Return the command that has this name, or None. `-` and `_` are interchangeable."""
-        normalized = typed_name.replace("-", "_")
+        normalized_name = typed_name.replace("-", "_")
         for command in self.commands:
-            if any(name.replace("-", "_") == normalized for name in command.names):
+            if any(name.replace("-", "_") == normalized_name for name in command.names):
                 return command
         return None
 
@@ -86,7 +86,7 @@ class Level(msgspec.Struct, frozen=True, kw_only=True):
 
 ROOT = "root"
 # level -> module in this package
-LEVELS: dict[str, str] = {
+MODULE_BY_LEVEL: dict[str, str] = {
     "root": "root",
     "configure": "configure",
     "cib": "cib",
@@ -102,21 +102,21 @@ LEVELS: dict[str, str] = {
     "options": "options",
 }
 _NOT_TOP_LEVELS = ("root", "template")
-ALIASES: dict[str, str] = {"report": "history"}
+LEVEL_ALIASES: dict[str, str] = {"report": "history"}
 
 
 def load_level(name: str) -> Level:
     """Import and return a level by its name or alias. Raises KeyError if there is no such level."""
-    definition = importlib.import_module(f"{__name__}.{LEVELS[ALIASES.get(name, name)]}").LEVEL
+    definition = importlib.import_module(f"{__name__}.{MODULE_BY_LEVEL[LEVEL_ALIASES.get(name, name)]}").LEVEL
     assert isinstance(definition, Level)
     return definition
 
 
 def is_level(name: str) -> bool:
-    return name in LEVELS or name in ALIASES
+    return name in MODULE_BY_LEVEL or name in LEVEL_ALIASES
 
 
-def full_name(typed_name: str, level_names: Iterable[str]) -> str | None:
+def expand_level_name(typed_name: str, level_names: Iterable[str]) -> str | None:
     """Return the level name that `typed_name` equals or abbreviates, or None unless exactly one of `level_names`
     matches.
     """
@@ -125,4 +125,4 @@ def full_name(typed_name: str, level_names: Iterable[str]) -> str | None:
 
 
 def top_levels() -> list[str]:
-    return [name for name in LEVELS if name not in _NOT_TOP_LEVELS]
+    return [name for name in MODULE_BY_LEVEL if name not in _NOT_TOP_LEVELS]

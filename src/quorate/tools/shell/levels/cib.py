@@ -11,7 +11,7 @@ from quorate.model.cib import Cib, CibError
 
 from ...backends import shadow_names, shadow_path
 from ...failure import CommandFailed, Exit
-from ...invocation import write_private
+from ...invocation import write_private_file
 from .. import completions
 from ..session import Session
 from ..structure import did_you_mean
@@ -44,9 +44,11 @@ def _new(session: Session, args: list[str]) -> int:
         raise session.usage_error("cib new NAME [withstatus] [force] [empty]")
     flags = {word.lstrip("-") for word in options}
     force_option = ["--force"] if "force" in flags or session.options.force else []
-    kind = "--create-empty" if "empty" in flags else "--create"
+    create_option = "--create-empty" if "empty" in flags else "--create"
     # `on_base_cib` runs the command on the cluster's CIB, not on the shadow configuration in use
-    code, _, errors = session.run_captured("crm_shadow", kind, args[0], "--batch", *force_option, on_base_cib=True)
+    code, _, errors = session.run_captured(
+        "crm_shadow", create_option, args[0], "--batch", *force_option, on_base_cib=True
+    )
     if code != 0:
         raise CommandFailed(code, errors.strip().removeprefix("crm_shadow: "))
     session.info(f"{args[0]} shadow configuration made")
@@ -142,7 +144,7 @@ def _import(session: Session, args: list[str]) -> int:
         raise CommandFailed(Exit.CONFIG, f"{args[0]}: {error}") from None
     path = shadow_path(session.call, name)
     os.makedirs(os.path.dirname(path), mode=0o750, exist_ok=True)
-    write_private(path, cib.serialize(pretty=True))
+    write_private_file(path, cib.serialize(pretty=True))
     session.info(f"{name} shadow configuration made")
     session.use_shadow(name)
     return 0

@@ -15,7 +15,7 @@ import time
 from pathlib import Path
 
 from quorate.base.locations import config_file
-from quorate.core.doctor import Severity, examine, impact_of_leaving
+from quorate.core.doctor import Severity, examine_cluster, impact_of_leaving
 from quorate.model import python
 from quorate.model.messages import protocol
 from quorate.model.node_names import canonical_name
@@ -25,10 +25,10 @@ from quorate.model.words import in_words
 from quorate.tools.installation.layout import UNIT_NAME, has_systemd
 
 from ... import overview
-from ...doctor.gathering import gather
+from ...doctor.gathering import gather_facts
 from ...doctor.text import format_verdict
 from ...failure import CommandFailed, Exit
-from ...node_files import LEAVE_TIMEOUT_S, has_exited, is_running, read_settings, wait_for_nodes_to_leave
+from ...node_files import LEAVE_TIMEOUT_S, has_stack_exited, is_manager_running, read_settings, wait_for_nodes_to_leave
 from ...setup.check import faulty_arbiters
 from .. import completions
 from ..session import Session
@@ -56,7 +56,7 @@ def _health(session: Session, args: list[str]) -> int:
     """Print one line for each health check, and return 1 if any check fails."""
     status = _query_status(session)
     # A node is online if it is up (`in_view`) and its manager is a cluster member.
-    absent_nodes = [node.name for node in status.nodes if not (node.in_view and node.manager)]
+    absent_nodes = [node.name for node in status.nodes if not (node.in_view and node.has_manager)]
     down_links = [f"{link.peer} over {link.link}" for link in status.links if not link.up]
     checks = [
         ("quorum", status.quorate, f"{status.votes} of {status.expected_votes} votes"),
@@ -88,10 +88,10 @@ def _check_safety(session: Session) -> list[tuple[str, bool, str]]:
     If there are none, return one passed check with the doctor's summary. A check is (name, passed, text).
     """
     try:
-        node_data = gather(_config_path(session), None, session.call.environ)
+        node_data = gather_facts(_config_path(session), None, session.call.environ)
     except SettingsError as error:
         return [("safety", False, f"{error.problems[0]}")]
-    diagnosis = examine(node_data.facts)
+    diagnosis = examine_cluster(node_data.facts)
     unsafe_findings = [finding for finding in diagnosis.findings if finding.severity >= Severity.UNSAFE]
     if unsafe_findings:
         return [
@@ -135,12 +135,12 @@ def _start(session: Session, args: list[str]) -> int:
     try:
         status = _query_status(session)
     except CommandFailed:
-        return _start_here(session)
+        return _start_local_node(session)
     session.info(f"{status.node} is already running")
     return 0
 
 
-def _start_here(session: Session) -> int:
+def _start_local_node(session: Session) -> int:
     if not has_systemd():
         return session.error("systemd does not run here: start this node with `quorate run` under its service manager")
     process = subprocess.run(
@@ -162,20 +162,25 @@ def _stop(session: Session, args: list[str]) -> int:
     args = [arg for arg in args if arg != "--force"]
     status = _query_status(session)
     node_names = [node.name for node in status.nodes]
-    names = node_names if args == ["--all"] else [canonical_name(arg, node_names) for arg in args] or [status.node]
-    for name in names:
+    requested_nodes = (
+        node_names if args == ["--all"] else [canonical_name(arg, node_names) for arg in args] or [status.node]
+    )
+    for name in requested_nodes:
         if name not in node_names:
             return session.error(f"{name} is not a node of the cluster{did_you_mean(name, node_names)}")
-    running_nodes = [node.name for node in status.nodes if node.manager]
-    if not _confirm_stop(session, status, [name for name in names if name in running_nodes], force):
+    running_nodes = [node.name for node in status.nodes if node.has_manager]
+    if not _confirm_stop(session, status, [name for name in requested_nodes if name in running_nodes], force):
         return session.error("nothing was done; to stop anyway: crm cluster stop --force")
     # Stop this node last, because the requests to the other nodes go through it.
-    for name in sorted((n for n in names if n in running_nodes), key=lambda n: n == status.node):
+    for name in sorted(
+        (node_name for node_name in requested_nodes if node_name in running_nodes),
+        key=lambda node_name: node_name == status.node,
+    ):
         session.backend.request("shutdown", node=name)
         session.info(f"{name} is asked to hand over its resources and leave")
-    for name in (n for n in names if n not in running_nodes):
+    for name in (node_name for node_name in requested_nodes if node_name not in running_nodes):
         session.info(f"{name} does not run")
-    return _wait_until_stopped(session, status.node, {name for name in names if name in running_nodes})
+    return _wait_until_stopped(session, status.node, {name for name in requested_nodes if name in running_nodes})
 
 
 def _wait_until_stopped(session: Session, local_node: str, leaving_nodes: set[str]) -> int:
@@ -197,12 +202,12 @@ def _member_names(session: Session, local_node: str) -> set[str]:
         settings = read_settings(_config_path(session))
     except SettingsError:  # this user may not have permission to read the file
         settings = None
-    if settings is None or is_running(settings):
+    if settings is None or is_manager_running(settings):
         try:
             return {node.name for node in session.backend.status(cib=False).nodes if node.in_view}
         except CommandFailed:
             session.reopen()
-    return {local_node} if settings is not None and not has_exited(settings) else set()
+    return {local_node} if settings is not None and not has_stack_exited(settings) else set()
 
 
 def _confirm_stop(session: Session, status: protocol.StatusReply, leaving_nodes: list[str], force: bool) -> bool:
@@ -216,18 +221,18 @@ def _confirm_stop(session: Session, status: protocol.StatusReply, leaving_nodes:
     except SettingsError:  # no permission, or the file is being edited: assume simple majority quorum
         settings = None
     cib, now = session.cib(), int(session.call.wall_clock())
-    cost = impact_of_leaving(cib, status, settings, leaving_nodes, now)
+    impact = impact_of_leaving(cib, status, settings, leaving_nodes, now)
     # Quorum would then depend on these arbiters (third-party voters, like Corosync's qdevice). Test them, and compute
     # the impact again without those that do not work.
-    if cost.arbiters and settings is not None:
-        cost = impact_of_leaving(cib, status, settings, leaving_nodes, now, silent_arbiters=faulty_arbiters(settings))
-    if cost.is_harmless:
-        if cost.arbiters:
-            session.note(in_words(cost.message))
+    if impact.needed_arbiters and settings is not None:
+        impact = impact_of_leaving(cib, status, settings, leaving_nodes, now, silent_arbiters=faulty_arbiters(settings))
+    if impact.is_harmless:
+        if impact.needed_arbiters:
+            session.note(in_words(impact.message))
         return True
     if force or session.ask is None:
-        session.warn_stderr(in_words(cost.message))
-    return force or session.confirm(f"{in_words(cost.message)}; go on")
+        session.warn_stderr(in_words(impact.message))
+    return force or session.confirm(f"{in_words(impact.message)}; go on")
 
 
 def _config_path(session: Session) -> Path:

@@ -14,7 +14,7 @@ from ..language.lexer import LanguageError, TokenCursor
 from ..language.parse import keyword_of
 from ..language.resources import parse_monitor
 from ..session import Session
-from ..structure import delete, find_object, group_add, group_remove, rename, require_object
+from ..structure import add_group_member, delete, find_object, remove_group_member, rename, require_object
 from . import Command, Level, configure_changes, configure_commit, configure_load, configure_show
 
 
@@ -48,7 +48,7 @@ def _note_maintenance_overrides(session: Session, args: list[str]) -> None:
     overriding_ids = [
         owner.get("id") or ""
         for pair in session.staged.configuration.iterfind(".//meta_attributes/nvpair[@name='maintenance']")
-        if (pairs := pair.getparent()) is not None and (owner := pairs.getparent()) is not None
+        if (attribute_set := pair.getparent()) is not None and (owner := attribute_set.getparent()) is not None
     ]
     if overriding_ids:
         session.note(
@@ -92,11 +92,11 @@ def _modify_group(session: Session, args: list[str]) -> int:
                 if rest[0] not in ("after", "before") or len(rest) != 2:
                     raise LanguageError(f"modgroup: expected after|before MEMBER (at {rest[0]!r})")
                 before, after = (rest[1], None) if rest[0] == "before" else (None, rest[1])
-            group_add(staged.configuration, group, member, before=before, after=after)
+            add_group_member(staged.configuration, group, member, before=before, after=after)
         elif action == "remove":
             if rest:
                 raise LanguageError("modgroup: one member at a time is removed", near=rest[0])
-            group_remove(staged.configuration, group, member)
+            remove_group_member(staged.configuration, group, member)
         else:
             raise LanguageError("modgroup: expected add or remove", near=action)
     return 0
@@ -301,7 +301,7 @@ LEVEL = Level(
             summary="Delete objects, and what depends on them",
             example="configure delete web-home",
             run=_delete,
-            complete=completions.ids,
+            complete=completions.object_ids,
             deprecated_names=("rm",),
         ),
         Command(
@@ -310,7 +310,7 @@ LEVEL = Level(
             summary="Give an object another id, everywhere",
             example="configure rename web apache",
             run=_rename,
-            complete=completions.first_argument_only(completions.ids),
+            complete=completions.first_argument_only(completions.object_ids),
         ),
         *configure_show.COMMANDS,
         *configure_changes.COMMANDS,

@@ -11,8 +11,8 @@ from quorate.model.time import format_interval
 
 from ...failure import CommandFailed, Exit
 from .. import completions, failover_time
-from ..agents import spec_of
-from ..language.kinds import RESOURCE_TAGS, ConfigObject, Element, assign_ids, taken_ids, unique_id
+from ..agents import agent_spec_of
+from ..language.kinds import RESOURCE_TAGS, ConfigObject, Element, assign_ids, ids_in_use, unique_id
 from ..language.lexer import LanguageError
 from ..session import Session
 from ..structure import did_you_mean, erase, erase_nodes, find_object, require_object
@@ -42,8 +42,10 @@ def refuse_if_running(session: Session, names: list[str]) -> None:
 
     working_set = resources.load_working_set(session.backend, session.call.now())
     for name in names:
-        rsc = resources.find(working_set, name)
-        nodes = sorted({location.node for location in resources.locations(rsc, name)}) if rsc is not None else []
+        rsc = resources.lookup_resource(working_set, name)
+        nodes = (
+            sorted({location.node for location in resources.resource_locations(rsc, name)}) if rsc is not None else []
+        )
         if nodes:
             raise CommandFailed(
                 Exit.ERROR, f"{name} is running on {', '.join(nodes)}; stop it first: crm resource stop {name}"
@@ -56,7 +58,7 @@ def add_operation(configuration: Element, primitive: Element, operation: Element
     if operations is None:
         operations = etree.SubElement(primitive, "operations")
     operations.append(operation)
-    assign_ids(primitive, taken_ids(configuration))
+    assign_ids(primitive, ids_in_use(configuration))
 
 
 def _set(session: Session, args: list[str]) -> int:
@@ -145,11 +147,11 @@ def _erase(session: Session, args: list[str]) -> int:
     if not session.confirm(f"this removes {scope}; go on", default=True):
         return 1
     # a new cluster has `failover-time=auto` although no one set it, and `erase` keeps that option
-    was_auto = failover_time.is_auto(session.staged.cib)
+    was_auto = failover_time.has_auto_failover_time(session.staged.cib)
     with session.staged.transaction():
         (erase_nodes if args else erase)(session.staged.configuration)
         if was_auto:
-            failover_time.keep_auto(session.staged.cib)
+            failover_time.restore_auto_failover_time(session.staged.cib)
     return 0
 
 
@@ -172,7 +174,7 @@ def _apply_advised_timeouts(session: Session, primitive: ConfigObject) -> None:
     if primitive.element.get("class") == "stonith":
         return
     template = find_object(session.staged.configuration, primitive.element.get("template") or "")
-    spec = spec_of(template.element if template is not None else primitive.element)
+    spec = agent_spec_of(template.element if template is not None else primitive.element)
     metadata = session.staged.agent_registry.metadata(spec)
     if metadata is None:
         raise LanguageError(f"{primitive.id}: {spec} provides no metadata")
@@ -198,19 +200,19 @@ def _assist(session: Session, args: list[str]) -> int:
             "assist weak-bond RESOURCE RESOURCE ...: on one node as long as one is there, each by itself"
         )
         return 0
-    kind, *names = args
+    subcommand, *names = args
     staged = session.staged
-    if kind == "template":
+    if subcommand == "template":
         with staged.transaction():
             session.info(f"template {_create_common_template(session, names)} made")
         return 0
-    if kind == "weak-bond":
+    if subcommand == "weak-bond":
         if len(names) < 2:
             raise session.usage_error("assist weak-bond RESOURCE RESOURCE ...")
         with staged.transaction():
             _create_weak_bond(session, names)
         return 0
-    raise LanguageError(f"assist: {kind!r} is unknown{did_you_mean(kind, ('template', 'weak-bond'))}")
+    raise LanguageError(f"assist: {subcommand!r} is unknown{did_you_mean(subcommand, ('template', 'weak-bond'))}")
 
 
 def _create_common_template(session: Session, names: list[str]) -> str:
@@ -224,10 +226,10 @@ def _create_common_template(session: Session, names: list[str]) -> str:
         if obj is None or obj.element.tag != "primitive" or obj.element.get("template") is not None:
             raise LanguageError(f"assist: there is no primitive {name} that names its own agent")
         primitives.append(obj.element)
-    if len({spec_of(element) for element in primitives}) != 1:
+    if len({agent_spec_of(element) for element in primitives}) != 1:
         raise LanguageError("assist: the primitives use different agents")
     agent_type = (primitives[0].get("type") or "").lower()
-    template_id = unique_id(f"template-{agent_type}-1", taken_ids(staged.configuration))
+    template_id = unique_id(f"template-{agent_type}-1", ids_in_use(staged.configuration))
     template = etree.Element("template", id=template_id)
     for attribute in ("class", "provider", "type"):
         value = primitives[0].get(attribute)
@@ -254,15 +256,15 @@ def _create_weak_bond(session: Session, names: list[str]) -> None:
         if resource is None or resource.element.tag not in RESOURCE_TAGS:
             raise LanguageError(
                 f"assist: there is no resource {name}"
-                + did_you_mean(name, [e.id for e in staged.objects() if e.element.tag in RESOURCE_TAGS])
+                + did_you_mean(name, [obj.id for obj in staged.objects() if obj.element.tag in RESOURCE_TAGS])
             )
-    used_ids = taken_ids(staged.configuration)
-    dummy, constraint = unique_id("place-dummy-1", used_ids), unique_id("place-constraint-1", used_ids)
+    used_ids = ids_in_use(staged.configuration)
+    dummy_id, constraint_id = unique_id("place-dummy-1", used_ids), unique_id("place-constraint-1", used_ids)
     session.print_text("A bond of resources that stay independent of each other; this is made:")
-    session.print_text(f"   * a Dummy resource, {dummy}")
-    session.print_text(f"   * a colocation, {constraint}")
-    staged.create(["primitive", dummy, "ocf:heartbeat:Dummy"])
-    staged.create(["colocation", constraint, "inf:", "(", *names, ")", dummy])
+    session.print_text(f"   * a Dummy resource, {dummy_id}")
+    session.print_text(f"   * a colocation, {constraint_id}")
+    staged.create(["primitive", dummy_id, "ocf:heartbeat:Dummy"])
+    staged.create(["colocation", constraint_id, "inf:", "(", *names, ")", dummy_id])
 
 
 COMMANDS = (
@@ -297,6 +299,8 @@ COMMANDS = (
         summary="Build common patterns",
         example="configure assist weak-bond web db",
         run=_assist,
-        complete=completions.by_position(completions.fixed_choices("template", "weak-bond"), completions.resources),
+        complete=completions.source_by_position(
+            completions.fixed_choices("template", "weak-bond"), completions.resources
+        ),
     ),
 )

@@ -10,15 +10,15 @@ import difflib
 import os
 
 from quorate.model.cib.document import SCHEMA_DEFAULT
-from quorate.model.options import CLUSTER_BY_NAME, option_value
+from quorate.model.options import CLUSTER_OPTIONS_BY_NAME, option_value
 from quorate.model.options.cluster import pacemaker_default
 from quorate.model.values import is_true
 
-from ...commands.cib import upgrade
+from ...commands.cib import upgrade_schema
 from ...failure import CommandFailed, Exit
 from .. import completions
 from ..agent_checks import ConfigFinding
-from ..agents import spec_of
+from ..agents import agent_spec_of
 from ..configuration import DEFAULT_HIDDEN_PATTERNS
 from ..language.kinds import in_listing_order, objects
 from ..language.lexer import LanguageError
@@ -120,8 +120,8 @@ def _diff(session: Session, args: list[str]) -> int:
 def format_staged_diff(session: Session) -> str:
     """Return a unified diff from the cluster's configuration to the staged one, with secrets hidden."""
     staged = session.staged
-    rendering = RenderOptions(
-        is_hidden=staged.rendering(hidden_patterns=DEFAULT_HIDDEN_PATTERNS).is_hidden,
+    render_options = RenderOptions(
+        is_hidden=staged.render_options(hidden_patterns=DEFAULT_HIDDEN_PATTERNS).is_hidden,
         nodes=staged.node_names(),
         checks_round_trip=False,
         masks_urls=True,
@@ -129,9 +129,9 @@ def format_staged_diff(session: Session) -> str:
     cluster_lines = [
         line
         for obj in in_listing_order(objects(staged.original.configuration))
-        for line in render(obj, rendering).splitlines()
+        for line in render(obj, render_options).splitlines()
     ]
-    staged_lines = [line for obj in staged.objects() for line in render(obj, rendering).splitlines()]
+    staged_lines = [line for obj in staged.objects() for line in render(obj, render_options).splitlines()]
     lines = difflib.unified_diff(cluster_lines, staged_lines, "in the cluster", "staged", lineterm="", n=1)
     return "".join(f"{line}\n" for line in lines)
 
@@ -179,7 +179,7 @@ def _upgrade(session: Session, args: list[str]) -> int:
     schema = session.staged.cib.root.get("validate-with") or ""
     if schema == SCHEMA_DEFAULT:
         return 0
-    upgrade(session.backend)
+    upgrade_schema(session.backend)
     session.staged.refresh()
     return 0
 
@@ -188,7 +188,7 @@ def _get_property(session: Session, args: list[str]) -> int:
     as_boolean = bool(args) and args[0] in ("-t", "--true")
     names = args[1:] if as_boolean else args
     if not names:
-        for name in sorted(CLUSTER_BY_NAME):
+        for name in sorted(CLUSTER_OPTIONS_BY_NAME):
             session.print_text(name)
         return 0
     for name in names:
@@ -199,16 +199,18 @@ def _get_property(session: Session, args: list[str]) -> int:
         )
         value = pair.get("value") if pair is not None else None
         if value is None:
-            value = CLUSTER_BY_NAME[name].default if name in CLUSTER_BY_NAME else pacemaker_default(name)
+            value = (
+                CLUSTER_OPTIONS_BY_NAME[name].default if name in CLUSTER_OPTIONS_BY_NAME else pacemaker_default(name)
+            )
         if as_boolean:
             is_enabled = (
                 is_true(value)
-                if name not in CLUSTER_BY_NAME
-                else option_value(CLUSTER_BY_NAME[name], {name: value or ""}) is True
+                if name not in CLUSTER_OPTIONS_BY_NAME
+                else option_value(CLUSTER_OPTIONS_BY_NAME[name], {name: value or ""}) is True
             )
             session.print_text(str(is_enabled).lower())
         elif value is None:
-            raise LanguageError(f"{name} is not set{did_you_mean(name, list(CLUSTER_BY_NAME))}")
+            raise LanguageError(f"{name} is not set{did_you_mean(name, list(CLUSTER_OPTIONS_BY_NAME))}")
         else:
             session.call.print_value(value)
     return 0
@@ -222,15 +224,15 @@ def _validate_all(session: Session, args: list[str]) -> int:
     if resource is None or resource.element.tag != "primitive":
         raise LanguageError(
             f"validate-all: there is no primitive {args[0]}"
-            + did_you_mean(args[0], [e.id for e in session.staged.objects() if e.keyword == "primitive"])
+            + did_you_mean(args[0], [obj.id for obj in session.staged.objects() if obj.keyword == "primitive"])
         )
     element = resource.element
     if element.get("template") is not None:
         template = find_object(session.staged.configuration, element.get("template") or "")
         element = template.element if template is not None else element
-    metadata = session.staged.agent_registry.metadata(spec_of(element))
+    metadata = session.staged.agent_registry.metadata(agent_spec_of(element))
     if metadata is None or not metadata.has_action("validate-all"):
-        session.note(f"{spec_of(element)} cannot check its parameters")
+        session.note(f"{agent_spec_of(element)} cannot check its parameters")
         return 0
     parameters = {
         pair.get("name") or "": pair.get("value") or ""
@@ -315,7 +317,7 @@ COMMANDS = (
         example="configure get-property stonith-enabled",
         run=_get_property,
         deprecated_names=("get_property",),
-        complete=completions.fixed_choices(*CLUSTER_BY_NAME),
+        complete=completions.fixed_choices(*CLUSTER_OPTIONS_BY_NAME),
     ),
     Command(
         name="validate-all",

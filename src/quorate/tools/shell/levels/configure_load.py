@@ -32,14 +32,14 @@ from ..language.kinds import (
     members,
     objects,
 )
-from ..language.lexer import LanguageError, check_length, lines_of, normalize_typography, split
-from ..language.parse import keyword_of, kind_for, parse, parse_xml
+from ..language.lexer import LanguageError, check_line_count, logical_lines, normalize_typography, split_line
+from ..language.parse import keyword_of, parse, parse_xml, parsed_object_kind
 from ..language.resources import bare_id
 from ..session import Session, decode_text
 from ..structure import MERGED_KEYWORDS, detach, did_you_mean, ensure_section, erase
 from . import Command
 
-METHODS = ("replace", "update", "push")
+LOAD_METHODS = ("replace", "update", "push")
 URL_BYTES_MAX = 16 * 1024 * 1024
 URL_TIMEOUT_SECONDS = 20
 _WIDE_ENCODING_DECLARATION = lazy_pattern(
@@ -87,20 +87,20 @@ def read_source(session: Session, name: str) -> str:
         raise CommandFailed(Exit.NOINPUT, f"cannot read {name}: {error.strerror or error}") from None
 
 
-def ordered_lines(session: Session, text: str) -> list[LoadedLine]:
+def lines_in_load_order(session: Session, text: str) -> list[LoadedLine]:
     """Split a file into object definitions, sorted so that objects come before those that refer to them.
 
     Raises LanguageError with the number of the faulty line.
     """
-    check_length(text)
+    check_line_count(text)
     text, note = normalize_typography(text)
     if note:
         session.note(note)
     lines: list[LoadedLine] = []
     first_line_numbers: dict[tuple[str, str], int] = {}
-    for line in lines_of(text):
+    for line in logical_lines(text):
         try:
-            tokens = ["xml", line.text[4:]] if line.text.startswith("xml ") else split(line.text)
+            tokens = ["xml", line.text[4:]] if line.text.startswith("xml ") else split_line(line.text)
             keyword = keyword_of(tokens[0]) if tokens else None
             if keyword is None:
                 keywords = [*_LOAD_ORDER, "xml"]
@@ -112,7 +112,7 @@ def ordered_lines(session: Session, text: str) -> list[LoadedLine]:
             raise LanguageError(f"line {line.number}: {error}") from None
         if keyword == "xml":
             element = _parse_xml_line(line.number, " ".join(tokens[1:]))
-            keyword = kind_for([keyword], element).keyword
+            keyword = parsed_object_kind([keyword], element).keyword
         name = bare_id(tokens[1]) if len(tokens) > 1 else ""
         key = ("resource" if keyword in ("primitive", "group", "clone", "ms", "bundle") else keyword, name)
         if key in first_line_numbers and keyword not in (
@@ -135,7 +135,7 @@ def _parse_xml_line(number: int, text: str) -> Element:
         raise LanguageError(f"line {number}: {error}") from None
 
 
-def defined_objects(lines: list[LoadedLine]) -> set[tuple[str, str]]:
+def defined_object_keys(lines: list[LoadedLine]) -> set[tuple[str, str]]:
     """Return the (keyword, id) of each object that the lines define, in the form that staged objects use."""
     keys: set[tuple[str, str]] = set()
     for line in lines:
@@ -172,18 +172,18 @@ def defined_objects(lines: list[LoadedLine]) -> set[tuple[str, str]]:
     return keys
 
 
-def stage_lines(session: Session, lines: list[LoadedLine], *, whole: bool) -> None:
+def stage_lines(session: Session, lines: list[LoadedLine], *, never_merge: bool) -> None:
     """Stage the object of each line, and print any advice with its line number.
 
-    With `whole`, nodes and option sets are replaced by their line instead of being merged with it.
+    With `never_merge`, nodes and option sets are replaced by their line instead of being merged with it.
     """
     staged = session.staged
     for line in lines:
         for text in advice.deprecation_notes(line.tokens):
             session.note(f"line {line.number}: {text}")
         try:
-            obj, notes = staged.create_or_replace(line.tokens, line.comments, line=line.number, whole=whole)
-            _check_resources(session, line.keyword, obj.element)
+            obj, notes = staged.create_or_replace(line.tokens, line.comments, line=line.number, never_merge=never_merge)
+            _check_constraint_resources(session, line.keyword, obj.element)
         except LanguageError as error:
             raise LanguageError(f"line {line.number}: {error}") from None
         for note in notes:
@@ -195,15 +195,15 @@ def stage_lines(session: Session, lines: list[LoadedLine], *, whole: bool) -> No
             session.note(f"line {line.number}: {text}")
 
 
-def _check_resources(session: Session, keyword: str, element: Element) -> None:
+def _check_constraint_resources(session: Session, keyword: str, element: Element) -> None:
     """Check that the resources of a file's constraint exist."""
     if keyword not in ("location", "colocation", "order", "rsc_ticket"):
         return
-    names = [element.get(a) for a in ("rsc", "with-rsc", "first", "then")]
+    names = [element.get(attribute) for attribute in ("rsc", "with-rsc", "first", "then")]
     names += [reference.get("id") for reference in element.iter("resource_ref")]
     for name in names:
         if name is not None and not objects_with_id(session.staged.cib, name):
-            resource_ids = [o.id for o in session.staged.objects() if o.element.tag in RESOURCE_TAGS]
+            resource_ids = [obj.id for obj in session.staged.objects() if obj.element.tag in RESOURCE_TAGS]
             raise LanguageError(f"{element.get('id')}: there is no resource {name}{did_you_mean(name, resource_ids)}")
 
 
@@ -220,14 +220,17 @@ def stage_xml(session: Session, text: str, method: str) -> set[str]:
     if method == "replace":
         erase(cib.configuration)
     elif method == "push":
-        _remove_objects_except(cib.configuration, {(kind.keyword, id_of(e)) for e, kind in _top_objects(configuration)})
+        _remove_objects_except(
+            cib.configuration,
+            {(kind.keyword, id_of(object_element)) for object_element, kind in _top_level_objects(configuration)},
+        )
     cib.invalidate_caches()
-    for element, kind in _top_objects(configuration):
+    for element, kind in _top_level_objects(configuration):
         _stage_element(cib, element, kind.keyword)
     return {pair.get("name", "") for pair in configuration.iterfind("crm_config/cluster_property_set/nvpair")}
 
 
-def _top_objects(configuration: Element) -> list[tuple[Element, ObjectKind]]:
+def _top_level_objects(configuration: Element) -> list[tuple[Element, ObjectKind]]:
     """Return the objects of `configuration` that are not inside a group, clone or other container."""
     top_level: list[tuple[Element, ObjectKind]] = []
     for obj in objects(configuration):
@@ -283,27 +286,27 @@ def _remove_objects_except(configuration: Element, kept_keys: set[tuple[str, str
 def load(session: Session, method: str, text: str, *, xml: bool) -> None:
     """Load `text` into the staged configuration, completely or not at all."""
     # a new cluster has `failover-time=auto` although no one set it, so a file may omit that option
-    was_auto = failover_time.is_auto(session.staged.cib)
+    was_auto = failover_time.has_auto_failover_time(session.staged.cib)
     with session.staged.transaction():
-        named_options = stage_xml(session, text, method) if xml else _stage_text(session, text, method)
+        file_options = stage_xml(session, text, method) if xml else _stage_text(session, text, method)
         if was_auto:
-            failover_time.reconcile_after_load(session, named_options, is_update=method == "update")
+            failover_time.reconcile_after_load(session, file_options, is_update=method == "update")
 
 
 def _stage_text(session: Session, text: str, method: str) -> set[str]:
     """Stage a file of the configuration language, and return the names of the cluster options that it sets."""
-    staged, lines = session.staged, ordered_lines(session, text)
+    staged, lines = session.staged, lines_in_load_order(session, text)
     if method == "replace":
         erase(staged.configuration)
         staged.cib.invalidate_caches()
     elif method == "push":
-        _remove_objects_except(staged.configuration, defined_objects(lines))
+        _remove_objects_except(staged.configuration, defined_object_keys(lines))
         staged.cib.invalidate_caches()
-    stage_lines(session, lines, whole=False)
+    stage_lines(session, lines, never_merge=False)
     if method != "update":
         _replace_nodes(session, lines)
-    sets = (parse(line.tokens, staged.parse_context()) for line in lines if line.keyword == "property")
-    return {pair.get("name", "") for element in sets for pair in element.iter("nvpair")}
+    property_sets = (parse(line.tokens, staged.parse_context()) for line in lines if line.keyword == "property")
+    return {pair.get("name", "") for element in property_sets for pair in element.iter("nvpair")}
 
 
 def _replace_nodes(session: Session, lines: list[LoadedLine]) -> None:
@@ -312,7 +315,7 @@ def _replace_nodes(session: Session, lines: list[LoadedLine]) -> None:
     """
     for line in lines:
         if line.keyword == "node" and line.tokens[0] != "xml":
-            session.staged.create_or_replace(line.tokens, line.comments, line=line.number, whole=True)
+            session.staged.create_or_replace(line.tokens, line.comments, line=line.number, never_merge=True)
 
 
 def _load(session: Session, args: list[str]) -> int:
@@ -321,8 +324,8 @@ def _load(session: Session, args: list[str]) -> int:
     if len(rest) != 2:
         raise session.usage_error("load [xml] replace|update|push FILE|URL|-")
     method, name = rest
-    if method not in METHODS:
-        raise LanguageError(f"{method!r} is not a load method", remedy=f"one of {', '.join(METHODS)}")
+    if method not in LOAD_METHODS:
+        raise LanguageError(f"{method!r} is not a load method", remedy=f"one of {', '.join(LOAD_METHODS)}")
     text = read_source(session, name)
     if not xml and text.lstrip().startswith("<"):
         raise LanguageError(f"{name} holds XML", remedy=f"load xml {method} {name}")
@@ -337,6 +340,6 @@ COMMANDS = (
         summary="Load a configuration from a file",
         example="configure load update web.crm",
         run=_load,
-        complete=completions.first_argument_only(completions.fixed_choices("xml", *METHODS)),
+        complete=completions.first_argument_only(completions.fixed_choices("xml", *LOAD_METHODS)),
     ),
 )

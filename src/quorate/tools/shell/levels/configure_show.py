@@ -17,7 +17,7 @@ from lxml import etree
 from .. import completions
 from ..configuration import DEFAULT_HIDDEN_PATTERNS, StagedCib
 from ..language.kinds import CONTAINER_TAGS, RESOURCE_TAGS, ConfigObject, members
-from ..language.lexer import LanguageError, split
+from ..language.lexer import LanguageError, split_line
 from ..language.render import agent_name, mask_secrets
 from ..session import Session
 from ..structure import delete, format_suggestion, refers_to, require_object
@@ -117,30 +117,30 @@ def _related_objects(all_objects: list[ConfigObject], name: str) -> list[ConfigO
 
     If `name` is an agent, return the resources that use it.
     """
-    related = []
+    related_objects = []
     for obj in all_objects:
         element = obj.element
         if obj.id == name and obj.keyword != "node":
-            related.append(obj)
+            related_objects.append(obj)
         elif element.tag in ("primitive", "template") and name in _agent_names(obj):
-            related.append(obj)
+            related_objects.append(obj)
         elif element.tag in RESOURCE_TAGS and any(m.get("id") == name for m in members(element)):
-            related.append(obj)
+            related_objects.append(obj)
         elif obj.kind.section == "constraints" and refers_to(element, name):
-            related.append(obj)
+            related_objects.append(obj)
         elif obj.keyword == "tag" and any(ref.get("id") == name for ref in element):
-            related.append(obj)
-    return related
+            related_objects.append(obj)
+    return related_objects
 
 
 def _agent_names(resource: ConfigObject) -> tuple[str, ...]:
     """Return the short and long names by which the agent of `resource` can be selected."""
     element = resource.element
-    full_name = ":".join(p for p in (element.get("class"), element.get("provider"), element.get("type")) if p)
+    full_name = ":".join(part for part in (element.get("class"), element.get("provider"), element.get("type")) if part)
     return (element.get("type") or "", agent_name(element), full_name)
 
 
-def _require_all(staged: StagedCib, selection: Selection) -> None:
+def _require_all_matched(staged: StagedCib, selection: Selection) -> None:
     """Raise LanguageError for the first name that matches no object."""
     for name in selection.unmatched_names:
         raise LanguageError(f"there is no object {name}{format_suggestion(staged.configuration, name)}")
@@ -167,7 +167,7 @@ def resolve_ids(session: Session, names: list[str]) -> list[str]:
             ids.append(name)
             continue
         selection = _select(session.staged, [name])
-        _require_all(session.staged, selection)
+        _require_all_matched(session.staged, selection)
         ids += [obj.id for obj in selection.objects]
     return ids
 
@@ -176,9 +176,9 @@ def _show(session: Session, args: list[str]) -> int:
     selection = _select(session.staged, args, hidden_patterns=_hidden_patterns(session))
     if selection.is_xml:
         session.print_verbatim(_format_xml(session, selection))
-        _require_all(session.staged, selection)
+        _require_all_matched(session.staged, selection)
         return 0
-    _require_all(session.staged, selection)
+    _require_all_matched(session.staged, selection)
     text = session.staged.format_objects(selection.objects, hidden_patterns=selection.hidden_patterns)
     if text:
         session.print_verbatim(text)
@@ -195,7 +195,7 @@ def _format_xml(session: Session, selection: Selection) -> str:
         root.append(copy.deepcopy(source))
     else:
         root.append(_copy_selected(source, selection.objects))
-    mask_secrets(root, session.staged.rendering(hidden_patterns=selection.hidden_patterns))
+    mask_secrets(root, session.staged.render_options(hidden_patterns=selection.hidden_patterns))
     return '<?xml version="1.0" ?>\n' + etree.tostring(root, pretty_print=True, encoding="unicode")
 
 
@@ -227,7 +227,7 @@ def _save(session: Session, args: list[str]) -> int:
         raise session.usage_error("save [xml] [ID ...] FILE")
     *selectors, name = args
     selection = _select(session.staged, selectors, hidden_patterns=())
-    _require_all(session.staged, selection)
+    _require_all_matched(session.staged, selection)
     if selection.is_xml:
         text = _format_xml(session, selection)
     else:
@@ -248,8 +248,8 @@ def _format_for_editing(session: Session, selection: Selection, *, single_line: 
 
     if selection.is_xml:
         return _format_xml(session, selection)
-    rendering = session.staged.rendering()
-    return "".join(render(obj, rendering, single_line=single_line) + "\n" for obj in selection.objects)
+    render_options = session.staged.render_options()
+    return "".join(render(obj, render_options, single_line=single_line) + "\n" for obj in selection.objects)
 
 
 def _apply_edited_text(session: Session, selection: Selection, text: str) -> None:
@@ -263,21 +263,21 @@ def _apply_edited_text(session: Session, selection: Selection, text: str) -> Non
         if selection.is_xml:
             configure_load.stage_xml(session, text, "replace" if selection.selects_all else "update")
             return
-        lines = configure_load.ordered_lines(session, text)
-        defined_keys = configure_load.defined_objects(lines)
+        lines = configure_load.lines_in_load_order(session, text)
+        defined_keys = configure_load.defined_object_keys(lines)
         removed_ids = [obj.id for obj in selection.objects if (obj.keyword, obj.id) not in defined_keys]
         if removed_ids:
             for note in delete(staged.configuration, [name for name in removed_ids]):
                 session.info(note)
             staged.cib.invalidate_caches()
-        configure_load.stage_lines(session, lines, whole=True)
+        configure_load.stage_lines(session, lines, never_merge=True)
 
 
 def _filter(session: Session, args: list[str]) -> int:
     if not args:
         raise session.usage_error("filter PROGRAM [xml] [ID ...]")
     selection = _select(session.staged, args[1:], hidden_patterns=())
-    _require_all(session.staged, selection)
+    _require_all_matched(session.staged, selection)
     original_text = _format_for_editing(session, selection, single_line=True)
     result = subprocess.run(
         args[0],
@@ -305,7 +305,7 @@ def _edit(session: Session, args: list[str]) -> int:
     if session.ask is None or not session.call.interactive:
         return session.error("edit needs a terminal; use filter in scripts")
     selection = _select(session.staged, args, hidden_patterns=())
-    _require_all(session.staged, selection)
+    _require_all_matched(session.staged, selection)
     text = original_text = (
         _format_for_editing(session, selection, single_line=False)
         if selection.is_xml
@@ -333,7 +333,7 @@ def _run_editor(session: Session, text: str, suffix: str) -> str:
     with tempfile.NamedTemporaryFile("w", suffix=suffix, prefix="crm-", delete=False, encoding="utf-8") as file:
         file.write(text)
     try:
-        result = subprocess.run([*split(editor), file.name], check=False)
+        result = subprocess.run([*split_line(editor), file.name], check=False)
         if result.returncode != 0:
             raise LanguageError(f"the editor {editor} exited with code {result.returncode}; nothing was changed")
         return session.read_text(file.name)

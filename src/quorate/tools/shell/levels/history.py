@@ -54,8 +54,8 @@ def operation_events(cib: Cib) -> Iterator[HistoryEvent]:
     for state in cib.root.iterfind("status/node_state"):
         for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
             for op in resource.iterfind("lrm_rsc_op"):
-                at = op.get("last-rc-change") or ""
-                if not at.isdecimal() or at == "0":
+                timestamp = op.get("last-rc-change") or ""
+                if not timestamp.isdecimal() or timestamp == "0":
                     continue
                 task, code, name = op.get("operation") or "", op.get("rc-code") or "", resource.get("id") or ""
                 interval = op.get("interval") or "0"
@@ -66,7 +66,7 @@ def operation_events(cib: Cib) -> Iterator[HistoryEvent]:
                 reason = f" ({op.get('exit-reason')})" if op.get("exit-reason") else ""
                 result_text = _RESULT_TEXTS.get(code, f"failed with {code}")
                 yield HistoryEvent(
-                    parse_digits(at),
+                    parse_digits(timestamp),
                     state.get("uname") or "",
                     f"{task} of {name}{interval_suffix}: {result_text}{reason}{unexpected_suffix}",
                     name,
@@ -90,7 +90,7 @@ def _multiple_active_events(cib: Cib) -> Iterator[HistoryEvent]:
     """Yield an event for each time that a resource was found running on several nodes at once."""
     for incident in multiple_active_findings(cib.root):
         description = f"{incident.resource} WAS FOUND RUNNING on {' and '.join(incident.nodes)} at once"
-        yield HistoryEvent(incident.at, incident.holders[0], description, incident.resource)
+        yield HistoryEvent(incident.at, incident.recording_nodes[0], description, incident.resource)
 
 
 def _timeline(session: Session, args: list[str]) -> int:
@@ -123,25 +123,31 @@ def _show_failovers(session: Session, args: list[str]) -> int:
     if not session.is_live:
         return session.error("a CIB file has no fencing history; use a live cluster")
     records = session.backend.status(cib=False).fences
-    fencings = [r for r in records if r.state == "success" and r.action != "on" and (not args or r.target == args[0])]
+    fencings = [
+        fence_record
+        for fence_record in records
+        if fence_record.state == "success"
+        and fence_record.action != "on"
+        and (not args or fence_record.target == args[0])
+    ]
     if not fencings:
         session.info("nothing was taken over" + (f" from {args[0]}" if args else ""))
-    starts = list(_starts(session.cib()))
+    starts = list(_successful_starts(session.cib()))
     for record in fencings:
         for line in format_failover(record, starts):
             session.print_line(line)
     return 0
 
 
-def _starts(cib: Cib) -> Iterator[tuple[int, str, str, bool]]:
+def _successful_starts(cib: Cib) -> Iterator[tuple[int, str, str, bool]]:
     """Yield (time, resource, node, whether it announces an IP address) for each successful start or promotion."""
     for state in cib.root.iterfind("status/node_state"):
         for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
             for op in resource.iterfind("lrm_rsc_op"):
-                at = op.get("last-rc-change") or ""
-                if op.get("operation") in ("start", "promote") and op.get("rc-code") == "0" and at.isdecimal():
+                timestamp = op.get("last-rc-change") or ""
+                if op.get("operation") in ("start", "promote") and op.get("rc-code") == "0" and timestamp.isdecimal():
                     announces_address = resource.get("type") in ADDRESS_AGENTS and op.get("operation") == "start"
-                    yield parse_digits(at), resource.get("id") or "", state.get("uname") or "", announces_address
+                    yield parse_digits(timestamp), resource.get("id") or "", state.get("uname") or "", announces_address
 
 
 def format_failover(record: protocol.FenceRecord, starts: Iterable[tuple[int, str, str, bool]]) -> list[str]:
@@ -160,11 +166,13 @@ def format_failover(record: protocol.FenceRecord, starts: Iterable[tuple[int, st
             ended_at, record.target, f"+{ended_at - began_at:>3} s  the power is off ({method}); no access from here on"
         ).format_line(),
     ]
-    for at, resource, node, announces_address in later_starts:
-        lines.append(HistoryEvent(at, node, f"+{at - began_at:>3} s  {resource} started").format_line())
+    for started_at, resource, node, announces_address in later_starts:
+        lines.append(HistoryEvent(started_at, node, f"+{started_at - began_at:>3} s  {resource} started").format_line())
         if announces_address:
             lines.append(
-                HistoryEvent(at, node, f"+{at - began_at:>3} s  neighbours notified of {resource} (ARP)").format_line()
+                HistoryEvent(
+                    started_at, node, f"+{started_at - began_at:>3} s  neighbours notified of {resource} (ARP)"
+                ).format_line()
             )
     return lines
 
@@ -185,7 +193,7 @@ def _inputs_directory(session: Session) -> str:
     return os.path.join(str(state_dir), "pengine")
 
 
-def _inputs(session: Session) -> dict[int, str]:
+def _saved_input_paths(session: Session) -> dict[int, str]:
     """Return the paths of the saved scheduler inputs by their number, oldest first."""
     directory = _inputs_directory(session)
     try:
@@ -199,7 +207,7 @@ def _inputs(session: Session) -> dict[int, str]:
 def _transitions(session: Session, args: list[str]) -> int:
     if len(args) > 1 or (args and not args[0].isdecimal()):
         raise session.usage_error("history transitions [HOW-MANY]")
-    inputs = _inputs(session)
+    inputs = _saved_input_paths(session)
     if not inputs:
         session.info("this node has kept no inputs of the scheduler; the DC has them")
     for number, path in list(inputs.items())[-(parse_digits(args[0]) if args else DEFAULT_TRANSITION_COUNT) :]:
@@ -209,7 +217,7 @@ def _transitions(session: Session, args: list[str]) -> int:
 
 
 def _input_path(session: Session, number: str) -> str:
-    inputs = _inputs(session)
+    inputs = _saved_input_paths(session)
     if not number.isdecimal() or parse_digits(number) not in inputs:
         raise LanguageError(f"this node has no transition {number}", remedy="`history transitions` lists those it has")
     return inputs[parse_digits(number)]
@@ -218,7 +226,7 @@ def _input_path(session: Session, number: str) -> str:
 def _transition(session: Session, args: list[str]) -> int:
     if len(args) > 1:
         raise session.usage_error("history transition [NUMBER]")
-    inputs = _inputs(session)
+    inputs = _saved_input_paths(session)
     if not args and not inputs:
         return session.error("this node has kept no inputs of the scheduler; the DC has them")
     path = _input_path(session, args[0]) if args else list(inputs.values())[-1]
@@ -239,7 +247,7 @@ def _diff(session: Session, args: list[str]) -> int:
 
 
 def _complete_input_numbers(session: Session, args: list[str]) -> Iterable[str]:
-    return [str(number) for number in _inputs(session)]
+    return [str(number) for number in _saved_input_paths(session)]
 
 
 def _complete_nodes_and_resources(session: Session, args: list[str]) -> Iterable[str]:

@@ -103,7 +103,9 @@ LEVEL = Level(
             summary="Run the agent on this node, bypassing the cluster",
             example="maintenance action web monitor",
             run=_run_action,
-            complete=completions.by_position(completions.resources, completions.fixed_choices(*_OPTION_BY_ACTION)),
+            complete=completions.source_by_position(
+                completions.resources, completions.fixed_choices(*_OPTION_BY_ACTION)
+            ),
         ),
     ),
 )

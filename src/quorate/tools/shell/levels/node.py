@@ -62,8 +62,8 @@ def _local_node_name(session: Session) -> str:
 def _standby(session: Session, args: list[str]) -> int:
     force = session.options.force or "--force" in args
     names, lifetime = _nodes_and_lifetime(session, [word for word in args if word != "--force"])
-    ask = session.confirm if session.ask is not None and not force else None
-    if not confirm_standby(session.backend, names, int(session.call.wall_clock()), session.call.print_error, ask):
+    confirm = session.confirm if session.ask is not None and not force else None
+    if not confirm_standby(session.backend, names, int(session.call.wall_clock()), session.call.print_error, confirm):
         return session.error("nothing was changed")
     section = "nodes" if lifetime == "forever" else "status"
     return _set_attribute_on_nodes(session, names, section, "standby", "on")
@@ -73,7 +73,7 @@ def _set_attribute_on_nodes(session: Session, names: list[str], section: str, at
     exit_code = 0
     for name in names:
         exit_code = session.run("crm_attribute", "-t", section, "-N", name, "-n", attribute, "-v", value) or exit_code
-    session.note_change()
+    session.record_direct_change()
     return exit_code
 
 
@@ -108,7 +108,7 @@ def _maintenance(session: Session, args: list[str]) -> int:
     pair_id = existing_pair.get("id") if existing_pair is not None else f"{existing_set.get('id')}-maintenance"
     etree.SubElement(attribute_set, "nvpair", id=pair_id or "", name="maintenance", value="true")
     session.backend.change("modify", section="nodes", xml=etree.tostring(node))
-    session.note_change()
+    session.record_direct_change()
     return 0
 
 
@@ -143,11 +143,11 @@ def _show(session: Session, args: list[str]) -> int:
     for element in _node_elements(session):
         if args and args[0] != _node_name(element):
             continue
-        kind = element.get("type")
+        node_type = element.get("type")
         session.print_line(
-            f"{_node_name(element)}({element.get('id')}): {'member' if kind in (None, 'normal') else kind}"
+            f"{_node_name(element)}({element.get('id')}): {'member' if node_type in (None, 'normal') else node_type}"
         )
-        pairs = [f"{p.get('name')}={p.get('value')}" for p in element.iterfind("instance_attributes/nvpair")]
+        pairs = [f"{pair.get('name')}={pair.get('value')}" for pair in element.iterfind("instance_attributes/nvpair")]
         if pairs:
             session.print_line(f"\t{' '.join(pairs)}")
     return 0
@@ -202,7 +202,7 @@ def _delete(session: Session, args: list[str]) -> int:
 
 
 _COMPLETE_NODE = completions.first_argument_only(completions.nodes)
-_COMPLETE_ATTRIBUTE_COMMAND = completions.by_position(
+_COMPLETE_ATTRIBUTE_COMMAND = completions.source_by_position(
     completions.nodes, completions.fixed_choices("show", "set", "delete"), completions.fixed_choices()
 )
 

@@ -9,7 +9,7 @@ import msgspec
 from quorate.model.values import FALSE_WORDS, TRUE_WORDS, is_true
 
 from ..language.lexer import LanguageError
-from ..session import DISPLAYS, Session
+from ..session import DISPLAY_MODES, Session
 from ..structure import did_you_mean
 from . import Command, Level
 
@@ -51,7 +51,7 @@ def _set_display(session: Session, value: str) -> None:
     session.options.display = value
 
 
-def _option(
+def _make_option(
     description: str,
     values: tuple[str, ...],
     accessors: tuple[Callable[[Session], str], Callable[[Session, str], None]],
@@ -61,15 +61,15 @@ def _option(
 
 OPTIONS = {
     "output": _Option(
-        description="how things are shown", values=DISPLAYS, get=lambda s: s.options.display, set=_set_display
+        description="how things are shown", values=DISPLAY_MODES, get=lambda s: s.options.display, set=_set_display
     ),
-    "wait": _option(
+    "wait": _make_option(
         "wait after each change until the cluster is idle", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("wait")
     ),
-    "force": _option("answer yes to all questions", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("force")),
-    "debug": _option("print more details", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("debug")),
-    "editor": _option("what `edit` starts", (), _environment_accessors("EDITOR")),
-    "pager": _option("what long texts are shown with", (), _environment_accessors("PAGER")),
+    "force": _make_option("answer yes to all questions", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("force")),
+    "debug": _make_option("print more details", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("debug")),
+    "editor": _make_option("what `edit` starts", (), _environment_accessors("EDITOR")),
+    "pager": _make_option("what long texts are shown with", (), _environment_accessors("PAGER")),
 }
 
 
@@ -99,7 +99,7 @@ def _set(session: Session, args: list[str]) -> int:
     return 0
 
 
-def _complete(session: Session, args: list[str]) -> Iterable[str]:
+def _complete_set(session: Session, args: list[str]) -> Iterable[str]:
     if len(args) <= 1:
         return OPTIONS
     return OPTIONS[args[0]].values if args[0] in OPTIONS else ()
@@ -123,7 +123,7 @@ LEVEL = Level(
             summary="Change an option until the shell exits",
             example="options set wait yes",
             run=_set,
-            complete=_complete,
+            complete=_complete_set,
         ),
     ),
 )

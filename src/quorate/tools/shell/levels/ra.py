@@ -9,7 +9,7 @@ import re
 import textwrap
 from collections.abc import Iterable
 
-from quorate.model.agents import AgentAction, Metadata, Parameter
+from quorate.model.agents import AgentAction, AgentMetadata, AgentParameter
 from quorate.model.time import format_interval
 
 from ...commands import agent_actions, agents
@@ -27,10 +27,10 @@ _TEXT_WIDTH = 78
 
 
 def _classes(session: Session, args: list[str]) -> int:
-    installed_classes = agents.standards()
+    installed_classes = agents.list_standards()
     for name in CLASSES:
         if name == "ocf":
-            session.print_text(f"ocf / {' '.join(agents.providers(session.call.environ))}")
+            session.print_text(f"ocf / {' '.join(agents.list_providers(session.call.environ))}")
         elif name in installed_classes:
             session.print_text(name)
     return 0
@@ -53,22 +53,22 @@ def _list(session: Session, args: list[str]) -> int:
         raise session.usage_error("ra list CLASS [PROVIDER]")
     standard, environ = _require_class(args[0]), session.call.environ
     provider = args[1] if len(args) == 2 else None
-    if provider is not None and standard == "ocf" and provider not in agents.providers(environ):
-        providers = agents.providers(environ)
+    if provider is not None and standard == "ocf" and provider not in agents.list_providers(environ):
+        providers = agents.list_providers(environ)
         raise LanguageError(
             f"there is no provider {provider}{did_you_mean(provider, providers)}",
             remedy="one of " + ", ".join(providers),
         )
-    if standard == "systemd" and standard not in agents.standards():
+    if standard == "systemd" and standard not in agents.list_standards():
         return session.error("systemd does not run on this machine, so there are no units to list")
-    agent_names = agents.agents(environ, standard, provider)
+    agent_names = agents.list_agents(environ, standard, provider)
     session.print_text("\n".join(_format_columns(agent_names)))
     return 0
 
 
-def _format_columns(names: list[str], count: int = 3) -> list[str]:
-    """Lay out `names` in `count` columns, filled row by row as crmsh does."""
-    rows = [names[start : start + count] for start in range(0, len(names), count)]
+def _format_columns(names: list[str], column_count: int = 3) -> list[str]:
+    """Lay out `names` in `column_count` columns, filled row by row as crmsh does."""
+    rows = [names[start : start + column_count] for start in range(0, len(names), column_count)]
     return ["".join(f"{name:<26}" for name in row).rstrip() for row in rows]
 
 
@@ -77,10 +77,10 @@ def _providers(session: Session, args: list[str]) -> int:
         raise session.usage_error("ra providers TYPE [CLASS]")
     if len(args) == 2 and _require_class(args[1]) != "ocf":
         raise LanguageError(f"agents of the class {args[1]} have no providers")
-    providers = agents.providers(session.call.environ, args[0])
+    providers = agents.list_providers(session.call.environ, args[0])
     if not providers:
         raise LanguageError(
-            f"there is no agent {args[0]}{did_you_mean(args[0], agents.agents(session.call.environ, 'ocf'))}"
+            f"there is no agent {args[0]}{did_you_mean(args[0], agents.list_agents(session.call.environ, 'ocf'))}"
         )
     session.print_text(" ".join(providers))
     return 0
@@ -92,8 +92,8 @@ def _agent_spec(session: Session, args: list[str], usage: str) -> str:
     `args` may be that full name, just the type (`IPaddr2`), or the type, class and provider (`IPaddr2 ocf heartbeat`).
     """
     if len(args) == 1:
-        standard, provider, agent_type = AgentRegistry(session.call.environ).resolve(args[0])
-        if agent_type == args[0] and not agents.providers(session.call.environ, agent_type):
+        standard, provider, agent_type = AgentRegistry(session.call.environ).resolve_agent_name(args[0])
+        if agent_type == args[0] and not agents.list_providers(session.call.environ, agent_type):
             standard, provider = _guess_class(session, agent_type)
     elif 2 <= len(args) <= 3:
         agent_type, standard, provider = args[0], _require_class(args[1]), args[2] if len(args) == 3 else None
@@ -105,12 +105,12 @@ def _agent_spec(session: Session, args: list[str], usage: str) -> str:
 def _guess_class(session: Session, agent_type: str) -> tuple[str, str | None]:
     """Return the class and provider for a bare agent name that no OCF provider has. The fallback is `ocf:heartbeat`."""
     for standard in ("stonith", "lsb", "systemd"):
-        if agent_type in agents.agents(session.call.environ, standard):
+        if agent_type in agents.list_agents(session.call.environ, standard):
             return standard, None
     return "ocf", "heartbeat"
 
 
-def _require_metadata(session: Session, spec: str) -> Metadata:
+def _require_metadata(session: Session, spec: str) -> AgentMetadata:
     registry = AgentRegistry(session.call.environ)
     _require_class(spec.partition(":")[0])
     metadata = registry.metadata(spec)
@@ -125,9 +125,13 @@ def _info(session: Session, args: list[str]) -> int:
     return 0
 
 
-def format_agent_info(spec: str, metadata: Metadata) -> list[str]:
+def format_agent_info(spec: str, metadata: AgentMetadata) -> list[str]:
     """Return the lines that `ra info` prints about an agent."""
-    lines = [f"{metadata.short or metadata.name} ({spec})", "", *_wrap_paragraphs(metadata.long, "")]
+    lines = [
+        f"{metadata.short_description or metadata.name} ({spec})",
+        "",
+        *_wrap_paragraphs(metadata.long_description, ""),
+    ]
     if metadata.parameters:
         lines += ["", "Parameters (*: required, []: default):", ""]
         for parameter in metadata.parameters:
@@ -138,15 +142,15 @@ def format_agent_info(spec: str, metadata: Metadata) -> list[str]:
     return lines
 
 
-def _format_parameter(parameter: Parameter) -> list[str]:
-    kind = parameter.kind
+def _format_parameter(parameter: AgentParameter) -> list[str]:
+    type_text = parameter.kind
     if parameter.default is not None:
-        kind += f", [{parameter.default}]"
+        type_text += f", [{parameter.default}]"
     notes = [
         label for label, applies in (("unique", parameter.unique), ("deprecated", parameter.deprecated)) if applies
     ]
-    head = f"{parameter.name}{'*' if parameter.required else ''} ({', '.join([kind, *notes])}): {parameter.short}"
-    lines = [head.rstrip(), *_wrap_paragraphs(parameter.long, "    ")]
+    head = f"{parameter.name}{'*' if parameter.required else ''} ({', '.join([type_text, *notes])}): {parameter.short_description}"
+    lines = [head.rstrip(), *_wrap_paragraphs(parameter.long_description, "    ")]
     if parameter.values:
         lines.append(f"    One of: {', '.join(parameter.values)}")
     return lines
@@ -198,11 +202,13 @@ def _validate(session: Session, args: list[str]) -> int:
             raise LanguageError(f"{arg} is not a parameter", remedy="write NAME=VALUE")
         if metadata.parameter(name) is None:
             raise LanguageError(
-                f"{spec} has no parameter {name}{did_you_mean(name, [p.name for p in metadata.parameters])}"
+                f"{spec} has no parameter {name}{did_you_mean(name, [parameter.name for parameter in metadata.parameters])}"
             )
         parameters[name] = value
     missing_names = [
-        p.name for p in metadata.parameters if p.required and p.default is None and p.name not in parameters
+        parameter.name
+        for parameter in metadata.parameters
+        if parameter.required and parameter.default is None and parameter.name not in parameters
     ]
     if missing_names:
         raise LanguageError(f"{spec} needs {', '.join(missing_names)}")
@@ -239,7 +245,7 @@ def _run_agent_validation(session: Session, spec: str, parameters: dict[str, str
 def _complete_list(session: Session, args: list[str]) -> Iterable[str]:
     if len(args) <= 1:
         return CLASSES
-    return agents.providers(session.call.environ) if args[0] == "ocf" else ()
+    return agents.list_providers(session.call.environ) if args[0] == "ocf" else ()
 
 
 def _complete_validate(session: Session, args: list[str]) -> Iterable[str]:

@@ -17,13 +17,13 @@ from quorate.model.values import boolean, is_true
 from ...commands import parameters, resources
 from ...failure import CommandFailed, Exit
 from .. import completions
-from ..language.kinds import CLONE_TAGS, RESOURCE_TAGS, ConfigObject, Element, assign_ids, taken_ids
+from ..language.kinds import CLONE_TAGS, RESOURCE_TAGS, ConfigObject, Element, assign_ids, ids_in_use
 from ..language.lexer import LanguageError
 from ..session import Session
 from ..structure import did_you_mean, find_object
 from . import Command, Level
 
-META = "meta_attributes"
+META_ATTRIBUTES = "meta_attributes"
 _LIFETIME = lazy_pattern(r"P\S+", re.IGNORECASE)  # An ISO 8601 duration, such as PT1H.
 TRACE_DIRECTORY = "/var/lib/heartbeat/trace_ra"
 _DEFAULT_TRACED_OPERATIONS = ("start", "stop")
@@ -47,12 +47,12 @@ def set_meta(session: Session, names: list[str], attribute: str, value: str) -> 
     for name in names:
         require_resource(session, name)
     for name in names:
-        parameters.set_parameter(session.backend, name, attribute, value, kind=META)
-    session.note_change()
+        parameters.set_parameter(session.backend, name, attribute, value, kind=META_ATTRIBUTES)
+    session.record_direct_change()
     working_set = resources.load_working_set(session.backend, session.call.now())
     for name in names:
         # fail if the value that was just set does not take effect
-        parameters.require_effective(working_set, name, attribute, value)
+        parameters.require_meta_in_effect(working_set, name, attribute, value)
         if attribute == "target-role" and (warning := parameters.format_no_effect_reason(working_set, name, value)):
             session.warn_stderr(warning)
     return 0
@@ -129,7 +129,7 @@ def is_promotable(element: Element) -> bool:
     if element.tag == "master":
         return True
     pairs = element.iterfind("meta_attributes/nvpair[@name='promotable']")
-    return element.tag in CLONE_TAGS and any(is_true(p.get("value")) for p in pairs)
+    return element.tag in CLONE_TAGS and any(is_true(pair.get("value")) for pair in pairs)
 
 
 def _parse_move_args(session: Session, args: list[str]) -> tuple[str, str | None, str | None, bool]:
@@ -189,7 +189,7 @@ def _move(session: Session, args: list[str]) -> int:
         f"{name} goes to {node or 'another node'}; the move leaves a constraint"
         + (f" until its lifetime {lifetime} is over" if lifetime else f" until `crm resource clear {name}`")
     )
-    session.note_change()
+    session.record_direct_change()
     return 0
 
 
@@ -202,7 +202,7 @@ def _ban(session: Session, args: list[str]) -> int:
     session.info(
         f"{name} is banned from {node or 'the present node'}; `crm resource clear {name}` removes the constraint"
     )
-    session.note_change()
+    session.record_direct_change()
     return 0
 
 
@@ -213,7 +213,7 @@ def _clear(session: Session, args: list[str]) -> int:
     if session.run_command("crm_resource", "--quiet", "--clear", "--resource", args[0]) != 0:
         return 1
     session.info(f"constraints of moves and bans of {args[0]} are removed")
-    session.note_change()
+    session.record_direct_change()
     return 0
 
 
@@ -318,7 +318,7 @@ def _require_primitive(session: Session, name: str) -> ConfigObject:
     return obj
 
 
-def _trace_operations(session: Session, primitive: ConfigObject, args: list[str]) -> list[Element]:
+def _operations_to_trace(session: Session, primitive: ConfigObject, args: list[str]) -> list[Element]:
     """Return the operations to trace for `args`, which is [OPERATION [INTERVAL]], adding any that are not configured.
 
     Without arguments these are all configured operations plus start and stop. A monitor operation is never added.
@@ -358,7 +358,7 @@ def _trace(session: Session, args: list[str]) -> int:
     staged = session.staged
     with staged.transaction():
         primitive = _require_primitive(session, args[0])
-        for op in _trace_operations(session, primitive, operation_args):
+        for op in _operations_to_trace(session, primitive, operation_args):
             attribute_set = op.find("instance_attributes")
             if attribute_set is None:
                 attribute_set = etree.SubElement(op, "instance_attributes")
@@ -367,7 +367,7 @@ def _trace(session: Session, args: list[str]) -> int:
                 if pair is None:
                     pair = etree.SubElement(attribute_set, "nvpair", name=name)
                 pair.set("value", value)
-        assign_ids(primitive.element, taken_ids(staged.configuration))
+        assign_ids(primitive.element, ids_in_use(staged.configuration))
         agent_type = primitive.element.get("type") or ""
     staged.commit(forced=True)
     session.info(
@@ -387,7 +387,7 @@ def _untrace(session: Session, args: list[str]) -> int:
         operations = primitive.element.find("operations")
         for op in list(operations) if operations is not None else []:
             if len(args) == 1 or op.get("name") == args[1]:
-                _drop_trace(op)
+                _remove_trace(op)
         if operations is not None and not len(operations):
             primitive.element.remove(operations)
     if staged.has_changes:
@@ -396,7 +396,7 @@ def _untrace(session: Session, args: list[str]) -> int:
     return 0
 
 
-def _drop_trace(op: Element) -> None:
+def _remove_trace(op: Element) -> None:
     """Remove the trace attributes from `op`, and remove `op` itself if it existed only for the trace."""
     had_trace = False
     for attribute_set in op.findall("instance_attributes"):
@@ -413,10 +413,10 @@ def _drop_trace(op: Element) -> None:
 
 
 _COMPLETE_RESOURCES = completions.resources
-_COMPLETE_ATTRIBUTE_COMMAND = completions.by_position(
+_COMPLETE_ATTRIBUTE_COMMAND = completions.source_by_position(
     completions.resources, completions.fixed_choices("show", "set", "delete"), completions.fixed_choices()
 )
-_COMPLETE_RESOURCE_AND_NODE = completions.by_position(
+_COMPLETE_RESOURCE_AND_NODE = completions.source_by_position(
     completions.resources, completions.nodes, completions.fixed_choices()
 )
 
@@ -486,7 +486,7 @@ LEVEL = Level(
             summary="Leave a resource alone altogether",
             example="resource maintenance web on",
             run=_maintenance,
-            complete=completions.by_position(completions.resources, completions.fixed_choices("on", "off")),
+            complete=completions.source_by_position(completions.resources, completions.fixed_choices("on", "off")),
         ),
         Command(
             name="move",

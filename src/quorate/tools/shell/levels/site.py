@@ -37,8 +37,8 @@ def _ticket(session: Session, args: list[str]) -> int:
     question = _CONFIRMATIONS.get(action)
     if question is not None and not session.confirm(f"{ticket}: {question}", default=True):
         return session.error("nothing was done")
-    force = ["--force"] if question is not None else []  # The shell has already handled the confirmation.
-    code = session.run("crm_ticket", "-t", ticket, *_OPTIONS_BY_ACTION[action], *force)
+    force_option = ["--force"] if question is not None else []  # The shell has already handled the confirmation.
+    code = session.run("crm_ticket", "-t", ticket, *_OPTIONS_BY_ACTION[action], *force_option)
     session.has_pending_change = action not in ("show", "time")
     return code
 

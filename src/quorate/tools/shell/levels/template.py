@@ -12,7 +12,7 @@ import msgspec
 
 from quorate.model.patterns import lazy_pattern
 
-from ..completions import fixed_choices as possible
+from ..completions import fixed_choices
 from ..language.lexer import LanguageError, quote_value
 from ..session import Session
 from ..structure import did_you_mean
@@ -107,7 +107,7 @@ def _apply(session: Session, args: list[str]) -> int:
         )
     unquoted_names = {"id", "resource"}
     text = _PLACEHOLDER.sub(
-        lambda m: values[m[1]] if m[1] in unquoted_names else quote_value(values[m[1]]), template.text
+        lambda match: values[match[1]] if match[1] in unquoted_names else quote_value(values[match[1]]), template.text
     )
     configure_load.load(session, "update", text, xml=False)
     session.info("staged; look at `show changed`, then commit")
@@ -137,7 +137,7 @@ LEVEL = Level(
             summary="What a template makes, and its blanks",
             example="configure template show apache",
             run=_show,
-            complete=possible(*TEMPLATES),
+            complete=fixed_choices(*TEMPLATES),
         ),
         Command(
             name="apply",

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from quorate.analysis.incidents import text
 from quorate.tools.history.incidents.entries import Fact
-from quorate.tools.history.incidents.grouping import incidents
+from quorate.tools.history.incidents.grouping import group_into_incidents
 
 
 def account(*facts: Fact) -> list[str]:
-    (incident,) = incidents(facts)
+    (incident,) = group_into_incidents(facts)
     return list(text.format_incident(incident, "n2"))

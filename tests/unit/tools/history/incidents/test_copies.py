@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from quorate.console.reading.incidents import incident_records, timeline
 from quorate.console.reading.snapshot import build_snapshot
 from quorate.core.controller.requests import internal_cleanup
-from quorate.core.doctor import Running, Severity, examine
+from quorate.core.doctor import RunningClusterFacts, Severity, examine_cluster
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.copies import detect_multiple_active, multiple_active_findings
@@ -72,7 +72,7 @@ def test_the_dc_writes_it_down_until_somebody_cleans_up() -> None:
     for node, key in (("n1", "1:1:7:u"), ("n2", "2:1:7:u")):
         rig.foreign(replace(probe(key=key), node=node, executor=node))
     (found,) = multiple_active_findings(rig.state.cib.root)
-    assert (found.resource, found.nodes, found.holders) == ("app", ("n1", "n2"), ("n1", "n2"))
+    assert (found.resource, found.nodes, found.recording_nodes) == ("app", ("n1", "n2"), ("n1", "n2"))
     for cleared in (
         entries.HistoryCleared(request="r1", node=None, resource="other"),
         entries.HistoryCleared(
@@ -91,7 +91,9 @@ def test_it_outlives_the_restart_of_one_node() -> None:
     """A node loses its transient attributes then. What an earlier version wrote on one node alone counts too."""
     one = cluster("", "", resources=APP, attributes=ENDED)
     both = cluster("", "", resources=APP, attributes={1: {"#found-twice-app": f"{AT + 9} n1 n2"}, **ENDED})
-    assert [(each.at, each.holders) for state in (one, both) for each in multiple_active_findings(state.cib.root)] == [
+    assert [
+        (each.at, each.recording_nodes) for state in (one, both) for each in multiple_active_findings(state.cib.root)
+    ] == [
         (AT, ("n2",)),
         (AT + 9, ("n1", "n2")),
     ]
@@ -99,8 +101,8 @@ def test_it_outlives_the_restart_of_one_node() -> None:
 
 def test_the_doctor_asks_for_a_look_at_the_data() -> None:
     def told(state: State) -> list[tuple[str, Severity]]:
-        known = facts(configuration=state.cib, running=Running(status=state.reply()), now=NOW)
-        found = [each for each in examine(known).findings if each.code == "service-twice"]
+        known = facts(configuration=state.cib, running=RunningClusterFacts(status=state.reply()), now=NOW)
+        found = [each for each in examine_cluster(known).findings if each.code == "service-twice"]
         return [(in_words(each.problem), each.severity) for each in found]
 
     assert told(after()) == [("app was found running on n1 and n2 at once: its data may be damaged", Severity.WARNING)]

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.model.entries import ShutdownAsked, StopSignal
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.entries import FactKind, facts_of
+from quorate.tools.history.incidents.entries import FactKind, facts_of_entry
 
 from .onset_helpers import account
 from .told import begun, done, fact, runs
@@ -25,13 +25,13 @@ AGENT = StopSignal(name="SIGTERM", pid=812, process="Filesystem")
     ],
 )
 def test_only_a_command_is_a_person(fields: dict[str, object], how: str) -> None:
-    leaves = facts_of(10 * SECOND, ShutdownAsked(node="n1", at=10, **fields))
+    leaves = facts_of_entry(10 * SECOND, ShutdownAsked(node="n1", at=10, **fields))
     lines = account(runs(("web", "n1")), *leaves, *done(11, "stop", "n1"), *done(12, "start", "n2"))
     assert lines[2].endswith(f"n1 is to be stopped{how}")
 
 
 def test_only_the_unfinished_actions_of_the_node_are_named() -> None:
-    leaves = facts_of(12 * SECOND, ShutdownAsked(node="n1", at=12, signal=AGENT))
+    leaves = facts_of_entry(12 * SECOND, ShutdownAsked(node="n1", at=12, signal=AGENT))
     running = runs(("web", "n1"), ("data", "n1"), ("db", "n2"))
     lines = account(
         running, *done(9, "stop", "n1"), begun(11, "stop", "n1", "data"), begun(11, "stop", "n2", "db"), *leaves
@@ -41,5 +41,5 @@ def test_only_the_unfinished_actions_of_the_node_are_named() -> None:
 
 
 def test_a_node_that_is_lost_during_an_action_names_it() -> None:
-    lines = account(runs(("data", "n1")), begun(11, "stop", "n1", "data"), fact(12, FactKind.LOST, node="n1"))
+    lines = account(runs(("data", "n1")), begun(11, "stop", "n1", "data"), fact(12, FactKind.NODE_LOST, node="n1"))
     assert any(line.endswith("n1 IS LOST, during the stop of data") for line in lines)

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from quorate.model import entries
-from quorate.tools.history.incidents.entries import Fact, FactKind, facts_of
+from quorate.tools.history.incidents.entries import Fact, FactKind, facts_of_entry
 
 
 def change(xml: bytes, command: str) -> list[Fact]:
     message = entries.Change(
         request="r", origin="n1", client="c", user="root", kind="modify", section="nodes", xml=xml, command=command
     )
-    return list(facts_of(0, message, {"1": "n1"}))
+    return list(facts_of_entry(0, message, {"1": "n1"}))
 
 
 def attribute(name: str) -> bytes:
@@ -23,7 +23,12 @@ def attribute(name: str) -> bytes:
 def test_what_an_agent_writes_down_is_nobodys_command() -> None:
     """As those of PostgreSQL and RabbitMQ do."""
     (found,) = change(attribute("data-status"), "crm_attribute -l forever -N n1 -n data-status -v LATEST")
-    assert (found.kind, found.node, found.why, found.by) == (FactKind.ATTRIBUTE, "n1", "data-status is LATEST", "")
+    assert (found.kind, found.node, found.reason_text, found.actor) == (
+        FactKind.ATTRIBUTE,
+        "n1",
+        "data-status is LATEST",
+        "",
+    )
 
 
 @pytest.mark.parametrize(
@@ -39,7 +44,7 @@ def test_what_an_agent_writes_down_is_nobodys_command() -> None:
 )
 def test_an_order_is_told_with_who_gave_it(xml: bytes) -> None:
     (found,) = change(xml, "crm node standby n1")
-    assert (found.kind, found.by, found.why) == (FactKind.COMMAND, "root@n1", "crm node standby n1")
+    assert (found.kind, found.actor, found.reason_text) == (FactKind.COMMAND, "root@n1", "crm node standby n1")
 
 
 def result(rc: int, target: int, interval_ms: int = 0, operation: str = "monitor") -> list[Fact]:
@@ -59,20 +64,20 @@ def result(rc: int, target: int, interval_ms: int = 0, operation: str = "monitor
         reason="",
         execution_ms=100,
     )
-    return list(facts_of(60_000_000_000, message))
+    return list(facts_of_entry(60_000_000_000, message))
 
 
 @pytest.mark.parametrize(
     ("rc", "target", "interval_ms", "kind"),
     [
-        (0, 7, 0, FactKind.SEEN),  # a probe finds that it runs
-        (7, 7, 0, FactKind.SEEN),
-        (7, 0, 0, FactKind.FAILED),  # it was to run
-        (1, 7, 0, FactKind.FAILED),
-        (0, 0, 10_000, FactKind.SEEN),
-        (190, 0, 10_000, FactKind.SEEN),  # degraded: it runs
-        (7, 0, 10_000, FactKind.FAILED),
-        (0, 8, 10_000, FactKind.FAILED),  # it was to be promoted
+        (0, 7, 0, FactKind.MONITOR_RESULT),  # a probe finds that it runs
+        (7, 7, 0, FactKind.MONITOR_RESULT),
+        (7, 0, 0, FactKind.ACTION_FAILED),  # it was to run
+        (1, 7, 0, FactKind.ACTION_FAILED),
+        (0, 0, 10_000, FactKind.MONITOR_RESULT),
+        (190, 0, 10_000, FactKind.MONITOR_RESULT),  # degraded: it runs
+        (7, 0, 10_000, FactKind.ACTION_FAILED),
+        (0, 8, 10_000, FactKind.ACTION_FAILED),  # it was to be promoted
     ],
 )
 def test_a_monitor_that_finds_something_has_not_failed(rc: int, target: int, interval_ms: int, kind: FactKind) -> None:
@@ -87,7 +92,7 @@ def test_a_monitor_that_fails_knows_when_it_had_the_last_answer() -> None:
 
 @pytest.mark.parametrize(
     ("by_hand", "confirmed", "kind"),
-    [(True, True, FactKind.CONFIRMED), (False, True, FactKind.FENCED), (False, False, FactKind.NOT_FENCED)],
+    [(True, True, FactKind.CONFIRMED_OFF), (False, True, FactKind.FENCED), (False, False, FactKind.FENCING_FAILED)],
 )
 def test_a_persons_word_is_no_fencing(by_hand: bool, confirmed: bool, kind: FactKind) -> None:
     message = entries.FenceResult(
@@ -100,5 +105,5 @@ def test_a_persons_word_is_no_fencing(by_hand: bool, confirmed: bool, kind: Fact
         confirmed=confirmed,
         by_hand=by_hand,
     )
-    (found,) = facts_of(0, message)
+    (found,) = facts_of_entry(0, message)
     assert found.kind is kind

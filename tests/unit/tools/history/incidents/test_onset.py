@@ -7,7 +7,7 @@ import pytest
 
 from quorate.model import entries
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.entries import Fact, facts_of
+from quorate.tools.history.incidents.entries import Fact, facts_of_entry
 
 from .onset_helpers import account
 from .told import done, runs
@@ -31,7 +31,7 @@ def failed(at_s: int, age_s: int | None, *, node: str = "n1", resource: str = "w
         reason="",
         event=msgspec.UNSET if age_s is None else entries.ServiceEvent(age_ms=age_s * 1000, **event),
     )
-    (fact,) = facts_of(at_s * SECOND, result)
+    (fact,) = facts_of_entry(at_s * SECOND, result)
     return fact
 
 

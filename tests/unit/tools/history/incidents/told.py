@@ -14,7 +14,12 @@ def fact(at_s: float, kind: FactKind, **fields: Any) -> Fact:
 
 def begun(at_s: float, operation: str, node: str, resource: str = "web") -> Fact:
     return fact(
-        at_s, FactKind.BEGUN, operation=operation, node=node, resource=resource, key=f"{operation}-{node}-{at_s}"
+        at_s,
+        FactKind.ACTION_STARTED,
+        operation=operation,
+        node=node,
+        resource=resource,
+        key=f"{operation}-{node}-{at_s}",
     )
 
 
@@ -26,7 +31,7 @@ def done(at_s: float, operation: str, node: str, resource: str = "web", took_s: 
         first,
         fact(
             at_s + took_s,
-            FactKind.DONE,
+            FactKind.ACTION_COMPLETED,
             operation=operation,
             node=node,
             resource=resource,
@@ -41,7 +46,7 @@ def dies(at_s: float, node: str, resource: str = "web", interval_s: int = 10) ->
     interval = interval_s * SECOND
     return fact(
         at_s,
-        FactKind.FAILED,
+        FactKind.ACTION_FAILED,
         operation="monitor",
         node=node,
         resource=resource,
@@ -62,8 +67,8 @@ def runs(*places: tuple[str, str], wanted: tuple[str, ...] = (), clones: tuple[s
     found = frozenset(Placement(resource, node) for resource, node in places)
     return fact(
         -100,
-        FactKind.CONFIGURED,
+        FactKind.CONFIGURATION,
         configured=ConfigurationSummary(
-            wanted=frozenset(names), single_instance=frozenset(names - set(clones)), placements=found
+            enabled_primitives=frozenset(names), single_instance=frozenset(names - set(clones)), placements=found
         ),
     )
