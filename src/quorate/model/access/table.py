@@ -67,19 +67,21 @@ MANAGER = Listener(
         "AnswerQuery": _restricted_rule("see what a signed answer to an alert says", Share.ALL),
         "AttributeSet": Rule("set or delete a transient node attribute", _MEMBERS),
         "ResourceFail": Rule("report that a resource has failed", _MEMBERS),
-        "FenceAsked": Rule("fence a node", _MEMBERS),
-        "FenceConfirmed": Rule("confirm that a node is off", _MEMBERS),
+        "FenceNodeRequest": Rule("fence a node", _MEMBERS),
+        "ConfirmFencingRequest": Rule("confirm that a node is off", _MEMBERS),
         "FenceDevices": Rule("list the fence devices", _MEMBERS),
-        "FenceHistory": Rule("read or clear the history of fencing", _MEMBERS),
-        "NodeRemove": Rule("remove a node", _MEMBERS),
-        "Shutdown": Rule("stop a node", _MEMBERS),
-        "TakeoverAsked": Rule("allow or forbid the takeover of a lost node", _MEMBERS),
+        "FenceHistoryRequest": Rule("read or clear the history of fencing", _MEMBERS),
+        "NodeRemovalRequest": Rule("remove a node", _MEMBERS),
+        "ShutdownRequest": Rule("stop a node", _MEMBERS),
+        "FailoverDecisionRequest": Rule("allow or forbid the takeover of a lost node", _MEMBERS),
         "ArbitersQuery": Rule("see what the arbiters have said", _MEMBERS),
-        "TroublesQuery": Rule("see the network problems that the node has noticed", _MEMBERS),
-        "AlertRaised": Rule("send an alert", _MEMBERS),
-        "Agents": Rule("ask the cluster for the list of agents; commands can list them without this right", _MEMBERS),
+        "NetworkProblemsQuery": Rule("see the network problems that the node has noticed", _MEMBERS),
+        "RaiseAlertRequest": Rule("send an alert", _MEMBERS),
+        "AgentListQuery": Rule(
+            "ask the cluster for the list of agents; commands can list them without this right", _MEMBERS
+        ),
         "Metadata": Rule("ask the cluster for an agent's metadata; commands can read it without this right", _MEMBERS),
-        "Subscribe": Rule("get a message about each change of the configuration", _MEMBERS),
+        "SubscribeRequest": Rule("get a message about each change of the configuration", _MEMBERS),
         "SettingsQuery": Rule("read the settings that all nodes share", _MEMBERS),
         "SettingsChange": Rule("change the settings that all nodes share", _MEMBERS),
         "UpdateChange": Rule("plan, begin, resume or abandon an update of the nodes", _MEMBERS),
@@ -103,20 +105,20 @@ STORE = Listener(
         OPEN_CHANGES: Limit(root=200, each=120, others=180),
     },
     requests={
-        "AskState": Rule("see the state of the store (`quorate store status`)", _MEMBERS),
-        "Read": Rule("read keys (`quorate store backup FILE`)", _MEMBERS),
-        "Do": Rule("write and delete keys", _MEMBERS),
-        "Restore": Rule("restore a backup", _MEMBERS),
-        "Watch": Rule("watch keys", _MEMBERS),
-        "Unwatch": Rule("end a watch of the same connection", _MEMBERS),
-        "Grant": Rule("get a lease", _MEMBERS),
-        "Renew": Rule("renew a lease", _MEMBERS),
-        "Revoke": Rule("revoke a lease", _MEMBERS),
-        "Claims": Rule("see who has a claim", _MEMBERS),
-        "Claim": _restricted_rule("take or renew a claim", Share.OWN),
-        "Release": _restricted_rule("release a claim", Share.OWN),
-        "Part": Rule("take the node out of the store (`quorate store leave`)", _MEMBERS),
-        "Accept": Rule("accept a loss of values (`quorate store accept-loss NODE`)", _ROOT),
+        "StoreStateRequest": Rule("see the state of the store (`quorate store status`)", _MEMBERS),
+        "ReadRequest": Rule("read keys (`quorate store backup FILE`)", _MEMBERS),
+        "TransactionRequest": Rule("write and delete keys", _MEMBERS),
+        "RestoreRequest": Rule("restore a backup", _MEMBERS),
+        "WatchRequest": Rule("watch keys", _MEMBERS),
+        "CancelWatchRequest": Rule("end a watch of the same connection", _MEMBERS),
+        "GrantLeaseRequest": Rule("get a lease", _MEMBERS),
+        "RenewLeaseRequest": Rule("renew a lease", _MEMBERS),
+        "RevokeLeaseRequest": Rule("revoke a lease", _MEMBERS),
+        "ListClaimsRequest": Rule("see who has a claim", _MEMBERS),
+        "ClaimRequest": _restricted_rule("take or renew a claim", Share.OWN),
+        "ReleaseClaimRequest": _restricted_rule("release a claim", Share.OWN),
+        "LeaveStoreRequest": Rule("take the node out of the store (`quorate store leave`)", _MEMBERS),
+        "AcceptLossRequest": Rule("accept a loss of values (`quorate store accept-loss NODE`)", _ROOT),
     },
 )
 
@@ -126,13 +128,13 @@ STORE_FOR_GATEWAY = Listener(
     files=("store/service.py",),
     limits={CONNECTIONS: Limit(root=16, each=16, others=16)},
     requests={
-        "Read": Rule("read keys that begin with a slash", _ROOT_AND_CLIENT_PROCESS),
-        "Do": Rule("write and delete such keys", _ROOT_AND_CLIENT_PROCESS),
-        "Watch": Rule("watch such keys", _ROOT_AND_CLIENT_PROCESS),
-        "Unwatch": Rule("end a watch of the same connection", _ROOT_AND_CLIENT_PROCESS),
-        "Grant": Rule("get a lease", _ROOT_AND_CLIENT_PROCESS),
-        "Renew": Rule("renew a lease", _ROOT_AND_CLIENT_PROCESS),
-        "Revoke": Rule("revoke a lease", _ROOT_AND_CLIENT_PROCESS),
+        "ReadRequest": Rule("read keys that begin with a slash", _ROOT_AND_CLIENT_PROCESS),
+        "TransactionRequest": Rule("write and delete such keys", _ROOT_AND_CLIENT_PROCESS),
+        "WatchRequest": Rule("watch such keys", _ROOT_AND_CLIENT_PROCESS),
+        "CancelWatchRequest": Rule("end a watch of the same connection", _ROOT_AND_CLIENT_PROCESS),
+        "GrantLeaseRequest": Rule("get a lease", _ROOT_AND_CLIENT_PROCESS),
+        "RenewLeaseRequest": Rule("renew a lease", _ROOT_AND_CLIENT_PROCESS),
+        "RevokeLeaseRequest": Rule("revoke a lease", _ROOT_AND_CLIENT_PROCESS),
     },
 )
 
@@ -162,15 +164,17 @@ ENGINE = Listener(
     files=("host/engine/local_socket.py",),
     limits={CONNECTIONS: Limit(root=128, each=64, others=64)},
     requests={
-        "GroupJoin": _restricted_rule("join a group; only root may use names that begin with `quorate.`", Share.ALL),
-        "GroupSend": _restricted_rule("send a message to the joined group", Share.ALL),
-        "Join": Rule("join the cluster as the node's manager", _ROOT),
-        "Leave": Rule("leave the cluster", _ROOT),
-        "Submit": Rule("send a message to the managers", _ROOT),
-        "StatusAsked": Rule("see the state of the links", _ROOT),
-        "Reconfigure": Rule("change the nodes and links", _ROOT),
-        "KeysAsked": Rule("see which keys the nodes use", _ROOT),
-        "KeysReload": Rule("read the key file again", _ROOT),
+        "GroupJoinRequest": _restricted_rule(
+            "join a group; only root may use names that begin with `quorate.`", Share.ALL
+        ),
+        "GroupSendRequest": _restricted_rule("send a message to the joined group", Share.ALL),
+        "JoinRequest": Rule("join the cluster as the node's manager", _ROOT),
+        "LeaveRequest": Rule("leave the cluster", _ROOT),
+        "SubmitRequest": Rule("send a message to the managers", _ROOT),
+        "EngineStatusRequest": Rule("see the state of the links", _ROOT),
+        "ReconfigureRequest": Rule("change the nodes and links", _ROOT),
+        "KeyStatusRequest": Rule("see which keys the nodes use", _ROOT),
+        "ReloadKeysRequest": Rule("read the key file again", _ROOT),
     },
 )
 
@@ -180,17 +184,17 @@ PEER_REQUESTS = Listener(  # The local socket of the peer RPC service.
     files=("peer_requests/service.py",),
     limits={CONNECTIONS: Limit(root=64)},
     requests={
-        "KeepSecrets": Rule("store secrets", _ROOT),
-        "ReadSecret": Rule("read a secret", _ROOT),
-        "AllSecrets": Rule("read all secrets", _ROOT),
-        "Collect": Rule("collect the files of a report", _ROOT),
-        "Examine": Rule("check a node (`quorate doctor`)", _ROOT),
-        "Fit": Rule("ask whether a node can use new settings", _ROOT),
-        "Follow": Rule("write a node's quorate.toml", _ROOT),
-        "SeeOut": Rule("stop a node and remove it from the settings", _ROOT),
-        "TakeFork": Rule("fetch a fork of the configuration", _ROOT),
+        "StoreSecretsRequest": Rule("store secrets", _ROOT),
+        "ReadSecretRequest": Rule("read a secret", _ROOT),
+        "ListSecretsRequest": Rule("read all secrets", _ROOT),
+        "CollectFilesRequest": Rule("collect the files of a report", _ROOT),
+        "ExamineNodeRequest": Rule("check a node (`quorate doctor`)", _ROOT),
+        "CheckSettingsRequest": Rule("ask whether a node can use new settings", _ROOT),
+        "RewriteSettingsFileRequest": Rule("write a node's quorate.toml", _ROOT),
+        "RemoveNodeRequest": Rule("stop a node and remove it from the settings", _ROOT),
+        "FetchForkRequest": Rule("fetch a fork of the configuration", _ROOT),
         "CouldStart": Rule("ask whether a node could start resources", _ROOT),
-        "KeepDrills": Rule("store the results of drills", _ROOT),
+        "StoreDrillRecordRequest": Rule("store the results of drills", _ROOT),
     },
 )
 
@@ -200,7 +204,9 @@ LOGIN = Listener(  # The socket on which local users request a login link for th
     files=("peer_requests/service.py",),
     limits={CONNECTIONS: Limit(root=32, each=32, others=256)},
     requests={
-        "Open": _restricted_rule("get a link for oneself (`quorate console open`); root may name any user", Share.ALL)
+        "CreateLoginLinkRequest": _restricted_rule(
+            "get a link for oneself (`quorate console open`); root may name any user", Share.ALL
+        )
     },
 )
 
@@ -212,17 +218,17 @@ CONSOLE_BACKEND = Listener(
     limits={CONNECTIONS: Limit(root=64, each=64, others=64)},
     credential="a session or token of the console, or the link of an alert; its scope and the user's ACLs apply as well",
     requests={
-        "Judge": Rule("check a session or token", _ROOT_AND_CLIENT_PROCESS),
-        "CheckLink": Rule("check a login link", _ROOT_AND_CLIENT_PROCESS),
-        "Enter": Rule("turn a login link into a session", _ROOT_AND_CLIENT_PROCESS),
-        "OnDuty": Rule("open the link of an alert", _ROOT_AND_CLIENT_PROCESS),
-        "Guest": Rule("identify the sender of a request to a public page", _ROOT_AND_CLIENT_PROCESS),
-        "Leave": Rule("end a session", _ROOT_AND_CLIENT_PROCESS),
-        "For": Rule("pass on a request together with the credential", _ROOT_AND_CLIENT_PROCESS),
+        "AuthenticateRequest": Rule("check a session or token", _ROOT_AND_CLIENT_PROCESS),
+        "CheckLoginLinkRequest": Rule("check a login link", _ROOT_AND_CLIENT_PROCESS),
+        "LogInRequest": Rule("turn a login link into a session", _ROOT_AND_CLIENT_PROCESS),
+        "AlertLinkRequest": Rule("open the link of an alert", _ROOT_AND_CLIENT_PROCESS),
+        "RateLimitKeyRequest": Rule("identify the sender of a request to a public page", _ROOT_AND_CLIENT_PROCESS),
+        "LogOutRequest": Rule("end a session", _ROOT_AND_CLIENT_PROCESS),
+        "ForwardedRequest": Rule("pass on a request together with the credential", _ROOT_AND_CLIENT_PROCESS),
         "StatusQuery": Rule(
             "see the status; without a credential, secrets are masked", _ROOT_AND_CLIENT_PROCESS | _AUTHENTICATED
         ),
-        "Subscribe": Rule("get a message about each change", _ROOT_AND_CLIENT_PROCESS),
+        "SubscribeRequest": Rule("get a message about each change", _ROOT_AND_CLIENT_PROCESS),
         "AnswerGiven": Rule("give the signed answer to an alert", _ROOT_AND_CLIENT_PROCESS),
         "AnswerQuery": Rule("see what a signed answer says", _ROOT_AND_CLIENT_PROCESS),
         "Fate": Rule("ask for the result of an earlier request", _AUTHENTICATED),
@@ -230,9 +236,9 @@ CONSOLE_BACKEND = Listener(
         "CibChange": Rule("patch the configuration", _AUTHENTICATED),
         "AttributeSet": Rule("set a transient node attribute", _AUTHENTICATED),
         "ClearHistory": Rule("clean up resources", _AUTHENTICATED),
-        "FenceAsked": Rule("fence a node", _AUTHENTICATED),
-        "FenceConfirmed": Rule("confirm that a node is off", _AUTHENTICATED),
-        "TakeoverAsked": Rule("allow or forbid the takeover of a lost node", _AUTHENTICATED),
+        "FenceNodeRequest": Rule("fence a node", _AUTHENTICATED),
+        "ConfirmFencingRequest": Rule("confirm that a node is off", _AUTHENTICATED),
+        "FailoverDecisionRequest": Rule("allow or forbid the takeover of a lost node", _AUTHENTICATED),
     },
 )
 
@@ -278,7 +284,7 @@ WATCHDOG = Listener(
     title="The next watchdog feeder",
     address="a socket in the run directory, during a reload",
     files=("host/watchdog/device.py",),
-    requests={"Handed": Rule("hand over the open watchdog", _ROOT)},
+    requests={"WatchdogHandover": Rule("hand over the open watchdog", _ROOT)},
 )
 
 # The socket of the process that holds the volume exports (the devices behind this node's iSCSI targets).
