@@ -128,7 +128,7 @@ RENAMED_ATTRIBUTES: dict[str, dict[str, str]] = {
     "fence-requests": {"_open": "_open_requests"},
     "fencer": {
         "_absent": "_absent_nodes", "_asked": "_operator_requests", "_configuration_at": "_configuration_changes",
-        "_due": "_due_requests", "_facts": "_agent_capabilities", "_faults": "_links._faults",
+        "_due": "_due_requests", "_facts": "_agent_capabilities", "_faults": "_link_faults._last_error_at",
         "_given_up": "_expired_requests", "_late": "_late_commands", "_late_orders": "_late_commands",
         "_liars": "_refuted_devices", "_links": "_link_faults", "_metadata_asked": "_metadata_requested",
         "_number": "_request_count", "_postponed": "_reported_postponements", "_sent": "_submitted_requests",
