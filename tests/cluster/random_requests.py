@@ -237,7 +237,8 @@ class Person:
     def request(self) -> tuple[str, bytes]:
         kind = self.draw.choice(typing.get_args(protocol.Request))
         hints = typing.get_type_hints(kind)
-        values = {name: self.value(name, hints[name]) for name in kind.__struct_fields__ if name != "serial"}
+        fields = zip(kind.__struct_fields__, kind.__struct_encode_fields__, strict=True)
+        values = {key: self.value(key, hints[name]) for name, key in fields if key != "serial"}
         self._number += 1
         if "request" in values:
             values["request"] = f"{os.getpid()}-{self._number}"

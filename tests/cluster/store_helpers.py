@@ -19,9 +19,9 @@ from quorate.model.store import requests
 from quorate.model.store.entries import Compare, Put, Transaction
 from quorate.tools.store.client import StoreConnection
 with StoreConnection(os.environ) as store:
-    lease = store.ask(requests.Grant(600_000)).lease
+    lease = store.send_request(requests.GrantLeaseRequest(600_000)).lease
     race = Transaction((Compare(b"leader", "created", 0),), (Put(b"leader", b"n2", lease),))
-    assert store.ask(requests.Do(race)).succeeded
+    assert store.send_request(requests.TransactionRequest(race)).succeeded
 """
 
 

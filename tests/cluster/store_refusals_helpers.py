@@ -13,7 +13,7 @@ from quorate.model.store.entries import Put, Transaction
 from quorate.tools.store.client import StoreConnection
 with StoreConnection(os.environ) as store:
     keys = (Put(b"/service/main/initialize", b"7"), Put(b"/service/main/config", b'{"retry_timeout": 3}'))
-    assert store.ask(requests.Do(Transaction((), keys))).succeeded
+    assert store.send_request(requests.TransactionRequest(Transaction((), keys))).succeeded
 """
 
 

@@ -256,8 +256,8 @@ def test_the_client_measures_an_outage_and_the_observers_see_the_holders(lab: La
 def test_nothing_is_left_when_the_run_is_killed(tmp_path: Path) -> None:
     program = (
         "import os, sys; sys.path.insert(0, sys.argv[1])\n"
-        "from quorate.lab import Laboratory, Plan; from tests.machines import ROOT\n"
-        "lab = Laboratory(Plan(nodes=('k1',), keep_paths=(ROOT,)))\n"
+        "from quorate.lab import Laboratory, LabPlan; from tests.machines import ROOT\n"
+        "lab = Laboratory(LabPlan(nodes=('k1',), keep_paths=(ROOT,)))\n"
         "lab.power_on(); lab.popen('k1', ['sleep', '4712'])\n"
         "print(lab.directory, lab.state('k1')['pid'], flush=True); sys.stdin.read()\n"
     )

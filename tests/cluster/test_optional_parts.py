@@ -25,15 +25,15 @@ def _inject(part, kind, name):
 
     setattr(kind, name, functools.wraps(original)(method))
 
-from quorate.core.manager.updating import Updating
+from quorate.core.manager.updating import RollingUpdateCoordinator
 from quorate.host.alerts.runner import AlertRunner
 from quorate.host.manager import own_attributes, recorder
 from quorate.host.services.watching import KernelWatch
 
 own_attributes.FIRST_MEASUREMENT_S = own_attributes.MEASUREMENT_INTERVAL_S = 0.5
-_inject("updates", Updating, "handle")
+_inject("updates", RollingUpdateCoordinator, "handle")
 _inject("usage", UsageMonitor, "on_measurement")
-_inject("recording", recorder._FileRing, "add")
+_inject("recording", recorder._FileRing, "append_events")
 _inject("events", KernelWatch, "_dispatch_events")
 _inject("alerts", AlertRunner, "perform")
 """

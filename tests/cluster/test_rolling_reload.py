@@ -40,14 +40,17 @@ from quorate.tools.store.client import StoreConnection
 key, count = sys.argv[1], int(sys.argv[2])
 with StoreConnection(os.environ) as store:
     puts = tuple(Put(f"{key}/{number}".encode(), b"v", 0) for number in range(count))
-    print(store.ask(requests.Do(Transaction((), puts))))
+    transaction = Transaction((), puts)
+    is_old = hasattr(store, "ask")  # the earlier release has other names
+    print(store.ask(requests.Do(transaction)) if is_old else store.send_request(requests.TransactionRequest(transaction)))
 """
 DUMP = """
 import os
 from quorate.model.store import requests
 from quorate.tools.store.client import StoreConnection
 with StoreConnection(os.environ) as store:
-    found = store.ask(requests.Read(b"a", b"z"))
+    is_old = hasattr(store, "ask")  # the earlier release has other names
+    found = store.ask(requests.Read(b"a", b"z")) if is_old else store.send_request(requests.ReadRequest(b"a", b"z"))
     print(found.revision, found.rows)
 """
 
