@@ -94,7 +94,8 @@ def _format_outage(outage: Outage) -> str:
         parts.append(f"{', '.join(outage.stops)} will be stopped")
     if outage.interrupted_after_maintenance:
         parts.append(
-            f"{'' if parts else 'none now; '}{', '.join(outage.interrupted_after_maintenance)} will be interrupted when the maintenance ends"
+            f"{'' if parts else 'none now; '}{', '.join(outage.interrupted_after_maintenance)} "
+            "will be interrupted when the maintenance ends"
         )
     return f"Predicted outage: {'; '.join(parts) or 'none'}."
 

@@ -119,8 +119,8 @@ def render_svg(graph: Graph) -> str:
         for prerequisite in prerequisites:
             from_x, from_y, from_width = boxes[prerequisite]
             parts.append(
-                f'<path d="M{from_x + from_width / 2:.1f},{from_y + _BOX_HEIGHT:.1f} L{to_x + to_width / 2:.1f},{to_y:.1f}" stroke="#777" fill="none" '
-                'marker-end="url(#a)"/>'
+                f'<path d="M{from_x + from_width / 2:.1f},{from_y + _BOX_HEIGHT:.1f} L{to_x + to_width / 2:.1f},{to_y:.1f}" '
+                'stroke="#777" fill="none" marker-end="url(#a)"/>'
             )
     for action_id, (x, y, width) in boxes.items():
         action = actions[action_id]

@@ -392,7 +392,8 @@ def _execute_drill(
     for step in result.steps:
         label, origin, target, predicted_outage, measured_outage, duration = text.format_row(step)
         _print_line(
-            f"{label + ':':<10} {origin} to {target}: no answer for {measured_outage} (predicted {predicted_outage}), complete after {duration}"
+            f"{label + ':':<10} {origin} to {target}: no answer for {measured_outage} (predicted {predicted_outage}), "
+            f"complete after {duration}"
         )
     _print_line(f"Done: {plan.service.id} is back on {plan.home}" if result.is_done else f"NOT DONE: {result.outcome}")
     if report_path is not None:

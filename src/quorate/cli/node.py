@@ -211,4 +211,7 @@ def _lock_owner_warnings(new_settings: AgreedSettings, old_name: str, new_name: 
     """
     for arbiter in new_settings.arbiters:
         if arbiter.kind == "lock":
-            yield f"arbiter {arbiter.name}: its service knows the node as {old_name}; add {new_name} to the `owners` of this client in its file"
+            yield (
+                f"arbiter {arbiter.name}: its service knows the node as {old_name}; "
+                f"add {new_name} to the `owners` of this client in its file"
+            )

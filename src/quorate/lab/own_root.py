@@ -71,7 +71,10 @@ def _directory_owners() -> Iterator[tuple[str, tuple[int, int]]]:
 def _namespace_problem() -> str | None:
     """Return why this user cannot create the user namespace, or None if they can."""
     if shutil.which("unshare") is None or shutil.which("newuidmap") is None:
-        return f"Without root, the laboratory needs the commands unshare and newuidmap: apt-get install util-linux uidmap. {RUN_AS_ROOT_ADVICE}"
+        return (
+            "Without root, the laboratory needs the commands unshare and newuidmap: "
+            f"apt-get install util-linux uidmap. {RUN_AS_ROOT_ADVICE}"
+        )
     with tempfile.TemporaryFile(
         "w+"
     ) as output:  # Not a pipe: a refused `unshare` leaves a child that would keep it open forever.
@@ -86,7 +89,10 @@ def _namespace_problem() -> str | None:
     if code and (range_message := _missing_range_message()):
         return range_message
     if code:
-        return f"The laboratory needs root, or a system that lets users have namespaces. This one does not ({last_line[0]}). {RUN_AS_ROOT_ADVICE}"
+        return (
+            "The laboratory needs root, or a system that lets users have namespaces. "
+            f"This one does not ({last_line[0]}). {RUN_AS_ROOT_ADVICE}"
+        )
     return None
 
 

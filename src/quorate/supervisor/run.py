@@ -45,7 +45,7 @@ def _warn_on_first_start(node_settings: settings.Settings, log: Log) -> None:
     """
     # This imports much of the core, and is needed only at the first start.
     doctor = importlib.import_module("quorate.core.doctor")
-    for finding in doctor.examine(doctor.Facts(settings=node_settings)).findings:
+    for finding in doctor.examine_cluster(doctor.DoctorFacts(settings=node_settings)).findings:
         if finding.severity >= doctor.Severity.UNSAFE:
             log.write("warning", "not-safe-yet", {"what": finding.problem, "remedy": finding.remedy})
 

@@ -201,7 +201,10 @@ class SystemdBus:
 
         if bus is None or not bus.connected:
             return  # the next connection adds the rules for all watched units
-        rule = f"type='signal',sender='{SYSTEMD_BUS_NAME}',interface='{PROPERTIES_INTERFACE}',member='PropertiesChanged',path='{unit}',arg0='{UNIT_INTERFACE}'"
+        rule = (
+            f"type='signal',sender='{SYSTEMD_BUS_NAME}',interface='{PROPERTIES_INTERFACE}',"
+            f"member='PropertiesChanged',path='{unit}',arg0='{UNIT_INTERFACE}'"
+        )
         message = Message(
             destination="org.freedesktop.DBus",
             path="/org/freedesktop/DBus",

@@ -150,8 +150,8 @@ class Driver:
         if verdict is Verdict.GRANTED and lock_answer.token < self._highest_grant_number:
             return _silent_answer(
                 question,
-                f"{origin}: its token has gone back from {self._highest_grant_number} to {lock_answer.token}: it has lost its store, or two "
-                "witnesses answer there; it is not trusted",
+                f"{origin}: its token has gone back from {self._highest_grant_number} to {lock_answer.token}: it has lost its store, "
+                "or two witnesses answer there; it is not trusted",
             )
         self._highest_grant_number = max(self._highest_grant_number, lock_answer.token)
         return ArbiterAnswer(

@@ -105,7 +105,8 @@ def format_plugin_line(findings: Sequence[DetectorFinding], observation: Cluster
     alive_count = sum(node.alive is ProbeAnswer.YES for node in observation.nodes)
     return escape_one_line(
         f"DETECT {_PLUGIN_LABELS[state]} - {summary} | nodes_alive={alive_count};;;0;{len(observation.nodes)} "
-        f"split_brains={_count_findings(findings, PluginState.SPLIT_BRAIN)};;1;0; warnings={_count_findings(findings, PluginState.WARNING)};1;;0;"
+        f"split_brains={_count_findings(findings, PluginState.SPLIT_BRAIN)};;1;0; "
+        f"warnings={_count_findings(findings, PluginState.WARNING)};1;;0;"
     )
 
 

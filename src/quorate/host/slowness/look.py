@@ -225,7 +225,10 @@ class WaitSampler:
         return self._add_awaited_pids(owners)
 
     def _add_awaited_pids(self, pids: list[int]) -> list[int]:
-        """Include these processes in later samples, up to `AWAITED_PROCESSES_MAX` in total. Return the first `AWAITED_PROCESSES_MAX` of them."""
+        """Include these processes in later samples, up to `AWAITED_PROCESSES_MAX` in total.
+
+        Return the first `AWAITED_PROCESSES_MAX` of them.
+        """
         for pid in pids[:AWAITED_PROCESSES_MAX]:
             if len(self._awaited_pids) < AWAITED_PROCESSES_MAX:
                 self._awaited_pids[pid] = None

@@ -162,7 +162,7 @@ class QuorateCorosyncStack(QuorateStack):
     def missing_prerequisite(self) -> str | None:
         if shutil.which("corosync", path=PATH) is None:
             return "Corosync is not installed: as root, apt-get install --no-install-recommends corosync."
-        return super().missing()
+        return super().missing_prerequisite()
 
     def plan(
         self,

@@ -79,14 +79,14 @@ class ZoneFacts(TypedDict):
     """The name and the UTC offsets of a time zone."""
 
     zone: str
-    offsets: tuple[int, ...]
+    utc_offsets: tuple[int, ...]
 
 
 def local_zone_facts(tz_variable: str | None) -> ZoneFacts:
     """Return the facts about this machine's time zone. `tz_variable` is the daemons' TZ, or None if it is not set."""
     zone, now = find_zone(tz_variable, _read_bytes), int(time.time())
     name = os.path.realpath(LOCALTIME_FILE).partition(f"{ZONEINFO_DIRECTORY}/")[2] if tz_variable is None else zone.name
-    return ZoneFacts(zone=name or _format_offset(zone.offset(now)), offsets=zone.sample_offsets(now))
+    return ZoneFacts(zone=name or _format_offset(zone.offset(now)), utc_offsets=zone.sample_offsets(now))
 
 
 def _read_bytes(path: str) -> bytes:

@@ -52,7 +52,10 @@ def _format_primitive(explanation: Explanation, node: str | None) -> Iterator[st
     for cause in (*explanation.blocked, *explanation.failures):
         yield f"  {format_cause(cause)}"
     for cause in explanation.not_running:
-        yield f"  {'does not keep running' if explanation.running_on and not lost_node_state(explanation) else 'does not run'}: {format_cause(cause)}"
+        label = (
+            "does not keep running" if explanation.running_on and not lost_node_state(explanation) else "does not run"
+        )
+        yield f"  {label}: {format_cause(cause)}"
     for cause in explanation.not_promoted:
         yield f"  is not promoted: {format_cause(cause)}"
     for cause in explanation.prerequisites:
