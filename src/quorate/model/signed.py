@@ -16,7 +16,7 @@ import msgspec
 from quorate.model.untrusted import decode_json
 
 CHARACTERS_MAX = 2048
-StructT = TypeVar("Kind", bound=msgspec.Struct)
+StructT = TypeVar("StructT", bound=msgspec.Struct)
 
 
 def sign(value: msgspec.Struct, key: str, purpose: str) -> str:

@@ -112,8 +112,12 @@ def find_pinned_service(ws: WorkingSet, rsc: Resource) -> PinnedService | None:
         if names := tuple(other_node.name for other_node in other_nodes if other_node.index in nodes):
             needed_by = _running_dependents(rsc)
             return PinnedService(
-                service=rsc.id, node=node.name, reason=pin_reason, obstacles=names, needed_by=needed_by
-            )  # type: ignore[arg-type]  # its words
+                service=rsc.id,
+                node=node.name,
+                reason=pin_reason,  # type: ignore[arg-type]  # mypy widens the literals above to `str`
+                obstacles=names,
+                needed_by=needed_by,
+            )
     anti_colocated = [
         colocation.primary
         for colocation in rsc.this_with  # `this_with` has the colocations in which `rsc` is the dependent

@@ -198,7 +198,10 @@ def _check_lock(cib: Cib, lock: Element) -> Iterator[Finding]:
         )
         return
     sets = ordered_sets(lock, "instance_attributes")
-    configured_values = {field: pair_value(sets, field) or "" for field in DEFAULT_LEASE_PLAN.__struct_fields__}
+    configured_values = {
+        field: pair_value(sets, "notice_ms" if field == "reaction_ms" else field) or ""  # the agent's parameter name
+        for field in DEFAULT_LEASE_PLAN.__struct_fields__
+    }
     plan = msgspec.structs.replace(
         DEFAULT_LEASE_PLAN,
         **{field: parse_digits(text) for field, text in configured_values.items() if text.isdecimal()},

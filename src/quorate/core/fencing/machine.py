@@ -459,7 +459,7 @@ class Fencer(ManagerPart):
         """Request a fencing for the DC's transition graph.
 
         The request is submitted at once, or after the backoff for earlier failures. It is not submitted if an open
-        request brings the target into the same state. The outcome arrives as an `Applied` event with a `FenceResult`
+        request brings the target into the same state. The outcome arrives as an `EntryApplied` event with a `FenceResult`
         for the target.
         """
         boot_id = state.boot_ids.get(target, "")

@@ -85,7 +85,7 @@ class NodeDeparture(ManagerPart):
                 return () if self.has_left else [fx.SetTimer(name=PROMISE_RECORDING_TIMER, at=self._leave_deadline)]
             case ev.QueueDrained() | ev.TimerFired() if self._leave_deadline is not None:
                 self._leave_when_recorded(moment.now)
-            # `Drained` means that the manager has no other work left
+            # `QueueDrained` means that the manager has no other work left
             case ev.QueueDrained() if self._awaits_release:
                 self._request_shutdown(moment.now)
             case ev.TimerFired() if event.name == DEPARTURE_TIMER:

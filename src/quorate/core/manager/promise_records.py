@@ -93,7 +93,7 @@ class PromiseRecords(ManagerPart):
                 self._is_opening_lineage = False
             case ev.SaveFinished() if not event.error:
                 self._durable_key = min(self._durable_key, event.key)
-            case ev.QueueDrained() if self.is_in_use:  # `Drained`: the manager has handled all queued events
+            case ev.QueueDrained() if self.is_in_use:  # `QueueDrained`: the manager has handled all queued events
                 return self._update(moment.now)
         return ()
 

@@ -106,7 +106,7 @@ class SignsOfLife:
         cluster software count, because its machine may well be on.
         """
         presence = self._cluster.state.presence(name)
-        # `GRACED`: the node is up, but its manager is gone
+        # `IN_GRACE_PERIOD`: the node is up, but its manager is gone
         if name not in self._cluster.state.nodes or (is_present(presence) and presence is not Presence.IN_GRACE_PERIOD):
             return None
         # `stop_evidence` is None unless the node is known to be stopped
@@ -117,7 +117,7 @@ class SignsOfLife:
     def shows_sign_of_life(self, name: str) -> bool:
         """Return whether a lost node shows any sign that its machine is running.
 
-        This includes a node that is only presumed off (`LAPSED`), because it may still be running. It excludes nodes
+        This includes a node that is only presumed off (`PRESUMED_OFF`), because it may still be running. It excludes nodes
         that a fence device, an operator or a clean shutdown has declared off.
         """
         presence = self._cluster.state.presence(name)

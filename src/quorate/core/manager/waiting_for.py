@@ -182,7 +182,7 @@ def _shorten_reason(reason: LocalizedText) -> LocalizedText:
 WAIT_REPORT_TIMER = "node-standstill"
 REPORT_AFTER_NS = 10 * SECOND  # how long a wait lasts before it is logged and alerted
 MAX_DIFFERENCES_SHOWN = 4  # the most differences between two settings files that a message lists
-# `GRACED`: the node is up, but its manager is gone and within its grace period
+# `IN_GRACE_PERIOD`: the node is up, but its manager is gone and within its grace period
 _PRESENT_STATES = (Presence.ONLINE, Presence.JOINING, Presence.IN_GRACE_PERIOD)
 
 

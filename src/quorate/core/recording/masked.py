@@ -173,7 +173,7 @@ def _reduce_masked(value: object, masker: _Masker) -> Any:
     if isinstance(value, RestartFacts):
         return _reduce_with(value, _saved_facts=masker.mask_encoded(value._saved_facts) if value._saved_facts else b"")
     if isinstance(value, MessageCodec) and value._partial_messages:
-        return _reduce_with(value, _parts={})  # drop partly received messages
+        return _reduce_with(value, _partial_messages={})  # drop partly received messages
     if not isinstance(value, msgspec.Struct):
         return None
     try:

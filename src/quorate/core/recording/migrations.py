@@ -22,7 +22,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-
 from quorate.core.manager import Manager
 
 # The tags of classes, events and methods that no longer exist. A replay skips a retired event. A value of a retired

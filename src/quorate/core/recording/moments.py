@@ -24,7 +24,10 @@ from .tags import CLASS_TAGS
 
 
 class RecordedEvent(msgspec.Struct, frozen=True, array_like=True):
-    """One recorded event. `at` is in BOOTTIME ns. `kind` names its class (`recorded_kind`). `effects_digest` is the digest of its effects."""
+    """One recorded event.
+
+    `at` is in BOOTTIME ns. `kind` names its class (`recorded_kind`). `effects_digest` is the digest of its effects.
+    """
 
     at: int
     kind: str

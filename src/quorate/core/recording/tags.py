@@ -4,7 +4,7 @@ methods.
 A tag never changes and is never used for anything else, whatever its class is called and wherever it lives. So renaming or moving a class
 only changes the reference here. `tests/unit/core/recording/test_tags.py` names each class that a manager can hold and that has no tag.
 
-To remove a class or a method, move its tag to `RETIRED` in `migrations`. That module also says how to add, rename and
+To remove a class or a method, move its tag to `RETIRED_TAGS` in `migrations`. That module also says how to add, rename and
 remove attributes.
 """
 

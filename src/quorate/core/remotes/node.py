@@ -111,7 +111,10 @@ class RemoteNode:
         has superseded it.
         """
         if begin.token < self._highest_host_epoch:
-            reason = f"{self.name} was served by this cluster in a later state than {begin.host} has; if the cluster was set up anew, restart"
+            reason = (
+                f"{self.name} was served by this cluster in a later state than {begin.host} has; "
+                "if the cluster was set up anew, restart"
+            )
             return [SendToHost(remote.CallerRefused(reason=f"{reason} quorate-remote there"))]
         if begin.start_kind is remote.SessionStartKind.RESUME and self.host not in ("", begin.host):
             return [

@@ -7,7 +7,7 @@ obsolete requests (rules of the log 4, 5, 6 and 8, in docs/rules.md).
 
 Terms:
 - manager: a node's main cluster process.
-- presence: a node's status. `GRACED` means that the node is up but its manager is gone, and `DOWN` that it was
+- presence: a node's status. `IN_GRACE_PERIOD` means that the node is up but its manager is gone, and `DOWN` that it was
   confirmed off.
 - synced: in a hello, this says that the member held the state of its last view.
 - epoch: the number of a view in the log. A member *promises* an epoch by recording it on disk. Views with a majority

@@ -43,7 +43,7 @@ def settings_step_refusal(state: ReplicatedState, step: AgreedSettings) -> Local
             return say("refusals.node-runs", node=name)
         if name not in remaining_names and presence is Presence.LEFT_WITH_SERVICES:
             return say("refusals.node-left-serving", node=name)
-        # `GRACED`: the node is up, but its manager process is gone
+        # `IN_GRACE_PERIOD`: the node is up, but its manager process is gone
         if presence in (Presence.JOINING, Presence.IN_GRACE_PERIOD):
             return say("refusals.node-joins", node=name)
         # `awaited` lists the nodes that were added but have not joined yet

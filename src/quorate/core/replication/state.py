@@ -98,7 +98,7 @@ class _NodeRow(msgspec.Struct, frozen=True, array_like=True):
     leaving: bool
     failover_decision: str = msgspec.field(default="", name="word")
     loss_count: int = msgspec.field(default=0, name="losses")
-    # The presence is `HOLDING` (it left with resources running). `presence` is then "left", for releases that do not
+    # The presence is `LEFT_WITH_SERVICES` (it left with resources running). `presence` is then "left", for releases that do not
     # know that value.
     is_holding: bool = msgspec.field(default=False, name="holds")
 

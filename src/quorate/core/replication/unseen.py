@@ -174,8 +174,8 @@ def never_seen_marks_for(cib: Cib, entry: ActionRequest | ActionResult, *, count
 def _probe_count_marks(history: Element, entry: ActionRequest | ActionResult) -> StatusMarks:
     """Return the marks that count repeated probes.
 
-    `RETRY_COUNT_ATTRIBUTE` counts all probes, including this one, whatever their reason. `RETRIED_AT_ATTRIBUTE` is the time of the last probe that
-    was planned as such a repeat (`REPEATED_PROBE_META`).
+    `RETRY_COUNT_ATTRIBUTE` counts all probes, including this one, whatever their reason. `RETRIED_AT_ATTRIBUTE` is the time
+    of the last probe that was planned as such a repeat (`REPEATED_PROBE_META`).
     """
     counted_record = next((record for record in history if RETRY_COUNT_ATTRIBUTE in record.attrib), None)
     count, planned_at = (

@@ -99,7 +99,8 @@ class Availability(Protocol):
 class StoreClients:
     """Keeps the requests of this node's clients until they are answered.
 
-    A change moves from `queued_changes` to `proposed_changes` to `logged_changes`. `seed` is a random number from which lease IDs are derived.
+    A change moves from `queued_changes` to `proposed_changes` to `logged_changes`. `seed` is a random number from which
+    lease IDs are derived.
     """
 
     def __init__(self, node: str, boot: str, log: StoreLog, leases: LeaseTracker, seed: int) -> None:

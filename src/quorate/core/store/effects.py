@@ -21,7 +21,7 @@ class SendStoreMessage(msgspec.Struct, frozen=True):
 
 
 class AppendToJournal(msgspec.Struct, frozen=True):
-    """Append these records to the journal durably. The host replies with `Saved` or `WriteFailed` and the same number."""
+    """Append these records to the journal durably. The host replies with `WriteCompleted` or `WriteFailed` and the same number."""
 
     write_number: int = msgspec.field(name="number")
     records: tuple[entries.JournalRecord, ...]

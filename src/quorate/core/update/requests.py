@@ -97,6 +97,6 @@ def _resume_run(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | LocalizedText
         run,
         UpdateStep.SURVEYING if needs_survey else UpdateStep.WAITING,
         facts.wall_clock_s,
-        has_begun=False,
-        is_fetched=not needs_survey,
+        has_completed_node=False,
+        is_download_done=not needs_survey,
     )

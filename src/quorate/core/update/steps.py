@@ -106,7 +106,7 @@ def _stop_run(run: UpdateRun, facts: UpdateFacts, cause: LocalizedText, *, keep_
         stop_reasons=stop_reasons,
         drained_node=run.node if keep_drained else "",
         pending_stop_reason="",
-        is_ending=False,
+        is_abandon_pending=False,
     )
 
 
@@ -224,7 +224,7 @@ def _on_fetching(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait until every node has downloaded its packages."""
     results = _collect_results(run, facts)
     return (
-        enter_step(run, UpdateStep.WAITING, facts.wall_clock_s, is_fetched=True)
+        enter_step(run, UpdateStep.WAITING, facts.wall_clock_s, is_download_done=True)
         if isinstance(results, dict)
         else results
     )
@@ -295,9 +295,9 @@ def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         node=turn.node,
         boot_ids=facts.boot_ids,
         running_primitives=facts.active_primitives,
-        has_begun=True,
+        has_completed_node=True,
     )
-    return _with_turn(next_run, began_at=facts.wall_clock_s, is_tried=False, interruptions=0)
+    return _with_turn(next_run, began_at=facts.wall_clock_s, is_trial_started=False, interruptions=0)
 
 
 def _is_suspect(run: UpdateRun) -> bool:
@@ -396,7 +396,7 @@ def _on_checking(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
         return _with_first_problem(run, facts)
     return _with_turn(
         enter_step(run, UpdateStep.RETURNING, facts.wall_clock_s, drained_node=""),
-        is_tried=not run.pending_stop_reason and not run.is_abandon_pending,
+        is_trial_started=not run.pending_stop_reason and not run.is_abandon_pending,
     )
 
 
@@ -463,7 +463,9 @@ def _on_stopped(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Put a drained node back in service if its packages are fully installed and a service is down without it."""
     is_usable = run.drained_node in facts.boot_ids and run.current_turn is not None and run.current_turn.is_installed
     return (
-        _with_turn(replace(run, drained_node=""), is_tried=False) if is_usable and _lost_services(run, facts) else None
+        _with_turn(replace(run, drained_node=""), is_trial_started=False)
+        if is_usable and _lost_services(run, facts)
+        else None
     )
 
 

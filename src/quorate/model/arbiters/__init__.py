@@ -14,6 +14,7 @@ from __future__ import annotations
 import difflib
 import enum
 from collections.abc import Iterator, Mapping
+from typing import Any
 
 import msgspec
 
@@ -134,7 +135,10 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
             default="500",
             minimum=100,
             maximum=5_000,
-            description="How often a node writes its state to the disk and reads the state and the messages of the others, in milliseconds.",
+            description=(
+                "How often a node writes its state to the disk and reads the state and the messages of the others, "
+                "in milliseconds."
+            ),
         ),
     ),
     "witness": (
@@ -331,6 +335,10 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
     def quorum_votes(self) -> int:
         """Return its votes in the quorum calculation, which are 0 for kinds that cannot grant."""
         return self.votes if self.nature is Nature.VOTE else 0
+
+    def values_by_key(self) -> dict[str, Any]:
+        """Return its fields by their keys in quorate.toml, which may differ from the attribute names."""
+        return dict(zip(self.__struct_encode_fields__, msgspec.structs.astuple(self), strict=True))
 
     def option(self, name: str) -> str:
         """Return the configured value of an option, or else its default."""

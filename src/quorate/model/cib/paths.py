@@ -55,8 +55,8 @@ class _Segment(msgspec.Struct):
 def is_quick_search(search: str, test_pattern: re.Pattern[str] = SIMPLE_TEST_PATTERN) -> bool:
     """Return whether `quick_search` can evaluate a search.
 
-    `test_pattern` matches the tests that are allowed in brackets. A search for a change must use the default, `SIMPLE_TEST_PATTERN`, because
-    a change can identify its matches only by such attribute values.
+    `test_pattern` matches the tests that are allowed in brackets. A search for a change must use the default,
+    `SIMPLE_TEST_PATTERN`, because a change can identify its matches only by such attribute values.
     """
     return _parse_segments(search, test_pattern) is not None
 

@@ -65,7 +65,7 @@ def predict_recovery(cib: Cib, monitor: ActionRequest) -> RecoveryKind:
 def read_recovery(monitor: ActionRequest) -> RecoveryKind:
     """Return the prediction that a request carries. An older cluster node sends none, and then the worst is assumed."""
     value = monitor.meta.get(RECOVERY_META)
-    return cast("Recovery", value) if value in get_args(RecoveryKind) else "lasting"
+    return cast("RecoveryKind", value) if value in get_args(RecoveryKind) else "lasting"
 
 
 def _count_failures(cib: Cib, monitor: ActionRequest) -> int:

@@ -47,7 +47,8 @@ class ArbiterReaderMixin(ABC):
             if not values["name"] or values["kind"] not in POWER_BY_KIND:
                 continue
             options = self._read_options(path, values["options"] or {})
-            arbiter = Arbiter(**{**values, "options": options})
+            fields = {("always_holds_grant" if key == "hold" else key): value for key, value in values.items()}
+            arbiter = Arbiter(**{**fields, "options": options})
             for name, problem, remedy in option_errors(arbiter.kind, options):
                 self._add_error((*path, "options", name), problem, remedy)
             self._check_arbiter_values(path, arbiter, row)

@@ -160,9 +160,7 @@ def _describe_arbiters(old_settings: AgreedSettings, new_settings: AgreedSetting
         if name not in old_arbiters:
             yield say("changes.arbiter-added", arbiter=name, kind=arbiter.kind)
         elif old_arbiters[name] != arbiter:
-            old, new = (
-                {**msgspec.structs.asdict(version), **version.options} for version in (old_arbiters[name], arbiter)
-            )
+            old, new = ({**version.values_by_key(), **version.options} for version in (old_arbiters[name], arbiter))
             keys = [key for key in {**old, **new} if key != "options" and old.get(key) != new.get(key)]
             values = tuple(
                 mask_urls(f"{key} {_format_value(old.get(key))} -> {_format_value(new.get(key))}") for key in keys

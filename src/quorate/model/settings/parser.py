@@ -140,7 +140,7 @@ class SettingsReader(ArbiterReaderMixin):
             alerts=alerts,
             console=console,
             store=store,
-            accepted=doctor["accepted"] or {},
+            accepted_findings=doctor["accepted"] or {},
             source=self.source,
         )
 

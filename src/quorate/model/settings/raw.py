@@ -50,7 +50,7 @@ def _raw_link(link: Link) -> RawTable:
 
 
 def _raw_arbiter(arbiter: Arbiter) -> RawTable:
-    row = {**msgspec.structs.asdict(arbiter), "options": dict(arbiter.options)}
+    row = {**arbiter.values_by_key(), "options": dict(arbiter.options)}
     return row if arbiter.nature is Nature.VOTE else {key: row[key] for key in row if key not in ("votes", "hold")}
 
 

@@ -34,7 +34,7 @@ DAY: Final = 86_400
 DUTY: Final = "duty"
 
 TokenScope = Literal["read", "operate", "configure"]
-StructT = TypeVar("Kind", bound=msgspec.Struct)
+StructT = TypeVar("StructT", bound=msgspec.Struct)
 
 
 class ApiToken(msgspec.Struct, frozen=True, kw_only=True):
