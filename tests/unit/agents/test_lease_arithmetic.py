@@ -16,9 +16,21 @@ from tests import REPO_ROOT
 AGENT = REPO_ROOT / "agents/resource/quorate/lock"
 
 
+def agent_name(field: str) -> str:
+    """Return the name of the agent parameter for a `LeasePlan` field."""
+    return "notice_ms" if field == "reaction_ms" else field
+
+
 def plan(**fields: int) -> LeasePlan:
     return LeasePlan(
-        **{"lease_ms": 8_000, "interval_ms": 1_000, "timeout_ms": 1_000, "stop_ms": 2_000, "notice_ms": 1_500, **fields}
+        **{
+            "lease_ms": 8_000,
+            "interval_ms": 1_000,
+            "timeout_ms": 1_000,
+            "stop_ms": 2_000,
+            "reaction_ms": 1_500,
+            **fields,
+        }
     )
 
 
@@ -69,7 +81,7 @@ def test_tries_are_what_a_walk_through_time_finds():
     for lease, interval, timeout, stop in itertools.product(
         (2_000, 5_000, 8_000), (300, 1_000), (200, 1_000, 1_500), (0, 2_000)
     ):
-        made = plan(lease_ms=lease, interval_ms=interval, timeout_ms=timeout, stop_ms=stop, notice_ms=0)
+        made = plan(lease_ms=lease, interval_ms=interval, timeout_ms=timeout, stop_ms=stop, reaction_ms=0)
         begun, count = interval, 0
         while begun + timeout <= made.give_up_ms:
             count += 1
@@ -80,9 +92,9 @@ def test_tries_are_what_a_walk_through_time_finds():
 def test_the_doctor_knows_the_agents_defaults(agent: ModuleType, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setenv("OCF_RESKEY_url", "https://arbiter:5480")
     read = agent.Configuration()
-    assert {field: getattr(read, field) for field in DEFAULT_LEASE_PLAN.__struct_fields__} == msgspec.structs.asdict(
-        DEFAULT_LEASE_PLAN
-    )
+    assert {
+        field: getattr(read, agent_name(field)) for field in DEFAULT_LEASE_PLAN.__struct_fields__
+    } == msgspec.structs.asdict(DEFAULT_LEASE_PLAN)
 
 
 def test_the_agent_reckons_alike(agent: ModuleType, monkeypatch: pytest.MonkeyPatch):
@@ -95,11 +107,11 @@ def test_the_agent_reckons_alike(agent: ModuleType, monkeypatch: pytest.MonkeyPa
             "interval_ms": interval,
             "timeout_ms": timeout,
             "stop_ms": stop,
-            "notice_ms": notice,
+            "reaction_ms": notice,
             "drift_ppm": drift,
         }
         for name, value in fields.items():
-            monkeypatch.setenv(f"OCF_RESKEY_{name}", str(value))
+            monkeypatch.setenv(f"OCF_RESKEY_{agent_name(name)}", str(value))
         made = plan(**fields)
         if made.renewal_attempts == 0:
             with pytest.raises(agent.Failure) as failure:

@@ -46,7 +46,7 @@ def config(tmp_path: Path) -> Path:
 
 def agreed_of(config: Path, **changes: object) -> AgreedSettings:
     return msgspec.structs.replace(
-        AgreedSettings.from_settings(load_settings(config)), **{"epoch": 1, "identity": "a"} | changes
+        AgreedSettings.from_settings(load_settings(config)), **{"epoch": 1, "cluster_id": "a"} | changes
     )
 
 

@@ -33,7 +33,7 @@ import ctypes
 libc = ctypes.CDLL(None)
 libc.madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
 for begin, size, rights, path in list(realtime._mapped_files()):
-    if realtime._is_large(path) and rights == "r-xp":
+    if realtime._is_large_library(path) and rights == "r-xp":
         for place in range(begin, begin + size, 8192):
             assert libc.madvise(place, 4096, 1) == 0
 """
@@ -43,7 +43,7 @@ from quorate.model.files.authkey import AuthKey
 one = seal.PacketCipher((AuthKey(epoch=1, secret=bytes(32)),), "", 1, 1)
 for size in range(wire.PACKET_BYTES_MAX):
     packet = one.seal(0, bytes(size))
-    one.open(wire.unpack_header(packet), packet, 0)
+    one.unseal(wire.unpack_header(packet), packet, 0)
 """
 
 

@@ -15,5 +15,5 @@ def test_two_nodes_wait_for_each_other_as_after_quorate_init(nodes: tuple[str, .
         text = (plan.files | plan.node_files.get("n1", {}))["/etc/quorate/quorate.toml"][0]
         return Settings.parse(text.replace("{node}", "n1"), "quorate.toml")
 
-    assert settings(as_real=True).quorum.wait_for_all is waits
+    assert settings(like_production=True).quorum.wait_for_all is waits
     assert not settings().quorum.wait_for_all, "most tests want a node that boots alone to start services"

@@ -21,6 +21,6 @@ def test_a_file_is_edited_only_if_it_says_something_else_than_it_was_written_fro
     following = set_options(written, {"token_ms": "2000"})
     worker = PeerRequestExecutor(config, SecretStore(tmp_path / "secrets"))
     kept_settings.store_agreed_settings(state, written)
-    assert worker._dispatch(CheckSettingsRequest(agreed=following)).is_behind
+    assert worker._dispatch(CheckSettingsRequest(agreed=following)).is_file_outdated
     config.write_text(FILE.format(home=tmp_path).replace("two_node", "wait_for_all = false\ntwo_node"))
-    assert not worker._dispatch(CheckSettingsRequest(agreed=following)).is_behind
+    assert not worker._dispatch(CheckSettingsRequest(agreed=following)).is_file_outdated

@@ -22,9 +22,9 @@ NEXT = """
 import msgspec, os, sys
 from pathlib import Path
 from quorate.host.log import Log
-from quorate.supervisor.listeners import Handed, Listeners
+from quorate.supervisor.listeners import InheritedSocket, Listeners
 place = Path(sys.argv[1])
-handed = msgspec.json.decode(sys.argv[2], type=tuple[Handed, ...])
+handed = msgspec.json.decode(sys.argv[2], type=tuple[InheritedSocket, ...])
 listeners = Listeners(place, Log("n1", "supervisor", str(place / "log")), handed)
 (each,) = listeners.sockets_for({"pages": handed[0].address}).values()
 assert not os.get_inheritable(each.fileno())

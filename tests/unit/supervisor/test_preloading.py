@@ -17,7 +17,7 @@ from quorate.supervisor import preloading
 from quorate.model.settings import Settings
 
 run = sys.argv[1]
-preloading.load(preloading.shared_modules(Settings.parse(open(run + "/quorate.toml").read(), "test")))
+preloading.preload_modules(preloading.shared_modules(Settings.parse(open(run + "/quorate.toml").read(), "test")))
 from quorate.tools import server
 
 class Late:

@@ -72,16 +72,16 @@ if manager_does == "returns once":
 if manager_does == "pauses":
     supervisor._RESTART_DELAYS_NS = (500_000_000,)
 children = [
-    supervisor.Child("engine", child("engine")),
-    supervisor.Child("manager", manager),
-    supervisor.Child("tools", child("tools")),
-    supervisor.Child("watchdog", child("watchdog")),
+    supervisor.ChildProcess("engine", child("engine")),
+    supervisor.ChildProcess("manager", manager),
+    supervisor.ChildProcess("tools", child("tools")),
+    supervisor.ChildProcess("watchdog", child("watchdog")),
 ]
 def renewed():
     # by another name, once it has started
     if manager_does != "is renamed" or "manager started" not in (directory / "notes").read_text():
         return None
-    return [supervisor.Child("manager", child("renamed manager"), node="other")]
+    return [supervisor.ChildProcess("manager", child("renamed manager"), node_name="other")]
 
 class Switch:
     """Another engine, once the manager has started; it is ready before."""
@@ -107,14 +107,14 @@ time.sleep(600)
         pass
     def standby_program(self):
         return [sys.executable, "-c", self.program, str(directory / "notes")]
-    def programs(self):
+    def switch_to_requested_engine(self):
         self.engine = "next"
         return [("engine", self.standby_program())]
 
 switch = Switch() if manager_does == "changes its engine" else None
 guardian = supervisor.Supervisor(chosen, Log("n1", "supervisor", str(directory / "log")), children, (), renewed, switch)
 if manager_does == "hangs":
-    guardian._stall_ns = 300_000_000
+    guardian._manager_stall_ns = 300_000_000
 sys.exit(guardian.run())
 '''
 

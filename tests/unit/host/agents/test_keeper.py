@@ -86,7 +86,9 @@ def test_what_cannot_be_ended_in_time_has_not_been_stopped(
     if not can_end:  # it hangs in the kernel
         monkeypatch.setattr(Process, "send_signal", lambda process, number: None)
     monkeypatch.setattr(
-        lifecycle, "ProcessCleanup", lambda *arguments, **more: ProcessCleanup(*arguments, **more | {"limit_s": 0.0})
+        lifecycle,
+        "ProcessCleanup",
+        lambda *arguments, **more: ProcessCleanup(*arguments, **more | {"time_limit_s": 0.0}),
     )
     stopped = daemon.exited(agent("stop"))
     assert (stopped.rc, stopped.killed_leftovers != ()) == ((0, True) if can_end else (1, False))

@@ -34,7 +34,7 @@ SHARED = "start) test -s helper || run helper sleep 600; run main sleep 600;; st
 def quickly(rig: AgentRig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(survey, "PID_DIRECTORY", str(rig.root))
     for module, name in (
-        (clearing, "GRACE_S"),
+        (clearing, "EXIT_GRACE_S"),
         (clearing, "SHORT_KILL_DELAY_S"),
         (lifecycle, "SETTLE_DELAY_S"),
         (left_running, "POLL_S"),

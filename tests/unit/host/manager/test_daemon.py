@@ -170,7 +170,7 @@ def test_effects_run_in_order_and_answers_become_events_afterwards(
         house.daemon.start(NOTHING_STORED)
         await house.until(lambda: len(house.script.seen(events.SaveFinished)) == 2)
         kinds = [type(event).__name__ for event in house.script.events if not isinstance(event, events.WallClock)]
-        assert kinds[0] == "Started"
+        assert kinds[0] == "ManagerStarted"
         assert house.script.seen(events.SaveFinished) == [events.SaveFinished(key=1), events.SaveFinished(key=2)]
         assert house.script.seen(events.AgentExited) == [events.AgentExited(key="a", rc=0)]
         assert house.script.seen(events.FromEngine) == [

@@ -77,7 +77,7 @@ container.fork_from_pid_one()
 orphan = subprocess.run(["sh", "-c", "sleep 0.1 >/dev/null & echo $!"], stdout=subprocess.PIPE, text=True).stdout.strip()
 while os.path.exists(f"/proc/{orphan}"):
     time.sleep(0.05)
-print(container.boot_id())
+print(container.container_boot_id())
 sys.exit(5)
 """
 

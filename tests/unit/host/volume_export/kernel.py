@@ -117,7 +117,7 @@ class FakeSystem(SystemAccess):
 
 
 class FakeSight:
-    def paths(self) -> dict[str, bool]:
+    def read_path_states(self) -> dict[str, bool]:
         return {}
 
     def connections(self, ports: frozenset[int]) -> list[TcpConnection]:

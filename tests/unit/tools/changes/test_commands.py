@@ -47,7 +47,9 @@ class Standing:
         self.path = home / "quorate.toml"
         self.path.write_text(text)
         self.settings = Settings.parse(text, str(self.path))
-        self.agreed = msgspec.structs.replace(AgreedSettings.from_settings(self.settings), epoch=4, cluster_id="x")
+        self.shared_settings = msgspec.structs.replace(
+            AgreedSettings.from_settings(self.settings), epoch=4, cluster_id="x"
+        )
         self.up = ["n1", "n2"]
         self.says: dict[str, CheckSettingsResult] = {}
         self.silent: dict[str, str] = {}
@@ -71,14 +73,14 @@ class Standing:
                 feature_set="",
                 votes=1,
             )
-            for node in self.agreed.nodes
+            for node in self.shared_settings.nodes
         )
         return protocol.StatusReply(serial=0, cib=CIB, nodes=nodes)
 
-    def query_fitness(self, agreed: AgreedSettings) -> SettingsCheckReports:
+    def check_settings_on_nodes(self, agreed: AgreedSettings) -> SettingsCheckReports:
         now = time.time() * 1000
         own = CheckSettingsResult(
-            key_fingerprints=("k",), file_settings=self.agreed.without_change_state, wall_ms=int(now)
+            key_fingerprints=("k",), file_settings=self.shared_settings.without_change_state, wall_ms=int(now)
         )
         found = {name: self.says.get(name, own) for name in self.up if name not in self.silent}
         return SettingsCheckReports(by_node=found, problems=self.silent, query_start_ms=now - 5, query_end_ms=now + 5)
@@ -87,19 +89,19 @@ class Standing:
         if self.refusal:
             raise CommandFailed(Exit.QUORUM, self.refusal)
         self.did.append("change")
-        self.agreed = msgspec.structs.replace(agreed, epoch=agreed.epoch + 1)
+        self.shared_settings = msgspec.structs.replace(agreed, epoch=agreed.epoch + 1)
         nodes = tuple(NodeSettings(node=node.name, is_member=node.name in self.up) for node in agreed.nodes)
-        return SettingsReply(serial=0, agreed=self.agreed, nodes=nodes)
+        return SettingsReply(serial=0, agreed=self.shared_settings, nodes=nodes)
 
     def check_replaceable(self, name: str, force: bool) -> None:
         if name in self.alive and not force:
             raise CommandFailed(Exit.UNSAFE, f"{name} is alive")
 
-    def stop(self, name: str) -> None:
+    def stop_node(self, name: str) -> None:
         self.did.append(f"stop {name}")
         self.up.remove(name)
 
-    def write_files(self) -> None:
+    def write_settings_files(self) -> None:
         self.did.append("write")
 
 
@@ -135,7 +137,7 @@ def test_a_node_is_added_and_what_follows_is_said(cluster):
         "Next: `quorate invite n3` prints the line for the new machine.",
     ]
     assert "n3 cannot be fenced yet" in done.stderr and "--set-parameter pcmk_host_list" in done.stderr
-    assert cluster.agreed.epoch == 5
+    assert cluster.shared_settings.epoch == 5
 
 
 def test_nothing_happens_without_a_yes(cluster):
@@ -154,7 +156,7 @@ def test_one_objection_ends_it_for_all(cluster):
     assert told == f"error: n2: {strange}\nerror: nothing was changed\n"
     cluster.says["n2"] = CheckSettingsResult(
         key_fingerprints=("other",),
-        file_settings=cluster.agreed.without_change_state,
+        file_settings=cluster.shared_settings.without_change_state,
         wall_ms=int(time.time() * 1000) - 5 * 31_556_952_000,
     )
     told = refused("set token_ms=2000 --yes")
@@ -169,7 +171,7 @@ def test_an_arbiter_that_a_node_cannot_ask_is_not_counted_on(cluster):
         arbiter_problems={"office": "nobody answers"},
         warnings=("arbiter office: nobody answers",),
         key_fingerprints=("k",),
-        file_settings=cluster.agreed.without_change_state,
+        file_settings=cluster.shared_settings.without_change_state,
         wall_ms=int(time.time() * 1000),
     )
     cluster.says = {"n1": silent, "n2": silent}
@@ -178,11 +180,11 @@ def test_an_arbiter_that_a_node_cannot_ask_is_not_counted_on(cluster):
     del cluster.says["n1"]
     assert "arbiter office cannot be used by n2, which could not rely on its vote: nobody answers" in refused(line)
     assert "warning: n2: arbiter office: nobody answers" in quorate(f"{line} --force").stderr
-    assert cluster.agreed.arbiters and not cluster.agreed.quorum.two_node
+    assert cluster.shared_settings.arbiters and not cluster.shared_settings.quorum.two_node
 
 
 def test_a_file_that_was_edited_by_hand_comes_first(cluster):
-    other = msgspec.structs.replace(cluster.agreed.without_change_state, token_ms=500)
+    other = msgspec.structs.replace(cluster.shared_settings.without_change_state, token_ms=500)
     cluster.says["n2"] = CheckSettingsResult(
         key_fingerprints=("k",), file_settings=other, wall_ms=int(time.time() * 1000)
     )
@@ -192,11 +194,11 @@ def test_a_file_that_was_edited_by_hand_comes_first(cluster):
     assert found.return_value == 1 and found.stdout.startswith("n2: token_ms is 500 instead of 1000\n")
     assert quorate("settings discard --yes").return_value == 0 and cluster.did == ["write"]
     assert quorate("settings adopt n2 --yes").return_value == 0
-    assert cluster.agreed.token_ms == 500 and cluster.agreed.cluster_id == "x"
+    assert cluster.shared_settings.token_ms == 500 and cluster.shared_settings.cluster_id == "x"
 
 
 def test_a_file_that_is_about_to_be_written_is_not_edited(cluster):
-    other = msgspec.structs.replace(cluster.agreed.without_change_state, token_ms=500)
+    other = msgspec.structs.replace(cluster.shared_settings.without_change_state, token_ms=500)
     cluster.says["n2"] = CheckSettingsResult(
         key_fingerprints=("k",), file_settings=other, is_file_outdated=True, wall_ms=int(time.time() * 1000)
     )
@@ -216,7 +218,7 @@ def test_the_engine_changes_where_all_nodes_can(cluster):
     cluster.up.append("n2")
     assert cluster.did == []
     assert quorate("engine corosync --yes").stdout.endswith("Active on n1 and n2.\n")
-    assert cluster.agreed.engine == "corosync"
+    assert cluster.shared_settings.engine == "corosync"
 
 
 def test_a_node_leaves_before_it_is_removed(cluster):
@@ -254,7 +256,7 @@ def test_a_node_is_renamed_or_replaced_while_it_is_off(cluster):
     assert "takes the place of n2" in quorate("node replace n2 --yes --no-invite").stdout
     assert cluster.did == []
     assert quorate("node replace n2 10.0.0.7 --yes --no-invite").return_value == 0
-    assert cluster.agreed.links[0].addresses["n2"] == "10.0.0.7"
+    assert cluster.shared_settings.links[0].addresses["n2"] == "10.0.0.7"
     assert "db2 from its next start on" in quorate("node rename n2 db2 --yes").stdout
     assert "there is no node n2; there are n1, db2" in refused("node replace n2 --yes")
 
@@ -317,7 +319,7 @@ def test_nobody_is_there_to_see_this_node_out(cluster):
 def test_another_node_is_seen_out(cluster, monkeypatch):
     monkeypatch.setattr(leave, "SettingsClient", lambda config: cluster)
     assert leave.remove_leaving_node(cluster.path, "n2") == ""
-    assert cluster.did == ["stop n2", "change"] and [node.name for node in cluster.agreed.nodes] == ["n1"]
+    assert cluster.did == ["stop n2", "change"] and [node.name for node in cluster.shared_settings.nodes] == ["n1"]
     assert "n1 is the last node" in leave.remove_leaving_node(cluster.path, "n1")
 
 

@@ -36,20 +36,20 @@ n1, n2 = configuration.clusters[0].nodes
 board = ForkedAgentRunner(configuration)
 
 async def main():
-    running = asyncio.create_task(board.run())
+    running = asyncio.create_task(board.run_until_failure())
     off, status = await asyncio.gather(board.run_action("pair", n1, "off"), board.run_action("pair", n1, "status"))
-    assert off.is_done and status.state == "on", (off, status)
+    assert off.is_confirmed and status.state == "on", (off, status)
     assert int((folder / "parent").read_text()) == board.pid
     assert await board.device_problems("pair", n1) == "" and "fence_missing" in await board.device_problems("pair", n2)
-    assert not (await board.run_action("pair", n1, "format")).is_done and not (await board.run_action("other", n1, "off")).is_done
+    assert not (await board.run_action("pair", n1, "format")).is_confirmed and not (await board.run_action("other", n1, "off")).is_confirmed
     # It goes by its own file.
-    assert not (await board.run_action("pair", msgspec.structs.replace(n2, power=n1.power), "off")).is_done
+    assert not (await board.run_action("pair", msgspec.structs.replace(n2, power=n1.power), "off")).is_confirmed
     os.kill(board.pid, signal.SIGSTOP)
     asked = asyncio.create_task(board.run_action("pair", n1, "status"))
     await asyncio.sleep(0)
     os.kill(board.pid, signal.SIGKILL)
     assert (await asked).state == "unknown" and "has ended" in await running
-    assert not (await board.run_action("pair", n1, "off")).is_done
+    assert not (await board.run_action("pair", n1, "off")).is_confirmed
 
 asyncio.run(main())
 """

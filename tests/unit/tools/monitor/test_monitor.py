@@ -254,7 +254,7 @@ def test_a_description_is_shown_by_node_or_when_asked_for() -> None:
     data = two_nodes(group, states=state(1, lrm("1", ("r1", history("r1")))) + state(2))
     assert "the shop" not in show(data)
     assert "* r1\t(ocf:pacemaker:Dummy):\t Started (the shop)\n" in show(data, by_node=True)
-    out = show(data, description=True)
+    out = show(data, show_descriptions=True)
     assert "* Resource Group: g (all of it):\n    * r1\t(ocf:pacemaker:Dummy):\t Started node1 (the shop)\n" in out
     root = etree.Element("crm_mon")
     xml.add_status_sections(

@@ -181,9 +181,9 @@ def test_a_real_command_that_watches_takes_the_callers_place(node: Node) -> None
     node.file.unlink()
     program = (
         "import sys\nfrom quorate.tools import cli, group_facts, invocation\n"
-        "group_facts.real_command = lambda name: sys.argv[1]\n"
+        "group_facts.real_command_path = lambda name: sys.argv[1]\n"
         "group_facts.REAL_COMMAND_TIMEOUT_SECONDS = 0\n"
-        "sys.exit(cli.execute(invocation.from_process('corosync-quorumtool', ['-m'])))\n"
+        "sys.exit(cli.execute(invocation.invocation_from_process('corosync-quorumtool', ['-m'])))\n"
     )
     environ = {**os.environ, "QUORATE_CONFIG": str(node.file)}
     done = subprocess.run(

@@ -30,7 +30,7 @@ class Store:
     def put(self, values: Mapping[bytes, bytes]) -> None:
         self.table.apply(TransactionEntry(Transaction((), tuple(Put(key, value) for key, value in values.items()))))
 
-    def ask(self, request: object) -> object:
+    def send_request(self, request: object) -> object:
         if isinstance(request, rq.RestoreRequest):
             assert len(entries.encode(request.part)) <= entries.REQUEST_BYTES_MAX
             self.parts += 1

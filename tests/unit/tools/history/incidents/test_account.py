@@ -55,8 +55,8 @@ def test_what_ran_on_a_node_that_is_fenced_before_it_is_missed_was_away() -> Non
             node="n3",
             key="fence",
             operation="reboot",
-            by="n2",
-            why="pgsql could not be stopped there",
+            actor="n2",
+            reason_text="pgsql could not be stopped there",
         ),
         fact(11.1, FactKind.FENCED, node="n3", key="fence"),
         *done(11.2, "start", "n2", "fs", took_s=0.5),
@@ -64,7 +64,7 @@ def test_what_ran_on_a_node_that_is_fenced_before_it_is_missed_was_away() -> Non
         fact(11.8, FactKind.NODE_LOST, node="n3"),
         fact(11.9, FactKind.ACTION_STARTED, node="n2", resource="pgsql", operation="start", key="new plan"),
         fact(12.6, FactKind.ACTION_COMPLETED, node="n2", resource="pgsql", operation="start", key="new plan"),
-        fact(15, FactKind.NODE_REJOINED, node="n3", is_booted=True),
+        fact(15, FactKind.NODE_REJOINED, node="n3", has_rebooted=True),
     ]
     second = [
         fact(122, FactKind.NODE_LOST, node="n2"),
@@ -84,9 +84,9 @@ def test_a_failure_of_an_operation_that_says_nothing_of_the_service_interrupts_n
         node="n1",
         resource="a",
         operation="monitr",
-        interval=10 * SECOND,
+        interval_ns=10 * SECOND,
         rc=3,
-        why="unimplemented",
+        reason_text="unimplemented",
     )
     (one,) = group_into_incidents([runs(("a", "n1")), odd])
     assert one.interruptions == () and one.ended_at is not None and "down" not in told(one)
@@ -102,7 +102,7 @@ def test_the_last_answer_of_a_service_is_that_of_its_monitor() -> None:
 
 
 def test_a_service_that_somebody_stops_is_not_missed() -> None:
-    stopped = fact(0.5, FactKind.CONFIGURATION, configured=runs(("a", "n1")).configuration)
+    stopped = fact(0.5, FactKind.CONFIGURATION, configuration=runs(("a", "n1")).configuration)
     known = [runs(("a", "n1"), ("web", "n1")), typed(0, "crm resource stop web"), stopped]
     assert group_into_incidents([*known, *done(1, "stop", "n1")]) == []
 
@@ -120,11 +120,17 @@ def _attempts(*seconds: int) -> list[Fact]:
     """Of a device that does not work."""
     asked = [
         fact(
-            at, FactKind.FENCING_REQUESTED, node="n2", key=f"f{at}", operation="reboot", by="n1", why="the node is gone"
+            at,
+            FactKind.FENCING_REQUESTED,
+            node="n2",
+            key=f"f{at}",
+            operation="reboot",
+            actor="n1",
+            reason_text="the node is gone",
         )
         for at in seconds
     ]
-    failed = [fact(at + 5, FactKind.FENCING_FAILED, node="n2", key=f"f{at}", why="no answer") for at in seconds]
+    failed = [fact(at + 5, FactKind.FENCING_FAILED, node="n2", key=f"f{at}", reason_text="no answer") for at in seconds]
     return sorted(asked + failed, key=lambda each: each.at)
 
 
@@ -144,7 +150,7 @@ def test_what_a_person_has_confirmed_was_not_fenced() -> None:
     """After 70 s: the wait belongs to the incident."""
     known = [runs(("goods", "n2")), fact(0, FactKind.NODE_LOST, node="n2"), *_attempts(1)]
     (one,) = group_into_incidents(
-        [*known, fact(70, FactKind.CONFIRMED_OFF, node="n2", by="manual"), *done(70.1, "start", "n1", "goods")]
+        [*known, fact(70, FactKind.CONFIRMED_OFF, node="n2", actor="manual"), *done(70.1, "start", "n1", "goods")]
     )
     assert away(one) == [("goods", 0, 71.1)] and one.ended_at == int(71.1 * SECOND)
     said = told(one)
@@ -152,8 +158,8 @@ def test_what_a_person_has_confirmed_was_not_fenced() -> None:
 
 
 def test_the_wait_for_a_persons_word_belongs_to_the_incident() -> None:
-    word = fact(69, FactKind.FAILOVER_DECISION, node="n2", by="anna", why="now")
-    lapsed = fact(69.1, FactKind.WAIT_EXPIRED, node="n2", why="anna has said so")
+    word = fact(69, FactKind.FAILOVER_DECISION, node="n2", actor="anna", reason_text="now")
+    lapsed = fact(69.1, FactKind.WAIT_EXPIRED, node="n2", reason_text="anna has said so")
     (one,) = group_into_incidents(
         [
             runs(("goods", "n2")),
@@ -191,7 +197,7 @@ def test_a_service_that_nobody_can_start_is_down_until_somebody_can() -> None:
 def test_what_agents_write_keeps_no_incident_open_and_is_not_told() -> None:
     """A service dies, and again half a minute later. Its agent writes an attribute every five seconds."""
     written = [
-        fact(at + 0.5, FactKind.ATTRIBUTE, operation="data-status", node="n1", why="data-status is LATEST")
+        fact(at + 0.5, FactKind.ATTRIBUTE, operation="data-status", node="n1", reason_text="data-status is LATEST")
         for at in range(-60, 60, 5)
     ]
     died = [each for at in (0, 32) for each in (dies(at, "n1"), *done(at, "stop", "n1"), *done(at + 1, "start", "n1"))]
@@ -202,7 +208,7 @@ def test_what_agents_write_keeps_no_incident_open_and_is_not_told() -> None:
 
 
 def test_an_attribute_that_moved_a_service_is_its_cause() -> None:
-    written = fact(0, FactKind.ATTRIBUTE, operation="pingd", node="n1", why="pingd is 0")
+    written = fact(0, FactKind.ATTRIBUTE, operation="pingd", node="n1", reason_text="pingd is 0")
     (one,) = group_into_incidents([runs(("web", "n1")), written, *done(1, "stop", "n1"), *done(2, "start", "n2")])
     assert (
         one.cause is IncidentCause.ATTRIBUTE_CHANGED
@@ -229,8 +235,8 @@ def test_a_service_that_runs_on_two_nodes_is_told_so() -> None:
 def test_in_short_has_something_behind_it() -> None:
     """All cluster processes of n1 were killed, and there is no fencing. The service runs on there, and is started elsewhere."""
     lapsed = [
-        fact(85, FactKind.WAIT_EXPIRED, node="n1", is_alive=True, why="x"),
-        fact(85.1, FactKind.WAIT_EXPIRED, node="n1", why="stonith-disabled"),
+        fact(85, FactKind.WAIT_EXPIRED, node="n1", is_alive=True, reason_text="x"),
+        fact(85.1, FactKind.WAIT_EXPIRED, node="n1", reason_text="stonith-disabled"),
     ]
     (one,) = group_into_incidents(
         [
@@ -244,7 +250,7 @@ def test_in_short_has_something_behind_it() -> None:
 
 
 def test_a_node_that_was_off_names_those_that_know_more() -> None:
-    off = fact(21, FactKind.RECORDING_GAP, node="n2", duration_ns=20 * SECOND, by="n1, n3", last_healthy_at=SECOND)
+    off = fact(21, FactKind.RECORDING_GAP, node="n2", duration_ns=20 * SECOND, actor="n1, n3", last_healthy_at=SECOND)
     (one,) = group_into_incidents([runs(("web", "n2")), off, runs(("web", "n1"))])
     assert (
         "n2 has booted. It has no record of the last 20.0 s. To see what happened, run this command on n1, n3"
@@ -293,8 +299,16 @@ def test_a_node_that_is_lost_soon_after_a_change_is_an_incident_of_its_own() -> 
         *done(0.2, "stop", "n2", took_s=0.1),
         *done(0.4, "start", "n2", took_s=0.1),
     ]
-    fencing = fact(8.6, FactKind.FENCING_REQUESTED, node="n2", key="f", by="n1", why="it is lost", delay=7 * SECOND)
-    silence = [fact(8, FactKind.LINK_SILENT, node="n2", why="net0"), fact(8.5, FactKind.NODE_LOST, node="n2")]
+    fencing = fact(
+        8.6,
+        FactKind.FENCING_REQUESTED,
+        node="n2",
+        key="f",
+        actor="n1",
+        reason_text="it is lost",
+        fencing_delay_ns=7 * SECOND,
+    )
+    silence = [fact(8, FactKind.LINK_SILENT, node="n2", reason_text="net0"), fact(8.5, FactKind.NODE_LOST, node="n2")]
     loss = [*silence, fencing, fact(16, FactKind.FENCED, node="n2", key="f")]
     *_, one = group_into_incidents([runs(("web", "n2")), *change, *loss, *done(17, "start", "n1")])
     assert one.cause is IncidentCause.NODE_LOST and away(one) == [("web", 8.5, 18)] and "typed" not in told(one)
@@ -324,7 +338,15 @@ def test_a_long_command_is_cut() -> None:
 
 
 def test_a_wait_that_ended_early_is_not_told() -> None:
-    fencing = fact(1, FactKind.FENCING_REQUESTED, node="n2", key="f", by="n1", why="it is lost", delay=7 * SECOND)
+    fencing = fact(
+        1,
+        FactKind.FENCING_REQUESTED,
+        node="n2",
+        key="f",
+        actor="n1",
+        reason_text="it is lost",
+        fencing_delay_ns=7 * SECOND,
+    )
     loss = [fact(0.5, FactKind.NODE_LOST, node="n2"), fencing, fact(2, FactKind.FENCED, node="n2", key="f")]
     (one,) = group_into_incidents([runs(("web", "n2")), *loss, *done(3, "start", "n1")])
     assert "n2 is to be fenced" in told(one) and "waits" not in told(one)
@@ -338,11 +360,11 @@ def test_an_expired_promise_and_a_self_fence_are_named() -> None:
         return told(one)
 
     for settled in (
-        fact(8, FactKind.WAIT_EXPIRED, node="n2", why="lapse"),
-        fact(8, FactKind.FENCED, node="n2", by="(lapse)"),
+        fact(8, FactKind.WAIT_EXPIRED, node="n2", reason_text="lapse"),
+        fact(8, FactKind.FENCED, node="n2", actor="(lapse)"),
     ):
         assert "THE PROMISE OF n2 HAS EXPIRED" in account(
             settled
         ) and "the promise of n2 to self-fence expired" in account(settled)
-    assert "n2 HAS SELF-FENCED" in account(fact(8, FactKind.FENCED, node="n2", by="watchdog"))
-    assert "without proof" in account(fact(8, FactKind.WAIT_EXPIRED, node="n2", why="stonith-disabled"))
+    assert "n2 HAS SELF-FENCED" in account(fact(8, FactKind.FENCED, node="n2", actor="watchdog"))
+    assert "without proof" in account(fact(8, FactKind.WAIT_EXPIRED, node="n2", reason_text="stonith-disabled"))

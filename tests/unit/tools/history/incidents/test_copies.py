@@ -101,7 +101,7 @@ def test_it_outlives_the_restart_of_one_node() -> None:
 
 def test_the_doctor_asks_for_a_look_at_the_data() -> None:
     def told(state: State) -> list[tuple[str, Severity]]:
-        known = facts(configuration=state.cib, running=RunningClusterFacts(status=state.reply()), now=NOW)
+        known = facts(configuration=state.cib, running_cluster=RunningClusterFacts(status=state.reply()), now=NOW)
         found = [each for each in examine_cluster(known).findings if each.code == "service-twice"]
         return [(in_words(each.problem), each.severity) for each in found]
 

@@ -50,15 +50,15 @@ def dies(at_s: float, node: str, resource: str = "web", interval_s: int = 10) ->
         operation="monitor",
         node=node,
         resource=resource,
-        interval=interval,
+        interval_ns=interval,
         rc=7,
-        why="not running",
+        reason_text="not running",
         last_healthy_at=int(at_s * SECOND) - interval,
     )
 
 
 def typed(at_s: float, command: str) -> Fact:
-    return fact(at_s, FactKind.COMMAND, by="root@n1", why=command)
+    return fact(at_s, FactKind.COMMAND, actor="root@n1", reason_text=command)
 
 
 def runs(*places: tuple[str, str], wanted: tuple[str, ...] = (), clones: tuple[str, ...] = ()) -> Fact:
@@ -68,7 +68,7 @@ def runs(*places: tuple[str, str], wanted: tuple[str, ...] = (), clones: tuple[s
     return fact(
         -100,
         FactKind.CONFIGURATION,
-        configured=ConfigurationSummary(
+        configuration=ConfigurationSummary(
             enabled_primitives=frozenset(names), single_instance=frozenset(names - set(clones)), placements=found
         ),
     )
