@@ -207,8 +207,9 @@ class SimulatedSupervisor:
                 self.environment.world.after(duration, lambda p=process, r=run: self._wake(p, r))  # type: ignore[misc]
                 if name == "manager" and process_name == "manager" and duration > MANAGER_STALL_NS:
                     self.environment.world.after(
-                        MANAGER_STALL_NS, lambda r=run: self._on_manager_stalled(r, is_killable)
-                    )  # type: ignore[misc]
+                        MANAGER_STALL_NS,
+                        lambda r=run: self._on_manager_stalled(r, is_killable),  # type: ignore[misc]
+                    )
 
     def _on_manager_stalled(self, run: int, is_killable: bool) -> None:
         if self.manager_process.run_id != run or self.manager_process.stopped_until <= self.environment.world.now:

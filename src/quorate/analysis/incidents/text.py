@@ -188,7 +188,10 @@ def _format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
         case FactKind.NODE_REJOINED:
             return f"{fact.node} is a member again" + (", after a boot" if fact.has_rebooted else "")
         case FactKind.ACTION_FAILED:
-            return f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {_format_seconds(fact.duration_ns)}: {fact.reason_text}"
+            return (
+                f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {_format_seconds(fact.duration_ns)}: "
+                f"{fact.reason_text}"
+            )
         case FactKind.SERVICE_EVENT if fact.event is not None:
             return _format_event(fact, fact.event) + (
                 "" if fact.event.is_confirmed else "; no monitor ran at once to confirm a failure"
@@ -218,7 +221,10 @@ def _format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
         case FactKind.FENCED:
             return f"{fact.node} IS FENCED ({fact.operation}{f', by the device {fact.actor}' if fact.actor else ''})"
         case FactKind.FENCING_FAILED:
-            return f"fencing of {fact.node}{f' with {fact.actor}' if fact.actor else ''} FAILED: {fact.reason_text or 'no reason was given'}"
+            return (
+                f"fencing of {fact.node}{f' with {fact.actor}' if fact.actor else ''} FAILED: "
+                f"{fact.reason_text or 'no reason was given'}"
+            )
         case FactKind.CONFIRMED_OFF:
             return f"a person has confirmed that {fact.node} is off"
         case FactKind.FAILOVER_DECISION:

@@ -216,7 +216,10 @@ def format_row(
         if len(similar_verdicts) > 1
         else ""
     )
-    return f"{label:<{LABEL_WIDTH}}{verdict.text:<{width - 1}} {in_words(detail_message(verdict, proof, similar_verdicts))}{more_faults_text or frequency}"
+    return (
+        f"{label:<{LABEL_WIDTH}}{verdict.text:<{width - 1}} "
+        f"{in_words(detail_message(verdict, proof, similar_verdicts))}{more_faults_text or frequency}"
+    )
 
 
 def cause_key(verdict: FaultVerdict, proof: Proof) -> object:

@@ -96,7 +96,8 @@ def parse_change(text: str, cib: Cib) -> OptionChange:
     if name not in known_options:
         kind = "of operations" if operation else "of resources" if resource else "of the cluster"
         raise _usage_error(
-            f"there is no option {name} {kind}{_format_suggestion(name, known_options if owner_parts else (*known_options, *SETTING_NAMES))}"
+            f"there is no option {name} {kind}"
+            f"{_format_suggestion(name, known_options if owner_parts else (*known_options, *SETTING_NAMES))}"
         )
     if not owner_parts and (explanation := no_effect_reason(name)) is not None:
         raise _usage_error(f"{name} has no effect here: {explanation}")

@@ -134,7 +134,7 @@ class _FactRecorder(Observer):
             duration_ns=duration_ns,
             rc=rc,
             is_device=effect.agent_class == "stonith",
-            interval=interval_ns,
+            interval_ns=interval_ns,
             last_healthy_at=self._cluster.world.now - duration_ns - interval_ns if interval_ns else 0,
         )
 
@@ -149,7 +149,7 @@ class _FactRecorder(Observer):
             )
 
     def on_fence_requested(self, requester: str, effect: fx.RunFenceAgent, target: str) -> None:
-        self._add_fact(FactKind.FENCING_REQUESTED, target, by=requester, operation=effect.action, key=effect.key)
+        self._add_fact(FactKind.FENCING_REQUESTED, target, actor=requester, operation=effect.action, key=effect.key)
 
     def on_power_lost(self, node: str) -> None:
         self._add_fact(FactKind.NODE_LOST, node)

@@ -91,10 +91,10 @@ def find_first_failure(
 ) -> OutcomeT | None:
     """Return the outcome of the first seed that has a violation with the mutant and none without it.
 
-    `run_seed` takes a seed, `kinds` (the names of the scenarios to draw from) and `bug`.
+    `run_seed` takes a seed, `scenario_names` (the scenarios to draw from) and `mutant`.
     """
-    for outcome in run_seeds(functools.partial(run_seed, kinds=bug.acts, description=bug), seeds, jobs):
-        if outcome.violation and not run_seed(outcome.seed, kinds=bug.acts).violation:
+    for outcome in run_seeds(functools.partial(run_seed, scenario_names=bug.acts, mutant=bug), seeds, jobs):
+        if outcome.violation and not run_seed(outcome.seed, scenario_names=bug.acts).violation:
             return outcome
     return None
 
@@ -115,7 +115,7 @@ def run_campaign(
     if options.mutants:
         return run_mutants(bugs, seeds, lambda bug: find_first_failure(run_seed, bug, seeds, options.jobs))
     bug = bugs.get(options.mutant)
-    run = functools.partial(run_seed, kinds=kinds or (bug.acts if bug is not None else ()), description=bug)
+    run = functools.partial(run_seed, scenario_names=kinds or (bug.acts if bug is not None else ()), mutant=bug)
     results = run_seeds(run, seeds, options.jobs) if options.replay is None else [run(options.replay)]
     return print_outcomes(results, options.trace, replay_options(options))
 

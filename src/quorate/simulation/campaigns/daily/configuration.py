@@ -227,7 +227,8 @@ def format_cib(
         '<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">'
         "<configuration>"
         f"<crm_config>{format_nvset('cib-bootstrap-options', 'cluster_property_set', INITIAL_OPTIONS | options)}</crm_config>"
-        f"<nodes>{nodes}</nodes><resources>{format_fence_device([*node_names, *remotes])}{''.join(piece.xml for piece in pieces)}</resources>"
+        f"<nodes>{nodes}</nodes>"
+        f"<resources>{format_fence_device([*node_names, *remotes])}{''.join(piece.xml for piece in pieces)}</resources>"
         f"<constraints>{''.join(piece.constraints for piece in pieces)}</constraints><rsc_defaults>{defaults}</rsc_defaults>"
         "</configuration><status/></cib>"
     ).encode()

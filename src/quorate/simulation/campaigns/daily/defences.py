@@ -100,7 +100,10 @@ def device_fails(day: SimulatedDay) -> str:
         f"was on {owner}, whose fence device works again",
     )
     heal_network(day)
-    return f"{owner} is {'cut off' if is_partitioned else 'without power'}, and its fence device {'hangs' if hangs else 'fails'} for {broken_s} s"
+    return (
+        f"{owner} is {'cut off' if is_partitioned else 'without power'}, "
+        f"and its fence device {'hangs' if hangs else 'fails'} for {broken_s} s"
+    )
 
 
 def feigned_fencing(day: SimulatedDay) -> str:

@@ -134,7 +134,9 @@ def dates_not_awaited() -> list[Any]:
     """Do not rerun the scheduler when a date rule changes its result."""
     return [
         mock.patch.object(
-            scheduler_runs.RecheckSchedule, "is_due", lambda self, now, wall: bool(self.end and now >= self.end)
+            scheduler_runs.RecheckSchedule,
+            "is_due",
+            lambda self, now, wall: bool(self.interval_end and now >= self.interval_end),
         )
     ]
 
@@ -149,7 +151,7 @@ def no_way_back() -> list[Any]:
         mock.patch.object(
             drill_scenarios,
             "build_detour_constraint",
-            lambda *args, return_at, end, **kwargs: build_detour_constraint(
+            lambda *args, return_at, end_at, **kwargs: build_detour_constraint(
                 *args, return_at=return_at, end_at=return_at, **kwargs
             ),
         )
@@ -163,8 +165,8 @@ def drill_without_end() -> list[Any]:
         mock.patch.object(
             drill_scenarios,
             "build_detour_constraint",
-            lambda *args, return_at, end, **kwargs: build_detour_constraint(
-                *args, return_at=end, end_at=end + 1, **kwargs
+            lambda *args, return_at, end_at, **kwargs: build_detour_constraint(
+                *args, return_at=end_at, end_at=end_at + 1, **kwargs
             ),
         )
     ]
@@ -199,7 +201,7 @@ def update_before_commit() -> list[Any]:
     """Let a node's updater act on an update step before it is committed."""
     return [
         mock.patch.object(
-            RollingUpdateCoordinator, "is_actionable", property(lambda self: self._cluster.situation.rights.write)
+            RollingUpdateCoordinator, "is_actionable", property(lambda self: self._cluster.situation.rights.may_write)
         )
     ]
 
@@ -442,7 +444,9 @@ def looks_too_early() -> list[Any]:
 @mutant("a new transition waits for all actions in flight", "recovery", "slow plain")
 def waits_for_the_slow() -> list[Any]:
     """Make a new transition wait for all actions in flight."""
-    return [mock.patch.object(Controller, "_wait_for_in_flight", lambda self, transition, now: transition.is_blocked)]
+    return [
+        mock.patch.object(Controller, "_wait_for_in_flight", lambda self, transition, now: transition.has_abort_blocker)
+    ]
 
 
 @mutant("an action that keeps failing is retried without backoff", "endless")

@@ -250,7 +250,8 @@ class GroupChecker:
             if other_transition.previous_view != transition.previous_view:
                 self._fail(
                     node,
-                    f"{node} and {other_node} come to {view.id} together from {transition.previous_view} and {other_transition.previous_view}",
+                    f"{node} and {other_node} come to {view.id} together "
+                    f"from {transition.previous_view} and {other_transition.previous_view}",
                 )
             if None not in (position, other_transition.position) and position != other_transition.position:
                 self._fail(

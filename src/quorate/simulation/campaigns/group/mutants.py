@@ -140,7 +140,7 @@ def _prefer_own_mark(marks: conclusion.SubmissionMarks, group: Any, cut: int) ->
 
 
 def _lowest_received_as_cut(group: Any) -> int:
-    return min(int(state.received) for state in group.values())
+    return min(int(state.received_up_to) for state in group.values())
 
 
 def _deliver_over_gaps(self: OrderLog, number: int, block: wire.Block) -> bool:
@@ -208,7 +208,7 @@ def _no_unreachable_members(self: ViewChangeProtocol, members: Any) -> tuple[int
 
 def _members_heard_one_way(own_node_id: int, hearings: Any, configured: int) -> tuple[int, ...]:
     """Choose as members all nodes that this one hears, even if they do not hear it."""
-    return tuple(sorted(node for node in hearings if node == own_node_id or node in hearings[own_node_id].hears))
+    return tuple(sorted(node for node in hearings if node == own_node_id or node in hearings[own_node_id].heard_nodes))
 
 
 def _admit_without_challenge(original: Callable[..., Any]) -> Callable[..., Any]:
@@ -239,7 +239,7 @@ def _count_restart_as_flap(original: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _newest_version_of_any_member(states: Any) -> int:
-    return max(int(state.newest) for state in states.values())
+    return max(int(state.newest_version) for state in states.values())
 
 
 def _always_use_large_blocks(self: OrderedDelivery, now: int) -> int:
@@ -332,9 +332,9 @@ def _count_own_pause_as_silence(original: Callable[..., bool]) -> Callable[..., 
 def _everyone_transitional(view: Any, cut: int, group: Any) -> wire.ViewCut:
     """Count every member with a manager as coming from the previous view, even if that manager has restarted."""
     sources = tuple(
-        (n, s.received, tuple(e[0] for e in s.out_of_order_blocks if e[0] <= cut)) for n, s in group.items()
+        (n, s.received_up_to, tuple(e[0] for e in s.out_of_order_blocks if e[0] <= cut)) for n, s in group.items()
     )
-    return wire.ViewCut(view, cut, sources, tuple(n for n, s in group.items() if s.manager))
+    return wire.ViewCut(view, cut, sources, tuple(n for n, s in group.items() if s.manager_incarnation))
 
 
 # fault kinds that cause frequent view changes
@@ -354,14 +354,14 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "no-fill",
         "a view is installed without the messages up to the cut",
         OrderedDelivery,
-        "prepare",
+        "prepare_install",
         _install_without_missing_messages(OrderedDelivery.prepare_install),
     ),
     GroupMutant(
         "own-ack-frees",
         "messages are freed as soon as this node has them",
         OrderLog,
-        "free",
+        "discard_stable_blocks",
         _free_on_own_ack,
         # otherwise the bug is masked: a member whose gaps cannot be filled is excluded
         ((OrderedDelivery, "check_unresponsive", _keep_unresponsive_members),),
@@ -395,7 +395,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "lowest-cut",
         "the cut is the lowest received number, not the highest",
         conclusion,
-        "cut_of",
+        "cut_block_number",
         _lowest_received_as_cut,
     ),
     GroupMutant("over-gaps", "a gap in the order is skipped", OrderLog, "add", _deliver_over_gaps),
@@ -471,14 +471,14 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "written-for-oneself",
         "heartbeats are encoded in the newest version that the sender supports",
         FailureDetector,
-        "version_for",
+        "protocol_version_for",
         _own_newest_version,
     ),
     GroupMutant(
         "large-for-all",
         "large messages are cut into large blocks in every view, whatever version its members share",
         OrderedDelivery,
-        "_large_bytes",
+        "_large_block_bytes",
         _always_use_large_blocks,
     ),
     GroupMutant(
@@ -509,7 +509,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "restarted-together",
         "a restarted manager counts as a continuing member of the previous view",
         conclusion,
-        "_section",
+        "_build_section",
         _everyone_transitional,
         fault_kinds=("partition", "manager-kill", "crash"),
     ),
@@ -533,7 +533,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "left-for-the-new",
         "members that do not know the new nodes yet are dropped in favour of those nodes",
         ViewChangeProtocol,
-        "stay_together",
+        "keep_heard_members",
         _skip_staying_together,
         needs_settings_change=True,
     ),
@@ -549,7 +549,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "own-patience",
         "a node derives its timeout from its own links only, and ignores those of its peers",
         FailureDetector,
-        "wait_ns",
+        "silence_timeout_ns",
         property(_timeout_from_own_links),
         needs_adaptive_token=True,
     ),
@@ -591,7 +591,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
 def find_failing_run(mutant: GroupMutant, seeds: range = range(60)) -> GroupSeedResult | None:
     """Return the first run that exposes the mutant, or None.
 
-    A mutant with `kinds` runs with these faults, which expose it sooner. The others run with the faults that the seed
+    A mutant with `fault_kinds` runs with these faults, which expose it sooner. The others run with the faults that the seed
     draws.
     """
     with mutant.patch():

@@ -4,7 +4,7 @@ them.
 Each function returns the patches of one mutant, and its name, with hyphens, is the mutant's name on the command line.
 Its decorator describes the bug and lists the scenarios that expose it.
 
-The *epoch* of the settings is their version number. A change takes two steps. Between them, `former` holds the old
+The *epoch* of the settings is their version number. A change takes two steps. Between them, `previous_settings` holds the old
 settings, and both the old and the new *electorate* (the voters from which quorum is computed) count. An arbiter is a
 third party that decides a split, and the engine is the membership and messaging layer.
 """
@@ -87,7 +87,7 @@ def added_is_fenced() -> list[Any]:
         original(state, step)
         for node in step.nodes if step is not None else ():
             nodes = state.cib.configuration.find("nodes")
-            if node.name in step.awaited and all(element.get("uname") != node.name for element in nodes):
+            if node.name in step.awaited_nodes and all(element.get("uname") != node.name for element in nodes):
                 nodes.append(nodes.makeelement("node", {"id": str(node.id), "uname": node.name}))
                 state.cib.status.remove(status.find_node_state(state.cib, node.name))
                 state.record(node.name).presence = Presence.UNSEEN
@@ -99,7 +99,7 @@ def added_is_fenced() -> list[Any]:
 @mutant("each node computes quorum from its own settings file", "edited-somewhere")
 def file_counts() -> list[Any]:
     return [
-        mock.patch.object(module, "electorate_in", lambda cib, local: current_electorate(local, cib))
+        mock.patch.object(module, "electorate_from_cib", lambda cib, local: current_electorate(local, cib))
         for module in (replica, cluster)
     ]
 
@@ -136,7 +136,7 @@ def unsaid_for_ever() -> list[Any]:
     "arbiter-remove arbiter-change",
 )
 def leaving_arbiter_ignored() -> list[Any]:
-    def arbiters_of(agreed: AgreedSettings) -> tuple[Arbiter, ...]:
+    def arbiters_to_ask(agreed: AgreedSettings) -> tuple[Arbiter, ...]:
         former = agreed.previous_settings
         return (
             agreed.arbiters
@@ -144,7 +144,7 @@ def leaving_arbiter_ignored() -> list[Any]:
             else tuple(arbiter for arbiter in agreed.arbiters if arbiter in former.arbiters)
         )
 
-    return [mock.patch.object(module, "arbiters_of", arbiters_of) for module in (agreement, configuration)]
+    return [mock.patch.object(module, "arbiters_to_ask", arbiters_to_ask) for module in (agreement, configuration)]
 
 
 @mutant("a settings change is accepted that leaves the online nodes without quorum", "tie-breaker")

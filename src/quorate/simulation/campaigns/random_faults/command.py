@@ -252,7 +252,8 @@ def print_violation(outcome: SeedOutcome, trace_lines: int, replay_options: str)
     print(
         f"seed {outcome.seed}: {plan.node_count} nodes on {plan.engine}, no-quorum-policy {plan.no_quorum_policy}, "
         f"{'fencing' if plan.stonith else 'no fencing'}{', defence ' if plan.recipe else ''}{plan.recipe}, "
-        f"{f'failover-time {plan.failover_time}, ' if plan.failover_time else ''}token {token_timeout_text} ms, faults {' '.join(plan.fault_kinds)}"
+        f"{f'failover-time {plan.failover_time}, ' if plan.failover_time else ''}"
+        f"token {token_timeout_text} ms, faults {' '.join(plan.fault_kinds)}"
     )
     for line in outcome.trace[-trace_lines:] if trace_lines else ():
         print("   ", line)
@@ -301,7 +302,8 @@ def _run_mutants(names: Sequence[str], run_options: RunOptions) -> int:
     cluster_mutant_count = sum(name in MUTANTS for name in names)
     print(
         f"{len(names) - len(escaped_names)} of {len(names)} mutants caught "
-        f"({cluster_mutant_count} in whole clusters, {len(names) - cluster_mutant_count} in the group layer), each within {len(seeds)} seeds"
+        f"({cluster_mutant_count} in whole clusters, {len(names) - cluster_mutant_count} in the group layer), "
+        f"each within {len(seeds)} seeds"
     )
     return 1 if escaped_names else 0
 

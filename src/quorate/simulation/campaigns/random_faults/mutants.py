@@ -140,7 +140,7 @@ def holding_forgotten() -> list[Any]:
 
 @mutant("quorum off by one: half of the votes less one is enough", sizes=(3, 5), kinds="partition")
 def quorum_off_by_one() -> list[Any]:
-    return [mock.patch.object(quorum.Electorate, "majority", property(lambda self: self.expected // 2))]
+    return [mock.patch.object(quorum.Electorate, "majority", property(lambda self: self.expected_votes // 2))]
 
 
 @mutant("every partition is quorate", sizes=(3, 5), kinds="partition")
@@ -153,7 +153,7 @@ def no_wait_for_all() -> list[Any]:
     original = quorum.check_quorum
 
     def is_quorate(electorate: Any, facts: Any) -> Any:
-        return original(electorate, msgspec.structs.replace(facts, seen_all=True))
+        return original(electorate, msgspec.structs.replace(facts, has_seen_all_nodes=True))
 
     return [mock.patch.object(quorum, "check_quorum", is_quorate)]
 
@@ -198,12 +198,12 @@ def history_believed() -> list[Any]:
 def replicas_diverge() -> list[Any]:
     original = log.ReplicationMachine._apply
 
-    def apply(self: Any, sender: int, entry: Any, *, mine: bool) -> None:
+    def apply(self: Any, sender: int, entry: Any, *, is_own: bool) -> None:
         if isinstance(entry, entries.AttributeUpdate | entries.HistoryCleared) and self.identity.node_id % 2:
             entry = entries.Noted(request="", rc=0, message="")
         if isinstance(entry, entries.Change) and self.identity.node_id % 2 and self.state.position.index == 2:
             entry = entries.Noted(request="", rc=0, message="")
-        original(self, sender, entry, is_own=mine)
+        original(self, sender, entry, is_own=is_own)
 
     return [mock.patch.object(log.ReplicationMachine, "_apply", apply)]
 
@@ -224,7 +224,7 @@ def everybody_is_dc() -> list[Any]:
 def lineage_forgotten() -> list[Any]:
     def maybe_become_writable(self: Any) -> None:
         if self.view is not None and self._synced:
-            self.lineage_reached = True
+            self.may_commit_config = True
 
     return [mock.patch.object(log.ReplicationMachine, "_maybe_become_writable", maybe_become_writable)]
 
@@ -320,9 +320,9 @@ def stale_view_accepted() -> list[Any]:
     original = log.ReplicationMachine._abandon_view
 
     def abandon(self: Any) -> None:
-        received, durable = self._commits.received, self._commits.durable
+        received, durable = self._commits.received_indexes, self._commits.durable_indexes
         original(self)
-        self._commits.received, self._commits.durable = received, durable
+        self._commits.received_indexes, self._commits.durable_indexes = received, durable
 
     return [mock.patch.object(log.ReplicationMachine, "_abandon_view", abandon)]
 

@@ -66,10 +66,10 @@ def grant_kept_over_view() -> list[Any]:
 def lease_never_ends() -> list[Any]:
     original = Arbitration.on_entry_applied
 
-    def patched_apply(self: Any, entry: Any, now: int, *, mine: bool, index: int) -> Any:
-        effects = original(self, entry, now, is_from_this_node=mine, index=index)
+    def patched_apply(self: Any, entry: Any, now: int, *, is_from_this_node: bool, index: int) -> Any:
+        effects = original(self, entry, now, is_from_this_node=is_from_this_node, index=index)
         arbiter_state = self._states[entry.arbiter]
-        arbiter_state.effective_verdict = msgspec.structs.replace(arbiter_state.effective_verdict, until=1 << 61)
+        arbiter_state.effective_verdict = msgspec.structs.replace(arbiter_state.effective_verdict, expires_at=1 << 61)
         return effects
 
     return [mock.patch.object(Arbitration, "on_entry_applied", patched_apply)]
@@ -140,7 +140,7 @@ def postponement_ignored() -> list[Any]:
 @mutant("half of the votes is enough for both partitions", kinds="partition", recipes="tie-breaker")
 def tie_to_both() -> list[Any]:
     def breaks_tie(electorate: Any, presences: Any) -> bool:
-        return bool(2 * quorum.present_votes(electorate, presences) == electorate.expected)
+        return bool(2 * quorum.present_votes(electorate, presences) == electorate.expected_votes)
 
     return [mock.patch.object(quorum, "breaks_tie", breaks_tie)]
 

@@ -243,7 +243,7 @@ def expiry_not_on_disk() -> list[Any]:
 
     def load(self: Any, stored: Any) -> Any:
         outputs = original(self, stored)
-        self._cluster.promises.expired.clear()
+        self._cluster.promises.expired_in_term.clear()
         return outputs
 
     return [mock.patch.object(PromiseRecords, "_load", load)]

@@ -23,9 +23,9 @@ from .scenarios import SCENARIOS
 DESCRIPTION = "Two controllers that serve one volume, in virtual time: takeovers, and a fault at any step of them."
 
 
-def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: ScenarioMutant | None = None) -> StorageOutcome:
-    with bug_applied(bug):
-        return ControllerPair(seed, kinds).run(SCENARIOS)
+def run_seed(seed: int, scenario_names: tuple[str, ...] = (), mutant: ScenarioMutant | None = None) -> StorageOutcome:
+    with bug_applied(mutant):
+        return ControllerPair(seed, scenario_names).run(SCENARIOS)
 
 
 def main(arguments: Sequence[str]) -> int:

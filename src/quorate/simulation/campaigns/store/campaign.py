@@ -23,9 +23,9 @@ DESCRIPTION = (
 )
 
 
-def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: ScenarioMutant | None = None) -> StoreOutcome:
-    with bug_applied(bug):
-        return StorePair(seed, kinds).run(SCENARIOS, SINGLE_FAULTS)
+def run_seed(seed: int, scenario_names: tuple[str, ...] = (), mutant: ScenarioMutant | None = None) -> StoreOutcome:
+    with bug_applied(mutant):
+        return StorePair(seed, scenario_names).run(SCENARIOS, SINGLE_FAULTS)
 
 
 def main(arguments: Sequence[str]) -> int:

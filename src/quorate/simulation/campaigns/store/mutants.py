@@ -120,7 +120,7 @@ def longest_log_wins() -> list[Any]:
         mock.patch.object(
             replica_rules,
             "_source_rank",
-            lambda hello: (bool(hello.replica_set.disks), hello.length, hello.replica_set.generation, hello.node),
+            lambda hello: (bool(hello.replica_set.disks), hello.log_length, hello.replica_set.generation, hello.node),
         )
     ]
 
@@ -194,7 +194,7 @@ def outsider_as_source() -> list[Any]:
         mock.patch.object(
             replica_rules,
             "_source_rank",
-            lambda hello: (bool(hello.replica_set.disks), hello.replica_set.generation, hello.length, hello.node),
+            lambda hello: (bool(hello.replica_set.disks), hello.replica_set.generation, hello.log_length, hello.node),
         )
     ]
 
@@ -262,7 +262,9 @@ def hung_process_wakes_unbroken() -> list[Any]:
 
 @bug("a write counts as saved after an fsync error", "disk-error power-both")
 def retries_fsync() -> list[Any]:
-    return [mock.patch.object(Store, "_on_save_failed", lambda self, event, now: self._on_saved(event.number, now))]
+    return [
+        mock.patch.object(Store, "_on_save_failed", lambda self, event, now: self._on_saved(event.write_number, now))
+    ]
 
 
 @bug("a change is committed as soon as it arrives", "power cable hang")
@@ -377,7 +379,7 @@ def accepts_change_while_joining() -> list[Any]:
 @bug("an operator starts a node alone although its values were given up", "found-disk")
 def given_up_disk_alone() -> list[Any]:
     def boot_alone(pair: Any, abandoned_node: Any) -> None:
-        pair.checks.barred_disks.clear()
+        pair.checker.barred_disks.clear()
         abandoned_node.peer.power_off()
         abandoned_node.switch_on()
         pair.manager.confirm_peer_off(abandoned_node)

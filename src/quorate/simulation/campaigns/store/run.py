@@ -38,7 +38,7 @@ class StoreOutcome(msgspec.Struct):
     trace: tuple[str, ...] = ()
 
 
-Scenario = Callable[["Pair", Node], str]
+Scenario = Callable[["StorePair", Node], str]
 
 
 class StorePair:

@@ -19,9 +19,9 @@ from .plan import SCENARIOS, draw_plan
 from .run import ServicesOutcome, run_with_and_without_events
 
 
-def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: ScenarioMutant | None = None) -> ServicesOutcome:
-    with bug_applied(bug):
-        return run_with_and_without_events(seed, draw_plan(seed, kinds))
+def run_seed(seed: int, scenario_names: tuple[str, ...] = (), mutant: ScenarioMutant | None = None) -> ServicesOutcome:
+    with bug_applied(mutant):
+        return run_with_and_without_events(seed, draw_plan(seed, scenario_names))
 
 
 def main(arguments: Sequence[str]) -> int:
