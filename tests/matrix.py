@@ -131,7 +131,12 @@ def _doctor(found: StatusReply, cib: Cib) -> str:
     tried = {node.name: FencingAttempts(succeeded_at=NOW - 3600, device="power") for node in found.nodes}
     machine, settings = MachineFacts(problems=tuple(silent)), clusters.sized(len(found.nodes))
     facts = clusters.facts(
-        settings, cib, now=NOW, fencing_attempts=tried, machine=machine, running=RunningClusterFacts(status=found)
+        settings,
+        cib,
+        now=NOW,
+        fencing_attempts=tried,
+        machine=machine,
+        running_cluster=RunningClusterFacts(status=found),
     )
     diagnosis = examine_cluster(facts)
     gathered = GatheredFacts(facts=facts, sources="quorate.toml, this machine and the running cluster")

@@ -333,7 +333,7 @@ MAKERS: dict[str, Maker] = {
     "core.arbitration.disk_format:read_header": _disk_headers,
     "core.arbitration.disk_format:read_letter": _disk_letter,
     "core.arbitration.disk_format:read_record": _disk_records,
-    "core.recording.moments:decode": _recorded_events,
+    "core.recording.moments:decode_events": _recorded_events,
     "core.replication.state:ReplicatedState.decode": _snapshot,
     "base.frames:FrameReader.feed": _stream(frames.frame),
     "host.engine.adapters.serial:CobsDecoder.feed": _stream(serial.cobs_encode),

@@ -181,7 +181,7 @@ PLAUSIBLE: Plausible = {
     "set_id": (None, "set"),
     "user": ("root", "operator", ""),
     "boot_id": ("@boot",),
-    "OrderResult.key": ("@order",),
+    "OrderResult.order_key": ("@order",),
     "OrderResult.outcome": ("done", "done", "failed", "working", "interrupted", "skipped"),
     "key": ("@key",),
     "AttributeSet.name": _attribute_name,
@@ -199,7 +199,7 @@ PLAUSIBLE: Plausible = {
     "action": ("reboot", "off", "on"),
 }
 # An agent chooses its exit code, its texts and how it ends. The other fields of these events are the driver's own.
-_OF_THE_DRIVER = ("key", "agent", "said", "started_at", "execution_ms", "exit_code", "alive", "is_refused")
+_OF_THE_DRIVER = ("key", "agent", "said", "started_at", "execution_ms", "exit_code", "is_still_alive", "is_refused")
 
 
 def _fields(source: Source, kind: type, skipped: tuple[str, ...] = ()) -> dict[str, Any]:
@@ -374,12 +374,12 @@ class FuzzedCluster:
             if name != REMOTE or verb == "begin":  # or else the plan waits for the word of the remote node
                 SimulatedUpdater(self.cluster, place, UpdateTaskModel())
         turns = tuple(update.NodeUpdateTurn(node=name, has_work=name == REMOTE) for name in (REMOTE, *MEMBERS))
-        self._ask(MEMBERS[0], protocol.UpdateChange, request="plan", verb="plan", run="u", turns=turns)
+        self._ask(MEMBERS[0], protocol.UpdateChange, request="plan", verb="plan", run_id="u", turns=turns)
         if verb == "begin":
             self._run_until(
                 lambda: cluster_updates(self.cluster).run.step is update.UpdateStep.PLANNED, "the update is not planned"
             )
-            self._ask(MEMBERS[0], protocol.UpdateChange, request="begin", verb="begin", run="u", turns=turns)
+            self._ask(MEMBERS[0], protocol.UpdateChange, request="begin", verb="begin", run_id="u", turns=turns)
 
     def remote_says(self, tree: Any) -> None:
         host, call = self._session

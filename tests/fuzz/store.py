@@ -35,8 +35,8 @@ PLAUSIBLE: Plausible = {
     "end": (b"", b"", b"\0", b"0", *_KEYS),
     "lease": (0, 0, 0, 1, "@lease"),
     "ttl_ms": (0, 1, 1_000, 10_000),
-    "since": (0, 0, 0, 1, 2, 3, 5, 100, 102),
-    "Unwatch.number": tuple(range(WATCH_NUMBERS)),
+    "start_revision": (0, 0, 0, 1, 2, 3, 5, 100, 102),
+    "CancelWatchRequest.number": tuple(range(WATCH_NUMBERS)),
 }
 Case = tuple[int, int, list[tuple[str, Any, int]]]  # keys at the start, bytes of the watches' backlog, and steps
 
@@ -66,7 +66,7 @@ def _request(source: Source) -> Any:
         case "watch":
             return source.message(requests.WatchRequest)
         case "wide watch":
-            return {"type": "watch", "key": b"/", "end": b"\0", "since": source.pick(PLAUSIBLE["since"])}
+            return {"type": "watch", "key": b"/", "end": b"\0", "since": source.pick(PLAUSIBLE["start_revision"])}
         case "unwatch":
             return source.message(requests.CancelWatchRequest)
         case "write":

@@ -33,17 +33,17 @@ RECORDS = st.builds(
     end_failed=st.booleans(),
     answered=U64,
     end_ms=U32,
-    decided=U64,
+    decided_term=U64,
     holder=VALUES,
-    released=U64,
+    released_term=U64,
     renewal=U64,
     lease_ms=U32,
     margin_ms=U32,
-    term=U64,
+    ballot_term=U64,
     ballot=U64,
-    accepted=U64,
+    accepted_ballot=U64,
     value=VALUES,
-    given_up=st.booleans(),
+    is_ballot_abandoned=st.booleans(),
 )
 SIZES = st.sampled_from(form.BLOCK_SIZES)
 

@@ -73,7 +73,7 @@ def configurations(draw: st.DrawFn) -> Cib:
 @given(cib=configurations(), settings=st.sampled_from(TEXTS), is_running=st.booleans())
 @example(cib=Cib.empty(), settings=SETTINGS, is_running=True)
 def test_every_configuration_has_a_diagnosis(cib: Cib, settings: str, is_running: bool) -> None:
-    changes = {} if is_running else {"running": None}
+    changes = {} if is_running else {"running_cluster": None}
     before = cib.serialize()
     gathered = GatheredFacts(facts=facts(settings, cib, fencing_attempts=tried(), **changes), sources="it")
     diagnosis = examine_cluster(gathered.facts)

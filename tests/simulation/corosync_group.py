@@ -1,4 +1,4 @@
-"""The engine on the model of Corosync, without a manager: its nodes, its checker and its cluster, for `run_group`."""
+"""The engine on the model of Corosync, without a manager: its nodes, its checker and its cluster, for `run_group_seed`."""
 
 from __future__ import annotations
 

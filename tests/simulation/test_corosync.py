@@ -35,8 +35,8 @@ def test_invariants_hold(seed: int, nodes: int) -> None:
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
     program = (
-        "from quorate.simulation.campaigns.group.run import run_group; from tests.simulation.corosync_group import CorosyncCluster; "
-        "r = run_group(5, 5, make_cluster=CorosyncCluster); print(r.digest, r.steps, r.views)"
+        "from quorate.simulation.campaigns.group.run import run_group_seed; from tests.simulation.corosync_group import CorosyncCluster; "
+        "r = run_group_seed(5, 5, make_cluster=CorosyncCluster); print(r.digest, r.steps, r.view_count)"
     )
     assert len(hash_seeds.outputs(program)) == 1
 

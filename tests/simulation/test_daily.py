@@ -33,7 +33,7 @@ ONE_DAY = """
 from quorate.analysis.shell import run_crm
 from quorate.simulation.campaigns.daily.campaign import run_day
 from quorate.simulation.campaigns.daily.run import Day
-print([(seed, outcome.digest, outcome.steps) for seed in (3, 8, 117) for outcome in [run_day(Day(seed, run_crm))]])
+print([(seed, outcome.digest, outcome.event_count) for seed in (3, 8, 117) for outcome in [run_day(Day(seed, run_crm))]])
 """
 
 
@@ -152,7 +152,7 @@ def test_software_is_stopped_and_started_while_services_run(formed: SimulatedDay
     node.start_software()
     assert formed.wait_idle()
     assert node.manager is not None
-    assert {resource: life.since for resource, life in node.machine.services.items()} == before
+    assert {resource: life.started_at for resource, life in node.machine.services.items()} == before
 
 
 @pytest.mark.parametrize("act", ["stop-that-fails", "device-fails", "dies-meanwhile", "without-defence"])

@@ -24,7 +24,8 @@ ALERT = (
     b'<alerts><alert id="page" path="/bin/true"><recipient id="duty" value="duty"/></alert></alerts></configuration>'
 )
 ENTRIES = [
-    ("updates", RollingUpdateCoordinator, "handle"), ("updates", RollingUpdateCoordinator, "banner"), ("usage", StatusReplyBuilder, "_usage"), ("events", FailureOnsetTracker, "on_event"),
+    ("updates", RollingUpdateCoordinator, "handle"), ("updates", RollingUpdateCoordinator, "banner"),
+    ("usage", StatusReplyBuilder, "_usage"), ("events", FailureOnsetTracker, "on_event"),
     ("alerts", Alerts, "handle"), ("alerts", Alerts, "on_report"), ("alerts", Alerts, "on_result"),
 ]  # fmt: skip
 
