@@ -247,8 +247,8 @@ EXEMPT: dict[str, str] = {
     **_each(
         "model.posix.syntax",
         """PatternParser._parse_alternatives PatternParser._parse_sequence PatternParser._parse_repeats PatternParser._parse_quantifier
-        PatternParser._parse_atom PatternParser._parse_group PatternParser._parse_escape PatternParser._parse_bracket PatternParser._parse_bracket_item
-        PatternParser._parse_bracket_char PatternParser._read_until""",
+        PatternParser._parse_atom PatternParser._parse_group PatternParser._parse_escape PatternParser._parse_bracket
+        PatternParser._parse_bracket_item PatternParser._parse_bracket_char PatternParser._read_until""",
         "`PatternParser.parse` calls it.",
     ),
     "model.mounts:_parse_lines": "`disk_mounts` calls it.",

@@ -70,7 +70,10 @@ def test_a_token_that_adapts_loses_nobody_who_runs(seed: int) -> None:
 
 
 def test_the_same_seed_gives_the_same_trace_under_any_hash_seed() -> None:
-    program = "from quorate.simulation.campaigns.group.run import run_group_seed; r = run_group_seed(5, 5); print(r.digest, r.steps, r.view_count)"
+    program = (
+        "from quorate.simulation.campaigns.group.run import run_group_seed; "
+        "r = run_group_seed(5, 5); print(r.digest, r.steps, r.view_count)"
+    )
     assert len(hash_seeds.outputs(program)) == 1
 
 
